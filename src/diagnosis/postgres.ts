@@ -1,3 +1,4 @@
+import { firstFew } from "../base/text/first-few.ts";
 import { READ_ONLY_ADVICE } from "../store/postgres/failure.ts";
 import type { PostgresReport, PostgresState } from "../store/postgres/report.ts";
 import { schemaWarnings } from "../store/postgres/schema-warnings.ts";
@@ -9,6 +10,7 @@ const CHECK = "postgres";
 /** An open transaction matters from this age on, or once this many others have followed it. */
 const LONG = { seconds: 60, behind: 100_000 };
 const CONNECTIONS_SHARE = 0.9;
+const ROLES_MAX = 200;
 
 /** Asks the server about itself. */
 export async function checkPostgres(location: PostgresLocation): Promise<Finding[]> {
@@ -22,6 +24,7 @@ function postgresFindings({ schema }: PostgresLocation, report: PostgresReport):
   const size = bytes === null ? "" : `schema ${schema} has ${mebibytes(bytes)}; `;
   const found = [
     ok(CHECK, `PostgreSQL ${version}; ${size}${used}`),
+    ok(CHECK, `tasks may be changed by ${firstFew(["superusers", ...report.writers], ROLES_MAX)}`),
     ...postgresProblems(report),
     ...schemaWarnings(schema, report).map(({ problem, advice }) =>
       warning("postgres-setup", problem, advice),

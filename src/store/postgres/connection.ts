@@ -1,9 +1,11 @@
+import { createHash } from "node:crypto";
 import type * as Pg from "pg";
 import { createDeferred } from "../../base/async/deferred.ts";
 import { packageRequire } from "../../base/package-folder.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import { StoreRefusedError } from "../store-errors.ts";
+import { sqlStateOf } from "./failure.ts";
 
 /** A connection that owes an answer and is silent for this long may be dead. */
 export const OVERDUE_MS = 3_000;
@@ -36,12 +38,21 @@ const SET_IF_DIRECT = `select set_config(key, value, false) from (
     select 'synchronous_commit', 'on' where current_setting('synchronous_commit') <> 'remote_apply'
   ) wanted where pg_backend_pid() = $1::bigint and current_setting(key, true) is not null`;
 
+/** Undoes that. It has rows only if the pooler has chosen the same backend again. */
+const RESET_IF_SAME = `select set_config(key, null, false) from (
+    select json_object_keys('${SETTINGS}') union all select 'synchronous_commit'
+  ) wanted(key) where pg_backend_pid() = $1::bigint and current_setting(key, true) is not null`;
+const RESET_TRIES = 1_000;
+
+/** A prepared statement is missing, or exists already. Either way, nothing was executed. */
+const OTHER_SESSION: readonly unknown[] = ["26000", "42P05"];
+
 /** A statement with its parameters. Buffers are sent as they are, in the binary format. */
 export interface Statement {
   readonly text: string;
   readonly values?: (string | number | boolean | Buffer | null)[];
-  /** The server parses and plans it once for this connection, which must be direct. */
-  readonly isPrepared?: boolean;
+  /** For frequent statements: the text that a direct connection prepares, instead of `text`. */
+  readonly prepared?: string | undefined;
 }
 
 /** The columns of a row, as text. */
@@ -81,7 +92,7 @@ export function loadPg(): typeof Pg {
  */
 export class Connection {
   isOpen = false;
-  /** Whether the other end is the server itself, and no pooler. */
+  /** Whether the other end is the server itself. A pooler may pass for it at first, by chance. */
   isDirect = false;
   /** When the last bytes arrived, on the monotonic clock. */
   heardAt = 0;
@@ -94,6 +105,8 @@ export class Connection {
   /** Rejects the call under way. */
   #reject: ((error: Error) => void) | undefined;
   #closed: Promise<void> | undefined;
+  /** How many more statements first try to reset the settings left on a pooler's backend. */
+  #resetTries = 0;
 
   /** `onEnd` is called when the open connection fails, or is ended by the server. */
   constructor(config: Pg.ClientConfig, clock: Clock, onEnd: () => void = () => {}) {
@@ -152,9 +165,28 @@ export class Connection {
   }
 
   /** Runs a statement. Text without values may have several, of which the last one answers. */
-  run({ text, values = [], isPrepared }: Statement): Promise<Row[]> {
+  run(statement: Statement): Promise<Row[]> {
+    if (!this.isDirect) return this.#runPooled(statement);
+    const { text, prepared, values } = statement;
+    const name = prepared === undefined ? "" : this.#nameOf(prepared);
+    return this.#send(prepared ?? text, values, name).catch((error: unknown) => {
+      if (!OTHER_SESSION.includes(sqlStateOf(error))) throw error;
+      this.isDirect = false;
+      this.#resetTries = RESET_TRIES;
+      return this.#runPooled(statement);
+    });
+  }
+
+  async #runPooled({ text, values }: Statement): Promise<Row[]> {
+    if (this.#resetTries > 0) {
+      const reset = await this.#send(RESET_IF_SAME, [this.#client.processID]);
+      this.#resetTries = reset.length > 0 ? 0 : this.#resetTries - 1;
+    }
+    return this.#send(text, values);
+  }
+
+  #send(text: string, values: Statement["values"] = [], name = ""): Promise<Row[]> {
     const client = this.#client;
-    const name = isPrepared ? this.#nameOf(text) : "";
     this.skippedReplicas = false;
     return new Promise((resolve, reject) => {
       this.#reject = reject;
@@ -202,8 +234,10 @@ export class Connection {
     return this.#closed;
   }
 
+  /** A hash, so that on a pooler's backend the name never means another client's statement. */
   #nameOf(text: string): string {
-    const name = this.#names.get(text) ?? `etask_${this.#names.size}`;
+    const name =
+      this.#names.get(text) ?? `etask_${createHash("sha224").update(text).digest("hex")}`;
     this.#names.set(text, name);
     return name;
   }

@@ -5,7 +5,9 @@ import { StoreUnavailableError } from "../store-errors.ts";
 import type { Row } from "./connection.ts";
 import { sqlStateOf } from "./failure.ts";
 import type { Installed } from "./install.ts";
+import { renamedText } from "./schema-warnings.ts";
 import { RAISED } from "./sql/common.ts";
+import { formerNameSql } from "./sql/install.ts";
 import type { SqlRequest, Statements } from "./statements.ts";
 import { membersIn } from "./wire.ts";
 
@@ -50,6 +52,8 @@ export class Database {
   /** Called before `seen` rises. */
   onRevision: (revision: Revision) => void = () => {};
   #isUpgraded: boolean;
+  /** Another schema may have been renamed to ours. Nothing is read or committed until we know. */
+  #mayBeRenamed = false;
   #identifying: Promise<string | undefined> | undefined;
 
   constructor(statements: Statements, s: string, { isUpgraded, logOid, missing }: Installed) {
@@ -72,6 +76,7 @@ export class Database {
 
   /** Runs a reading function. A server that has not written a revision yet must do that first. */
   async read(request: SqlRequest): Promise<Row[]> {
+    if (this.#mayBeRenamed) await this.#requireOwnName();
     try {
       return await this.statements.rows(request);
     } catch (error) {
@@ -83,6 +88,7 @@ export class Database {
 
   /** Calls a procedure, without the role's time limit; see `untimed` in `sql/writing.ts`. */
   async call(call: ProcedureCall): Promise<Row> {
+    if (this.#mayBeRenamed) await this.#requireOwnName();
     const { procedure, columns, values: given = [] } = call;
     const isUpgraded = this.#isUpgraded;
     // Each column is an argument too, whose value is ignored.
@@ -146,9 +152,20 @@ export class Database {
       values: [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`],
       ...tries,
     });
+    if (this.server !== "" && this.server !== server) await this.#requireOwnName();
     this.server = String(server);
     this.note(revision);
     const expiryMs = Number(expiry ?? Number.POSITIVE_INFINITY);
     return { more: more === "t", open: membersIn(open), server: this.server, expiryMs };
+  }
+
+  async #requireOwnName(): Promise<void> {
+    this.#mayBeRenamed = true;
+    const schema = this.s.slice(1, -1);
+    const text = `select ${formerNameSql(schema)}`;
+    const [formerName] = await this.statements.row({ text, columns: ["text?"] });
+    // Workers wait this out; a final error would fail their tasks.
+    if (formerName) throw new StoreUnavailableError(renamedText(schema, formerName), "no");
+    this.#mayBeRenamed = false;
   }
 }

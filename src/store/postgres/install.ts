@@ -3,15 +3,20 @@ import { StoreDeniedError, StoreRefusedError } from "../store-errors.ts";
 import type { Column } from "./answer.ts";
 import type { Row } from "./connection.ts";
 import { isTemporary, READ_ONLY, sqlStateOf } from "./failure.ts";
-import { type SchemaFacts, schemaFactsSql, schemaWarnings } from "./schema-warnings.ts";
 import {
-  FUNCTIONS_VERSION,
-  functionsVersionSql,
+  mendAdvice,
+  renamedText,
+  type SchemaFacts,
+  schemaFactsSql,
+  schemaWarnings,
+} from "./schema-warnings.ts";
+import {
+  formerNameSql,
   hasTablesSql,
   installSql,
+  needsFunctionsSql,
   UNTIMED_VERSION,
 } from "./sql/install.ts";
-import { hasOldRequestFunctionsSql } from "./sql/request-functions.ts";
 import { firstRowsSql, MARKER_TABLE, TABLES, TABLES_VERSION } from "./sql/tables.ts";
 import { hasOldViewSql } from "./sql/views.ts";
 import type { Statements } from "./statements.ts";
@@ -51,11 +56,11 @@ export async function ensureInstalled(
   const { schema, address, connectTimeoutMs: budgetMs } = location;
   const run: Run = (text, ...columns) =>
     statements.row({ text: `${SETTINGS} ${text}`, columns, budgetMs });
-  const old = [hasOldViewSql, hasOldRequestFunctionsSql].map((sql) => sql(quoted(schema)));
-  const [version, user, hasTables, functionsVersion, hasOldParts] = await run(
+  const [version, user, hasTables, formerName, needsUpgrade] = await run(
     `${REQUIRE_WRITABLE} select current_setting('server_version_num'), current_user,
-      ${hasTablesSql(schema)}, ${functionsVersionSql(schema)}, ${old.join(" or ")}`,
-    ...(["integer", "text", "boolean", "integer", "boolean"] as const),
+      ${hasTablesSql(schema)}, ${formerNameSql(schema)},
+      ${needsFunctionsSql(schema)} or ${hasOldViewSql(quoted(schema))}`,
+    ...(["integer", "text", "boolean", "text?", "boolean"] as const),
   ).catch((error: Error) => {
     if (sqlStateOf(error.cause) !== READ_ONLY) throw error;
     throw new StoreRefusedError(
@@ -67,12 +72,14 @@ export async function ensureInstalled(
     const major = Math.floor(Number(version) / 10_000);
     throw new StoreRefusedError(`${address} runs PostgreSQL ${major}. etask needs 14 or newer.`);
   }
+  // Not mended here: a mended schema could no longer be renamed back under running processes.
+  if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
   const isInstalled = hasTables === "t";
   try {
     if (!isInstalled) await run(installSql(schema));
     await requireRights(run, location);
     await requireTablesVersion(run, location);
-    if (isInstalled && (Number(functionsVersion) < FUNCTIONS_VERSION || hasOldParts === "t")) {
+    if (isInstalled && needsUpgrade === "t") {
       await run(installSql(schema)).catch((error: unknown) => {
         // The role may not upgrade. The old functions work, and a warning follows.
         if (isTemporary(error)) throw error;
@@ -123,6 +130,12 @@ async function inspect(run: Run, schema: string): Promise<Installed> {
   const text = `select ${schemaFactsSql(schema)}, '${quoted(schema)}.log'::regclass::oid`;
   const [json, logOid] = await run(text, "text", "integer");
   const facts = JSON.parse(String(json)) as SchemaFacts;
+  if (facts.lacksFunctions) {
+    throw new StoreRefusedError(
+      `The schema ${schema} has lost SQL functions of etask, which this role could not create. ` +
+        mendAdvice(schema),
+    );
+  }
   for (const warning of schemaWarnings(schema, facts)) {
     publish("etask:store:misconfigured", warning);
   }

@@ -2,13 +2,15 @@ import { systemClock } from "../../base/time/clock.ts";
 import { clientConfig } from "./client-config.ts";
 import { Connection } from "./connection.ts";
 import { postgresError } from "./failure.ts";
-import { type SchemaFacts, schemaFactsSql } from "./schema-warnings.ts";
+import { type SchemaFacts, schemaFactsSql, writersSql } from "./schema-warnings.ts";
 import { ALL_TABLES } from "./sql/tables.ts";
 import type { PostgresLocation } from "./url.ts";
 
 /** What a server says about itself and the store's tables, for people. */
 export interface PostgresReport extends SchemaFacts {
   readonly version: string;
+  /** The roles that may change tasks. */
+  readonly writers: readonly string[];
   /** Whether the server flushes to disk at all. */
   readonly fsync: boolean;
   readonly autovacuum: boolean;
@@ -31,7 +33,10 @@ export interface PostgresReport extends SchemaFacts {
 }
 
 /** The part of a report that needs no lock and no further connection. */
-export type PostgresState = Omit<PostgresReport, keyof SchemaFacts | "bytes" | "listens">;
+export type PostgresState = Omit<
+  PostgresReport,
+  keyof SchemaFacts | "bytes" | "listens" | "writers"
+>;
 
 /** A transaction that is still open. Only privileged roles see the age of another role's. */
 export interface OldestTransaction {
@@ -85,7 +90,8 @@ export async function reportPostgres(location: PostgresLocation): Promise<Postgr
   };
   try {
     const connection = await open("statements");
-    const text = `select ${STATE_SQL}::jsonb || ${SIZE}::jsonb || ${schemaFactsSql(schema)}::jsonb`;
+    const text = `select ${STATE_SQL}::jsonb || ${SIZE}::jsonb || ${schemaFactsSql(schema)}::jsonb
+      || jsonb_build_object('writers', ${writersSql(schema)})`;
     const [row] = await connection.runWithin({ text, values: [schema] }, connectTimeoutMs);
     const listens = await (listener
       ? open("listening").then(Boolean, () => false)

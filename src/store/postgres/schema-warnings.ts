@@ -1,13 +1,24 @@
 /** Non-fatal problems with a schema, for the log and for `etask doctor`. */
 import { firstFew } from "../../base/text/first-few.ts";
 import { addedSql, missingAdditionsSql } from "./sql/additions.ts";
-import { FUNCTIONS_VERSION, functionsVersionSql, UNTIMED_VERSION } from "./sql/install.ts";
+import {
+  FUNCTIONS_VERSION,
+  functionsVersionSql,
+  lacksFunctionsSql,
+  UNTIMED_VERSION,
+} from "./sql/install.ts";
+import { DEFINERS, hasOldRequestFunctionsSql } from "./sql/request-functions.ts";
 import { ALL_TABLES } from "./sql/tables.ts";
-import { DEFAULT_SCHEMA } from "./url.ts";
+import { DEFAULT_SCHEMA, quoted } from "./url.ts";
 
 /** What the catalog says about the schema of a store. */
 export interface SchemaFacts {
   readonly functionsVersion: number;
+  readonly lacksFunctions: boolean;
+  /** Functions that change tasks for any role, because PUBLIC may execute them unchecked. */
+  readonly openFunctions: readonly string[];
+  /** Our tables that have lost their keys. */
+  readonly unindexed: readonly string[];
   /** The additions that it lacks. */
   readonly missing: readonly string[];
   /** Tables that are not ours. */
@@ -23,18 +34,67 @@ export interface SchemaWarning {
 /** The expression for the {@link SchemaFacts} of `schema`, as JSON. */
 export function schemaFactsSql(schema: string): string {
   return `json_build_object('functionsVersion', ${functionsVersionSql(schema)},
+    'lacksFunctions', ${lacksFunctionsSql(schema)},
+    'openFunctions', array(select proname from ${definersSql(schema)}
+      and has_function_privilege('public', oid, 'execute')
+      and ${hasOldRequestFunctionsSql(quoted(schema))} order by 1),
+    'unindexed', array(select relname from ${tablesSql(schema)}
+      and not exists (select from pg_index where indrelid = pg_class.oid) order by 1),
     'missing', ${missingAdditionsSql(schema)},
     'otherTables', array(select tablename from pg_tables where schemaname = '${schema}'
       and tablename <> all('{${ALL_TABLES}}' || ${addedSql(schema, "table")})
       order by 1))`;
 }
 
+/**
+ * The expression for the roles that may change tasks, also as members of another, as `text[]`. It
+ * leaves out superusers. A role that may only call functions has their names in parentheses.
+ */
+export function writersSql(schema: string): string {
+  return `array(select coalesce(r.rolname, 'PUBLIC') || case when bool_or(g.name is null) then ''
+      else ' (' || string_agg(distinct g.name, ', ' order by g.name) || ')' end
+    from (select grantee, null as name
+      from (select coalesce(relacl, acldefault('r', relowner)) acl from ${tablesSql(schema)}) t,
+        aclexplode(acl) where privilege_type in ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')
+      union select 'pg_write_all_data'::regrole::oid, null
+      union select grantee, proname::text
+      from (select proname, coalesce(proacl, acldefault('f', proowner)) acl
+        from ${definersSql(schema)}) f, aclexplode(acl)
+      where grantee <> 0 or ${hasOldRequestFunctionsSql(quoted(schema))}
+    ) g left join pg_roles r on g.grantee <> 0 and pg_has_role(r.oid, g.grantee, 'member')
+    where r.oid is null or not r.rolsuper and r.rolname !~ '^pg_' group by r.rolname order by 1)`;
+}
+
+function tablesSql(schema: string): string {
+  return `pg_class where relnamespace = to_regnamespace('${quoted(schema)}')
+    and relname = any('{${ALL_TABLES}}' || ${addedSql(schema, "table")})`;
+}
+
+function definersSql(schema: string): string {
+  return `pg_proc where pronamespace = to_regnamespace('${quoted(schema)}')
+    and prosecdef and proname = any('{${DEFINERS}}')`;
+}
+
+/** How to upgrade or mend a schema. */
+export function mendAdvice(schema: string): string {
+  return (
+    "Restart etask after the schema's owner has run the output of: " +
+    `npx etask postgres sql --schema ${schema}`
+  );
+}
+
+/** Why a schema that was renamed cannot be used, and how to mend it. */
+export function renamedText(schema: string, formerName: string): string {
+  return (
+    `The schema ${schema} was renamed, and its SQL functions would read and change schema ` +
+    `${formerName}. ${mendAdvice(schema)}`
+  );
+}
+
 /** The warnings for a schema with these facts. */
 export function schemaWarnings(schema: string, facts: SchemaFacts): SchemaWarning[] {
   const warnings: SchemaWarning[] = [];
-  const advice =
-    "Restart etask after the schema's owner has run the output of: " +
-    `npx etask postgres sql --schema ${schema}`;
+  const advice = mendAdvice(schema);
   const lacks = `schema ${schema} lacks the SQL for ${facts.missing.join(" and ")}`;
   if (facts.functionsVersion < UNTIMED_VERSION) {
     warnings.push({
@@ -51,6 +111,19 @@ export function schemaWarnings(schema: string, facts: SchemaFacts): SchemaWarnin
         ? "this role could not upgrade it"
         : "a part was dropped, or another object has one of its names and must be renamed first";
     warnings.push({ problem: `${lacks}: ${why}`, advice });
+  }
+  if (facts.openFunctions.length > 0) {
+    const names = facts.openFunctions.map((name) => `${quoted(schema)}.${name}`).join(", ");
+    warnings.push({
+      problem: `every role that may use schema ${schema} can change tasks: PUBLIC may execute ${names}`,
+      advice,
+    });
+  }
+  if (facts.unindexed.length > 0) {
+    warnings.push({
+      problem: `tables in schema ${schema} have no indexes (${firstFew(facts.unindexed)})`,
+      advice: "Finish the restore of the schema: pg_restore --section=post-data creates them.",
+    });
   }
   if (facts.otherTables.length > 0) {
     const own = schema === DEFAULT_SCHEMA ? "etask_tasks" : DEFAULT_SCHEMA;

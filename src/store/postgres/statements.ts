@@ -36,9 +36,7 @@ const PROBE_PAUSE_MS = 250;
 const ANSWER_MS = 700;
 
 /** A statement, what it returns, and how it is tried. */
-export interface SqlRequest extends Omit<Statement, "isPrepared">, Shape {
-  /** For frequent statements: the text that a direct connection prepares, instead of `text`. */
-  readonly prepared?: string;
+export interface SqlRequest extends Statement, Shape {
   /** Default `read`. */
   readonly purpose?: PoolPurpose;
   /** Its answer confirms a write: it must be replicated, and is not repeated if it was sent. */
@@ -186,7 +184,7 @@ export class Statements {
   }
 
   async #try(request: SqlRequest, ms: number): Promise<Row[]> {
-    const { purpose = "read", isCommit = false, prepared, values = [] } = request;
+    const { purpose = "read", isCommit = false, values = [] } = request;
     let connection: Connection;
     try {
       const wakeMs = this.#wakesUntil - this.#runtime.clock.monotonic();
@@ -198,14 +196,14 @@ export class Statements {
     this.#hasConnected = true;
     const tag = this.#tags.get(connection) ?? this.#runtime.random.hex(8);
     this.#tags.set(connection, tag);
-    const isPrepared = connection.isDirect && prepared !== undefined;
-    const text = tagged(isPrepared ? prepared : request.text, tag);
+    const text = tagged(request.text, tag);
+    const prepared = request.prepared && tagged(request.prepared, tag);
     const sent: Sent = { tag, purpose, isCommit, connection, state: "awaited" };
     this.#sent.add(sent);
     const cancel = this.#limit(sent, request, ms);
     let rows: Row[];
     try {
-      rows = await connection.run({ text, values, isPrepared });
+      rows = await connection.run({ text, values, prepared });
     } catch (error) {
       this.#failed(sent, error);
       throw postgresError(this.#address, error, isCommit);

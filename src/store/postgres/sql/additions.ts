@@ -6,16 +6,17 @@
  */
 
 import { quoted } from "../url.ts";
-import { requestsSql } from "./requests.ts";
-import { viewsSql } from "./views.ts";
+import { requestRoutinesSql, requestsSql } from "./requests.ts";
+import { lookupsSql, viewsSql } from "./views.ts";
 
 /**
  * By the name that a warning uses: the SQL for the quoted schema `s`. Each object begins a line
  * with `create table|view|function|procedure ${s}.name`, without "or replace" or "if not exists".
+ * `routines` are its functions that name the schema. The column `mark` shows that it is ours.
  */
-const ADDITIONS: Readonly<Record<string, (s: string, schema: string) => string>> = {
-  views: viewsSql,
-  requests: requestsSql,
+const ADDITIONS = {
+  views: { all: viewsSql, routines: lookupsSql, mark: "tasks.store_key" },
+  requests: { all: requestsSql, routines: requestRoutinesSql, mark: "requests.xid" },
 };
 
 /** PL/pgSQL that creates the missing additions. */
@@ -24,6 +25,22 @@ export function additionsSql(schema: string): string {
     ({ sql, names }) => `if not ${namesInSql(schema)} && '{${names}}' then\n${sql}\nend if;\n`,
   );
   return blocks.join("");
+}
+
+/** PL/pgSQL that replaces or restores the functions of the installed additions. */
+export function replaceRoutinesSql(schema: string): string {
+  const blocks = additionsOf(schema).map(
+    ({ routines, isOurs }) =>
+      `if ${isOurs} then\n${routines.replace(/^create /gm, "create or replace ")}end if;\n`,
+  );
+  return blocks.join("");
+}
+
+/** The condition that an installed addition has lost a function. */
+export function lacksRoutinesSql(schema: string): string {
+  return additionsOf(schema)
+    .map(({ names, isOurs }) => `${isOurs} and not ${namesInSql(schema)} @> '{${names}}'`)
+    .join(" or ");
 }
 
 /** The expression for the names of the additions that `schema` lacks, as `text[]`. */
@@ -44,9 +61,14 @@ export function addedSql(schema: string, kind: "table" | "view"): string {
 }
 
 function additionsOf(schema: string) {
-  return Object.entries(ADDITIONS).map(([name, sqlFor]) => {
-    const sql = sqlFor(quoted(schema), schema);
-    return { name, sql, names: createdBy(sql, "table|view|function|procedure") };
+  return Object.entries(ADDITIONS).map(([name, { all, routines, mark }]) => {
+    const s = quoted(schema);
+    const sql = all(s);
+    const isOurs = `${namesInSql(schema)} @> '{${createdBy(sql, "table|view")}}' and exists (
+  select from pg_class c join pg_attribute a on a.attrelid = c.oid
+  where c.relnamespace = to_regnamespace('${s}') and c.relname || '.' || a.attname = '${mark}')`;
+    const names = createdBy(sql, "table|view|function|procedure");
+    return { name, sql, names, isOurs, routines: routines(s) };
   });
 }
 
@@ -54,7 +76,8 @@ function createdBy(sql: string, kinds: string): string[] {
   return sql.match(new RegExp(`(?<=^create (?:${kinds}) "\\w+"\\.)\\w+`, "gm")) ?? [];
 }
 
-function namesInSql(schema: string): string {
+/** The expression for the names of all objects in `schema`. */
+export function namesInSql(schema: string): string {
   const oid = `to_regnamespace('${quoted(schema)}')`;
   return `array(select relname from pg_class where relnamespace = ${oid}
   union all select typname from pg_type where typnamespace = ${oid}

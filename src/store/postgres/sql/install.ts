@@ -9,11 +9,19 @@
  * - No table or index changes. That would need a lock, behind which all other statements queue.
  * - New tables, views and functions get the owner and the grants of the existing ones.
  * - The marker row keeps its version, which the previous release requires.
+ *
+ * The same statement restores lost functions, and mends those of a schema that was renamed.
  */
 import { channelOf, quoted } from "../url.ts";
-import { addedSql, additionsSql } from "./additions.ts";
+import {
+  addedSql,
+  additionsSql,
+  lacksRoutinesSql,
+  namesInSql,
+  replaceRoutinesSql,
+} from "./additions.ts";
 import { readingSql } from "./reading.ts";
-import { replaceRequestFunctionsSql } from "./request-functions.ts";
+import { hasOldRequestFunctionsSql } from "./request-functions.ts";
 import { ALL_TABLES, firstRowsSql, MARKER_TABLE, tablesSql } from "./tables.ts";
 import { replaceViewSql } from "./views.ts";
 import { LOCK_CLASS, writingSql } from "./writing.ts";
@@ -37,6 +45,26 @@ export function functionsVersionSql(schema: string): string {
     where n.nspname = '${schema}' and p.proname = 'functions_version'), 1)`;
 }
 
+/** The expression for the other schema that the functions of a renamed one name; else null. */
+export function formerNameSql(schema: string): string {
+  return `(select min(former) from pg_proc,
+      substring(prosrc from '"([a-z0-9_]+)"[.]${MARKER_TABLE}') former
+    where pronamespace = to_regnamespace('${quoted(schema)}') and former <> '${schema}'
+      and proname = any('{${functionNames(schema)}}') and ${hasTablesSql(schema)})`;
+}
+
+/** The condition that `schema` has lost a function without which the store does not work. */
+export function lacksFunctionsSql(schema: string): string {
+  return `(${functionsVersionSql(schema)} = ${FUNCTIONS_VERSION}
+    and not ${namesInSql(schema)} @> '{${functionNames(schema)}}')`;
+}
+
+/** The condition that a function of `schema` is outdated or lost. */
+export function needsFunctionsSql(schema: string): string {
+  return `(${functionsVersionSql(schema)} < ${FUNCTIONS_VERSION} or ${lacksFunctionsSql(schema)}
+    or ${hasOldRequestFunctionsSql(quoted(schema))} or ${lacksRoutinesSql(schema)})`;
+}
+
 /** The SQL that creates or upgrades a store in `schema`, and with `role` lets that role use it. */
 export function installSql(schema: string, role?: string): string {
   const s = quoted(schema);
@@ -49,8 +77,9 @@ if to_regnamespace('${s}') is null then create schema ${s}; end if;
 ${refuseTakenNamesSql(schema)}${tablesSql(s)}${firstRowsSql(s)}
 elsif ${functionsVersionSql(schema)} > ${FUNCTIONS_VERSION} then return;
 end if;
-if ${functionsVersionSql(schema)} < ${FUNCTIONS_VERSION} then${functionsSql(schema)}end if;
-${additionsSql(schema)}${replaceViewSql(s)}${replaceRequestFunctionsSql(s)}
+if ${needsFunctionsSql(schema)} or ${formerNameSql(schema)} is not null then
+${functionsSql(schema)}${replaceRoutinesSql(schema)}end if;
+${additionsSql(schema)}${replaceViewSql(s)}
 ${copyRightsSql(s)}end $install$;
 ${role === undefined ? "" : grantsSql(schema, quoted(role))}`;
 }
@@ -63,12 +92,15 @@ as $$ select ${FUNCTIONS_VERSION} $$;
 `;
 }
 
+function functionNames(schema: string): string {
+  return String(functionsSql(schema).match(/(?<=^create or replace \w+ "\w+"\.)\w+/gm));
+}
+
 /** A first installation must not replace a function of somebody else. */
 function refuseTakenNamesSql(schema: string): string {
-  const created = functionsSql(schema).matchAll(/^create or replace \w+ "\w+"\.(\w+)/gm);
   return `select proname into found_name from pg_proc
 where pronamespace = to_regnamespace('${quoted(schema)}')
-  and proname = any('{${[...created].map(([, name]) => name).join()}}');
+  and proname = any('{${functionNames(schema)}}');
 if found then
   raise 'function "%" already exists', found_name using errcode = 'duplicate_function';
 end if;
@@ -78,12 +110,12 @@ end if;
 /** The tables, views and routines in a schema, with the rule by which each gets its grants. */
 function objectsSql(s: string): string {
   return `select 'table ' || oid::regclass as name,
-    case relkind when 'v' then 'view' else 'table' end as kind
+    case relkind when 'v' then 'view' else 'table' end as kind, null::aclitem[] as acl
   from pg_class where relnamespace = to_regnamespace('${s}') and relkind in ('r', 'v')
   union all select 'routine ' || oid::regprocedure,
     case when prosecdef then 'definer' when provolatile = 'i'
       or prorettype in (select reltype from pg_class where relkind = 'v') then 'open'
-      else 'routine' end
+      else 'routine' end, proacl
   from pg_proc where pronamespace = to_regnamespace('${s}')`;
 }
 
@@ -92,10 +124,11 @@ function copyRightsSql(s: string): string {
   return `
 -- What is new gets the owner and the grants of the rest. A function that runs as its owner is only
 -- for roles that may write anyway. Those that are pure or only filter a view are for all, because
--- readers of views call them.
+-- readers of views call them. What default privileges have granted on a new function is revoked.
 select c.relowner::regrole into found_name from pg_class c where ${entries};
 execute 'alter domain ${s}.untimed owner to ' || found_name;
-for added in select o.name, array(
+for added in select o.name, (select string_agg(', ' || a.grantee::regrole::text, '')
+  from aclexplode(o.acl) a where a.grantee not in (0, found_name::regrole::oid)) as defaults, array(
   select format('grant %s on %s to %s', privilege, o.name,
     coalesce(nullif(grantee, 0)::regrole::text, 'public'))
   from (
@@ -105,11 +138,13 @@ for added in select o.name, array(
     union all select 'EXECUTE', a.grantee
     from pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
     where p.oid = '${s}.lock()'::regprocedure and o.kind = 'routine'
+      and (a.grantee = 0 or 'routine ' || p.oid::regprocedure = any(known)
+        or has_table_privilege(a.grantee, '${s}.entries'::regclass, 'insert'))
     union all select 'EXECUTE', 0 where o.kind = 'open') g(privilege, grantee)) as grants
   from (${objectsSql(s)}) o where o.name <> all(known)
 loop
-  execute format('alter %s owner to %s; revoke all on %1$s from public; %3$s',
-    added.name, found_name, array_to_string(added.grants, ';'));
+  execute format('alter %s owner to %s; revoke all on %1$s from public%3$s; %4$s',
+    added.name, found_name, added.defaults, array_to_string(added.grants, ';'));
 end loop;
 `;
 }

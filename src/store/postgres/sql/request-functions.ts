@@ -58,29 +58,37 @@ const EXCLUSIVE =
 const AS_OWNER = "language sql security definer set search_path = pg_catalog, pg_temp";
 const INVALID = "using errcode = 'invalid_parameter_value'";
 
-/** The functions in the schema `s`, a quoted name. */
+/** The functions that run as their owner, and so let a role change tasks. */
+export const DEFINERS: readonly string[] = ["enqueue", "signal_or_start", "signal", "cancel"];
+
+/**
+ * The functions in the schema `s`, a quoted name. A body that is no string follows a renamed
+ * schema, so each of {@link DEFINERS} can tell `request` which schema was really called.
+ */
 export function requestFunctionsSql(s: string): string {
+  // Such a body is bound with the installer's search_path.
+  const object = "pg_catalog.jsonb_build_object";
+  const request = (op: string) => `${s}.request('${op} ' || '${s}'::regnamespace::text`;
   return `${idSql(s)}${checkedSql(s)}
 create function ${s}.enqueue(name text, input jsonb = null, options jsonb = null)
-returns text ${AS_OWNER} as $$
-  select ${s}.request('enqueue', jsonb_build_object('name', name,
-    'id', coalesce(options->>'id', concat(options->>'idPrefix', ${s}.request_id()))),
-    input, null, options, '{${START},idPrefix,throttle,debounce}') $$;
+returns text ${AS_OWNER}
+  return ${request("enqueue")}, ${object}('name', name,
+    'id', coalesce(options->>'id', pg_catalog.concat(options->>'idPrefix', ${s}.request_id()))),
+    input, null, options, '{${START},idPrefix,throttle,debounce}');
 
 create function ${s}.signal_or_start(name text, input jsonb, signal text, value jsonb,
-  options jsonb) returns text ${AS_OWNER} as $$
-  select ${s}.request('signalOrStart',
-    jsonb_build_object('name', name, 'id', options->'id', 'signal', signal),
-    input, value, options, '{${START},signalId}') $$;
+  options jsonb) returns text ${AS_OWNER}
+  return ${request("signalOrStart")},
+    ${object}('name', name, 'id', options->'id', 'signal', signal),
+    input, value, options, '{${START},signalId}');
 
 create function ${s}.signal(id text, signal text, value jsonb = null, options jsonb = null)
-returns text ${AS_OWNER} as $$
-  select ${s}.request('signal', jsonb_build_object('id', id, 'signal', signal),
-    null, value, options, '{id,by,reason}') $$;
+returns text ${AS_OWNER}
+  return ${request("signal")}, ${object}('id', id, 'signal', signal),
+    null, value, options, '{id,by,reason}');
 
-create function ${s}.cancel(id text, options jsonb = null) returns text ${AS_OWNER} as $$
-  select ${s}.request('cancel', jsonb_build_object('id', id),
-    null, null, options, '{by,reason,grace}') $$;
+create function ${s}.cancel(id text, options jsonb = null) returns text ${AS_OWNER}
+  return ${request("cancel")}, ${object}('id', id), null, null, options, '{by,reason,grace}');
 `;
 }
 
@@ -93,10 +101,30 @@ export function hasOldRequestFunctionsSql(s: string): string {
         1) < ${VERSION})`;
 }
 
-/** PL/pgSQL that replaces such functions in place, so that they keep their owner and grants. */
-export function replaceRequestFunctionsSql(s: string): string {
-  const replaced = requestFunctionsSql(s).replace(/^create /gm, "create or replace ");
-  return `if ${hasOldRequestFunctionsSql(s)} then${replaced}end if;\n`;
+/**
+ * PL/pgSQL that refuses a call of a renamed schema, and one that only PUBLIC's right allows, as
+ * after a restore without grants. `current_user` is the owner here, so the session's role counts.
+ */
+function admitSql(s: string): string {
+  return `
+  if called_schema::regnamespace::oid <> coalesce(to_regnamespace('${s}')::oid, 0) then
+    raise 'The schema % was renamed, and its functions still use schema %.', called_schema, '${s}'
+      using errcode = 'object_not_in_prerequisite_state', hint =
+      'Let its owner run the output of: npx etask postgres sql --schema ' || called_schema;
+  end if;
+  if not has_table_privilege(caller, '${s}.entries'::regclass, 'insert') then
+    select p.oid::regproc into field
+    from pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
+    where p.pronamespace = '${s}'::regnamespace and p.prosecdef
+      and p.proname = replace(op, 'OrStart', '_or_start')::name
+    group by p.oid having bool_or(a.grantee = 0)
+      and not bool_or(a.grantee <> 0 and pg_has_role(caller, a.grantee, 'usage'));
+    if found then
+      raise 'permission denied for function %: a grant to PUBLIC is not enough', field
+        using errcode = 'insufficient_privilege', hint = format(
+        'If this role may change tasks, run: GRANT EXECUTE ON FUNCTION %s TO %I', field, caller);
+    end if;
+  end if;`;
 }
 
 function idSql(s: string): string {
@@ -123,7 +151,10 @@ function checkedSql(s: string): string {
 create function ${s}.request(op text, target jsonb, input jsonb, value jsonb, options jsonb,
   known text[]) returns text language plpgsql as $$
 declare field text; given jsonb; expected text; pair text[]; bytes bytea;
+  called_schema text := substring(op from ' (.*)');
+  caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
 begin
+  op := split_part(op, ' ', 1);${admitSql(s)}
   options := jsonb_strip_nulls(coalesce(options, '{}'));
   for field, given in select * from jsonb_each(target || case
     when jsonb_typeof(options) <> 'object' then jsonb_build_object('options', options)

@@ -30,7 +30,12 @@ create table ${s}.requests (
   value bytea not null
 ) ${BUSY};
 create index on ${s}.requests (xid);
+${requestRoutinesSql(s)}`;
+}
 
+/** The functions among them. */
+export function requestRoutinesSql(s: string): string {
+  return `
 create function ${s}.leave_request(subject text, value bytea) returns void language plpgsql as $$
 begin
   insert into ${s}.requests (subject, value) values (subject, value);

@@ -30,16 +30,25 @@ const TASKS_VERSION = 2;
 
 /** The views and their functions. `s` is the quoted schema. */
 export function viewsSql(s: string): string {
+  return `${parseRecordSql(s)}${tasksSql(s)}${stepsSql(s)}${schedulesSql(s)}${lookupsSql(s)}`;
+}
+
+/**
+ * The functions that filter the views. Their bodies are no strings, so they follow a renamed schema
+ * as the views do. Older PL/pgSQL takes such a body only through EXECUTE.
+ */
+export function lookupsSql(s: string): string {
   const key = (text: string) => `convert_to(${text}, 'UTF8')`;
   const steps = (start: string, end: string) => `select * from ${s}.steps
   where task_id = $1 and store_key >= ${key(start)} and store_key < ${key(end)}`;
-  return `${parseRecordSql(s)}${tasksSql(s)}${stepsSql(s)}${schedulesSql(s)}
+  return `execute $lookups$
 create function ${s}.task(text) returns setof ${s}.tasks language sql stable rows 1 ${PINNED}
-as $$ select * from ${s}.tasks where store_key = ${key("'task/' || $1 || '#spec'")} $$;
+begin atomic select * from ${s}.tasks where store_key = ${key("'task/' || $1 || '#spec'")}; end;
 
 create function ${s}.task_steps(text) returns setof ${s}.steps language sql stable rows 10 ${PINNED}
-as $$ ${steps("'step/' || $1 || '#'", "'step/' || $1 || '%'")}
-  union all ${steps("'task/' || $1 || '/'", "'task/' || $1 || '0'")} $$;
+begin atomic ${steps("'step/' || $1 || '#'", "'step/' || $1 || '%'")}
+  union all ${steps("'task/' || $1 || '/'", "'task/' || $1 || '0'")}; end;
+$lookups$;
 `;
 }
 
