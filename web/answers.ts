@@ -9,18 +9,10 @@ import { useEffect, useState } from "preact/hooks";
 import { type DashboardAnswers, DashboardError } from "../src/client/index.ts";
 import { client, lost, past, readSession } from "./state.ts";
 
-/** Whether the tab has been hidden for a while, and so is to hold no connection. */
+/** Whether the tab is hidden, and so is to hold no connection. */
 export const hidden = signal(document.hidden);
-let hiding: ReturnType<typeof setTimeout> | undefined;
-const HIDDEN_MS = 10_000;
 document.addEventListener("visibilitychange", () => {
-  clearTimeout(hiding);
-  if (!document.hidden) hidden.value = false;
-  else {
-    hiding = setTimeout(() => {
-      hidden.value = true;
-    }, HIDDEN_MS);
-  }
+  hidden.value = document.hidden;
 });
 
 type Name = keyof DashboardAnswers;

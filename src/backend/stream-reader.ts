@@ -35,7 +35,7 @@ import {
   streamFloor,
 } from "../task/stream-records.ts";
 import { StreamCursor } from "./stream-cursor.ts";
-import { StreamSubscription, type StreamWatch } from "./stream-watch.ts";
+import { StreamSubscription, StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
 
 /** A reader's pages grow while they are smaller than this. */
@@ -48,6 +48,14 @@ export interface StreamReaderDeps {
   readonly streams: StreamWatch;
   readonly waiters: Waiters;
   readonly coder: Coder;
+}
+
+/** For reading the streams of a task from a view of the store in which it has ended. */
+export function readingFrom(
+  past: Store,
+  { streams, waiters, coder }: StreamReaderDeps,
+): StreamReaderDeps {
+  return { streams: new StreamWatch(past, streams.runtime), waiters, coder };
 }
 
 /** The events of a stream, and then how its task has ended. */

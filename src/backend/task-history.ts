@@ -1,10 +1,15 @@
 /** What a task was after each of its last changes, as far as the store's history reaches back. */
 import type { Clock } from "../base/time/clock.ts";
+import { PastStore } from "../store/past-store.ts";
+import { keyRange } from "../store/range.ts";
 import { replay } from "../store/replay.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
-import { taskRange } from "../task/keys/keyspace.ts";
-import { joinTask, readTask } from "../task/read/task-reader.ts";
+import { HistoryLostError } from "../store/store-errors.ts";
+import { taskKey, taskRange } from "../task/keys/keyspace.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
+import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
+import { isFinal } from "../task/records/state.ts";
 
 /** A store may have to look through all changes of this time to find those of one task. */
 const REVISIONS_MAX = 200_000;
@@ -41,6 +46,36 @@ export async function replayTask(
     changes: changesOf(entries, events),
     complete: after === 0 || task.specRevision > after,
   };
+}
+
+/** A task and the store, as they were when it ended. */
+export interface PastEnd {
+  readonly task: StoredTask;
+  readonly store: Store;
+}
+
+/** The last removed task with this id, if it had ended and the store's history still has it. */
+export async function endOfRemoved(
+  present: Store,
+  clock: Clock,
+  id: string,
+): Promise<PastEnd | undefined> {
+  const at = (revision: Revision) => new PastStore(present, async () => revision);
+  const until = await currentRevision(present);
+  const asked = { after: Math.max(0, until - REVISIONS_MAX), until, silenceMs: SILENCE_MS };
+  try {
+    const { events } = await replay(present, clock, keyRange(taskKey(id, "spec")), asked);
+    const removal = events.findLast(({ type }) => type === "delete");
+    const last = removal && (await readTask(at(removal.modRevision - 1), id));
+    if (!last?.state || !isFinal(last.state.state)) return undefined;
+    // A removal may take several commits, and the first ones delete what belongs to the task.
+    const store = at(last.stateRevision);
+    const task = await readTask(store, id);
+    return task && { task, store };
+  } catch (error) {
+    if (error instanceof HistoryLostError) return undefined;
+    throw error;
+  }
 }
 
 /** One view at a time: a handler may have said a hundred thousand times how far it is. */

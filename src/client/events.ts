@@ -17,19 +17,41 @@ export function checkClientOptions(what: string, given: object, known: readonly 
 const RETRY_MS_MAX = 10_000;
 const RETRY_MS_FIRST = 500;
 const LASTED_MS = 2_000;
+const POLL_MS = 5_000;
+/** Older servers do not end a poll, so the client does, this long after its first event. */
+const OLD_POLL_MS = 1_000;
+
+/** Opens a connection. For a poll, it asks the server to send what it has now, and to end. */
+export type Connect = (signal: AbortSignal, isPoll: boolean) => Promise<Response>;
+
+/** What is needed of a browser's `document`. */
+interface Page extends EventTarget {
+  readonly visibilityState: string;
+}
 
 /**
  * The data of all events, from one connection after the other, until `signal` aborts. `connect`
  * opens a connection, and `isFinal` decides whether an error makes further tries pointless. A
  * server may close a connection that has delivered something; this does not count as a loss.
+ *
+ * Over HTTP/1.1, all tabs of a browser share six connections to a host. So a page polls while it
+ * is hidden, and always unless it `mayHold` a connection. The change between the two waits for no
+ * timer, because browsers delay those of hidden tabs.
  */
 export async function* followEvents(
-  connect: () => Promise<Response>,
+  connect: Connect,
   isFinal: (error: unknown) => boolean,
   { signal, onLost }: FollowOptions,
+  mayHold = true,
 ): AsyncGenerator<string, void> {
+  const { document: page } = globalThis as { document?: Page };
   let pauseMs = RETRY_MS_FIRST;
   while (!signal?.aborted) {
+    const isPoll = page !== undefined && (page.visibilityState === "hidden" || !mayHold);
+    const round = new AbortController();
+    const end = () => round.abort();
+    signal?.addEventListener("abort", end);
+    page?.addEventListener("visibilitychange", end);
     let hasYielded = false;
     // After a routine end the next connection follows at once, or live text would stall.
     let hasLasted = false;
@@ -37,46 +59,55 @@ export async function* followEvents(
       hasLasted = true;
     }, LASTED_MS);
     try {
-      for await (const data of eventsIn(await connect())) {
-        if (signal?.aborted) return;
-        hasYielded = true;
-        pauseMs = RETRY_MS_FIRST;
-        yield data;
+      try {
+        for await (const data of eventsIn(await connect(round.signal, isPoll), isPoll)) {
+          if (signal?.aborted) return;
+          hasYielded = true;
+          pauseMs = RETRY_MS_FIRST;
+          yield data;
+        }
+        if (!hasYielded) throw new Error("The connection was closed.");
+        if (hasLasted && !isPoll) continue;
+      } catch (error) {
+        if (round.signal.aborted) continue;
+        if (isFinal(error)) throw error;
+        onLost?.(error as Error);
       }
-      if (!hasYielded) throw new Error("The connection was closed.");
-      if (hasLasted) continue;
-    } catch (error) {
-      if (signal?.aborted) return;
-      if (isFinal(error)) throw error;
-      onLost?.(error as Error);
+      await pause(Math.max(pauseMs, isPoll ? POLL_MS : 0), round.signal);
+      pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX);
     } finally {
       clearTimeout(timer);
+      signal?.removeEventListener("abort", end);
+      page?.removeEventListener("visibilitychange", end);
     }
-    await pause(pauseMs, signal);
-    pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX);
   }
 }
 
-function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+function pause(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, ms);
     const end = () => {
       clearTimeout(timer);
       resolve();
     };
-    signal?.addEventListener("abort", end, { once: true });
+    if (signal.aborted) end();
+    else signal.addEventListener("abort", end);
   });
 }
 
 /** Parses server-sent events: https://html.spec.whatwg.org/multipage/server-sent-events.html */
-async function* eventsIn(response: Response): AsyncGenerator<string, void> {
+async function* eventsIn(response: Response, isPoll: boolean): AsyncGenerator<string, void> {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  const close = () => reader?.cancel().catch(() => {});
+  const mustClose = isPoll && !response.headers.has("etask-polls");
+  let timer: ReturnType<typeof setTimeout> | undefined;
   let rest = "";
   let data: string[] = [];
   try {
     for (;;) {
       const { done, value } = (await reader?.read()) ?? { done: true, value: undefined };
       if (done) return;
+      if (mustClose) timer ??= setTimeout(close, OLD_POLL_MS);
       // Only CR and LF end a line. A CR at the very end may be the first half of a CRLF.
       const lines = (rest + value).split(/\r\n|\n|\r(?!$)/);
       rest = lines.pop() ?? "";
@@ -88,6 +119,7 @@ async function* eventsIn(response: Response): AsyncGenerator<string, void> {
       }
     }
   } finally {
-    await reader?.cancel().catch(() => {});
+    clearTimeout(timer);
+    await close();
   }
 }

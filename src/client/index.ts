@@ -32,7 +32,7 @@ import type {
   TaskQuery,
   WorkerList,
 } from "./contract.ts";
-import { checkClientOptions, type FollowOptions, followEvents } from "./events.ts";
+import { type Connect, checkClientOptions, type FollowOptions, followEvents } from "./events.ts";
 import { type FollowFromOptions, readerOfFrames, type StreamFrame } from "./followed-stream.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
 import type { TreeAnswer } from "./tree-answer.ts";
@@ -181,13 +181,13 @@ export class DashboardClient {
   ): AsyncGenerator<Followed, void> {
     checkClientOptions("follow", options, ["signal", "onLost"]);
     const { signal } = options;
-    const init = { headers: { accept: "text/event-stream" }, ...(signal && { signal }) };
+    const headers = { accept: "text/event-stream" };
     // Servers end streams routinely. The caller is to notice neither repeated answers nor lines.
     const queries = looks.map(([, query]) => query);
     const known = new Map<number, string>();
-    const connect = () => {
+    const connect: Connect = (signal, isPoll) => {
       const look = looks.map(([name], index) => `${name}?${textOf(queries[index])}`);
-      return this.#send("follow", { look }, init);
+      return this.#send("follow", { look, poll: isPoll ? 1 : undefined }, { headers, signal });
     };
     const onLost = (why: Error) => {
       known.clear();
@@ -224,8 +224,9 @@ export class DashboardClient {
   }
 
   async *#frames<Chunk>(id: string, name: string, options: FollowFromOptions) {
-    let { after, signal = null } = options;
-    const connect = () => this.#send("stream", { id, name, after }, { signal });
+    let { after } = options;
+    const connect: Connect = (signal, isPoll) =>
+      this.#send("stream", { id, name, after, poll: isPoll ? 1 : undefined }, { signal });
     for await (const data of followEvents(connect, isFinal, options)) {
       const frame = JSON.parse(data) as StreamFrame<Chunk> | Refusal;
       if ("cursor" in frame) after = frame.cursor;

@@ -66,7 +66,10 @@ async function* valuesOf(
     },
     onUpdate: (value) => {
       if (params.has("list")) updates.length = 0;
-      else if ("cursor" in value) params.set("after", String(value.cursor));
+      else {
+        params.set("seen", "1");
+        if ("cursor" in value) params.set("after", String(value.cursor));
+      }
       isFull = updates.push(value) >= UPDATES_MAX;
       if (isFull) leave();
       wake();

@@ -2,7 +2,7 @@
  * One connection for all tasks that a page follows: over HTTP/1.1, browsers have six to a server,
  * and the page needs some of them for everything else.
  */
-import { followEvents } from "./events.ts";
+import { type Connect, followEvents } from "./events.ts";
 import type { FollowedTask, FollowedTasks, NotFollowed } from "./feed-answers.ts";
 import type { StreamFrame } from "./followed-stream.ts";
 
@@ -27,6 +27,8 @@ interface FeedEvent {
 
 /** Proxies accept headers of up to 8 KiB. */
 const TOKENS_LENGTH_MAX = 6_000;
+/** A page whose tokens need more connections than this polls for the rest. */
+const HELD_MAX = 2;
 
 class Refused extends Error {
   readonly refusal: NotFollowed;
@@ -82,14 +84,16 @@ class TaskStreams {
         length = follower.token.length;
       }
     }
-    for (const group of groups) void this.#follow(group, this.#stop.signal);
+    for (const [index, group] of groups.entries()) void this.#follow(group, index < HELD_MAX);
   }
 
-  async #follow(group: readonly Follower[], signal: AbortSignal): Promise<void> {
+  async #follow(group: readonly Follower[], mayHold: boolean): Promise<void> {
+    const { signal } = this.#stop;
     let asked = group;
-    const connect = async () => {
+    const connect: Connect = async (signal, isPoll) => {
       asked = group.filter((each) => this.#followers.has(each));
-      const authorization = `Bearer ${asked.map(({ token }) => token).join(" ")}`;
+      const tokens = asked.map(({ token }) => (isPoll ? polling(token) : token));
+      const authorization = `Bearer ${tokens.join(" ")}`;
       const headers = { accept: "text/event-stream", authorization };
       const response = await fetch(this.#url, { headers, signal });
       if (response.ok) return response;
@@ -102,7 +106,7 @@ class TaskStreams {
       for (const each of asked) if (this.#followers.has(each)) each.lost(why);
     };
     try {
-      for await (const data of followEvents(connect, isFinal, { signal, onLost })) {
+      for await (const data of followEvents(connect, isFinal, { signal, onLost }, mayHold)) {
         // The next connection has taken over, from the cursors as they were then.
         if (signal.aborted) return;
         const event = JSON.parse(data) as FollowedTask | FeedEvent;
@@ -125,13 +129,18 @@ class TaskStreams {
     const follower = asked[of];
     const value = task ?? list ?? stream;
     const text = JSON.stringify(value ?? refused);
-    if (!follower || !this.#followers.has(follower) || this.#followers.get(follower) === text)
-      return;
+    if (!follower || !(value ?? refused) || !this.#followers.has(follower)) return;
+    if (this.#followers.get(follower) === text) return;
     this.#followers.set(follower, text);
     if (value) follower.onUpdate(value);
     if (refused) follower.refused(refused);
     if (refused || task?.ended || stream?.type === "end") this.leave(follower);
   }
+}
+
+/** A token has one dot, and a second one before its query. */
+function polling(token: string): string {
+  return `${token}${token.split(".").length > 2 ? "&" : "."}poll=1`;
 }
 
 const streams = new Map<string, TaskStreams>();

@@ -32,6 +32,9 @@ function streamHeaders(isWatched: boolean): Record<string, string> {
     "content-type": "text/event-stream; charset=utf-8",
     "cache-control": "no-cache, no-transform",
     "x-accel-buffering": "no",
+    // Tells clients that this server ends a poll by itself.
+    "etask-polls": "1",
+    "access-control-expose-headers": "etask-polls",
     // A closing server would still answer the next request on a connection that was kept alive.
     ...(!isWatched && { connection: "close" }),
   };
@@ -151,19 +154,19 @@ export function shortLived<Value>(
 /**
  * The answer to each of `looks`, and again whenever it changes: `{ look, answer }` with the index
  * of the look, or `{ look, refused }`. Even a watched stream ends after some minutes, so that
- * rights are checked again when the client reconnects.
+ * rights are checked again when the client reconnects. With an `ms` of 0, each is answered once.
  */
 export async function* liveAnswers(
   looks: readonly ((signal: AbortSignal) => Promise<Viewed>)[],
   clock: Clock,
   signal: AbortSignal,
-  isWatched: boolean,
+  ms: number,
 ): AsyncGenerator<string, void> {
   const known: string[] = [];
   const sent: string[] = [];
   const rests = looks.map(() => 0);
-  const endsAt = clock.monotonic() + lifeMs(isWatched);
-  while (!signal.aborted && clock.monotonic() < endsAt) {
+  const endsAt = clock.monotonic() + ms;
+  while (!signal.aborted) {
     const asked = looks.map((look, n) => {
       const rest = rests[n] ?? 0;
       rests[n] = rest - 1;
@@ -183,6 +186,7 @@ export async function* liveAnswers(
       if (fault) publish("etask:loop:failed", { loop: "dashboard", error: fault });
       yield `{"look":${look},"${as}":${text}}`;
     }
+    if (clock.monotonic() >= endsAt) return;
     await clock.sleep(TICK_MS, signal).catch(() => {});
   }
 }

@@ -113,6 +113,8 @@ async function send(answer: Response, response: ServerResponse): Promise<void> {
   const headers = Object.fromEntries(answer.headers);
   // HTTP/2 has no such header, and Node warns about it.
   if ("stream" in response) delete headers.connection;
+  // Middleware may have named the request headers on which its own response headers depend.
+  if (headers.vary) headers.vary = [response.getHeader("vary") ?? [], headers.vary].flat().join();
   const head = { ...headers, ...(cookies[0] && { "set-cookie": cookies }) };
   response.writeHead(answer.status, head);
   if (!answer.body) {

@@ -79,7 +79,7 @@ export class Responder {
     if (name.includes(".")) return this.#operate(name, request, visitor);
     if (name === "session") return json(JSON.stringify(await this.#session(visitor)));
     if (name === "stream") return this.#stream(request, visitor, isWatched);
-    if (name === "follow") return this.#follow(searchParams.getAll("look"), visitor, isWatched);
+    if (name === "follow") return this.#follow(searchParams, visitor, isWatched);
     return json(
       (await this.#viewer.look(queryOf(name, searchParams, visitor), request.signal)).text,
     );
@@ -88,7 +88,8 @@ export class Responder {
   /**
    * Streams everything that a page shows over one connection, because browsers limit their number.
    */
-  #follow(asked: readonly string[], visitor: Visitor, isWatched: boolean): Promise<Response> {
+  #follow(params: URLSearchParams, visitor: Visitor, isWatched: boolean): Promise<Response> {
+    const asked = params.getAll("look");
     if (asked.length === 0 || asked.length > READS_MAX) {
       throw new InvalidOptionsError(
         `look must be given 1 to ${READS_MAX} times, such as look=overview; got ${asked.length}.`,
@@ -106,7 +107,8 @@ export class Responder {
         return viewed;
       };
     });
-    const source: LiveSource = (signal) => liveAnswers(looks, clock, signal, isWatched);
+    const ms = params.has("poll") ? 0 : lifeMs(isWatched);
+    const source: LiveSource = (signal) => liveAnswers(looks, clock, signal, ms);
     return this.#connections.serve(async () => source, isWatched);
   }
 
@@ -120,6 +122,7 @@ export class Responder {
       id,
       name: query.get("name") ?? "",
       after: cursorIn(request),
+      follow: !query.has("poll"),
       admit: ({ value: { createRevision } }) => {
         if (createRevision !== task.createRevision) throw new TaskNotFoundError(id);
       },

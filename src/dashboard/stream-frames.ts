@@ -1,22 +1,30 @@
 /** A task's stream over HTTP, for the dashboard and for the task feed. */
 
 import type { App } from "../app/app.ts";
-import { streamReader } from "../backend/stream-reader.ts";
+import { readingFrom, streamReader } from "../backend/stream-reader.ts";
 import { onAbort } from "../base/async/aborted.ts";
 import { createDeferred } from "../base/async/deferred.ts";
 import { systemClock } from "../base/time/clock.ts";
 import type { NotFollowed } from "../client/feed-answers.ts";
 import type { StreamFrame } from "../client/followed-stream.ts";
 import { whileAvailable } from "../diagnosis/availability.ts";
+import type { Store } from "../store/store.ts";
 import type { Located } from "../task/read/locate-task.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import type { LiveSource, SentEvent } from "./live.ts";
+
+/** A poll ends even if its task's request still waits. The next one continues at its cursor. */
+const POLL_MS_MAX = 3_000;
 
 /** The stream that a request asks for. */
 export interface AskedStream {
   readonly id: string;
   readonly name: string;
   readonly after: string | null;
+  /** Whether to wait for events that are not stored yet. */
+  readonly follow: boolean;
+  /** The store at the task's end, to be read instead of the present. */
+  readonly past?: Store;
   /** Throws unless the sender may read this task. No later task with its id is read. */
   readonly admit: (found: Located<StoredTask>) => void;
   /** Throws unless the sender may read this chunk. */
@@ -25,10 +33,15 @@ export interface AskedStream {
 
 /** `open`, the events after the cursor, and `end` once the task has ended. */
 export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFrame> {
-  return async function* (signal) {
+  return async function* (given) {
+    const late = new AbortController();
+    const cancel = asked.follow ? undefined : systemClock.after(POLL_MS_MAX, () => late.abort());
+    const signal = AbortSignal.any([given, late.signal]);
     const opened = createDeferred<StoredTask>();
-    const options = { signal, ...(asked.after && { after: asked.after }) };
-    const reader = streamReader(app.services.parts, asked.id, asked.name, options, (found) => {
+    const options = { signal, follow: asked.follow, ...(asked.after && { after: asked.after }) };
+    const { parts } = app.services;
+    const deps = asked.past ? readingFrom(asked.past, parts) : parts;
+    const reader = streamReader(deps, asked.id, asked.name, options, (found) => {
       asked.admit(found);
       opened.resolve(found.value);
     });
@@ -46,6 +59,7 @@ export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFra
       }
       if (reader.ended && !signal.aborted) yield { type: "end", state: reader.ended };
     } finally {
+      cancel?.();
       forget();
       close();
     }

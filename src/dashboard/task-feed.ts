@@ -20,6 +20,7 @@ import { requireId } from "../task/keys/names.ts";
 import { requireTag } from "../task/tags.ts";
 import { assetAnswer } from "./assets.ts";
 import { callbackRoute } from "./feed/callback.ts";
+import { requireOrigins, withCors } from "./feed/cors.ts";
 import { type Grant, signGrant } from "./feed/grant.ts";
 import { ListWatch } from "./feed/list-watch.ts";
 import { cancelCovered, coveredStream } from "./feed/one-task.ts";
@@ -38,6 +39,11 @@ import { cursorIn, openFrames } from "./stream-frames.ts";
 export interface TaskFeedOptions {
   /** A secret shared by all instances of your server; at least 32 characters. */
   readonly secret: string;
+  /**
+   * The other origins whose pages may use the feed, such as `"https://app.example.com"`. Default:
+   * none. Callbacks are open to every origin.
+   */
+  readonly origins?: readonly string[];
   readonly clock?: Clock;
 }
 
@@ -91,7 +97,8 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
       if (!feedRefusalOf(error)) throw error;
       throw new Error(`The app could not be opened: ${error}`, { cause: error });
     });
-  requireKnownKeys("createTaskFeed", options, ["secret", "clock"]);
+  requireKnownKeys("createTaskFeed", options, ["secret", "origins", "clock"]);
+  const origins = requireOrigins(options.origins ?? []);
   const { clock = systemClock } = options;
   const secret = requireText("secret", options.secret, SECRET_LENGTH_MAX);
   if (secret.length < SECRET_LENGTH_MIN) {
@@ -108,15 +115,15 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
     const { pathname, searchParams } = new URL(request.url);
     if (pathname.endsWith(`/${SCRIPT}`)) return script(request);
     if (searchParams.get("action") === "cancel") return cancel(feed, request, searchParams);
-    const callback = searchParams.get("callback");
-    if (callback !== null) return complete(callback, request);
     return connections.serve(() => openEvents(feed, request, isWatched), isWatched);
   };
-  const answer = (request: Request, _own: unknown, isWatched: boolean) =>
-    answerTo(request, isWatched).catch((error: unknown) => {
-      const { status, message } = reported(error);
-      return json(status, { message });
-    });
+  const answer = (request: Request, _own: unknown, isWatched: boolean) => {
+    const callback = new URL(request.url).searchParams.get("callback");
+    const isAllowed = (origin: string) => callback !== null || origins.has(origin);
+    return withCors(request, isAllowed, () =>
+      callback === null ? answerTo(request, isWatched).catch(failed) : complete(callback, request),
+    );
+  };
   return {
     token: (tasks, given = {}) => {
       // Tasks are dated by the app's clock, which differs from the feed's in tests.
@@ -133,6 +140,11 @@ function reported(error: unknown): NotFollowed {
   const refusal = feedRefusalOf(error);
   if (!refusal) publish("etask:loop:failed", { loop: "task feed", error });
   return refusal ?? UNAVAILABLE;
+}
+
+function failed(error: unknown): Response {
+  const { status, message } = reported(error);
+  return json(status, { message });
 }
 
 /** The one stream that the URL names, or else the subscriptions in the header. */

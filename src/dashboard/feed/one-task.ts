@@ -2,6 +2,8 @@
 
 import type { App } from "../../app/app.ts";
 import { undecidedTask, untilDecided } from "../../backend/deposited.ts";
+import { endOfRemoved, type PastEnd } from "../../backend/task-history.ts";
+import { systemClock } from "../../base/time/clock.ts";
 import { shown } from "../../base/values/options.ts";
 import type { CancelledTask, FollowedTask } from "../../client/feed-answers.ts";
 import type { StreamFrame } from "../../client/followed-stream.ts";
@@ -27,13 +29,31 @@ import { FeedRefusal, feedRefusalOf, streamRefusalOf } from "./refusal.ts";
 export async function openTaskStates(
   app: App,
   grant: Grant,
-  given: string | null,
-): Promise<(signal: AbortSignal) => AsyncIterable<FollowedTask>> {
-  const id = idOf(grant, given);
+  query: URLSearchParams,
+): Promise<LiveSource<FollowedTask>> {
+  const id = idOf(grant, query.get("id"));
+  const open = () => openStoredStates(app, grant, id, query.has("poll"));
+  if (!query.has("seen")) return open();
+  return async function* (signal) {
+    try {
+      yield* (await open())(signal);
+    } catch (error) {
+      if (!(error instanceof TaskNotFoundError)) throw error;
+      yield followedTask((await coveredEnd(app, grant, id)).task, grant);
+    }
+  };
+}
+
+async function openStoredStates(
+  app: App,
+  grant: Grant,
+  id: string,
+  isPoll: boolean,
+): Promise<LiveSource<FollowedTask>> {
   const read = async (store: Store, found: string) =>
     (await undecidedTask(store, found)) ?? readTask(store, found);
   const isUndecided = app.store.inbox?.pending(REQUEST_PREFIX + id) !== undefined;
-  const first = await locateTask(app.services, id, read);
+  const first = await locateTask(app.services, id, read, isPoll ? "never" : "briefly");
   const waits = first.isRequested || isUndecided;
   if (first.value || !waits) requireCovered(grant, id, first);
   return async function* (signal) {
@@ -41,6 +61,7 @@ export async function openTaskStates(
     if (waits) {
       const before = first.value && followedTask(first.value, grant);
       if (before || grant.id === id) yield before && !before.ended ? before : REQUESTED;
+      if (isPoll) return;
       try {
         await untilDecided(app.store, id, signal, true);
         found = await locateTask(app.services, id, read, signal);
@@ -50,7 +71,8 @@ export async function openTaskStates(
       }
     }
     const exact = requireCovered(grant, id, found);
-    for await (const task of app.services.records(found.id, signal)) {
+    const tasks = isPoll && found.value ? [found.value] : app.services.records(found.id, signal);
+    for await (const task of tasks) {
       if (!covers(exact, viewOf(task))) throw new TaskNotFoundError(id);
       yield followedTask(task, grant);
     }
@@ -70,18 +92,43 @@ export function coveredStream(
       `The token does not open this stream. It needs { streams: [${shown(name)}] }.`,
     );
   }
-  const [id, after] = [idOf(grant, query.get("id")), query.get("after")];
+  const [id, follow] = [idOf(grant, query.get("id")), !query.has("poll")];
   const admit = (found: Located<StoredTask | undefined>) => requireCovered(grant, id, found);
-  return async function* (signal) {
+  let after = query.get("after");
+  async function* stored(signal: AbortSignal) {
     try {
-      yield* streamFrames(app, { id, name, after, admit })(signal);
+      for await (const frame of streamFrames(app, { id, name, after, follow, admit })(signal)) {
+        if ("cursor" in frame) after = frame.cursor;
+        yield frame;
+      }
     } catch (error) {
       const refusal = streamRefusalOf(error);
       // Otherwise a wrong cursor would reveal that somebody else's task exists.
       if (feedRefusalOf(refusal)) admit(await locateTask(app.services, id, readTask, "never"));
       throw refusal;
     }
+  }
+  return async function* (signal) {
+    try {
+      yield* stored(signal);
+    } catch (error) {
+      if (!(error instanceof TaskNotFoundError && query.has("seen"))) throw error;
+      const { task, store: past } = await coveredEnd(app, grant, id);
+      try {
+        yield* streamFrames(app, { id: task.id, name, after, follow, past, admit() {} })(signal);
+      } catch (failure) {
+        throw streamRefusalOf(failure);
+      }
+    }
   };
+}
+
+/** @throws TaskNotFoundError unless a task that the grant covers has ended and was removed. */
+async function coveredEnd(app: App, grant: Grant, id: string): Promise<PastEnd> {
+  const found = await locateTask(app.services, id, async () => undefined, "never");
+  const end = await endOfRemoved(app.services.store, systemClock, found.id);
+  if (!end || !grantFor(grant, { ...found, value: end.task })) throw new TaskNotFoundError(id);
+  return end;
 }
 
 /** Cancels a task. The grant is checked against the records that guard the commit. */

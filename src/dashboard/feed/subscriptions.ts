@@ -1,9 +1,12 @@
 /**
  * What a page follows over one connection. Its `Authorization` header lists subscriptions, each a
  * token and, after another dot, an optional query such as `id=…`, `list=1&limit=20` or
- * `stream=answer&after=…`. Older versions ignore the query.
+ * `stream=answer&after=…`. Older versions ignore the query. With `poll`, a subscription ends once
+ * it has sent what is stored now. With `seen`, the page has already received something of the task,
+ * so the end of a task that has been removed since is read from the store's history.
  *
  * An event names its subscription by position, `of`, beside `task`, `list`, `stream` or `refused`.
+ * A poll that has nothing to report sends `of` alone, because an empty response means a failure.
  * A single token without a query gets bare tasks instead, and its refusal as the HTTP status.
  */
 
@@ -64,10 +67,10 @@ async function open(feed: FeedParts, subscription: string) {
   const app = await feed.appOf();
   const kind = ["list", "stream"].find((each) => query.has(each)) ?? "task";
   let values: LiveSource<object>;
-  if (kind === "task") values = await openTaskStates(app, grant, query.get("id"));
+  if (kind === "task") values = await openTaskStates(app, grant, query);
   else if (kind === "stream") values = coveredStream(app, grant, query);
   else values = (signal) => new TagList(app, watch, grant, query).pages(clock, signal);
-  return { kind, source: distinct(whileValid(values, grant, clock)) };
+  return { kind, isPoll: query.has("poll"), source: distinct(whileValid(values, grant, clock)) };
 }
 
 /** Each new value as JSON. */
@@ -111,8 +114,13 @@ async function* eventsOf(
   signal: AbortSignal,
 ): AsyncGenerator<string, void> {
   try {
-    const { kind, source } = await open(feed, subscription);
-    for await (const value of source(signal)) yield `{"of":${of},"${kind}":${value}}`;
+    const { kind, source, isPoll } = await open(feed, subscription);
+    let isEmpty = true;
+    for await (const value of source(signal)) {
+      isEmpty = false;
+      yield `{"of":${of},"${kind}":${value}}`;
+    }
+    if (isEmpty && isPoll) yield JSON.stringify({ of });
   } catch (error) {
     const refused = feedRefusalOf(error);
     if (!refused) throw error;

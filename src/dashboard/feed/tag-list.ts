@@ -26,6 +26,8 @@ export class TagList implements ListListener {
   readonly #app: App;
   readonly #watch: ListWatch;
   readonly #grant: Grant;
+  /** A poll reads the page once, and watches nothing. */
+  readonly #isPoll: boolean;
   readonly #filter: { readonly tag: string; readonly limit: number; readonly cursor?: string };
   readonly #wakeup = new Wakeup();
   /** By id, in the page's order; `undefined` if the task has not been read, or is gone. */
@@ -46,6 +48,7 @@ export class TagList implements ListListener {
     this.#app = app;
     this.#watch = watch;
     this.#grant = grant;
+    this.#isPoll = query.has("poll");
     this.#filter = { tag, limit, ...(cursor !== null && { cursor }) };
   }
 
@@ -76,6 +79,7 @@ export class TagList implements ListListener {
         }
         if (signal.aborted) return;
         yield { items: [...this.#rows.values()].flatMap((row) => row ?? []), cursor: this.#cursor };
+        if (this.#isPoll) return;
         await clock.sleep(PAUSE_MS, signal).catch(() => {});
         await this.#wakeup.wait(signal);
       }
@@ -85,8 +89,9 @@ export class TagList implements ListListener {
     }
   }
 
-  #listen(): Promise<void> {
-    return this.#watch.listen(this.#app.store, this, this.#filter.tag, [...this.#rows.keys()]);
+  async #listen(): Promise<void> {
+    if (this.#isPoll) return;
+    await this.#watch.listen(this.#app.store, this, this.#filter.tag, [...this.#rows.keys()]);
   }
 
   async #list(): Promise<void> {
