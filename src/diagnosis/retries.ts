@@ -18,6 +18,8 @@ export interface Retrying {
   readonly failures: number;
   readonly since: number;
   readonly at: number;
+  /** A transactional step waits for its database. */
+  readonly isBlocked?: boolean;
 }
 
 /** The beginning of the index of retries. */
@@ -46,8 +48,9 @@ export async function readRetrying(
 function retryingOf(task: StoredTask): Retrying | undefined {
   if (isPaused(task.state)) return undefined;
   const view = viewOf(task);
-  const { tries, at } = task.state?.asleep?.failing ?? {};
-  if (tries !== undefined && at !== undefined) return { view, failures: tries, since: at, at };
+  const { tries, at, blocked } = task.state?.asleep?.failing ?? {};
+  if (tries !== undefined && at !== undefined)
+    return { view, failures: tries, since: at, at, isBlocked: blocked === 1 };
   const failed = task.attempts.filter(({ error }) => error);
   const [first, last] = [failed[0], failed.at(-1)];
   if (!first || !last || isFinal(view.state)) return undefined;

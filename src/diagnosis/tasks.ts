@@ -15,7 +15,7 @@ import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
 import { withRetryAdvice } from "../broker/why/why-retry.ts";
-import { whyPaused } from "../broker/why/why-scheduled.ts";
+import { BLOCKED, whyPaused } from "../broker/why/why-scheduled.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
@@ -233,13 +233,15 @@ async function failingGroups(
     const failures = ends.reduce((sum, { retry = 0, timeout = 0 }) => sum + retry + timeout, 0);
     // Steps are not in the statistics, and record only their last failure.
     const isStepOutage = own.some((task) => task.view.asleep && task.failures >= 3);
-    const isOutage = isStepOutage || (failures >= 10 && failures > successes);
+    const blocked = own.filter(({ isBlocked }) => isBlocked);
+    const isOutage = blocked.length > 0 || isStepOutage || (failures >= 10 && failures > successes);
     const isRare = 10 * own.length < successes && own.every((task) => task.failures < 3);
-    const [oldest] = own.toSorted((a, b) => a.since - b.since);
+    const [oldest] = (blocked.length > 0 ? blocked : own).toSorted((a, b) => a.since - b.since);
     if (!oldest || (isRare && !isOutage)) return [];
     const { id, error } = see(oldest.view);
     const times = oldest.failures === 1 ? "once" : `${oldest.failures} times`;
-    const text = `It has failed ${times}${error ? `: ${failureText(error)}` : ""}`;
+    const what = oldest.isBlocked ? BLOCKED : `It has failed ${times}`;
+    const text = `${what}${error ? `: ${failureText(error)}` : ""}`;
     const reason = because("retry-later", text, `etask tasks get ${id}`);
     return {
       ...{ count: own.length, atLeast: more, names: [name], subject: name, first: id },

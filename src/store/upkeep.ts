@@ -18,6 +18,12 @@ export interface StoreUpkeep {
 
   /** @internal Whether the server refuses all writes, as a replica does. */
   isReadOnly?(): Promise<boolean>;
+
+  /**
+   * @internal Runs an UPDATE of `etask_transactions.steps` if the store's database has that table.
+   * Returns the tasks of the changed rows.
+   */
+  updateSteps?(update: string): Promise<string[]>;
 }
 
 /** How full a store is; with several servers, the one nearest to its quota. */

@@ -1,7 +1,9 @@
 /** `tx` with the real code of each library that the manual names. */
 import { beforeAll, describe, expect, test } from "vitest";
 import { type BaseTask, createApp, defineTask } from "../../src/index.ts";
+import { hasSqlState } from "../../src/store/postgres/failure.ts";
 import { transactionOf } from "../../src/store/postgres/transaction.ts";
+import { openerOf } from "../../src/worker/steps/transaction/runner.ts";
 import { newStoreIn } from "../support/postgres-harness.ts";
 import { ensureLibraries, importLibrary } from "./packages/import-library.ts";
 import { type Database, SETUPS } from "./setups.ts";
@@ -48,6 +50,22 @@ async function connectPg(url: string, config = {}): Promise<Connected> {
   return { db, transaction, insert, close: () => db.end() };
 }
 
+async function connectPostgresJs(url: string, version: string): Promise<Connected> {
+  const { default: postgres } = await importLibrary(version);
+  const db = postgres(url, { transform: postgres.pascal, prepare: false });
+  const insert = (tx: typeof db, id: number) => tx`insert into orders values (${id})`;
+  return { db, transaction: (act) => db.begin(act), insert, close: () => db.end({ timeout: 0 }) };
+}
+
+async function connectDrizzleOn(url: string, version: string): Promise<Connected> {
+  const { drizzle } = await importLibrary("drizzle-orm/postgres-js");
+  const db = drizzle((await importLibrary(version)).default(url, { prepare: false }));
+  const insert = (tx: typeof db, id: number) =>
+    tx.transaction((inner: typeof db) => inner.execute(`insert into orders values (${id})`));
+  const close = () => db.$client.end({ timeout: 0 });
+  return { db, transaction: (act) => db.transaction(act), insert, close };
+}
+
 /** The first word of a name is what the advice in an error must mention. */
 const LIBRARIES: Readonly<Record<string, Connect>> = {
   pg: connectPg,
@@ -64,7 +82,7 @@ const LIBRARIES: Readonly<Record<string, Connect>> = {
   },
   async Kysely(url) {
     const { Kysely, PostgresDialect, CamelCasePlugin } = await importLibrary("kysely");
-    const dialect = new PostgresDialect({ pool: await poolAt(url) });
+    const dialect = new PostgresDialect({ pool: await poolAt(url, { query_timeout: 20_000 }) });
     const db = new Kysely({ dialect, plugins: [new CamelCasePlugin()] });
     const insert = (tx: typeof db, id: number) => tx.insertInto("orders").values({ id }).execute();
     const transaction: Connected["transaction"] = (act) => db.transaction().execute(act);
@@ -84,18 +102,10 @@ const LIBRARIES: Readonly<Record<string, Connect>> = {
       db.$transaction(act, { timeout: 60_000 });
     return { db, transaction, insert, close: () => db.$disconnect() };
   },
-  async "postgres.js"(url) {
-    const { default: postgres } = await importLibrary("postgres");
-    const db = postgres(url, { transform: postgres.pascal, prepare: false });
-    const insert = (tx: typeof db, id: number) => tx`insert into orders values (${id})`;
-    return { db, transaction: (act) => db.begin(act), insert, close: () => db.end() };
-  },
-  async "Drizzle on postgres.js"(url) {
-    const { drizzle } = await importLibrary("drizzle-orm/postgres-js");
-    const db = drizzle({ connection: { url, prepare: false } });
-    const insert = (tx: typeof db, id: number) => tx.execute(`insert into orders values (${id})`);
-    return { db, transaction: (act) => db.transaction(act), insert, close: () => db.$client.end() };
-  },
+  "postgres.js": (url) => connectPostgresJs(url, "postgres"),
+  "postgres.js 3": (url) => connectPostgresJs(url, "postgres3"),
+  "Drizzle on postgres.js": (url) => connectDrizzleOn(url, "postgres"),
+  "Drizzle on postgres.js 3": (url) => connectDrizzleOn(url, "postgres3"),
   async Sequelize(url) {
     const { Sequelize } = await importLibrary("sequelize");
     const db = new Sequelize(url, { logging: false, dialectOptions: { prependSearchPath: true } });
@@ -111,7 +121,12 @@ const LIBRARIES: Readonly<Record<string, Connect>> = {
     const db = orm.em.fork();
     // The row is written only when the transaction ends.
     const insert = async (tx: typeof db, id: number) => tx.persist(tx.create(orders, { id }));
-    return { db, transaction: (act) => db.transactional(act), insert, close: () => orm.close() };
+    return {
+      db,
+      transaction: (act) => db.fork().transactional(act),
+      insert,
+      close: () => orm.close(),
+    };
   },
   async TypeORM(url) {
     const db = await dataSourceAt(url);
@@ -139,13 +154,27 @@ const LIBRARIES: Readonly<Record<string, Connect>> = {
   },
 };
 
-function testLibrary(name: string, connect: Connect, database: () => Database): void {
+/** Whether its `db` can be the second argument of `ctx.transaction`. */
+const isSource = (name: string) => !/QueryRunner|adapter/.test(name);
+
+/** Ends the session at its commit, if `test.ends` says so. */
+const ENDS_AT_COMMIT = `create function end_session() returns trigger language plpgsql
+  as 'begin perform pg_terminate_backend(pg_backend_pid()), pg_sleep(10); return null; end';
+  create constraint trigger end_session after insert on orders initially deferred for each row
+  when (current_setting('test.ends', true) = 'at commit') execute function end_session()`;
+
+function testLibrary(
+  name: string,
+  connect: Connect,
+  database: () => Database,
+  isPooled: boolean,
+): void {
   const inShop = (sql: string) => database().server.sql(sql, "shop");
   const ship = defineTask({ name: "ship", run: (order: { id: number; note: string }) => order });
 
-  async function open(at = "shop", tasks: BaseTask<number>[] = []) {
+  async function open(at = "shop", tasks: BaseTask<number>[] = [], store?: string) {
     const app = await createApp({
-      store: newStoreIn(database().url),
+      store: store ?? newStoreIn(database().url),
       tasks: [ship, ...tasks],
       logger: false,
     });
@@ -196,7 +225,7 @@ function testLibrary(name: string, connect: Connect, database: () => Database): 
     const flow: BaseTask<number> = defineTask({
       name: "flow",
       async run(id: number, ctx): Promise<string> {
-        const db = id === 2 && /^(pg|Drizzle|Prisma)/.test(name) ? (shop.db as never) : losing;
+        const db = id === 2 && isSource(name) ? (shop.db as never) : losing;
         return ctx.transaction("place", db, (tx) => place(tx as never, id));
       },
     });
@@ -214,6 +243,80 @@ function testLibrary(name: string, connect: Connect, database: () => Database): 
     expect(await inShop("select task from etask_transactions.steps")).toEqual([
       { task: second.id },
     ]);
+  });
+
+  // A pooler hides the sessions, and a QueryRunner has only one.
+  if (!isPooled && !/QueryRunner|^pg ./.test(name)) {
+    test("an ended session costs one try", async () => {
+      const run = (tx: never, sql: string) => transactionOf(tx).run(`select (${sql})::text`, []);
+      const set = (tx: never, what: string, to: string) =>
+        run(tx, `set_config('${what}', '${to}', true)`);
+      const idleUntilEnded = async (tx: never, setting?: string) => {
+        const pid = await run(tx, "pg_backend_pid()");
+        if (setting) await set(tx, setting, "20ms");
+        else await inShop(`select pg_terminate_backend(${pid})`);
+        const sessions = () => inShop(`select from pg_stat_activity where pid = ${pid}`);
+        await expect.poll(sessions, { timeout: 20_000, interval: 10 }).toEqual([]);
+        // The rest of the application makes the pool reconnect.
+        await Promise.allSettled(
+          [1, 2, 3].map(() => shop.transaction((own) => run(own, "1").then(() => {}))),
+        );
+      };
+      const ends: ((tx: never) => Promise<unknown>)[] = [
+        (tx) => idleUntilEnded(tx, "idle_in_transaction_session_timeout"),
+        (tx) => run(tx, "pg_terminate_backend(pg_backend_pid())::text || pg_sleep(10)"),
+        (tx) => set(tx, "test.ends", "at commit"),
+        (tx) => idleUntilEnded(tx, hasTransactionTimeout ? "transaction_timeout" : undefined),
+      ];
+      const calls: Promise<unknown>[] = [];
+      const flow: BaseTask<number> = defineTask({
+        name: "flow",
+        retry: { attempts: 2, delay: 1 },
+        run(id: number, ctx): Promise<number> {
+          const db = id % 2 && isSource(name) ? shop.db : shop.transaction;
+          return ctx.transaction("place", db as never, async (tx: never, { attempt }) => {
+            const call = Promise.resolve(attempt === 1 && ends[id]?.(tx));
+            calls.push(call.then(() => shop.insert(tx, id)));
+            await calls.at(-1);
+            return attempt;
+          });
+        },
+      });
+      const [{ hasTransactionTimeout }] = (await inShop(`truncate orders;
+      select current_setting('transaction_timeout', true) is not null as "hasTransactionTimeout"
+    `)) as [{ hasTransactionTimeout: boolean }];
+      await using shop = await open("shop", [flow], "memory:");
+      await shop.app.createWorker().start();
+      for (const id of ends.keys())
+        expect([id, await (await flow.delay(id)).result()]).toEqual([id, 2]);
+      // A write of a first try would have made the second one fail, or fails now.
+      const settled = await Promise.allSettled(calls);
+      const reasons = settled.flatMap((each) => (each.status === "rejected" ? each.reason : []));
+      expect(reasons.filter((error) => hasSqlState(error, "23505"))).toEqual([]);
+      expect(await inShop("select from orders")).toHaveLength(ends.length);
+    });
+  }
+
+  test("a step runs under a role without grants, which it keeps", async () => {
+    const run = (tx: never, sql: string) => transactionOf(tx).run(`select ${sql}::text`, []);
+    const asTenant = (work: (tx: never) => Promise<void>) =>
+      shop.transaction((tx) => run(tx, "set_config('role', 'tenant', true)").then(() => work(tx)));
+    const flow: BaseTask<number> = defineTask({
+      name: "flow",
+      run: (_: number, ctx): Promise<string> =>
+        ctx.transaction("place", asTenant as never, (tx: never) => run(tx, "current_user")),
+    });
+    await inShop("drop schema if exists etask_transactions cascade");
+    await using shop = await open("shop", [flow], "memory:");
+    await shop.app.createWorker().start();
+    expect(await (await flow.delay(1)).result()).toBe("tenant");
+  });
+
+  test("an open transaction is no database", async () => {
+    await using shop = await open("shop", [], "memory:");
+    await shop.transaction(async (tx) => {
+      expect(() => openerOf(tx)).toThrow("db must be a pool of pg");
+    });
   });
 
   test("the library itself is no transaction, nor is one that has ended", async () => {
@@ -255,18 +358,36 @@ function testLibrary(name: string, connect: Connect, database: () => Database): 
 /** MikroORM 7 needs Node 22. */
 const isSupported = (name: string) => name !== "MikroORM" || !process.version.startsWith("v20.");
 
+test("libraries for other databases are refused, as db and as tx", async () => {
+  const { drizzle } = await importLibrary("drizzle-orm/sqlite-proxy");
+  const { Kysely, MysqlDialect } = await importLibrary("kysely");
+  const { Sequelize } = await importLibrary("sequelize");
+  const { default: knex } = await importLibrary("knex");
+  for (const other of [
+    drizzle(() => {}),
+    new Kysely({ dialect: new MysqlDialect({ pool: {} }) }),
+    new Sequelize({ dialect: "sqlite", dialectModule: {} }),
+    knex({ client: "mysql2" }),
+  ]) {
+    expect(() => openerOf(other)).toThrow(/^db must be of PostgreSQL; got one of (mysql|sqlite)/i);
+    expect(() => transactionOf(other)).toThrow("tx must be of PostgreSQL");
+  }
+});
+
 describe.each(SETUPS)("$name", (setup) => {
   let database: Database;
   beforeAll(async () => {
     database = await setup.start();
     await database.server.sql("create table orders (id int primary key)", "shop");
     await database.server.sql("grant all on orders to shop", "shop");
+    await database.server.sql(ENDS_AT_COMMIT, "shop");
+    await database.server.sql("create role tenant role shop");
     await database.server.sql("create database elsewhere");
     return () => database[Symbol.asyncDispose]();
   }, 600_000);
 
   describe.each(Object.entries(LIBRARIES).filter(([name]) => isSupported(name)))(
     "tx of %s",
-    (name, connect) => testLibrary(name, connect, () => database),
+    (name, connect) => testLibrary(name, connect, () => database, setup.isPooled),
   );
 });

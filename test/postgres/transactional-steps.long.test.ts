@@ -1,9 +1,13 @@
 /** The rules of `ctx.transaction`, with faults that come from the runner. */
 import pg from "pg";
 import { beforeAll, beforeEach, describe, expect, expectTypeOf, test } from "vitest";
+import { freePort } from "../../scripts/etcd.mjs";
 import { createDeferred } from "../../src/base/async/deferred.ts";
+import { systemClock } from "../../src/base/time/clock.ts";
+import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import {
   again,
+  type BaseTask,
   createApp,
   defineTask,
   snooze,
@@ -12,6 +16,7 @@ import {
 } from "../../src/index.ts";
 import { runHandler, testApp } from "../../src/testing/index.ts";
 import { STEP_ROWS_SCHEMA } from "../../src/worker/steps/transaction/schema.ts";
+import { newStoreIn } from "../support/postgres-harness.ts";
 import { dropSessions } from "../support/sessions.ts";
 import { textOf } from "../tidy/sources.ts";
 import { type Database, SETUPS } from "./setups.ts";
@@ -72,6 +77,8 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
     database = await setup.start({ deadlock_timeout: "50ms" });
     pool = new pg.Pool({ connectionString: database.url }).on("error", () => {});
     await pool.query("create table bookings (n int)");
+    await database.server.sql("create role tenant role shop");
+    await database.server.sql("create database other owner shop");
     return () => pool.end().then(() => database[Symbol.asyncDispose]());
   }, 600_000);
   beforeEach(async () => {
@@ -340,17 +347,134 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
     expect(await booked()).toBe(0);
   });
 
+  test("a runner that calls work after it has returned runs nothing", async () => {
+    let late: Work | undefined;
+    const db = async (work: Work) => {
+      late ??= work;
+    };
+    await using shop = await open((ctx) => ctx.transaction("book", db as never, book));
+    await expect(shop.result()).rejects.toThrow("without awaiting work");
+    await shop.app.close();
+    await using tx = await begin(database.url);
+    expect(await late?.(tx)).toBeUndefined();
+  });
+
+  test.each([
+    ["before the work", "set local role tenant", "select"],
+    ["within the work", "select", "set local role tenant"],
+    ["for the session", "set role tenant", "select"],
+  ])("a tenant's role, set %s, needs no grant and reaches no row", async (_, before, within) => {
+    const seen: unknown[] = [];
+    const db: TransactionRunner<pg.Client> = async (work) => {
+      await using tx = await begin(database.directUrl);
+      await tx.query(before);
+      const receipt = await work<pg.Client>(tx);
+      if (isCalled) seen.push((await tx.query("select current_user")).rows[0].current_user);
+      isCalled = false;
+      await tx.query("COMMIT");
+      return receipt;
+    };
+    let isCalled = false;
+    await using shop = await open((ctx, fails) =>
+      ctx.transaction("book", db, async (tx) => {
+        await tx.query(within);
+        if (fails) await tx.query("select from etask_transactions.steps");
+        isCalled = true;
+      }),
+    );
+    await shop.result("a");
+    await makeDue();
+    await shop.app.tasks.remove("a");
+    await shop.result("b");
+    await expect(shop.result("c", 1)).rejects.toThrow("permission denied for schema");
+    expect(seen).toEqual(["tenant", "tenant"]);
+    expect(await rows("select task, state from etask_transactions.steps order by 1")).toEqual([
+      { task: "b", state: "done" },
+      { task: "c", state: "closed" },
+    ]);
+  });
+
+  test("a lasting refusal is in the log, in a finding and in why, until its tombstone", async () => {
+    let refusal = "select";
+    const lines: string[] = [];
+    const logger = { info() {}, warn() {}, error: (...line: unknown[]) => lines.push(`${line}`) };
+    const db = runner({ begun: (tx) => tx.query(refusal) });
+    await using shop = await open((ctx) => ctx.transaction("book", db, book), { logger });
+    await shop.result("before");
+    refusal = "set transaction read only";
+    const [task] = await Promise.all([shop.start(), shop.start("g"), shop.start("h")]);
+    const said = /cannot use its database.*read-only transaction/;
+    await expect
+      .poll(async () => JSON.stringify(await shop.app.tasks.why("f")), LONG)
+      .toMatch(said);
+    await expect
+      .poll(async () => JSON.stringify(await diagnose(shop.app.store, systemClock)), LONG)
+      .toMatch(said);
+    expect(lines).toEqual([expect.stringMatching(said)]);
+    refusal = "select";
+    await expect(task.result()).rejects.toThrow("read-only");
+    const left = await rows("select state from etask_transactions.steps where task = 'f'");
+    expect(left).toEqual([{ state: "closed" }]);
+  });
+
+  test("a schema that lacks its function is not waited for in silence", async () => {
+    await using shop = await open((ctx) => ctx.transaction("book", pool, book));
+    await shop.result("before");
+    await pool.query("drop function etask_transactions.put");
+    await shop.start();
+    const why = async () => JSON.stringify(await shop.app.tasks.why("f"));
+    await expect.poll(why, LONG).toMatch(/cannot use its database.*lacks its function/);
+  });
+
+  test("a server that is away costs no try", async () => {
+    const away = new pg.Pool({ host: "127.0.0.1", port: await freePort() });
+    let refusals = 3;
+    const db = runner({ begun: () => refusals-- > 0 && away.connect() });
+    await using shop = await open((ctx) => ctx.transaction("book", db, book));
+    expect([await shop.result(), await booked()]).toEqual(["seat", 1]);
+  });
+
+  test.each([
+    ["the steps' database", () => newStoreIn(database.directUrl), false],
+    ["another database", () => newStoreIn(database.directUrl.replace(/shop$/, "other")), true],
+    ["memory", () => "memory:", true],
+  ])("erase blanks results or reports the SQL, with the store in %s", async (_, store, reports) => {
+    const run = (_: number, ctx: TaskContext) => ctx.transaction("book", pool, book);
+    const child = defineTask({ name: "child", run });
+    const flow = defineTask({ name: "flow", run: (_: number, ctx) => ctx.run(child, 0) });
+    await using app = await createApp({ store: store(), tasks: [flow, child], logger: false });
+    await app.createWorker().start();
+    const finish = async (task: BaseTask<number>, id: string, tag: string) =>
+      (await task.delay(0, { id, tags: [tag] })).result();
+    await finish(flow, "a", "one");
+    await finish(child, "b", "one");
+    await finish(child, "b/2", "two");
+    expect((await app.erase({ tag: "one", dryRun: true })).sql).toBeUndefined();
+    const { sql } = await app.erase({ tag: "one" });
+    expect(sql !== undefined).toBe(reports);
+    await finish(child, "b", "two");
+    for (const statement of sql ?? []) await pool.query(statement);
+    const seat = '{"value":"seat"}';
+    const left = await rows(
+      "select task, result from etask_transactions.steps order by created_at",
+    );
+    expect(left.map(Object.values)).toEqual([
+      ["a/child", "{}"],
+      ["b", "{}"],
+      ["b/2", seat],
+      ["b", seat],
+    ]);
+  });
+
   test("a role that may not create the schema works after the SQL of the manual", async () => {
     const admin = (sql = "") => database.server.sql(sql, "shop");
     await admin("revoke create on database shop from shop");
     await using shop = await open((ctx) => ctx.transaction("book", pool, book));
     await expect(shop.result()).rejects.toThrow("As an administrator");
-    const [, clear, , schema] = textOf("docs/reference/transactional-steps.md").split(/```\w*/);
+    const [, schema] = textOf("docs/reference/transactional-steps.md").split(/```\w*/);
     expect(schema).toContain(STEP_ROWS_SCHEMA);
     await admin(schema);
     expect(await shop.result("order-7")).toBe("seat");
-    await admin(clear);
-    expect(await rows("select result from etask_transactions.steps")).toEqual([{ result: "{}" }]);
     await admin("drop schema etask_transactions cascade; grant create on database shop to shop");
   });
 });

@@ -27,6 +27,7 @@ import { readRaces } from "../../task/step-record.ts";
 import { ownTags } from "../../task/tags.ts";
 import { isUndoing, undosIn } from "../../task/undo.ts";
 import type { LeftReason } from "./report.ts";
+import type { ErasedTree } from "./step-results.ts";
 
 /** The records of calls at agents, by the ids of their tasks. */
 export type Calls = ReadonlyMap<string, readonly Acceptance[]>;
@@ -58,20 +59,23 @@ export async function whyKept(
 /**
  * Removes an ended task if it is still as it was read. The task goes last, so that a repetition
  * finds the rest. What a retry would miss goes with the commit that rules a retry out. Returns the
- * removed tasks that have tags, for `cleanUpTrees`.
+ * removed tasks that have tags, for `cleanUpTrees`, and adds a tree with steps to `trees`.
  */
 export async function eraseTask(
   store: Store,
   root: StoredTask,
   calls: Calls,
+  trees: ErasedTree[],
 ): Promise<[id: string, at: Revision][]> {
   const guards = taskAsRead(root);
   const outdated = await claimDeletes(store, root);
   const needed = root.spec.signalsRead === undefined ? [] : [del(unreadKey(root.id))];
   const tagged: string[] = [];
+  const ids: string[] = [];
   for await (const task of treeOf(store, root)) {
     const { id, spec } = task;
     if (ownTags(spec).length > 0) tagged.push(id);
+    if (task.state?.steps === 1) ids.push(id);
     for (const { agent } of calls.get(id) ?? []) {
       needed.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));
     }
@@ -83,6 +87,7 @@ export async function eraseTask(
     if (writes.length > 0) outdated.push({ guards, writes });
   }
   const goneAt = await removeWith(store, root, outdated, needed);
+  if (goneAt !== undefined && ids.length > 0) trees.push({ ids, goneAt });
   return goneAt === undefined ? [] : tagged.map((id) => [id, goneAt]);
 }
 

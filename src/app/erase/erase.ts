@@ -49,10 +49,13 @@ import {
   type LeftReason,
   leftItem,
 } from "./report.ts";
+import { blankStepResults, type ErasedTree } from "./step-results.ts";
 
 /** Tasks that are changed at once. They share commits, which stay small enough for other work. */
 const PAGE = 48;
 const LEFT_MAX = 1_000;
+/** Removed trees whose results are blanked together. */
+const TREES_MAX = 900;
 const POLL_MS_FIRST = 25;
 const POLL_MS_MAX = 1_000;
 const SCHEDULE_TRIES = 10;
@@ -82,6 +85,9 @@ class Erasure {
   readonly #clock: Clock;
   readonly #options: EraseOptions;
   readonly #report = { removed: 0, removedSchedules: 0, left: [] as LeftItem[], leftCount: 0 };
+  /** Removed trees whose results of transactional steps are not blanked yet. */
+  readonly #trees: ErasedTree[] = [];
+  readonly #sql: string[] = [];
   /** Tasks from after this revision are new arrivals. */
   #begin: Revision = 0;
   /** The top-level task from which the call comes. */
@@ -105,7 +111,11 @@ class Erasure {
     if (!dryRun) await this.#removeRequests();
     this.#begin = await currentRevision(this.#store);
     let end: number | undefined;
-    for (let ms = POLL_MS_FIRST; !dryRun && (await this.#pass()); ms *= 2) {
+    for (
+      let ms = POLL_MS_FIRST;
+      !dryRun && (await this.#pass().finally(() => this.#blank()));
+      ms *= 2
+    ) {
       const now = this.#clock.monotonic();
       end ??= now + timeoutMs;
       if (now >= end) break;
@@ -113,8 +123,9 @@ class Erasure {
     }
     await this.#survey();
     const { leftCount, removed, removedSchedules } = this.#report;
+    const sql = this.#sql;
     const remaining = leftCount + (dryRun ? removed + removedSchedules : 0);
-    return { complete: remaining === 0, ...this.#report };
+    return { complete: remaining === 0, ...this.#report, ...(sql.length > 0 && { sql }) };
   }
 
   async #removeSchedules(): Promise<void> {
@@ -187,14 +198,19 @@ class Erasure {
       const remove = async (task: StoredTask | undefined) => {
         if (!task) return [];
         const reason = await whyKept(store, task, calls);
-        const gone = reason ? [] : await eraseTask(store, task, calls);
+        const gone = reason ? [] : await eraseTask(store, task, calls, this.#trees);
         if (gone.length > 0) this.#report.removed += 1;
         else if (!reason || reason === "running") waits = true;
         return gone;
       };
       await cleanUpTrees(store, new Map((await inLanes(tasks, remove, PAGE)).flat()));
+      if (this.#trees.length >= TREES_MAX) await this.#blank();
     }
     return waits;
+  }
+
+  async #blank(): Promise<void> {
+    this.#sql.push(...(await blankStepResults(this.#store, this.#trees.splice(0))));
   }
 
   /** Cancels a task, and reads it again; `undefined` if it is gone. */

@@ -47,6 +47,11 @@ export interface EraseReport {
   readonly left: readonly LeftItem[];
   readonly leftCount: number;
   /**
+   * Statements that blank the results of the removed tasks' transactional steps, if those may be in
+   * a database that etask cannot reach. Run them there. A later call does not repeat them.
+   */
+  readonly sql?: readonly string[];
+  /**
    * Until when the store's history holds copies, provided that a Beat with this app's options runs.
    * `undefined` if etask does not compact this store.
    */

@@ -402,7 +402,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       dryRun: field("boolean", "only report what would be removed and left"),
       timeout: field("duration", "how long to wait for tasks and undos to end (default: 1m)"),
     },
-    returns: "{ complete, removed, removedSchedules, left, leftCount, historyUntil }",
+    returns: "{ complete, removed, removedSchedules, left, leftCount, sql, historyUntil }",
     run: async (app, { confirm, ...options }: Given<"tag" | "confirm" | "dryRun">, { signal }) => {
       if (options.dryRun || confirm === options.tag)
         return app.erase({ ...options, ...(signal && { signal }) });

@@ -142,6 +142,10 @@ export const LOG_LINES: {
       "renamed step runs twice, so restore its old name",
   ],
   "etask:task:step-retry": ["warn", "a step failed and will be retried"],
+  "etask:task:step-blocked": ({ step, failure }) => [
+    "error",
+    `the step ${step} cannot use its database, and waits until it can: ${failure.message}`,
+  ],
   "etask:task:undo": ({ step, result }) =>
     result === "undone"
       ? ["info", `the step ${step} was undone`]

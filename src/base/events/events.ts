@@ -213,6 +213,8 @@ export interface Events {
     delayMs: number;
     failure: Failure;
   };
+  /** A transactional step waits for its database. Once a minute for each type of task. */
+  "etask:task:step-blocked": { id: string; name: string; step: string; failure: Failure };
   /** A step was undone; or it was `cut-off` without a result, and so cannot be undone. */
   "etask:task:undo": { id: string; name: string; step: string; result: "undone" | "cut-off" };
   /** The undo of a step has failed for good. */

@@ -17,6 +17,9 @@ import { openSteps } from "../retry/deferral.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { whyCalled } from "./why-called.ts";
 
+/** Precedes the refusal that a transactional step waits out. */
+export const BLOCKED = "A transactional step cannot use its database, and waits until it can";
+
 /** Why a step is where it is. */
 type WhyStep = (step: StoredTask) => Promise<WhyReason | undefined>;
 
@@ -34,8 +37,8 @@ export async function whyScheduled(
   const untimed = whyUntimed(task, leader);
   if (asleep) {
     const itself = await whySteps(store, now, task.id, summary, whyStep);
-    const failed =
-      asleep.failing && seen.error && `. Its last try failed: ${failureText(seen.error)}`;
+    const what = asleep.failing?.blocked ? BLOCKED : "Its last try failed";
+    const failed = asleep.failing && seen.error && `. ${what}: ${failureText(seen.error)}`;
     return [
       { ...itself, text: `${itself.text}${failed ?? ""}` },
       ...(summary.until === undefined ? [] : untimed),

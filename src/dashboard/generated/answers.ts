@@ -854,6 +854,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "removedSchedules": {"type":"number","format":"double"},
       "left": {"type":"array","items":{"$ref":"#/components/schemas/LeftItem"}},
       "leftCount": {"type":"number","format":"double"},
+      "sql": {"type":"array","items":{"type":"string"}},
       "historyUntil": {"type":"string","format":"date-time"}
     },
     "required": ["complete","removed","removedSchedules","left","leftCount"]

@@ -187,6 +187,18 @@ export class PostgresStore implements Store, StoreUpkeep {
     return (await this.#database.statements.inspect(json)).readOnly;
   }
 
+  async updateSteps(update: string): Promise<string[]> {
+    const ask = async (text: string) => {
+      const request = { text, columns: ["text"], purpose: "write", isOnce: true } as const;
+      return JSON.parse(String(await this.#database.statements.row({ ...request, isSlow: true })));
+    };
+    const exists = `select to_json(exists (select from pg_namespace
+      where nspname = 'etask_transactions' and has_schema_privilege(oid, 'usage')))::text`;
+    if (!(await ask(exists))) return [];
+    return ask(`with changed as (${update} returning task)
+      select coalesce(json_agg(distinct task), '[]')::text from changed`);
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

@@ -52,6 +52,8 @@ const ADAPTER =
 const SEQUELIZE = "With Sequelize, pass the argument of sequelize.transaction(async (tx) => …)";
 const TYPEORM = "With TypeORM, pass the argument of dataSource.transaction(async (tx) => …)";
 
+const OTHER_DATABASES = /mysql|mariadb|sqlite|libsql|mssql|sqlserver|oracle|mongo|singlestore/i;
+
 const byQuery = (tx: Foreign, sql: string, values: readonly string[]) => tx.query(sql, values);
 const withQuestionMarks = (sql: string) => sql.replace(/\$\d+/g, "?");
 
@@ -121,6 +123,7 @@ const LIBRARIES: readonly Library[] = [
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `given` is of a library or an adapter. */
 export function transactionOf(given: unknown): CallerTransaction {
   const tx = Object(given) as Foreign;
+  requirePostgres("tx", tx);
   const isMethod = (name: string) => typeof Reflect.get(tx, name) === "function";
   const library = LIBRARIES.find(({ has }) => has.every(isMethod));
   if (!library) throw unrecognized(given);
@@ -142,6 +145,25 @@ export function transactionOf(given: unknown): CallerTransaction {
       tx.getTransactionStatus?.() === "T",
     notOpen,
   };
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if `given` is of another database. */
+export function requirePostgres(field: string, given: object): void {
+  const db = Object(given);
+  const names: unknown[] = [
+    db.dialect?.constructor?.[Symbol.for("drizzle:entityKind")],
+    db.client?.dialect, // Knex
+    (db.sequelize ?? db).options?.dialect,
+    (db.dataSource ?? db.connection ?? db).options?.type, // TypeORM
+    db._activeProvider, // Prisma
+    db.selectFrom && db.getExecutor?.().adapter?.constructor.name, // Kysely
+    db.getTransactionContext && db.getPlatform?.().constructor.name, // MikroORM
+    db.escapeId && db.format && "MySQL",
+    (db.executeMultiple ?? db.loadExtension) && "SQLite",
+  ];
+  const [other] =
+    OTHER_DATABASES.exec(names.filter((name) => typeof name === "string").join()) ?? [];
+  if (other) throw new InvalidOptionsError(`${field} must be of PostgreSQL; got one of ${other}.`);
 }
 
 /** The value is not shown, because it may hold a password. */

@@ -10,10 +10,11 @@ export type TransactionRunner<Tx> = (
   work: <Given>(tx: Given) => Promise<TransactionReceipt<Given>>,
 ) => PromiseLike<TransactionReceipt<Tx>>;
 
-/** What opens the transaction of a step: a runner, Drizzle, Prisma, or a pool of pg. */
+/** What opens the transaction of a step: a runner, Drizzle, Prisma, MikroORM, or a pool of pg. */
 export type TransactionSource<Tx> =
   | TransactionRunner<Tx>
   | { transaction(work: (tx: Tx) => Promise<unknown>): PromiseLike<unknown> }
+  | { transactional(work: (tx: Tx) => Promise<unknown>): PromiseLike<unknown> }
   | { $transaction(work: (tx: Tx) => Promise<unknown>): PromiseLike<unknown> }
   | {
       readonly totalCount: number;

@@ -487,6 +487,8 @@ export interface FailingStep {
   readonly tries: number;
   readonly at: number;
   readonly error: TaskFailure;
+  /** It is a transactional step that waits for its database, and `error` is the refusal. */
+  readonly blocked?: 1;
 }
 
 /** The checked fields of {@link NextStep}. */

@@ -169,7 +169,9 @@ function idle<S extends StepStatus>(steps: readonly S[], run: RunStatus, now: nu
   const holdMs = Math.max(run.holdMs(END), held ? run.holdMs(held) : 0);
   const isBusy = run.isWorking || holdMs > 0 || !waitsForSteps(steps);
   const releases = run.isStopping || inState(steps, "deferred").length > 0;
-  const restMs = isBusy || releases ? 0 : run.restMs();
+  // Only a task that sleeps shows the refusal to `why` and to findings.
+  const isBlocked = inState(steps, "paused").some(({ state }) => state.failing?.blocked);
+  const restMs = isBusy || releases || isBlocked ? 0 : run.restMs();
   if (!isBusy && !releases && restMs === 0) {
     // The store refuses the sleep unless the steps are as they were read.
     return readBehind(steps, 1, Math.min(run.wokeAt, now)) ?? { do: "sleep" };

@@ -165,7 +165,8 @@ export class Waits {
     const { isDeaf } = step.work;
     if (state.is === "open" && !isDeaf) this.seenAt = Math.min(this.seenAt, state.seenAt);
     if (state.is === "paused") this.time(state.reason ?? step.name, state.until);
-    if (state.is === "paused") this.#failing ??= state.failing;
+    if (state.is === "paused" && (!this.#failing || state.failing?.blocked))
+      this.#failing = state.failing;
     step.work.waitsOn?.(this, wakes);
   }
 }

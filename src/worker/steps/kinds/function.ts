@@ -2,7 +2,7 @@
 import { AsyncResource } from "node:async_hooks";
 import { within } from "../../../base/async/within.ts";
 import { InvalidOptionsError } from "../../../base/errors.ts";
-import { isAgain, isRetryAt, isSnooze, type Snooze } from "../../../task/define/outcome.ts";
+import { isAgain, isRetryAt, isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
 import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
 import type { StepContext, StepOptions } from "../../../task/define/steps.ts";
 import { resolveTimeout } from "../../../task/define/timeout.ts";
@@ -10,13 +10,19 @@ import { type AbortReason, briefFailure, type TaskFailure } from "../../../task/
 import { isUndoKey } from "../../../task/forgotten-steps.ts";
 import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
+import type { FailingStep } from "../../../task/records/records.ts";
 import { againWithin } from "../engine/misuse.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
+import { reportRefusal } from "./refusal.ts";
 import { Tries } from "./tries.ts";
 
 /** How long to wait for a database that does not answer, before asking it again. */
 const SETTLE_MS_MAX = 60_000;
+/** A refusal by the database is lasting once the step has run for this long. */
+const LASTING_MS = 1_000;
+/** Added to the pause after a lasting refusal, during which the task sleeps. */
+const REFUSED_PAUSE_MS = 3_000;
 
 type Work = (step: StepContext, tx?: unknown) => unknown;
 
@@ -29,6 +35,8 @@ export interface EffectTry {
   requireHeld(): Promise<unknown>;
   /** How long to pause if it cannot proceed. */
   pauseMs(): number;
+  /** The snooze for a database that could not be reached. */
+  awaitDatabase(error: unknown): Snooze;
 }
 
 /** The result if the effect has happened. `none`: it has not, and no try so far can cause it. */
@@ -61,6 +69,8 @@ export class FunctionWork implements StepWork {
   readonly effect: AtomicEffect | undefined;
   /** The failure of its last try, while it is unknown whether the effect has happened. */
   #unsettled: TaskFailure | undefined;
+  /** The lasting refusal of its database that this run has met. */
+  #blocked: FailingStep | undefined;
   readonly #work: Work;
   readonly #tries: Tries;
   /** The async context in which the handler requested it, so that traces work. */
@@ -112,6 +122,7 @@ export class FunctionWork implements StepWork {
   async #run(): Promise<void> {
     const { host, journal, undos } = this.step.engine;
     const since = host.runtime.clock.now();
+    this.#blocked = undefined;
     const declared = undos.begins(this.step);
     if (declared && (await declared.then(() => host.cancel ?? host.isStopping))) {
       this.step.state = { is: "deferred" };
@@ -157,13 +168,27 @@ export class FunctionWork implements StepWork {
         return this.step.save({ ...past, tries, until: host.runtime.clock.now() });
       },
       pauseMs: () => this.#pauseMs(),
+      awaitDatabase: (error) => {
+        this.#refused(error);
+        return snooze(this.#pauseMs(), "its database");
+      },
     };
   }
 
   #pauseMs(): number {
     const { clock, random } = this.step.engine.host.runtime;
     const { firstAt = clock.now() } = this.#tries.past;
-    return Math.ceil(checkAgainMs(clock.now() - firstAt) * (0.5 + random.next() / 2));
+    const ms = Math.ceil(checkAgainMs(clock.now() - firstAt) * (0.5 + random.next() / 2));
+    return this.#blocked ? ms + REFUSED_PAUSE_MS : ms;
+  }
+
+  #refused(error: unknown): void {
+    const { host } = this.step.engine;
+    const { past, count } = this.#tries;
+    const now = host.runtime.clock.now();
+    host.pauses?.(error);
+    if (now - (past.firstAt ?? now) < LASTING_MS || this.step.engine.isClosed) return;
+    this.#blocked = reportRefusal(this.step, error, count);
   }
 
   /** A failure is final only if the effect cannot happen any more. Until then, the step pauses. */
@@ -175,9 +200,10 @@ export class FunctionWork implements StepWork {
     const settled = await settling.catch((error) => {
       // Waiting would not repair a runner that is unusable.
       if (error instanceof InvalidOptionsError) return "none";
-      host.pauses?.(error);
+      this.#refused(error);
       return "undecided";
     });
+    if (!settled) this.#refused(new Error(`No answer within ${SETTLE_MS_MAX / 1_000} s.`));
     if (settled === "none") return end;
     if (typeof settled === "object") return this.#settled(effect, settled);
     if (this.step.engine.isClosed) return undefined;
@@ -186,7 +212,7 @@ export class FunctionWork implements StepWork {
     const until = clock.now() + this.#pauseMs();
     this.#unsettled = error;
     await this.step.save({ ...past, tries, until, failure: error, unsettled: 1 });
-    const failing = { tries, at: clock.now(), error: briefFailure(error) };
+    const failing = this.#blocked ?? { tries, at: clock.now(), error: briefFailure(error) };
     this.step.state = { is: "paused", until, failing };
     return undefined;
   }
@@ -228,6 +254,7 @@ export class FunctionWork implements StepWork {
       is: "paused",
       until,
       ...(reason && { reason: `${this.step.name}: ${reason}` }),
+      ...(this.#blocked && { failing: this.#blocked }),
     };
   }
 }

@@ -1,7 +1,9 @@
 /** Runs transactions by the user's runner, and classifies their errors. */
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { hasSqlState } from "../../../store/postgres/failure.ts";
-import { type CallerTransaction, transactionOf } from "../../../store/postgres/transaction.ts";
+import { requirePostgres, transactionOf } from "../../../store/postgres/transaction.ts";
+import { type OwnSql, withOwnRole } from "./role.ts";
+import { guardPg, guardSession } from "./sessions.ts";
 
 /** Calls `work` in a new transaction. */
 export type OpenTransaction = (work: (tx: unknown) => Promise<unknown>) => PromiseLike<unknown>;
@@ -13,20 +15,42 @@ interface PooledClient extends Pick<NodeJS.EventEmitter, "on" | "off"> {
 
 const FORM = "as in (work) => db.transaction(work)";
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `source` can open a transaction. */
+/**
+ * Looks at `source` without calling it, because a wrong call may leave a transaction open.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it can open a transaction.
+ */
 export function openerOf(source: unknown): OpenTransaction {
   const db = Object(source);
-  const method = ["$transaction", "transaction", "begin"].find((name) => db[name]?.call);
+  const has = (...names: string[]) => names.every((name) => typeof db[name] === "function");
+  requirePostgres("db", db);
+  const isTransaction =
+    db.isTransaction === true || // Knex, Kysely
+    typeof db.nestedIndex === "number" || // Drizzle
+    db.queryRunner?.isTransactionActive || // TypeORM
+    has("unsafe", "savepoint") || // postgres.js
+    (has("$queryRawUnsafe") && !has("$connect")) || // Prisma
+    (has("transactional", "getTransactionContext") && db.getTransactionContext()); // MikroORM
+  if (isTransaction) throw wrongSource("an open transaction, which the step could not commit");
+  const pool = db.$client ?? db;
+  if (typeof pool.totalCount === "number") guardPg(pool);
+  if (has("transactional", "fork")) return (work) => db.fork().transactional(work);
   // Kysely's method of that name returns a builder.
-  if (db.selectFrom?.call && method === "transaction")
-    return (work) => db.transaction().execute(work);
-  if (method) return (work) => db[method](work);
-  if (typeof db === "function") return db;
+  if (has("selectFrom", "transaction")) return (work) => db.transaction().execute(work);
+  if (has("$transaction")) return (work) => db.$transaction(work);
+  if (has("transaction")) return (work) => db.transaction(work);
+  // Beside `commit`, a `begin` takes no function.
+  if (has("begin") && !has("commit")) return (work) => db.begin(work);
+  if (typeof db === "function" && !has("unsafe")) return db;
   if (typeof db.totalCount === "number") return async (work) => onClient(await db.connect(), work);
-  // The value is not shown, because it may hold a password.
-  throw new InvalidOptionsError(
-    `db must be a pool of pg, Drizzle, Prisma, or a function ${FORM}; ` +
-      `got another ${typeof source}.`,
+  if (db.em?.transactional) throw wrongSource("MikroORM itself: pass orm.em");
+  throw wrongSource(db.connectionParameters ? "a client of pg" : `another ${typeof source}`);
+}
+
+/** The value is not shown, because it may hold a password. */
+function wrongSource(got: string): InvalidOptionsError {
+  return new InvalidOptionsError(
+    `db must be a pool of pg, the database object of a library, or a function ${FORM}; got ${got}.`,
   );
 }
 
@@ -62,16 +86,21 @@ export function runnerMisused(what: string, cause?: unknown): InvalidOptionsErro
  */
 export async function transact<Out>(
   open: OpenTransaction,
-  act: (sql: CallerTransaction, tx: unknown) => Promise<Out>,
+  act: (sql: OwnSql, tx: unknown) => Promise<Out>,
 ): Promise<{ readonly value: Out; readonly isConfirmed: boolean }> {
   // A runner may retry, and its last call counts.
   let last = undefined as { readonly value: Out } | { readonly error: unknown } | undefined;
   let returned: unknown;
+  let isOver = false;
   try {
     returned = await open(async (tx) => {
+      // The step may have failed by now.
+      if (isOver) return undefined;
       last = undefined;
       try {
-        last = Object.assign({ tx }, { value: await act(transactionOf(tx), tx) });
+        const sql = withOwnRole(transactionOf(tx));
+        await guardSession(tx);
+        last = Object.assign({ tx }, { value: await act(sql, tx) });
         return last;
       } catch (error) {
         last = { error };
@@ -80,6 +109,8 @@ export async function transact<Out>(
     });
   } catch (error) {
     if (!(last && "error" in last)) throw error;
+  } finally {
+    isOver = true;
   }
   if (!last) throw runnerMisused("has returned without awaiting work");
   if ("error" in last) throw last.error;

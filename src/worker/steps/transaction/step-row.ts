@@ -1,14 +1,17 @@
 /** `ctx.transaction`: commits the function of a step together with its row. See `schema.ts`. */
+import { messageOf } from "../../../base/errors.ts";
 import { hasSqlState } from "../../../store/postgres/failure.ts";
-import type { CallerTransaction } from "../../../store/postgres/transaction.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
 import { isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
 import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
 import type { Step } from "../engine/step.ts";
 import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/function.ts";
+import { reasonIn } from "../kinds/refusal.ts";
 import { storeIdentity } from "./identity.ts";
+import type { OwnSql } from "./role.ts";
 import { isSqlConflict, type OpenTransaction, runnerMisused, transact } from "./runner.ts";
 import { createStepRowsSql } from "./schema.ts";
+import { isSessionLost } from "./sessions.ts";
 import { sweepStepRows } from "./sweep.ts";
 
 /** Most transactions in a row without a pause. */
@@ -19,6 +22,9 @@ const PUT = `select etask_transactions.put($1::text::uuid, $2::text, $3::text, $
 const COUNT = "select count(*)::text as answer from etask_transactions";
 const HAS_STORE = `${COUNT}.stores where store = $1::text`;
 const HAS_ROW = `${COUNT}.steps where id = $1::text::uuid and state = $2::text`;
+const INCOMPLETE =
+  "The schema etask_transactions lacks its function put. Create it as in " +
+  "docs/reference/transactional-steps.md.";
 
 type Row =
   | { readonly is: "open"; readonly horizon: number; readonly sweeps: boolean }
@@ -43,6 +49,10 @@ export class StepRow implements AtomicEffect {
   /** No removal up to this horizon has included the row. */
   #horizon: number;
   #sweeps = false;
+  /** Whether this try has called the function. */
+  #hasCalled = false;
+  /** The schema was created just now, so nothing of it should be missing. */
+  #hasCreated = false;
 
   constructor(step: Step, open: OpenTransaction) {
     this.#step = step;
@@ -52,6 +62,7 @@ export class StepRow implements AtomicEffect {
 
   async run(call: EffectTry): Promise<unknown> {
     this.#store = await storeIdentity(this.#step.engine.host);
+    this.#hasCalled = false;
     for (let count = 0; count < REPEATS_MAX; count += 1) {
       call.signal.throwIfAborted();
       try {
@@ -60,6 +71,7 @@ export class StepRow implements AtomicEffect {
         if (row.is === "closed") throw new Error("Another attempt has ended this step.");
       } catch (error) {
         if (isSqlConflict(error)) continue;
+        if (!this.#hasCalled && isSessionLost(error)) return call.awaitDatabase(error);
         if (!(error instanceof Rollback)) throw error;
         const { why } = error;
         if (isSnooze(why)) return why;
@@ -90,12 +102,12 @@ export class StepRow implements AtomicEffect {
     }
     try {
       await this.#createSchema();
-      return "undecided";
     } catch (error) {
       // Then no try can create it either.
       if (hasSqlState(error, "42501")) return "none";
       throw error;
     }
+    return this.#hasCreated ? this.settle() : "undecided";
   }
 
   async tidy(): Promise<void> {
@@ -109,6 +121,7 @@ export class StepRow implements AtomicEffect {
       if (row.horizon > this.#horizon) throw new Rollback(row);
       this.#sweeps = row.sweeps;
       call.signal.throwIfAborted();
+      this.#hasCalled = true;
       const returned = await call.work(tx);
       if (isSnooze(returned)) throw new Rollback(returned);
       const result = await this.#encode(returned);
@@ -131,13 +144,16 @@ export class StepRow implements AtomicEffect {
     return idempotencyKeyOf(engine.host.spec, { is: "row", step: key, store: this.#store });
   }
 
-  async #put(sql: CallerTransaction, state: "open" | "done" | "closed", result = ""): Promise<Row> {
+  async #put(sql: OwnSql, state: "open" | "done" | "closed", result = ""): Promise<Row> {
     const { id, fence } = this.#step.engine.host.attempt;
     const values = [this.#id, this.#store, id, this.#step.key, String(fence), state, result];
+    const hasCreated = this.#hasCreated;
+    this.#hasCreated = false;
     try {
       return JSON.parse(await sql.run(PUT, values));
     } catch (error) {
-      if (hasSqlState(error, "3F000", "42883")) throw new Rollback("no schema");
+      if (hasSqlState(error, "3F000", "42883"))
+        throw hasCreated ? new Error(INCOMPLETE, { cause: error }) : new Rollback("no schema");
       throw hasSqlState(error, "55P03") ? new Rollback("locked") : explained(error);
     }
   }
@@ -145,6 +161,7 @@ export class StepRow implements AtomicEffect {
   async #createSchema(): Promise<void> {
     try {
       await transact(this.#open, (sql) => sql.execute(createStepRowsSql()));
+      this.#hasCreated = true;
     } catch (error) {
       if (!hasSqlState(error, "55P03") && !isSqlConflict(error)) throw explained(error);
     }
@@ -177,8 +194,8 @@ function explained(cause: unknown): unknown {
   }
   if (!hasSqlState(cause, "42501")) return cause;
   return new Error(
-    "The role may not create or use the schema etask_transactions. As an administrator, run the " +
-      "SQL in docs/reference/transactional-steps.md.",
+    `The role may not create or use the schema etask_transactions: ${messageOf(reasonIn(cause))}. ` +
+      "As an administrator, run the SQL in docs/reference/transactional-steps.md.",
     { cause },
   );
 }

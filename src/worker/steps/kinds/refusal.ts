@@ -1,0 +1,32 @@
+/** How a transactional step waits for a database that refuses it or is away. */
+import { publish } from "../../../base/events/events.ts";
+import { causesOf } from "../../../base/values/causes.ts";
+import { briefFailure, failureOf } from "../../../task/failure.ts";
+import type { FailingStep } from "../../../task/records/records.ts";
+import type { Step } from "../engine/step.ts";
+
+const LOG_EVERY_MS = 60_000;
+
+/** The last line in the log, by the lease of a worker and the type of task. */
+const logged = new WeakMap<object, Map<string, { message: string; at: number }>>();
+
+/** Logs a lasting refusal, and returns what `why` and findings show of it. */
+export function reportRefusal(step: Step, refusal: unknown, tries: number): FailingStep {
+  const { attempt, spec, runtime, leaseLost: lease = runtime } = step.engine.host;
+  const error = briefFailure(failureOf(reasonIn(refusal)));
+  const at = runtime.clock.now();
+  const lines = logged.get(lease) ?? new Map();
+  const last = lines.get(spec.name);
+  if (last?.message !== error.message || at >= last.at + LOG_EVERY_MS) {
+    logged.set(lease, lines.set(spec.name, { message: error.message, at }));
+    const about = { id: attempt.id, name: spec.name, step: step.name };
+    publish("etask:task:step-blocked", { ...about, failure: error });
+  }
+  return { tries, at, error, blocked: 1 };
+}
+
+/** The first error that gives a reason. That of Drizzle has only the statement and its values. */
+export function reasonIn(error: unknown): unknown {
+  const tells = (cause: object) => /^(?!Failed query)./s.test(Object(cause).message ?? "");
+  return [...causesOf(error)].find(tells) ?? error;
+}

@@ -1,0 +1,36 @@
+/**
+ * Under row-level security a transaction has a tenant's role, which must not reach the rows of
+ * steps. So etask's statements run as the role that has logged in, which any session can return to.
+ */
+import type { CallerTransaction } from "../../../store/postgres/transaction.ts";
+
+/** Whether the current role may use the rows, or else is the one to create and own them. */
+const IS_ENTITLED = `coalesce(
+  (select has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'insert')
+      and has_table_privilege(c.oid, 'update')
+    from pg_namespace n join pg_class c on c.relnamespace = n.oid
+    where nspname = 'etask_transactions' and relname = 'steps'),
+  (select has_database_privilege(oid, 'create') and pg_get_userbyid(datdba) <> session_user
+    from pg_database where datname = current_database()))`;
+
+/** Returns the role that it has left, if any. */
+const LEAVE = `select case when current_user = session_user or ${IS_ENTITLED} then ''
+  else concat(current_setting('role'), left(set_config('role', 'none', true), 0)) end as answer`;
+const RETURN = "select set_config('role', $1::text, true) as answer";
+
+/** Runs the statements of etask. */
+export type OwnSql = Pick<CallerTransaction, "run" | "execute">;
+
+/** A statement that fails aborts the transaction, which also restores the role. */
+export function withOwnRole(sql: CallerTransaction): OwnSql {
+  async function around<Out>(statement: () => Promise<Out>): Promise<Out> {
+    const role = await sql.run(LEAVE, []);
+    const answer = await statement();
+    if (role) await sql.run(RETURN, [role]);
+    return answer;
+  }
+  return {
+    run: (text, values) => around(() => sql.run(text, values)),
+    execute: (text) => around(() => sql.execute(text)),
+  };
+}

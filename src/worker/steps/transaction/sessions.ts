@@ -1,0 +1,137 @@
+/**
+ * Makes libraries safe against a server that ends the session of a transaction.
+ *
+ * `pg` emits an error then, which ends the process unless something listens; Drizzle and Kysely do
+ * not. postgres.js 3 reconnects, and sends the rest of the transaction to the new session.
+ * MikroORM 7 never returns a connection to the pool if its ROLLBACK fails.
+ */
+import { EventEmitter } from "node:events";
+import { messageOf } from "../../../base/errors.ts";
+import { causesOf } from "../../../base/values/causes.ts";
+import { hasSqlState } from "../../../store/postgres/failure.ts";
+
+interface KyselyConnection {
+  executeQuery(query: { readonly sql: unknown }, ...rest: unknown[]): Promise<unknown>;
+}
+
+/** The parts of postgres.js 3 that are used. Each scope of a transaction has its own `handler`. */
+interface ScopedSql {
+  unsafe(text: string, values: [], options?: object): PromiseLike<unknown> & { handler: object };
+  savepoint?(...given: unknown[]): unknown;
+}
+interface Connection {
+  /** Differs for each transaction. */
+  readonly reserved: unknown;
+  execute(query: { readonly handler: object; reject(error: Error): void }): unknown;
+}
+
+const CLOSED = /Connection terminated unexpectedly|connection error and is not queryable/;
+
+const guarded = new WeakSet<object>();
+/** By the handler of a scope: whether its transaction has lost the connection. */
+const scopes = new WeakMap<object, () => boolean>();
+
+const isNew = (each: object) => !guarded.has(each) && Boolean(guarded.add(each));
+const ended = () => new Error("The transaction has ended, or the server has closed its session.");
+
+/** Whether the server is away or has ended the session. pg has no code for a closed socket. */
+export function isSessionLost(error: unknown): boolean {
+  const ofServer = ["57P01", "57P02", "57P03", "57P05", "25P03", "25P04"];
+  const ofClients = ["ECONNREFUSED", "ECONNRESET", "EPIPE", "CONNECTION_CLOSED", "P1001", "P1017"];
+  const isClosed = (cause: object) => CLOSED.test(messageOf(cause));
+  return hasSqlState(error, ...ofServer, ...ofClients) || [...causesOf(error)].some(isClosed);
+}
+
+/** Listens for errors of a pool or client of pg. Their statements still fail. */
+export function guardPg(given: unknown): void {
+  if (!(given instanceof EventEmitter) || !isNew(given)) return;
+  given.on("error", () => {});
+  if ("totalCount" in given) given.on("acquire", guardPg);
+}
+
+/** Call before the first statement in `tx`. */
+export async function guardSession(given: unknown): Promise<void> {
+  const tx = Object(given);
+  // Drizzle has the client of its driver there.
+  const client = Object(tx.session?.client ?? tx);
+  const ofMikroOrm = tx.getTransactionContext?.();
+  const kysely = ofMikroOrm ?? tx;
+  if (client.connectionParameters) guardPg(client);
+  // `batch` came with version 4.
+  else if (client.unsafe && client.file && !client.batch) await guardPostgresJs(client);
+  else if (kysely.selectFrom && kysely.getExecutor) {
+    await kysely.getExecutor().provideConnection(async (connection: KyselyConnection) => {
+      if (connection.constructor.name !== "PostgresConnection" || !isNew(connection)) return;
+      if (ofMikroOrm) forgiveRollback(connection);
+      await guardKysely(connection);
+    });
+  }
+}
+
+/** A session that has ended has rolled back. */
+function forgiveRollback(kysely: KyselyConnection): void {
+  const execute = kysely.executeQuery.bind(kysely);
+  kysely.executeQuery = (query, ...rest) =>
+    execute(query, ...rest).catch((error) => {
+      if (query.sql === "rollback" && isSessionLost(error)) return { rows: [] };
+      throw error;
+    });
+}
+
+/**
+ * Kysely keeps its client private. But pg hands the client's connection to a query that submits
+ * itself, and the client emits its errors within events of that connection.
+ */
+async function guardKysely(kysely: KyselyConnection): Promise<void> {
+  const submit = (connection: EventEmitter): Error => {
+    const emit = connection.emit.bind(connection);
+    connection.emit = (event, ...given) => {
+      try {
+        return emit(event, ...given);
+      } catch (error) {
+        if (event === "end" || error === given[0]) return true;
+        throw error;
+      }
+    };
+    // pg-native waits for this event, and pg sends nothing after an error.
+    queueMicrotask(() => sql.emit("_done"));
+    return new Error("Not a statement");
+  };
+  const text = "-- etask watches this session";
+  // pg replaces the callback with one that stops the timer of `query_timeout`.
+  const ends = { state: "end", callback() {}, handleError: (): void => sql.callback() };
+  const sql = Object.assign(new EventEmitter(), { text, toString: () => text, submit, ...ends });
+  const query = { kind: "RawNode", sqlFragments: [text], parameters: [] };
+  const compiled = { sql, parameters: [], query, queryId: { queryId: "etask" } };
+  // A pool that is not of pg may refuse it.
+  await kysely.executeQuery(compiled).catch(() => {});
+}
+
+/** Once the transaction is over, the connection refuses its statements, even its ROLLBACK. */
+async function guardPostgresJs(sql: ScopedSql): Promise<void> {
+  const onexecute = (connection: Connection) => {
+    const { reserved, execute } = connection;
+    if (reserved) noteScope(sql, () => connection.reserved !== reserved);
+    if (!isNew(connection)) return true;
+    connection.execute = (query) => {
+      if (!scopes.get(query.handler)?.()) return execute(query);
+      query.reject(ended());
+      return true;
+    };
+    return true;
+  };
+  await sql.unsafe("select", [], { onexecute });
+}
+
+function noteScope(sql: ScopedSql, isOver: () => boolean): ScopedSql {
+  // A query is not sent unless it is awaited.
+  scopes.set(sql.unsafe("", []).handler, isOver);
+  const { savepoint } = sql;
+  const noting = (given: unknown) =>
+    typeof given === "function" ? (inner: ScopedSql) => given(noteScope(inner, isOver)) : given;
+  if (savepoint) {
+    sql.savepoint = (...given) =>
+      isOver() ? Promise.reject(ended()) : savepoint(...given.map(noting));
+  }
+  return sql;
+}
