@@ -1,14 +1,17 @@
 /** Finds tasks whose attempts fail and will be retried. */
 import { inLanes } from "../base/async/lanes.ts";
+import { readRefusal } from "../broker/why/why-running.ts";
 import { PageReader } from "../store/page-reader.ts";
 import type { Store } from "../store/store.ts";
-import { parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspace.ts";
+import { IDENTITY_KEY, parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspace.ts";
 import { isPaused } from "../task/paused.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
 
 const READS_MAX = 300;
+/** Most running tasks whose steps are read. */
+const RUNNING_MAX = 25;
 
 /** A task that is being retried. */
 export interface Retrying {
@@ -43,6 +46,24 @@ export async function readRetrying(
     task && isPaused(task.state) ? { view: viewOf(task), since: task.state?.pausedAt ?? 0 } : [],
   );
   return { tasks: tasks.flatMap((task) => (task && retryingOf(task)) ?? []), paused, more };
+}
+
+/** Those among the first of these running tasks in which a step waits for its database. */
+export async function readBlocked(
+  store: Store,
+  now: number,
+  ids: readonly string[],
+): Promise<Retrying[]> {
+  // The first transactional step creates that key.
+  if (ids.length === 0 || !(await store.get(IDENTITY_KEY))) return [];
+  const found = await inLanes(ids.slice(0, RUNNING_MAX), async (id) => {
+    const task = await readTask(store, id);
+    const refusal = task && (await readRefusal(store, now, task));
+    if (!task || !refusal) return [];
+    const { at, error } = refusal;
+    return [{ view: { ...viewOf(task), error }, failures: 1, since: at, at, isBlocked: true }];
+  });
+  return found.flat();
 }
 
 function retryingOf(task: StoredTask): Retrying | undefined {

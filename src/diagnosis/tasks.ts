@@ -38,7 +38,7 @@ import { viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { checkDurations } from "./durations.ts";
 import { type Finding, LATELY_MS, type Scene } from "./finding.ts";
-import { type RetryingPage, readRetrying } from "./retries.ts";
+import { type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
 
 /** Most agents, queues with failed tasks, and groups of ended tasks that are examined. */
 const GROUPS_MAX = 200;
@@ -46,6 +46,8 @@ const GROUPS_MAX = 200;
 const ENDED_MAX = 1_000;
 /** The statistics of this period tell occasional errors from an outage. */
 const RECENT_MS = 180_000;
+/** The steps of a task are read once it has run for this long. */
+const BUSY_MS = 3_000;
 
 /** Tasks with the same reason. */
 interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
@@ -208,7 +210,13 @@ async function retried(scene: Scene, { running }: HeldWork): Promise<Group[]> {
     .filter(({ attempt, takenAt }) => attempt > 2 && now - (takenAt?.getTime() ?? 0) < GRACE_MS)
     .map(({ id }) => id);
   const page = await readRetrying(store, again);
-  return [...pausedGroups(scene, page), ...(await failingGroups(scene, page))];
+  // A workflow with a blocked step sleeps at once, unless another step runs.
+  const busy = running.tasks
+    .filter(({ id, takenAt }) => now - Number(takenAt) >= BUSY_MS && !again.includes(id))
+    .sort((a, b) => Number(a.takenAt) - Number(b.takenAt))
+    .map(({ id }) => id);
+  const tasks = [...page.tasks, ...(await readBlocked(store, now, busy))];
+  return [...pausedGroups(scene, page), ...(await failingGroups(scene, { ...page, tasks }))];
 }
 
 /** Tasks that wait for a fix of their code or for a key, by type. */

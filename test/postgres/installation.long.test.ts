@@ -116,6 +116,18 @@ describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
     expect([await written("etask"), await written("etask_old")]).toEqual([[], [{}]]);
   });
 
+  test("pg_restore --clean replaces the schema, and it can be dropped", async () => {
+    await using db = await setup.start();
+    await enqueue(db.url, ["a"]);
+    await backUp(db);
+    await enqueue(db.url, ["b"]);
+    await db.server.run("pg_restore", "--clean", "--exit-on-error", "--dbname=shop", "shop.dump");
+    expect(await enqueue(db.url, ["c"])).toEqual([]);
+    expect(await idsIn(db, "etask.tasks")).toEqual(["a", "c"]);
+    await db.server.sql("drop schema etask cascade", "shop");
+    expect(await enqueue(db.url, ["d"])).toEqual([]);
+  });
+
   test("lost functions are created again, or named with the command", async () => {
     await using db = await setup.start();
     const sql = (text: string) => db.server.sql(text, "shop");

@@ -386,6 +386,21 @@ describe.each(SETUPS)("$name", (setup) => {
     return () => database[Symbol.asyncDispose]();
   }, 600_000);
 
+  test("a BEGIN of Drizzle that fails leaves no connection checked out", async () => {
+    const { drizzle } = await importLibrary("drizzle-orm/node-postgres");
+    const pool = await poolAt(database.url);
+    const open = openerOf(drizzle(pool));
+    pool.once("acquire", (client: { end(): void }) => client.end());
+    await expect(open(async () => {})).rejects.toThrow("begin");
+    await expect(open(() => Promise.reject(new Error("own")))).rejects.toThrow("own");
+    expect([pool.totalCount, pool.idleCount, Object.hasOwn(pool, "connect")]).toEqual([
+      1,
+      1,
+      false,
+    ]);
+    await pool.end();
+  });
+
   describe.each(Object.entries(LIBRARIES).filter(([name]) => isSupported(name)))(
     "tx of %s",
     (name, connect) => testLibrary(name, connect, () => database, setup.isPooled),

@@ -417,6 +417,88 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
     expect(left).toEqual([{ state: "closed" }]);
   });
 
+  const at = (url: string) => new pg.Pool({ connectionString: url });
+  const FULL = `create function etask_transactions.full() returns trigger language plpgsql
+    as 'begin raise disk_full; end'; create trigger is_full before insert
+    on etask_transactions.steps execute function etask_transactions.full()`;
+  const FORCED = `alter table etask_transactions.steps enable row level security,
+    force row level security`;
+  test("a wrong password, a missing database, a full disk and forced policies are named", async () => {
+    const { directUrl } = database;
+    const wrong = [at(directUrl.replace(/:\w+@/, ":no@")), at(`${directUrl}s`)];
+    await using shop = await open((ctx, n) => ctx.transaction("book", wrong[n] ?? pool, book));
+    const says = (id: string, reason: string) =>
+      expect
+        .poll(async () => JSON.stringify(await shop.app.tasks.why(id)), LONG)
+        .toMatch(new RegExp(`cannot use its database.*${reason}`));
+    await shop.result("before", 2);
+    await pool.query(FORCED);
+    await Promise.all(["a", "b", "c"].map((id, n) => shop.start(id, n)));
+    await says("a", "password authentication failed");
+    await says("b", "does not exist");
+    await says("c", "row-level security");
+    await pool.query(FULL);
+    await says("c", "disk_full");
+  });
+
+  test("why and a finding name a refusal while another step runs", async () => {
+    const other = gate();
+    const db = runner({ begun: () => fail("no entry") });
+    await using shop = await open((ctx) =>
+      Promise.all([ctx.transaction("book", db, book), ctx.step("other", other.pass)]),
+    );
+    await shop.start();
+    const why = async () => JSON.stringify(await shop.app.tasks.why("f"));
+    const findings = async () => JSON.stringify(await diagnose(shop.app.store, systemClock));
+    try {
+      for (const read of [why, findings])
+        await expect.poll(read, LONG).toMatch(/cannot use its database.*no entry/);
+    } finally {
+      other.open();
+    }
+  });
+
+  test("a login role without rights returns to the role that it starts with", async () => {
+    await database.server.sql(`create role plain login noinherit password 'plain' in role shop;
+      alter role plain set role = shop`);
+    const own = at(database.directUrl.replace(/shop:\w+@/, "plain:plain@"));
+    await using shop = await open((ctx, isTenant) =>
+      ctx.transaction("book", own, async (tx) => {
+        await book(tx);
+        if (isTenant) await tx.query("set local role tenant");
+      }),
+    );
+    await shop.result("a", 0);
+    await shop.result("b", 1).finally(() => own.end());
+    expect(await booked()).toBe(2);
+  });
+
+  test.each(["ENOTFOUND", "08P01", "53300"])(
+    "%s before the function costs no try",
+    async (code) => {
+      let refusals = 2;
+      const away = Object.assign(new Error("away"), { code });
+      const db = runner({ begun: () => refusals-- > 0 && Promise.reject(away) });
+      await using shop = await open((ctx) => ctx.transaction("book", db, book));
+      expect(await shop.result()).toBe("seat");
+    },
+  );
+
+  test("erase reaches a result that its lost worker has not recorded", async () => {
+    const frozen = gate();
+    const db = runner({ commit: (tx) => tx.query("COMMIT").then(frozen.pass) });
+    await using shop = await open((ctx) => ctx.transaction("book", db, book));
+    await shop.app.tasks.enqueue("flow", 0, { id: "f", tags: ["one"] });
+    await frozen.reached;
+    await shop.app.tasks.cancel("f");
+    await dropSessions({ store: shop.app.store as never });
+    await shop.app.createWorker().start();
+    const { complete, sql = [] } = await shop.app.erase({ tag: "one" }).finally(frozen.open);
+    for (const statement of sql) await pool.query(statement);
+    const left = await rows("select result from etask_transactions.steps");
+    expect([complete, left]).toEqual([true, [{ result: "{}" }]]);
+  });
+
   test("a schema that lacks its function is not waited for in silence", async () => {
     await using shop = await open((ctx) => ctx.transaction("book", pool, book));
     await shop.result("before");

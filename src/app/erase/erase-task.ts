@@ -75,7 +75,7 @@ export async function eraseTask(
   for await (const task of treeOf(store, root)) {
     const { id, spec } = task;
     if (ownTags(spec).length > 0) tagged.push(id);
-    if (task.state?.steps === 1) ids.push(id);
+    if (mayHaveCommitted(task)) ids.push(id);
     for (const { agent } of calls.get(id) ?? []) {
       needed.push(del(acceptanceKey(agent, id)), del(restartKey(agent, id)));
     }
@@ -109,6 +109,11 @@ async function* treeOf(store: Store, root: StoredTask): AsyncGenerator<StoredTas
   yield root;
   if (root.state?.steps !== 1) return;
   for await (const { task } of tasksBelow(store, root.id, { since: root.readRevision })) yield task;
+}
+
+/** An attempt that was cut off may have committed its first step without recording it. */
+function mayHaveCommitted({ state }: StoredTask): boolean {
+  return state?.steps === 1 || (Boolean(state?.attempt) && state?.state !== "succeeded");
 }
 
 /** The signals of a task without steps would stay until the Beat checks them. */

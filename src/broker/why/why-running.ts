@@ -1,22 +1,44 @@
 import { byWhom } from "../../base/text/by-whom.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
+import { failureText } from "../../task/failure.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { summaryOf } from "../../task/read/summary.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import type { TaskView } from "../../task/read/view.ts";
-import { because, type WhyReason } from "./reason.ts";
+import { viewOf } from "../../task/read/view.ts";
+import type { FailingStep } from "../../task/records/records.ts";
+import { readJournal } from "../../task/step-record.ts";
+import { because, type See, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
-import { whySteps } from "./why-scheduled.ts";
+import { BLOCKED, whySteps } from "./why-scheduled.ts";
+
+/** A step that still waits has renewed its refusal this long after its pause. */
+const RENEWED_MS = 70_000;
+
+/** The refusal that a transactional step waits out while other steps keep its workflow running. */
+export async function readRefusal(
+  store: Store,
+  now: number,
+  { id, state }: StoredTask,
+): Promise<Pick<FailingStep, "at" | "error"> | undefined> {
+  if (state?.state !== "running" || state.steps !== 1) return undefined;
+  for (const { record } of (await readJournal(store, id)).steps.values()) {
+    const { refusal, at, until = at } = record;
+    if (refusal && now < until + RENEWED_MS) return { at, error: refusal };
+  }
+  return undefined;
+}
 
 /** Which worker runs a task, whether it was told to stop, and what happens without its worker. */
 export async function whyRunning(
   store: Store,
   now: number,
   task: StoredTask,
-  seen: TaskView,
+  see: See,
 ): Promise<readonly WhyReason[]> {
+  const refusal = await readRefusal(store, now, task);
+  const seen = see({ ...viewOf(task), ...(refusal && { error: refusal.error }) });
   const { id, state, cancel } = task;
   const atNode = await whyAtNode(store, now, task, seen);
   const workers = await readWorkers(store);
@@ -43,7 +65,10 @@ export async function whyRunning(
     reasons.push(because("told-to-stop", text));
   }
   const summary = summaryOf(task);
-  if (worker && summary.steps) {
+  if (worker && refusal) {
+    const text = `${BLOCKED}${seen.error ? `: ${failureText(seen.error)}` : ""}`;
+    reasons.push(because("retry-later", text, `etask tasks tree ${id}`));
+  } else if (worker && summary.steps) {
     const reason = await whySteps(store, now, id, summary);
     const failed = summary.steps.failing ? ". Its last try failed" : "";
     reasons.push({ ...reason, text: reason.text + failed });

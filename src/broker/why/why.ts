@@ -111,7 +111,7 @@ export async function reasonsOf(
         return first;
       });
     case "running":
-      return whyRunning(store, now, task, seen);
+      return whyRunning(store, now, task, see);
     default:
       return [whyEnded(now, task, seen), ...(await whyAtNode(store, now, task, seen))];
   }

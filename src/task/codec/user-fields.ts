@@ -56,6 +56,7 @@ const STREAM: Shape = { values: "value" };
 const ENGINE_STEP: Shape = {
   error: "failure",
   failure: "failure",
+  refusal: "failure",
   failedTries: { error: "failure" },
 };
 const STEP: Shape = { ...ENGINE_STEP, result: "value" };

@@ -211,7 +211,8 @@ export class FunctionWork implements StepWork {
     const { error } = end;
     const until = clock.now() + this.#pauseMs();
     this.#unsettled = error;
-    await this.step.save({ ...past, tries, until, failure: error, unsettled: 1 });
+    const refusal = this.#blocked && { refusal: this.#blocked.error };
+    await this.step.save({ ...past, tries, until, failure: error, unsettled: 1, ...refusal });
     const failing = this.#blocked ?? { tries, at: clock.now(), error: briefFailure(error) };
     this.step.state = { is: "paused", until, failing };
     return undefined;
@@ -249,6 +250,7 @@ export class FunctionWork implements StepWork {
       ...this.#tries.past,
       tries: this.#tries.count,
       until,
+      ...(this.#blocked && { refusal: this.#blocked.error }),
     });
     this.step.state = {
       is: "paused",

@@ -1,6 +1,7 @@
 /**
  * Under row-level security a transaction has a tenant's role, which must not reach the rows of
- * steps. So etask's statements run as the role that has logged in, which any session can return to.
+ * steps. So etask's statements run as the role that the session began with, or else as the one that
+ * has logged in. Any session can return to both.
  */
 import type { CallerTransaction } from "../../../store/postgres/transaction.ts";
 
@@ -15,7 +16,8 @@ const IS_ENTITLED = `coalesce(
 
 /** Returns the role that it has left, if any. */
 const LEAVE = `select case when current_user = session_user or ${IS_ENTITLED} then ''
-  else concat(current_setting('role'), left(set_config('role', 'none', true), 0)) end as answer`;
+  else concat(current_setting('role'), case when set_config('role', null, true) = 'none' then ''
+    when ${IS_ENTITLED} then '' else left(set_config('role', 'none', true), 0) end) end as answer`;
 const RETURN = "select set_config('role', $1::text, true) as answer";
 
 /** Runs the statements of etask. */

@@ -3,7 +3,7 @@ import { InvalidOptionsError } from "../../../base/errors.ts";
 import { hasSqlState } from "../../../store/postgres/failure.ts";
 import { requirePostgres, transactionOf } from "../../../store/postgres/transaction.ts";
 import { type OwnSql, withOwnRole } from "./role.ts";
-import { guardPg, guardSession } from "./sessions.ts";
+import { guardPg, guardSession, releasing } from "./sessions.ts";
 
 /** Calls `work` in a new transaction. */
 export type OpenTransaction = (work: (tx: unknown) => Promise<unknown>) => PromiseLike<unknown>;
@@ -38,6 +38,8 @@ export function openerOf(source: unknown): OpenTransaction {
   // Kysely's method of that name returns a builder.
   if (has("selectFrom", "transaction")) return (work) => db.transaction().execute(work);
   if (has("$transaction")) return (work) => db.$transaction(work);
+  if (has("transaction") && pool !== db && typeof pool.totalCount === "number")
+    return (work) => releasing(pool, () => db.transaction(work));
   if (has("transaction")) return (work) => db.transaction(work);
   // Beside `commit`, a `begin` takes no function.
   if (has("begin") && !has("commit")) return (work) => db.begin(work);

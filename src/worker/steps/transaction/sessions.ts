@@ -3,7 +3,8 @@
  *
  * `pg` emits an error then, which ends the process unless something listens; Drizzle and Kysely do
  * not. postgres.js 3 reconnects, and sends the rest of the transaction to the new session.
- * MikroORM 7 never returns a connection to the pool if its ROLLBACK fails.
+ * MikroORM 7 never returns a connection to the pool if its ROLLBACK fails, and Drizzle if its BEGIN
+ * does.
  */
 import { EventEmitter } from "node:events";
 import { messageOf } from "../../../base/errors.ts";
@@ -12,6 +13,10 @@ import { hasSqlState } from "../../../store/postgres/failure.ts";
 
 interface KyselyConnection {
   executeQuery(query: { readonly sql: unknown }, ...rest: unknown[]): Promise<unknown>;
+}
+
+interface PgPool {
+  connect(...given: unknown[]): Promise<{ release(isBroken: boolean): void }> | undefined;
 }
 
 /** The parts of postgres.js 3 that are used. Each scope of a transaction has its own `handler`. */
@@ -25,6 +30,13 @@ interface Connection {
   execute(query: { readonly handler: object; reject(error: Error): void }): unknown;
 }
 
+const AWAY = [
+  ...["57P01", "57P02", "57P03", "57P05", "25P03", "25P04", "53300"], // PostgreSQL
+  ...["08006", "08P01"], // poolers
+  ...["ECONNREFUSED", "ECONNRESET", "EPIPE", "ETIMEDOUT", "EHOSTUNREACH", "ENOTFOUND", "EAI_AGAIN"],
+  ...["CONNECTION_CLOSED", "CONNECT_TIMEOUT"], // postgres.js
+  ...["P1001", "P1002", "P1017"], // Prisma
+];
 const CLOSED = /Connection terminated unexpectedly|connection error and is not queryable/;
 
 const guarded = new WeakSet<object>();
@@ -36,10 +48,8 @@ const ended = () => new Error("The transaction has ended, or the server has clos
 
 /** Whether the server is away or has ended the session. pg has no code for a closed socket. */
 export function isSessionLost(error: unknown): boolean {
-  const ofServer = ["57P01", "57P02", "57P03", "57P05", "25P03", "25P04"];
-  const ofClients = ["ECONNREFUSED", "ECONNRESET", "EPIPE", "CONNECTION_CLOSED", "P1001", "P1017"];
   const isClosed = (cause: object) => CLOSED.test(messageOf(cause));
-  return hasSqlState(error, ...ofServer, ...ofClients) || [...causesOf(error)].some(isClosed);
+  return hasSqlState(error, ...AWAY) || [...causesOf(error)].some(isClosed);
 }
 
 /** Listens for errors of a pool or client of pg. Their statements still fail. */
@@ -47,6 +57,30 @@ export function guardPg(given: unknown): void {
   if (!(given instanceof EventEmitter) || !isNew(given)) return;
   given.on("error", () => {});
   if ("totalCount" in given) given.on("acquire", guardPg);
+}
+
+/** Calls `open`, which takes a client of `pool` at once, and releases it if `open` does not. */
+export async function releasing(pool: PgPool, open: () => PromiseLike<unknown>): Promise<unknown> {
+  const { connect } = pool;
+  const isOwn = Object.hasOwn(pool, "connect");
+  let release: ((isBroken: boolean) => void) | undefined;
+  pool.connect = (...given) =>
+    connect.apply(pool, given)?.then((client) => {
+      // pg makes this function for one use of the client, and it throws the second time.
+      release ??= client.release;
+      return client;
+    });
+  const opened = (async () => open())();
+  if (isOwn) pool.connect = connect;
+  else Reflect.deleteProperty(pool, "connect");
+  return opened.catch((error) => {
+    try {
+      release?.(true);
+    } catch {
+      // It was released.
+    }
+    throw error;
+  });
 }
 
 /** Call before the first statement in `tx`. */

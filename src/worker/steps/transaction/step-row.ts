@@ -184,7 +184,10 @@ export class StepRow implements AtomicEffect {
 
 function explained(cause: unknown): unknown {
   if (hasSqlState(cause, "ETS01")) {
-    return runnerMisused("has opened no transaction, or the step has ended it", cause);
+    const what =
+      "has opened no transaction, or the step has ended it, or its driver has continued in a new " +
+      "session (postgres.js 3 does, so writes may commit twice: use version 4)";
+    return runnerMisused(what, cause);
   }
   if (hasSqlState(cause, "25P02")) {
     return new Error(
