@@ -19,6 +19,9 @@ export interface StoreUpkeep {
   /** @internal Whether the server refuses all writes, as a replica does. */
   isReadOnly?(): Promise<boolean>;
 
+  /** @internal Rejects if a renamed schema has taken the store's place. */
+  requireOwnName?(): Promise<void>;
+
   /**
    * @internal Runs an UPDATE of `etask_transactions.steps` if the store's database has that table.
    * Returns the tasks of the changed rows.

@@ -116,6 +116,24 @@ describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
     expect([await written("etask"), await written("etask_old")]).toEqual([[], [{}]]);
   });
 
+  test("erase and tx notice such a schema at once", async () => {
+    await using db = await setup.start();
+    await enqueue(db.url);
+    const open = () => current.createApp({ store: `${db.url}?schema=etask_old`, logger: false });
+    await using eraser = await open();
+    await using producer = await open();
+    await db.server.sql(
+      "drop schema etask_old cascade; alter schema etask rename to etask_old",
+      "shop",
+    );
+    await enqueue(db.url, ["live"]);
+    await expect(eraser.erase({ tag: "tenant" })).rejects.toThrow("was renamed");
+    await using tx = await begin(db.url);
+    await expect(producer.tasks.enqueue("job", 1, { tx })).rejects.toThrow("was renamed");
+    await tx.query("commit");
+    expect(await idsIn(db, "etask.tasks")).toEqual(["live"]);
+  });
+
   test("pg_restore --clean replaces the schema, and it can be dropped", async () => {
     await using db = await setup.start();
     await enqueue(db.url, ["a"]);

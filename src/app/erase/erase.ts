@@ -71,6 +71,7 @@ export async function erase(
   const tag = requireTag(options.tag);
   const timeoutMs = durationMs("timeout", options.timeout ?? "1m", 0, 86_400_000);
   const dryRun = requireBoolean("dryRun", options.dryRun ?? false);
+  await store.upkeep?.requireOwnName?.();
   const erasure = new Erasure(store, clock, { ...options, tag, dryRun });
   const report = await erasure.run(attemptHere()?.id ?? isolatedTask.id, timeoutMs);
   const keptMs = await historyMsMax(store, beat);

@@ -76,7 +76,7 @@ export class Database {
 
   /** Runs a reading function. A server that has not written a revision yet must do that first. */
   async read(request: SqlRequest): Promise<Row[]> {
-    if (this.#mayBeRenamed) await this.#requireOwnName();
+    if (this.#mayBeRenamed) await this.requireOwnName();
     try {
       return await this.statements.rows(request);
     } catch (error) {
@@ -88,7 +88,7 @@ export class Database {
 
   /** Calls a procedure, without the role's time limit; see `untimed` in `sql/writing.ts`. */
   async call(call: ProcedureCall): Promise<Row> {
-    if (this.#mayBeRenamed) await this.#requireOwnName();
+    if (this.#mayBeRenamed) await this.requireOwnName();
     const { procedure, columns, values: given = [] } = call;
     const isUpgraded = this.#isUpgraded;
     // Each column is an argument too, whose value is ignored.
@@ -152,14 +152,15 @@ export class Database {
       values: [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`],
       ...tries,
     });
-    if (this.server !== "" && this.server !== server) await this.#requireOwnName();
+    if (this.server !== "" && this.server !== server) await this.requireOwnName();
     this.server = String(server);
     this.note(revision);
     const expiryMs = Number(expiry ?? Number.POSITIVE_INFINITY);
     return { more: more === "t", open: membersIn(open), server: this.server, expiryMs };
   }
 
-  async #requireOwnName(): Promise<void> {
+  /** Rejects if the functions of the schema name another one. */
+  async requireOwnName(): Promise<void> {
     this.#mayBeRenamed = true;
     const schema = this.s.slice(1, -1);
     const text = `select ${formerNameSql(schema)}`;

@@ -2,8 +2,11 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { type Deposit, FOLLOWS_REQUEST, type NewValue, REQUEST_PREFIX } from "../inbox.ts";
 import type { Revision } from "../store.ts";
+import { StoreRefusedError } from "../store-errors.ts";
 import type { Database } from "./database.ts";
 import { hasSqlState } from "./failure.ts";
+import { renamedText } from "./schema-warnings.ts";
+import { formerNameSql } from "./sql/install.ts";
 import { hasRequestedSql } from "./sql/requests.ts";
 import { isRequestedSql } from "./sql/waiting-requests.ts";
 import type { CallerTransaction } from "./transaction.ts";
@@ -113,11 +116,14 @@ export class Deposits {
   /** Returns the transaction's server if it holds this store's data, as after a restart. */
   async #identify(tx: CallerTransaction): Promise<string> {
     const { s, seen, server: known, logOid } = this.#database;
-    const text = `select json_build_array(${s}.server(),
+    const schema = s.slice(1, -1);
+    const text = `select json_build_array(${s}.server(), ${formerNameSql(schema)},
       exists (select from ${s}.log where revision = ${seen})
       or ${seen} < (select min(revision) from ${s}.log) and '${s}.log'::regclass::oid = ${logOid}
     )::text as answer`;
-    const [server, hasHistory] = JSON.parse(await this.#run(tx, text, [])) as [string, boolean];
+    const answer: [string, string | null, boolean] = JSON.parse(await this.#run(tx, text, []));
+    const [server, formerName, hasHistory] = answer;
+    if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
     const [theirs, ours] = [partsOf(server), partsOf(known)];
     const isSameRun = theirs.startedAt === ours.startedAt;
     const isStore =

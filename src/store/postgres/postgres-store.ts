@@ -187,6 +187,10 @@ export class PostgresStore implements Store, StoreUpkeep {
     return (await this.#database.statements.inspect(json)).readOnly;
   }
 
+  requireOwnName(): Promise<void> {
+    return this.#database.requireOwnName();
+  }
+
   async updateSteps(update: string): Promise<string[]> {
     const ask = async (text: string) => {
       const request = { text, columns: ["text"], purpose: "write", isOnce: true } as const;
