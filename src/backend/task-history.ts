@@ -5,6 +5,7 @@ import { keyRange } from "../store/range.ts";
 import { replay } from "../store/replay.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
+import { ERASED_KEY, wasErased } from "../task/erasures.ts";
 import { taskKey, taskRange } from "../task/keys/keyspace.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
@@ -54,7 +55,7 @@ export interface PastEnd {
   readonly store: Store;
 }
 
-/** The last removed task with this id, if it had ended and the store's history still has it. */
+/** The last removed task with this id, if it had ended, is in the history and was not erased. */
 export async function endOfRemoved(
   present: Store,
   clock: Clock,
@@ -63,11 +64,15 @@ export async function endOfRemoved(
   const at = (revision: Revision) => new PastStore(present, async () => revision);
   const until = await currentRevision(present);
   const asked = { after: Math.max(0, until - REVISIONS_MAX), until, silenceMs: SILENCE_MS };
+  const changes = async (key: string) =>
+    (await replay(present, clock, keyRange(key), asked)).events;
   try {
-    const { events } = await replay(present, clock, keyRange(taskKey(id, "spec")), asked);
-    const removal = events.findLast(({ type }) => type === "delete");
-    const last = removal && (await readTask(at(removal.modRevision - 1), id));
+    const [specs, marks] = await Promise.all([changes(taskKey(id, "spec")), changes(ERASED_KEY)]);
+    const removal = specs.findLast(({ type }) => type === "delete");
+    if (!removal) return undefined;
+    const last = await readTask(at(removal.modRevision - 1), id);
     if (!last?.state || !isFinal(last.state.state)) return undefined;
+    if (wasErased(marks, last.spec.tags ?? [], removal.modRevision)) return undefined;
     // A removal may take several commits, and the first ones delete what belongs to the task.
     const store = at(last.stateRevision);
     const task = await readTask(store, id);

@@ -1,5 +1,4 @@
 /** Restores a request's body that a framework has already read. */
-import { isUtf8 } from "node:buffer";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { CHARSET } from "../base/text/body.ts";
 
@@ -19,7 +18,7 @@ export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): st
   if (parsed instanceof Uint8Array) {
     // Express decompresses the bytes, and Fastify does not.
     const sent = Number(headers.get("content-length") ?? parsed.length);
-    if (sent !== parsed.length || isUtf8(parsed)) headers.delete("content-encoding");
+    if (sent !== parsed.length) headers.delete("content-encoding");
     return parsed;
   }
   let isRounded = false;
@@ -31,7 +30,8 @@ export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): st
     if (typeof raw === "string" || raw instanceof Uint8Array) return restoreBody(raw, raw, headers);
     throw new InvalidOptionsError(
       "The body has a number beyond 2^53, which the server's JSON parser may have rounded. Mount " +
-        "etask before that parser, or keep the body's bytes in request.rawBody.",
+        "etask before that parser, or keep the body's bytes in request.rawBody, as in " +
+        "express.json({ verify: (request, _, bytes) => { request.rawBody = bytes; } }).",
     );
   }
   headers.delete("content-encoding");

@@ -1,7 +1,7 @@
 /** Reads the JSON or the form in a request's body. */
 import { isUtf8 } from "node:buffer";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { bodyText, CHARSET, decoderOf, decompress } from "../base/text/body.ts";
+import { bodyText, CHARSET, decoderOf, decompress, isPlainText } from "../base/text/body.ts";
 import { requireExactNumbers } from "../base/values/exact-numbers.ts";
 import { replaceLargeNumbers } from "../base/values/large-numbers.ts";
 import { shown } from "../base/values/options.ts";
@@ -16,24 +16,25 @@ export async function readBody(request: Request, fields: readonly string[]): Pro
   const { searchParams } = new URL(request.url);
   const stray = fields.find((name) => searchParams.has(name));
   if (stray) throw new InvalidOptionsError(`${stray} belongs in the body, not in the URL.`);
-  const text = bodyText(await bodyOf(request), request.headers.get("content-type") ?? "");
+  const body = await bodyOf(request);
+  const text = bodyText(body, typeOf(request, body));
   const value = parse(text);
   requireExactNumbers("The request", text);
   return value;
 }
 
 /**
- * JSON, or the fields of a form as text; a repeated field becomes a list. `undefined` if empty.
- * The sender cannot be asked to change, so a number that JavaScript cannot hold becomes a string.
+ * JSON, or the fields of a form as text; a repeated field becomes a list. `undefined` for empty
+ * JSON. The sender cannot be changed, so a number that JavaScript cannot hold becomes a string.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`)
  */
 export async function readFormOrJson(request: Request): Promise<unknown> {
   const body = await bodyOf(request);
-  const type = request.headers.get("content-type") ?? "";
-  if (body.length === 0) return undefined;
+  const type = typeOf(request, body);
   const isMultipart = /^multipart\/form-data/i.test(type);
   const isForm = isMultipart || /^application\/x-www-form-urlencoded/i.test(type);
+  if (body.length === 0) return isForm ? {} : undefined;
   // `curl -d` labels JSON as a form, and a form that a framework has parsed arrives as JSON.
   if (isForm && !/^\s*[{["]/.test(bodyText(body, type, false))) {
     return valueOfForm(isMultipart ? await multipartFields(body, type) : formFields(body, type));
@@ -43,6 +44,14 @@ export async function readFormOrJson(request: Request): Promise<unknown> {
   const value = parse(text);
   const exact = replaceLargeNumbers(text, (digits) => `"${digits}"`);
   return exact === text ? value : parse(exact);
+}
+
+/** JSON and forms in UTF-16 have NUL bytes. Without any, that label is wrong. */
+function typeOf({ headers }: Request, body: Buffer): string {
+  const type = headers.get("content-type") ?? "";
+  const isWrong =
+    /^(utf-16|ucs-2|unicode)/i.test(CHARSET.exec(type)?.[1] ?? "") && !body.includes(0);
+  return isWrong ? type.replace(CHARSET, "") : type;
 }
 
 /** Percent escapes are bytes of the form's charset, which `URLSearchParams` takes for UTF-8. */
@@ -112,7 +121,12 @@ async function bodyOf({ body, bodyUsed, headers }: Request): Promise<Buffer> {
     }
     parts.push(part);
   }
-  return decompress(Buffer.concat(parts), headers.get("content-encoding") ?? "", BODY_BYTES_MAX);
+  const sent = Buffer.concat(parts);
+  return decompress(sent, headers.get("content-encoding") ?? "", BODY_BYTES_MAX).catch((error) => {
+    // A gateway has decompressed it and left the header, or the sender misuses the header.
+    if (isPlainText(sent)) return sent;
+    throw error;
+  });
 }
 
 function parse(text: string): unknown {

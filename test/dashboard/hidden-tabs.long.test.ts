@@ -2,6 +2,8 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { fileURLToPath } from "node:url";
+import { buildSync } from "esbuild";
 import type { Page } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
 import { createDashboard, createTaskFeed } from "../../src/dashboard/index.ts";
@@ -36,6 +38,11 @@ const TAB = `
     }
   };`;
 
+function clientScript() {
+  const entryPoints = [fileURLToPath(new URL("../../src/client/index.ts", import.meta.url))];
+  return buildSync({ entryPoints, bundle: true, format: "esm", write: false }).outputFiles[0]?.text;
+}
+
 async function serveSite(createFeed = createTaskFeed, create = createApp) {
   const [{ task, tell }, clock] = [defineTeller(), createVirtualClock()];
   const app = await create({ store: "memory:", logger: false, tasks: [task] });
@@ -43,6 +50,7 @@ async function serveSite(createFeed = createTaskFeed, create = createApp) {
   const token = () => feed.token({ tag: "acme" }, { streams: ["answer"], expiresIn: "1m" });
   const own = await serveFeed();
   const dashboard = createDashboard(own.app, { authorize: "local" });
+  const api = create === createApp ? createDashboard(app, { authorize: "local" }) : dashboard;
   let open = 0;
   const server = createServer((request, response) => {
     open += 1;
@@ -53,7 +61,10 @@ async function serveSite(createFeed = createTaskFeed, create = createApp) {
     if (url === "/follow-task.js") void own.feed.node(request, response);
     else if (url.startsWith("/progress")) void feed.node(request, response);
     else if (url.startsWith("/admin")) void dashboard.node(request, response);
-    else response.end(url === "/token" ? token() : "A page");
+    else if (url.startsWith("/api-of-app")) void api.node(request, response);
+    else if (url === "/client.js") {
+      response.setHeader("content-type", "text/javascript").end(clientScript());
+    } else response.end(url === "/token" ? token() : "A page");
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -141,6 +152,22 @@ test("tabs: a visible one holds two connections for any number of tasks", async 
   await expect.poll(open).toBe(2);
   tell("end");
   await expect.poll(() => count("succeeded")).toBe(300);
+});
+
+test("tabs: the API's client follows answers and a stream while it is hidden", async () => {
+  const { tell, tab, open } = await serveSite();
+  const page = await tab(`hide(true); import("/client.js").then(({ createClient }) => {
+    const api = createClient({ url: location.origin + "/api-of-app/" });
+    note("task", api.follow("task", { id: "a" }), (each) => JSON.stringify(each));
+    note("text", api.stream("a", "answer"), (event) => event.value);
+  })`);
+  tell(1);
+  await sees(page, "text").toEqual([1]);
+  await expect.poll(open).toBe(0);
+  tell(2, "end");
+  await sees(page, "text").toEqual([1, 2, "over"]);
+  await sees(page, "task.at(-1)").toContain('"state":"succeeded"');
+  await expect.poll(open).toBe(0);
 });
 
 test("tabs: the dashboard lets go as soon as it is hidden", async () => {

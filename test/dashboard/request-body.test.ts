@@ -39,7 +39,14 @@ test.each<[string, Sent, unknown]>([
   ["raw deflate", [JSON_TYPE, deflateRawSync(TEXT), "deflate"], CITY],
   ["two encodings", [JSON_TYPE, brotliCompressSync(gzipSync(TEXT)), "gzip, br"], CITY],
   ["nothing, as gzip", [JSON_TYPE, "", "gzip"], undefined],
-  ["an empty form", [FORM, ""], undefined],
+  ["an empty form", [FORM, ""], {}],
+  ["UTF-8 labelled as gzip", [JSON_TYPE, TEXT, "gzip"], CITY],
+  ["UTF-8 labelled as 8bit", [JSON_TYPE, TEXT, "8bit"], CITY],
+  ["UTF-8 labelled as utf8mb4", [`${JSON_TYPE}; charset=utf8mb4`, TEXT], CITY],
+  ["UTF-8 labelled as UTF-16", [`${JSON_TYPE}; charset=utf-16`, TEXT], CITY],
+  ["UTF-8 labelled as EUC-JP", [`${JSON_TYPE}; charset=euc-jp`, '"€"'], "€"],
+  ["a form in UTF-8 labelled as binary", [`${FORM}; charset=binary`, "city=K%C3%B6ln"], CITY],
+  ["a form in UTF-8 labelled as UTF-16", [`${FORM}; charset=utf-16`, "city=K%C3%B6ln"], CITY],
   ["a byte-order mark", ["application/vnd.api+json", `\ufeff${TEXT}`], CITY],
   ["UTF-16 by its mark", [FORM, utf16(`\ufeff${TEXT}`).swap16()], CITY],
   ["UTF-16 by its name", [`${JSON_TYPE}; charset=utf-16`, utf16(TEXT).swap16()], CITY],
@@ -59,9 +66,9 @@ test.each<[string, Sent, unknown]>([
 test.each<[Sent, number, string]>([
   [[JSON_TYPE, gzipSync(Buffer.alloc(2 * 1_048_576 + 1)), "gzip"], 413, "once decompressed"],
   [[JSON_TYPE, gzipSync(TEXT).subarray(0, -9), "gzip"], 400, "not valid gzip"],
-  [[JSON_TYPE, TEXT, "compress"], 415, "Content-Encoding"],
+  [[JSON_TYPE, gzipSync(TEXT), "compress"], 415, "Content-Encoding"],
   [[JSON_TYPE, gzipSync(TEXT), "gzip, gzip, gzip"], 415, "Content-Encoding"],
-  [[`${FORM}; charset=klingon`, "a=b"], 415, "klingon"],
+  [[`${FORM}; charset=klingon`, "a=%F6"], 415, "klingon"],
   [[FORM, "city=K%F6ln"], 400, "not valid UTF-8"],
   [[PARTS, latin1(`${part("city", "Köln")}--b--`)], 400, "not valid UTF-8"],
   [[FORM, "a&".repeat(50_001)], 413, "fields"],
@@ -92,7 +99,7 @@ test.each([
   ["text", [express.text({ type: "*/*" })]],
 ])("body: behind Express's %s, nothing is decoded twice", async (_, parsers) => {
   const send = await behind(...parsers);
-  expect([await send(FORM, ""), await send(JSON_TYPE, "")]).toEqual([{}, {}]);
+  expect([await send(FORM, ""), await send(JSON_TYPE, "")]).toEqual([{ value: {} }, {}]);
   expect(await send(JSON_TYPE, gzipSync(TEXT), "gzip")).toEqual({ value: CITY });
   expect(await send(`${JSON_TYPE}; charset=utf-16le`, utf16(TEXT))).toEqual({ value: CITY });
   expect(await send(`${FORM}; charset=iso-8859-1`, "city=K%F6ln")).toEqual({ value: CITY });
@@ -104,11 +111,27 @@ test("body: an id that a parser has rounded is refused, or taken from rawBody", 
   for (const id of [ID, `-${ID}${ID}`, "1e400"]) {
     expect(await send(JSON_TYPE, `[${id}]`)).toMatchObject(refused);
   }
+  expect(JSON.stringify(await send(JSON_TYPE, `[${ID}]`))).toContain("express.json({ verify:");
   expect(await send(JSON_TYPE, "[6.022e23]")).toEqual({ value: [6.022e23] });
   const keeping = await behind(
     express.json({ verify: (request, _, rawBody) => void Object.assign(request, { rawBody }) }),
   );
   expect(await keeping(JSON_TYPE, gzipSync(`[${ID}]`), "gzip")).toEqual({ value: [ID] });
+});
+
+test("body: the manual's parser for Fastify keeps an id", async () => {
+  const server = fastify({ forceCloseConnections: true });
+  onTestFinished(() => server.close());
+  server.register(async (scope) => {
+    scope.removeAllContentTypeParsers();
+    scope.addContentTypeParser("*", (_request, _body, done) => done(null));
+    scope.all("/", (request, reply) => serveNode(answer, request, reply));
+  });
+  const url = await server.listen({ port: 0, host: "127.0.0.1" });
+  const send = async (...sent: Sent) => (await fetch(url, post(...sent))).json();
+  expect(await send(JSON_TYPE, gzipSync(`[${ID}]`), "gzip")).toEqual({ value: [ID] });
+  expect(await send(FORM, "city=K%C3%B6ln")).toEqual({ value: CITY });
+  expect(await send(JSON_TYPE, "")).toEqual({});
 });
 
 test("body: bytes that Fastify has read are still compressed", async () => {

@@ -24,6 +24,14 @@ test.each([
   expect(error.retryAfterMs).toBe("retry-after" in headers ? 3_000 : undefined);
 });
 
+test("http: a 409 is retried even if its Retry-After is unreadable", async () => {
+  await using server = await HttpServer.open((_request, response) => {
+    json(response, "taken", 409, { "retry-after": "-1" });
+  });
+  const task = httpTask({ name: "charge", url: server.url(), method: "POST" });
+  expect(await failureOf(run(task, 1))).toMatchObject({ status: 409, final: false });
+});
+
 test("http: work that outlives its request is asked for until its answer is there", async () => {
   // A server as the Idempotency-Key draft describes it, whose work ends at the third question.
   const asked: string[] = [];

@@ -6,7 +6,7 @@
  * while there is something to wait for. The report comes from a last pass that changes no task, so
  * `complete` is what the store shows, not what the call believes it has done.
  *
- * The call stores nothing, and every change is guarded by the task as it was judged. So it can be
+ * The call keeps no state, and every change is guarded by the task as it was judged. So it can be
  * interrupted, repeated, and run twice at once. It needs no payload, and so no codec.
  */
 
@@ -28,6 +28,7 @@ import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { listAcceptances } from "../../task/acceptances.ts";
 import { cleanUpTrees } from "../../task/cleanup.ts";
+import { markErasure } from "../../task/erasures.ts";
 import { TaskNotFoundError, TaskRunningError } from "../../task/failure.ts";
 import { findingRange } from "../../task/keys/diagnosis-keys.ts";
 import { SCHEDULES_RANGE, scheduleKey } from "../../task/keys/keyspace.ts";
@@ -73,7 +74,9 @@ export async function erase(
   const dryRun = requireBoolean("dryRun", options.dryRun ?? false);
   await store.upkeep?.requireOwnName?.();
   const erasure = new Erasure(store, clock, { ...options, tag, dryRun });
-  const report = await erasure.run(attemptHere()?.id ?? isolatedTask.id, timeoutMs);
+  const report = await erasure
+    .run(attemptHere()?.id ?? isolatedTask.id, timeoutMs)
+    .finally(() => dryRun || markErasure(store, tag));
   const keptMs = await historyMsMax(store, beat);
   return {
     ...report,

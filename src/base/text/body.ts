@@ -64,19 +64,26 @@ export function bodyText(body: Uint8Array, type: string, fatal = true): string {
   return decode(body);
 }
 
+/** Whether bytes are text in UTF-8, and not in UTF-16 or ISO-2022, which have NUL and ESC. */
+export function isPlainText(bytes: Uint8Array): boolean {
+  return isUtf8(bytes) && !bytes.includes(0) && !bytes.includes(0x1b);
+}
+
 /**
- * The decoder of a charset. Unless `fatal`, it replaces invalid bytes and reads an unknown charset
- * as UTF-8.
+ * The decoder of a charset. It reads UTF-8 where the charset is unknown or does not fit the bytes.
+ * Unless `fatal`, it replaces invalid bytes.
  *
- * @throws UnsupportedBodyError; the decoder throws InvalidOptionsError for invalid bytes.
+ * The decoder throws UnsupportedBodyError, or InvalidOptionsError for invalid bytes.
  */
 export function decoderOf(charset = "utf-8", fatal = true): (bytes: Uint8Array) => string {
   let decoder: InstanceType<typeof TextDecoder>;
   try {
     decoder = new TextDecoder(charset, { fatal });
   } catch {
-    if (!fatal) return decoderOf("utf-8", false);
-    throw new UnsupportedBodyError(`The body's charset ${shown(charset)} is unknown. Use UTF-8.`);
+    return (bytes) => {
+      if (!fatal || isPlainText(bytes)) return Buffer.from(bytes).toString();
+      throw new UnsupportedBodyError(`The body's charset ${shown(charset)} is unknown. Use UTF-8.`);
+    };
   }
   return (bytes) => {
     // Many libraries label all text as Latin-1, in which real text is hardly ever valid UTF-8.
@@ -85,6 +92,11 @@ export function decoderOf(charset = "utf-8", fatal = true): (bytes: Uint8Array) 
       // Without `stream`, some versions of Node misread the € and the quotes of Windows-1252.
       return decoder.decode(bytes, { stream: true }) + decoder.decode();
     } catch {
+      if (isPlainText(bytes)) {
+        // The failed one may still hold a part of a character.
+        decoder = new TextDecoder(charset, { fatal });
+        return Buffer.from(bytes).toString();
+      }
       throw new InvalidOptionsError(
         `The body is not valid ${decoder.encoding.toUpperCase()}. Declare its charset in the ` +
           "Content-Type header, or in a form's _charset_ field.",

@@ -85,7 +85,8 @@ function bad(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponse
 function isOwnConflict({ status, request, header }: HttpAnswer, body: string): boolean {
   if (status !== 409 || request.method === "GET" || request.method === "HEAD") return false;
   const askedBefore = Number(request.headers["etask-attempt"]) > 1;
-  return askedBefore || retryAfterMs(header, 0) !== undefined || /idempoten/i.test(body);
+  const namesWait = (header("retry-after") ?? header("retry-after-ms")) !== undefined;
+  return askedBefore || namesWait || /idempoten/i.test(body);
 }
 
 function statusError(answer: HttpAnswer, now: number): HttpStatusError {
