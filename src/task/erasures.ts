@@ -19,7 +19,7 @@ export async function markErasure(store: Store, tag: string): Promise<void> {
   await store.commit([{ guards: [], writes: [del(ERASED_KEY)] }]);
 }
 
-/** Whether the changes of {@link ERASED_KEY} show an erasure of one of the tags after a revision. */
+/** Whether the changes of {@link ERASED_KEY} show that a tag was erased after a revision. */
 export function wasErased(
   changes: readonly WatchEvent[],
   tags: readonly string[],
