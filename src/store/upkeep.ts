@@ -24,9 +24,10 @@ export interface StoreUpkeep {
 
   /**
    * @internal Runs an UPDATE of `etask_transactions.steps` if the store's database has that table.
-   * Returns the tasks of the changed rows.
+   * Returns the tasks of the changed rows. Does nothing if another schema may be a copy of this
+   * store, with the same value at `identityKey`, because its tasks may need the rows.
    */
-  updateSteps?(update: string): Promise<string[]>;
+  updateSteps?(update: string, identityKey: string): Promise<string[]>;
 }
 
 /** How full a store is; with several servers, the one nearest to its quota. */

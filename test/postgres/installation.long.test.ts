@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import { createServer, connect as dial } from "node:net";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
+import pg from "pg";
 import { beforeAll, describe, expect, test } from "vitest";
 import { findPostgres } from "../../scripts/postgres.mjs";
 import * as current from "../../src/index.ts";
@@ -54,8 +55,9 @@ async function backUp({ server }: Database) {
   const { file, options } = findPostgres("pg_restore", server.version);
   const PATH = `${dirname(file)}:${process.env.PATH}`;
   const env = { ...options.env, PATH, ADMIN_URL: server.url.replace(/postgres$/, "shop") };
-  return () =>
-    promisify(execFile)("sh", ["-c", recipe], { ...options, env, cwd: server.directory });
+  const sh = (script: string) =>
+    promisify(execFile)("sh", ["-c", script], { ...options, env, cwd: server.directory });
+  return (flags = "") => sh(recipe.replace("--use-list", `${flags} --use-list`));
 }
 
 describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
@@ -98,6 +100,61 @@ describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
     expect(await idsIn(db, "etask_old.tasks")).toContain("d");
     expect(await idsIn(db, "etask.tasks")).toEqual(["a", "live"]);
     expect(await sql("select from etask.requests")).toEqual([]);
+  });
+
+  test("a restore that fails changes nothing, and one works without a schema", async () => {
+    await using db = await setup.start();
+    const sql = (text: string) => db.server.sql(text, "shop");
+    await enqueue(db.url, ["a"]);
+    await sql(REPORTS);
+    const restore = await backUp(db);
+    await enqueue(db.url, ["b"]);
+    await sql("drop owned by reports; drop role reports");
+    await expect(restore()).rejects.toThrow('role "reports" does not exist');
+    expect(await idsIn(db, "etask.tasks")).toEqual(["a", "b"]);
+    await sql("drop schema etask cascade");
+    await restore("--no-owner --no-acl");
+    await expect(enqueue(db.url)).rejects.toThrow(/change and delete every task.*etask\.tasks/);
+    await sql(installSql("etask", "shop"));
+    await enqueue(db.url, ["c"]);
+    expect(await idsIn(db, "etask.tasks")).toEqual(["a", "c"]);
+  });
+
+  test("a restored step commits once, and fails only if its result was erased", async () => {
+    await using db = await setup.start();
+    const sql = (text: string) => db.server.sql(text, "shop");
+    await sql("set role shop; create table orders (id serial)");
+    const order = (tx: pg.ClientBase) => tx.query("insert into orders default values");
+    const finish = async (id: string) => {
+      const pool = new pg.Pool({ connectionString: db.url }).on("error", () => {});
+      const run = (_: number, ctx: current.TaskContext) =>
+        ctx.transaction("order", pool, (tx) => order(tx).then(() => "ordered"));
+      const tasks = [current.defineTask({ name: "job", run })];
+      await using app = await current.createApp({ store: db.url, tasks, logger: false });
+      await app.createWorker().start();
+      return await app.tasks
+        .handle(id)
+        .result()
+        .catch(String)
+        .finally(() => pool.end());
+    };
+    await enqueue(db.url, ["a"]);
+    const restore = await backUp(db);
+    await finish("a");
+    await restore();
+    await sql(installSql("etask_old"));
+    await using copy = await current.createApp({
+      store: `${db.url}?schema=etask_old`,
+      logger: false,
+    });
+    const { sql: statements = [] } = await copy.erase({ tag: "tenant" });
+    await copy.close();
+    expect(await finish("a")).toBe("ordered");
+    await sql(statements.join(""));
+    await sql("alter schema etask_old rename to older");
+    await restore();
+    expect(await finish("a")).toContain("its result was erased");
+    expect(await idsIn(db, "orders")).toEqual([1]);
   });
 
   test("a running process stops when a renamed schema takes the place of its own", async () => {

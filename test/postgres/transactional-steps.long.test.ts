@@ -394,7 +394,7 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
     ]);
   });
 
-  test("a lasting refusal is in the log, in a finding and in why, until its tombstone", async () => {
+  test("a lasting refusal is in the log, in a finding and in why, and costs no try", async () => {
     let refusal = "select";
     const lines: string[] = [];
     const logger = { info() {}, warn() {}, error: (...line: unknown[]) => lines.push(`${line}`) };
@@ -412,9 +412,9 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
       .toMatch(said);
     expect(lines).toEqual([expect.stringMatching(said)]);
     refusal = "select";
-    await expect(task.result()).rejects.toThrow("read-only");
+    expect(await task.result()).toBe("seat");
     const left = await rows("select state from etask_transactions.steps where task = 'f'");
-    expect(left).toEqual([{ state: "closed" }]);
+    expect(left).toEqual([{ state: "done" }]);
   });
 
   const at = (url: string) => new pg.Pool({ connectionString: url });
@@ -496,7 +496,7 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
     const { complete, sql = [] } = await shop.app.erase({ tag: "one" }).finally(frozen.open);
     for (const statement of sql) await pool.query(statement);
     const left = await rows("select result from etask_transactions.steps");
-    expect([complete, left]).toEqual([true, [{ result: "{}" }]]);
+    expect([complete, left]).toEqual([true, [{ result: "erased" }]]);
   });
 
   test("a schema that lacks its function is not waited for in silence", async () => {
@@ -506,6 +506,19 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
     await shop.start();
     const why = async () => JSON.stringify(await shop.app.tasks.why("f"));
     await expect.poll(why, LONG).toMatch(/cannot use its database.*lacks its function/);
+  });
+
+  test("a step names the missing grants, and succeeds once it has them", async () => {
+    await using shop = await open((ctx) => ctx.transaction("book", pool, book));
+    await shop.result("before");
+    await pool.query("revoke all on etask_transactions.steps from shop");
+    const task = await shop.start();
+    const why = async () => JSON.stringify(await shop.app.tasks.why("f"));
+    await expect.poll(why, LONG).toMatch(/GRANT USAGE.*ALL TABLES IN SCHEMA \w+ TO role/);
+    await pool.query(
+      `${/GRANT USAGE.*?; .*? TO role/.exec(await why())}`.replaceAll("role", "shop"),
+    );
+    expect(await task.result()).toBe("seat");
   });
 
   test("a server that is away costs no try", async () => {
@@ -531,18 +544,18 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
     await finish(flow, "a", "one");
     await finish(child, "b", "one");
     await finish(child, "b/2", "two");
-    expect((await app.erase({ tag: "one", dryRun: true })).sql).toBeUndefined();
+    expect((await app.erase({ tag: "one", dryRun: true })).sql).toEqual([]);
     const { sql } = await app.erase({ tag: "one" });
-    expect(sql !== undefined).toBe(reports);
+    expect(sql?.map((statement) => statement.startsWith("UPDATE"))).toEqual([reports]);
     await finish(child, "b", "two");
-    for (const statement of sql ?? []) await pool.query(statement);
+    for (const statement of (reports && sql) || []) await pool.query(statement);
     const seat = '{"value":"seat"}';
     const left = await rows(
       "select task, result from etask_transactions.steps order by created_at",
     );
     expect(left.map(Object.values)).toEqual([
-      ["a/child", "{}"],
-      ["b", "{}"],
+      ["a/child", "erased"],
+      ["b", "erased"],
       ["b/2", seat],
       ["b", seat],
     ]);

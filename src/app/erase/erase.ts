@@ -31,7 +31,7 @@ import { cleanUpTrees } from "../../task/cleanup.ts";
 import { markErasure } from "../../task/erasures.ts";
 import { TaskNotFoundError, TaskRunningError } from "../../task/failure.ts";
 import { findingRange } from "../../task/keys/diagnosis-keys.ts";
-import { SCHEDULES_RANGE, scheduleKey } from "../../task/keys/keyspace.ts";
+import { IDENTITY_KEY, SCHEDULES_RANGE, scheduleKey } from "../../task/keys/keyspace.ts";
 import { stepTagPrefix, tagPrefix } from "../../task/keys/tag-keys.ts";
 import { findingsIn } from "../../task/lasting-findings.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
@@ -129,7 +129,8 @@ class Erasure {
     const { leftCount, removed, removedSchedules } = this.#report;
     const sql = this.#sql;
     const remaining = leftCount + (dryRun ? removed + removedSchedules : 0);
-    return { complete: remaining === 0, ...this.#report, ...(sql.length > 0 && { sql }) };
+    const hasSql = dryRun ? removed > 0 && (await this.#store.get(IDENTITY_KEY)) : sql.length > 0;
+    return { complete: remaining === 0, ...this.#report, ...(hasSql && { sql }) };
   }
 
   async #removeSchedules(): Promise<void> {

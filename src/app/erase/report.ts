@@ -47,8 +47,8 @@ export interface EraseReport {
   readonly left: readonly LeftItem[];
   readonly leftCount: number;
   /**
-   * Statements that blank the results of the removed tasks' transactional steps, if those may be in
-   * a database that etask cannot reach. Run them there. A later call does not repeat them.
+   * Statements that blank the results of the removed tasks' transactional steps. Run them in each
+   * database of those steps. A later call does not repeat them. Empty if a dry run expects some.
    */
   readonly sql?: readonly string[];
   /**

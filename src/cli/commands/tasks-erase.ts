@@ -26,8 +26,10 @@ async function erase(run: CommandRun): Promise<void> {
     output.line(`${what} ${input.dryRun ? "would be removed" : "removed"}, ${leftCount} left`);
     const rows = left.map(({ kind, id, text }) => [kind, id, text]);
     if (rows.length > 0) output.table(["KIND", "ID", "WHY"], rows, "");
-    if (report.sql)
-      output.line("If they had transactional steps, run this in the steps' database:");
+    const advice = input.dryRun
+      ? "the erasure will print SQL to run."
+      : "run this in their databases:";
+    if (report.sql) output.line(`If they had transactional steps, ${advice}`);
     for (const statement of report.sql ?? []) output.line(statement);
     const until = historyUntil?.toISOString() ?? "you compact it";
     if (!input.dryRun) output.line(`The store's history holds copies until ${until}.`);

@@ -165,7 +165,9 @@ function explained(
   const why = cause instanceof Error ? `${cause.message}.` : (error as Error).message;
   const text = isInstalled
     ? `may not use the tables in schema ${schema} at ${address}: ${why} Let their owner run the ` +
-      `GRANT statements at the end of: ${sql}`
+      `GRANT statements at the end of: ${sql}\nThose let the role change and delete every task. ` +
+      `A role that should only read can query the views ${schema}.tasks, ${schema}.steps and ` +
+      `${schema}.schedules instead.`
     : `may not create the tables in schema ${schema} at ${address}: ${why} Nothing was created. ` +
       `Let an administrator run the output of: ${sql}`;
   return new StoreDeniedError(`The role ${user} ${text}`, { cause });

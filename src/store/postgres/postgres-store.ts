@@ -27,6 +27,7 @@ import { ensureInstalled } from "./install.ts";
 import { PastReader } from "./past-reader.ts";
 import { PageSource } from "./reader.ts";
 import { type PostgresState, STATE_SQL } from "./report.ts";
+import { mayHaveCopySql } from "./sql/copies.ts";
 import { type SqlRequest, Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
 import { Watches } from "./watches.ts";
@@ -83,6 +84,7 @@ export class PostgresStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
   readonly inbox: TickingInbox;
   readonly #database: Database;
+  readonly #schema: string;
   readonly #runtime: Runtime;
   readonly #pages: PastReader;
   readonly #watches: Watches;
@@ -104,6 +106,7 @@ export class PostgresStore implements Store, StoreUpkeep {
       () => tend && isInUse(),
     );
     this.#database = database;
+    this.#schema = location.schema;
     this.#runtime = runtime;
     this.#pages = new PastReader(database, new PageSource(database, runtime.clock), runtime.clock);
     this.#watches = new Watches(database, location, runtime.clock);
@@ -191,7 +194,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     return this.#database.requireOwnName();
   }
 
-  async updateSteps(update: string): Promise<string[]> {
+  async updateSteps(update: string, identityKey: string): Promise<string[]> {
     const ask = async (text: string) => {
       const request = { text, columns: ["text"], purpose: "write", isOnce: true } as const;
       return JSON.parse(String(await this.#database.statements.row({ ...request, isSlow: true })));
@@ -199,6 +202,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     const exists = `select to_json(exists (select from pg_namespace
       where nspname = 'etask_transactions' and has_schema_privilege(oid, 'usage')))::text`;
     if (!(await ask(exists))) return [];
+    if (await ask(mayHaveCopySql(this.#schema, identityKey))) return [];
     return ask(`with changed as (${update} returning task)
       select coalesce(json_agg(distinct task), '[]')::text from changed`);
   }

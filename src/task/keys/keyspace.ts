@@ -26,6 +26,9 @@ export const META_KEY = "meta";
 /** The random name of the store in the rows of transactional steps. */
 export const IDENTITY_KEY = "identity";
 
+/** The result in the row of an erased step. It is no JSON, so no release reads a value from it. */
+export const ERASED_RESULT = "erased";
+
 /** `task/{id}#{part}` */
 export function taskKey(id: string, part: TaskPart): string {
   return `task/${id}#${part}`;

@@ -14,7 +14,7 @@ import type { FailingStep } from "../../../task/records/records.ts";
 import { againWithin } from "../engine/misuse.ts";
 import type { RunningTry } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";
-import { reportRefusal } from "./refusal.ts";
+import { ResultErased, reportRefusal } from "./refusal.ts";
 import { Tries } from "./tries.ts";
 
 /** How long to wait for a database that does not answer, before asking it again. */
@@ -198,8 +198,8 @@ export class FunctionWork implements StepWork {
     const { clock } = host.runtime;
     const settling = within(effect.settle(), { ms: SETTLE_MS_MAX, clock });
     const settled = await settling.catch((error) => {
-      // Waiting would not repair a runner that is unusable.
-      if (error instanceof InvalidOptionsError) return "none";
+      // Waiting would not repair a runner that is unusable, or bring a result back.
+      if (error instanceof InvalidOptionsError || error instanceof ResultErased) return "none";
       this.#refused(error);
       return "undecided";
     });

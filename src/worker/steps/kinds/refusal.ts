@@ -1,7 +1,7 @@
 /** How a transactional step waits for a database that refuses it or is away. */
 import { publish } from "../../../base/events/events.ts";
 import { causesOf } from "../../../base/values/causes.ts";
-import { briefFailure, failureOf } from "../../../task/failure.ts";
+import { briefFailure, FinalError, failureOf } from "../../../task/failure.ts";
 import type { FailingStep } from "../../../task/records/records.ts";
 import type { Step } from "../engine/step.ts";
 
@@ -9,6 +9,9 @@ const LOG_EVERY_MS = 60_000;
 
 /** The last line in the log, by the lease of a worker and the type of task. */
 const logged = new WeakMap<object, Map<string, { message: string; at: number }>>();
+
+/** The step has committed, but its result is gone. Neither waiting nor a retry brings it back. */
+export class ResultErased extends FinalError {}
 
 /** Logs a lasting refusal, and returns what `why` and findings show of it. */
 export function reportRefusal(step: Step, refusal: unknown, tries: number): FailingStep {

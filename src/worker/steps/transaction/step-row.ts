@@ -1,12 +1,13 @@
 /** `ctx.transaction`: commits the function of a step together with its row. See `schema.ts`. */
-import { messageOf } from "../../../base/errors.ts";
+import { InvalidOptionsError, messageOf } from "../../../base/errors.ts";
 import { hasSqlState } from "../../../store/postgres/failure.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
 import { isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
 import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
+import { ERASED_RESULT } from "../../../task/keys/keyspace.ts";
 import type { Step } from "../engine/step.ts";
 import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/function.ts";
-import { reasonIn } from "../kinds/refusal.ts";
+import { ResultErased, reasonIn } from "../kinds/refusal.ts";
 import { storeIdentity } from "./identity.ts";
 import type { OwnSql } from "./role.ts";
 import { isSqlConflict, type OpenTransaction, runnerMisused, transact } from "./runner.ts";
@@ -25,6 +26,11 @@ const HAS_ROW = `${COUNT}.steps where id = $1::text::uuid and state = $2::text`;
 const INCOMPLETE =
   "The schema etask_transactions lacks its function put. Create it as in " +
   "docs/reference/transactional-steps.md.";
+const GRANTS =
+  "GRANT USAGE ON SCHEMA etask_transactions TO role; " +
+  "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA etask_transactions TO role";
+/** A wrong password or role, and a missing database. */
+const NO_LOGIN = ["28000", "28P01", "3D000"];
 
 type Row =
   | { readonly is: "open"; readonly horizon: number; readonly sweeps: boolean }
@@ -53,6 +59,8 @@ export class StepRow implements AtomicEffect {
   #hasCalled = false;
   /** The schema was created just now, so nothing of it should be missing. */
   #hasCreated = false;
+  /** The last error of one of etask's own statements. */
+  #refusal: unknown;
 
   constructor(step: Step, open: OpenTransaction) {
     this.#step = step;
@@ -71,15 +79,22 @@ export class StepRow implements AtomicEffect {
         if (row.is === "closed") throw new Error("Another attempt has ended this step.");
       } catch (error) {
         if (isSqlConflict(error)) continue;
-        if (!this.#hasCalled && isSessionLost(error)) return call.awaitDatabase(error);
+        if (!this.#hasCalled && this.#mustWait(error)) return call.awaitDatabase(error);
         if (!(error instanceof Rollback)) throw error;
         const { why } = error;
         if (isSnooze(why)) return why;
         if (why === "locked") break;
-        if (why === "no schema") await this.#createSchema();
-        else {
+        if (why !== "no schema") {
           await call.requireHeld();
           this.#horizon = why.horizon;
+          continue;
+        }
+        try {
+          await this.#createSchema();
+        } catch (refusal) {
+          if (refusal instanceof InvalidOptionsError || hasSqlState(refusal, "42501"))
+            throw refusal;
+          return call.awaitDatabase(refusal);
         }
       }
     }
@@ -112,6 +127,12 @@ export class StepRow implements AtomicEffect {
 
   async tidy(): Promise<void> {
     if (this.#sweeps) await sweepStepRows(this.#step.engine.host, this.#open, this.#store);
+  }
+
+  /** Whether the database is away or refuses etask, which says nothing about the step. */
+  #mustWait(error: unknown): boolean {
+    if (error instanceof Rollback || error instanceof InvalidOptionsError) return false;
+    return error === this.#refusal || isSessionLost(error) || hasSqlState(error, ...NO_LOGIN);
   }
 
   async #commit(call: EffectTry): Promise<Row> {
@@ -152,9 +173,11 @@ export class StepRow implements AtomicEffect {
     try {
       return JSON.parse(await sql.run(PUT, values));
     } catch (error) {
-      if (hasSqlState(error, "3F000", "42883"))
-        throw hasCreated ? new Error(INCOMPLETE, { cause: error }) : new Rollback("no schema");
-      throw hasSqlState(error, "55P03") ? new Rollback("locked") : explained(error);
+      const isMissing = hasSqlState(error, "3F000", "42883");
+      if (isMissing && !hasCreated) throw new Rollback("no schema");
+      if (hasSqlState(error, "55P03")) throw new Rollback("locked");
+      this.#refusal = isMissing ? new Error(INCOMPLETE, { cause: error }) : explained(error);
+      throw this.#refusal;
     }
   }
 
@@ -177,6 +200,12 @@ export class StepRow implements AtomicEffect {
   }
 
   async #decode(result: string): Promise<unknown> {
+    if (result === ERASED_RESULT) {
+      throw new ResultErased(
+        "The step has committed, but its result was erased, before a restore or in a copy of the " +
+          "store. It is not run again or undone. Check what it did, then remove the task.",
+      );
+    }
     const { value } = JSON.parse(result);
     return this.#step.engine.host.coder?.decode(value) ?? value;
   }
@@ -196,8 +225,13 @@ function explained(cause: unknown): unknown {
     );
   }
   if (!hasSqlState(cause, "42501")) return cause;
+  const reason = messageOf(reasonIn(cause));
+  if (/row-level security/.test(reason)) return cause;
+  if (/for (table|schema) /.test(reason)) {
+    return new Error(`${reason}. For the role that logs in, run: ${GRANTS}`, { cause });
+  }
   return new Error(
-    `The role may not create or use the schema etask_transactions: ${messageOf(reasonIn(cause))}. ` +
+    `The role may not create or use the schema etask_transactions: ${reason}. ` +
       "As an administrator, run the SQL in docs/reference/transactional-steps.md.",
     { cause },
   );
