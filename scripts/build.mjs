@@ -44,6 +44,11 @@ const LARGE_FILE_BYTES = 200_000;
 const SOURCE_MAP_LINE = /^\/\/# sourceMappingURL/m;
 const UNBUILT = 'etask is not built: run "npm run build" in its folder';
 
+/** The path below `src/` of a path below `dist/`: the package publishes `kinds/` as `tasks/`. */
+export function sourceOf(path) {
+  return path.replace(/^tasks\//, "kinds/");
+}
+
 /** Compiles, unless `dist/` is newer than all of its sources. */
 export async function buildIfStale() {
   if (await stale()) await build();
@@ -74,7 +79,7 @@ export async function build() {
     for (const path of ["parts", PAGE, ...ENTRIES]) {
       await cp(join(ROOT, work, path), join(ROOT, modules, path), { recursive: true });
     }
-    await dropUnusedTypes(work);
+    await arrangeTypes(work);
     await writeDoors(work);
     await writeTraced(work);
     await chmod(join(ROOT, work, PROGRAM), 0o755).catch(ignoreMissing);
@@ -88,11 +93,16 @@ export async function build() {
   }
 }
 
-/** Removes the declarations that no export of the package refers to, directly or not. */
-async function dropUnusedTypes(work) {
+/** Gives each export its declarations, and removes those that none refers to, directly or not. */
+async function arrangeTypes(work) {
   const folder = join(ROOT, work);
   const { exports } = await readManifest();
   const entries = Object.values(exports).flatMap(({ types }) => types?.default ?? []);
+  for (const entry of entries.map((path) => relative("dist", path))) {
+    if (sourceOf(entry) === entry) continue;
+    const source = relative(dirname(entry), sourceOf(entry)).replace(/\.d\.ts$/, ".js");
+    await writeFile(join(folder, entry), `export * from "${source}";\n`);
+  }
   const used = new Set(entries.map((path) => join(folder, relative("dist", path))));
   for (const path of used) {
     const text = await readFile(path, "utf8");
@@ -117,8 +127,10 @@ async function joinModules(modules, work) {
   const entries = targets.flatMap((path) => path?.slice("./dist/".length) ?? []);
   await bundle({
     absWorkingDir: ROOT,
-    entryPoints: [...entries, ...ENTRIES].map((path) => join(modules, path)),
-    outbase: modules,
+    entryPoints: [...entries, ...ENTRIES].map((path) => ({
+      in: join(modules, sourceOf(path)),
+      out: path.replace(/\.js$/, ""),
+    })),
     outdir: work,
     bundle: true,
     splitting: true,

@@ -1,4 +1,4 @@
-// Generates code from .proto files: `npm run proto`. src/tasks/rpc/proto/generated/agent.ts is
+// Generates code from .proto files: `npm run proto`. src/kinds/rpc/proto/generated/agent.ts is
 // proto/etask/agent.proto as a value for @grpc/proto-loader, so that no file has to be found at run
 // time. src/store/etcd/proto/generated/etcd.ts is the codec of etcd.proto.
 //
@@ -15,7 +15,7 @@ import protobuf from "protobufjs";
 const ETCD_SOURCE = new URL("../src/store/etcd/proto/etcd.proto", import.meta.url);
 const ETCD_TARGET = new URL("../src/store/etcd/proto/generated/etcd.ts", import.meta.url);
 const AGENT_SOURCE = new URL("../proto/etask/agent.proto", import.meta.url);
-const AGENT_TARGET = new URL("../src/tasks/rpc/proto/generated/agent.ts", import.meta.url);
+const AGENT_TARGET = new URL("../src/kinds/rpc/proto/generated/agent.ts", import.meta.url);
 
 /** Requests and responses that travel only inside others, and so get no encoder or decoder. */
 export const NESTED_ONLY = [

@@ -125,15 +125,9 @@ export {
 } from "./store/store-errors.ts";
 export { type StoreConfig, StoreUrlError } from "./store/store-url.ts";
 export type { StoreUpkeep, StoreUsage } from "./store/upkeep.ts";
-export type { ActionLog, ActionView } from "./task/actions.ts";
-export { TaskCancellingError } from "./task/cancelling.ts";
-export type {
-  ClaimOptions,
-  DebounceOptions,
-  KeyOf,
-  ThrottleOptions,
-  UniqueOptions,
-} from "./task/claim.ts";
+export type { LogLine, LogOptions, LogPage } from "./task/attempts/log.ts";
+export type { ActionLog, ActionView } from "./task/changes/actions.ts";
+export { ChangedSinceError, type IfRevision } from "./task/changes/if-revision.ts";
 export { type Codec, type CodecContext, DecodeFailedError } from "./task/codec/codec.ts";
 export type { ActionOptions } from "./task/define/action-options.ts";
 export {
@@ -151,6 +145,13 @@ export {
   type CallbackClosedReason,
   type CallbackOptions,
 } from "./task/define/callback.ts";
+export type {
+  ClaimOptions,
+  DebounceOptions,
+  KeyOf,
+  ThrottleOptions,
+  UniqueOptions,
+} from "./task/define/claim.ts";
 export type { HandlerApp, TaskContext } from "./task/define/context.ts";
 export type {
   CancelOptions,
@@ -261,6 +262,7 @@ export type {
   InputOf,
   ResultOf,
 } from "./task/define/typed-by-name.ts";
+export { TaskCancellingError } from "./task/enqueue/cancelling.ts";
 export {
   type AbortReason,
   AttemptAbortedError,
@@ -280,13 +282,10 @@ export {
   TaskRunningError,
   TimeoutError,
 } from "./task/failure.ts";
-export { ChangedSinceError, type IfRevision } from "./task/if-revision.ts";
-export type { LimitKind, LimitNumber } from "./task/limit-record.ts";
-export type { LogLine, LogOptions, LogPage } from "./task/log.ts";
+export type { NodePermit } from "./task/nodes/node-permits.ts";
 export type { ManyOptions, ManyProgress, ManyReport } from "./task/query/act-on-many.ts";
 export type { ListOptions, RootFilter, TaskFilter } from "./task/query/filter.ts";
 export type { AtOption, PastMoment } from "./task/read/as-of.ts";
-export type { NodePermit } from "./task/read/node-permits.ts";
 export type { Page } from "./task/read/page.ts";
 export type {
   AttemptView,
@@ -297,11 +296,12 @@ export type {
 } from "./task/read/view.ts";
 export type { TaskStats, TaskStatsOptions, WorkPeriod } from "./task/read/work-series.ts";
 export type { TimeSummary, WorkSummary } from "./task/read/work-summary.ts";
+export type { LimitKind, LimitNumber } from "./task/records/limit-record.ts";
 export { SchemaVersionError } from "./task/records/meta.ts";
 export type { AttemptOutcome, FailReason } from "./task/records/records.ts";
 export type { FinalState, TaskState } from "./task/records/state.ts";
-export type { StepKind } from "./task/step-record.ts";
-export type { TryView } from "./task/step-tries.ts";
+export type { StepKind } from "./task/steps/step-record.ts";
+export type { TryView } from "./task/steps/step-tries.ts";
 export { TagMismatchError, type TagsOption } from "./task/tags.ts";
 export {
   MemoryLimitError,

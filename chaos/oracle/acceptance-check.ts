@@ -1,7 +1,7 @@
 /** Compares the calls that agents have recorded with the tasks' limits, expiries and results. */
 import type { Finding, Invariant } from "../../sim/oracle/finding.ts";
-import { type Acceptance, acceptanceIn } from "../../src/task/acceptances.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { type Acceptance, acceptanceIn } from "../../src/task/nodes/acceptances.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { SpecRecord } from "../../src/task/records/records.ts";
 import { FORMATS_MAX } from "../actors/agents.ts";

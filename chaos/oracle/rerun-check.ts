@@ -8,11 +8,10 @@
 import { HistoryCheck } from "../../sim/oracle/history-check.ts";
 import { isNoted, type TaskStep } from "../../sim/oracle/task-step.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
-import { isForgotten, stepOfTask } from "../../src/task/forgotten-steps.ts";
-import { currentState, ownDueAt } from "../../src/task/records/current.ts";
+import { currentState, isUndoing, ownDueAt } from "../../src/task/records/current.ts";
 import type { SpecRecord, StateRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
-import { isUndoing } from "../../src/task/undo.ts";
+import { isForgotten, stepOfTask } from "../../src/task/steps/forgotten-steps.ts";
 import { type Batch, CART, RERUN_PREFIX } from "../actors/reruns/workflows.ts";
 import type { ChaosFinding } from "./finding.ts";
 

@@ -4,7 +4,7 @@ import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { parsePermitKey } from "../../src/task/keys/limit-keys.ts";
 import { decodeSpec, decodeState } from "../../src/task/records/decode.ts";
 import { isFinal } from "../../src/task/records/state.ts";
-import { decodeStep } from "../../src/task/step-record.ts";
+import { decodeStep } from "../../src/task/steps/step-record.ts";
 import type { Recorded } from "../recorder.ts";
 
 /** Numbers of events in a history. */

@@ -3,8 +3,10 @@
 //
 // Everything comes from the comments of the sources, without what is marked `@internal` or
 // `@deprecated`, and from docs/. A link that leads nowhere ends the run with an error.
+
 import { cp, readFile, rm, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
+import { sourceOf } from "../build.mjs";
 import { ensureInstalled, installIn, Refusal, ROOT, runMain, runModule, say } from "../setup.mjs";
 
 /** The types as users get them. */
@@ -95,7 +97,7 @@ async function declareModules() {
   const modules = Object.entries(exports).filter(([, { types }]) => types !== undefined);
   return Promise.all(
     modules.map(async ([subpath, { types }]) => {
-      const path = join(ROOT, types.default.replace("./dist", DECLARATIONS));
+      const path = join(ROOT, DECLARATIONS, sourceOf(types.default.slice("./dist/".length)));
       const text = await readFile(path, "utf8");
       const tag = `@module ${join(name, subpath)}`;
       const named = text.startsWith("/**")

@@ -1,5 +1,5 @@
 /** The processes of a simulated fleet, what connects them, and the checks that observe them. */
-import { AgentDirectory } from "../../src/tasks/rpc/agent-directory.ts";
+import { AgentDirectory } from "../../src/kinds/rpc/agent-directory.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";

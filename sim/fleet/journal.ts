@@ -4,8 +4,8 @@
  */
 import { EventEmitter } from "node:events";
 import type { Entry, Revision, WatchBatch } from "../../src/store/store.ts";
-import { type Acceptance, acceptanceIn } from "../../src/task/acceptances.ts";
 import { nameOfKey } from "../../src/task/keys/keyspace.ts";
+import { type Acceptance, acceptanceIn } from "../../src/task/nodes/acceptances.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
 import type { Finding } from "../oracle/finding.ts";

@@ -1,8 +1,8 @@
 /** A simulated node with its agent, through all of its lives. */
 import type { Clock } from "../../src/base/time/clock.ts";
-import { Agent } from "../../src/tasks/rpc/agent.ts";
-import type { AgentCall } from "../../src/tasks/rpc/agent-method.ts";
-import { resolveAgentOptions } from "../../src/tasks/rpc/agent-options.ts";
+import { Agent } from "../../src/kinds/rpc/agent.ts";
+import type { AgentCall } from "../../src/kinds/rpc/agent-method.ts";
+import { resolveAgentOptions } from "../../src/kinds/rpc/agent-options.ts";
 import type { Process } from "../network/network.ts";
 import { type ActorWorld, beginLife, type SimLife } from "../world/actor.ts";
 import type { Victim } from "../world/incidents.ts";

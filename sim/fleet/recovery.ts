@@ -4,8 +4,8 @@
  */
 import type { App } from "../../src/app/app.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { acceptanceIn } from "../../src/task/acceptances.ts";
 import { isHeartbeatKey } from "../../src/task/keys/keyspace.ts";
+import { acceptanceIn } from "../../src/task/nodes/acceptances.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Invariant } from "../oracle/finding.ts";
 import { type Fleet, runUntil } from "./fleet.ts";

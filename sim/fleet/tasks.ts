@@ -1,7 +1,7 @@
 /** The tasks and workflows of a simulated fleet. */
 import type { Clock } from "../../src/base/time/clock.ts";
+import { rpcTask } from "../../src/kinds/rpc/rpc-task.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
-import { rpcTask } from "../../src/tasks/rpc/rpc-task.ts";
 import type { SimLife } from "../world/actor.ts";
 import type { Journal } from "./journal.ts";
 

@@ -5,10 +5,10 @@
  */
 import { EventEmitter } from "node:events";
 import { Metadata, status } from "@grpc/grpc-js";
-import type { AgentClient, Dial } from "../../src/tasks/rpc/agent-connection.ts";
-import type { AgentHandlers, Listen } from "../../src/tasks/rpc/agent-server.ts";
-import type { CallStream } from "../../src/tasks/rpc/outbox.ts";
-import type { CallRequest, CancelRequest } from "../../src/tasks/rpc/protocol.ts";
+import type { AgentClient, Dial } from "../../src/kinds/rpc/agent-connection.ts";
+import type { AgentHandlers, Listen } from "../../src/kinds/rpc/agent-server.ts";
+import type { CallStream } from "../../src/kinds/rpc/outbox.ts";
+import type { CallRequest, CancelRequest } from "../../src/kinds/rpc/protocol.ts";
 import type { Chance } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";

@@ -158,7 +158,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
     source: "pg-boss #555 (what an expired job says overwrites what is so by then)",
     edits: [
       {
-        file: "src/task/progress.ts",
+        file: "src/task/attempts/progress.ts",
         find: `  return {
     guards: [attemptHolds(attempt)],
     writes: [progressWrite(attempt.id, progress)],`,

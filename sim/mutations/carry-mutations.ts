@@ -5,7 +5,7 @@ import { beat, definePlan, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
 
 const CHANGE_SPEC = "src/broker/moves/change-spec.ts";
-const KEYS = "src/task/idempotency-key.ts";
+const KEYS = "src/task/steps/idempotency-key.ts";
 const FORGOTTEN = "src/worker/steps/engine/remove-forgotten.ts";
 
 const FAILS: SagaPart = { kind: "function", tries: ["fail for good", "fail for good"] };
@@ -227,7 +227,7 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     source: "an earlier etask",
     edits: [
       {
-        file: "src/task/discarded-signals.ts",
+        file: "src/task/steps/discarded-signals.ts",
         find: " && readOr(signal, decodeMail)?.ask === undefined;",
         replace: ";",
       },

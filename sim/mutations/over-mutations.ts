@@ -55,7 +55,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/task/above.ts",
+        file: "src/task/steps/above.ts",
         find: "  const above = [root, ...tasksBetween(root, id)];",
         replace: "  const above = [id];",
       },

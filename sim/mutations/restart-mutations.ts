@@ -113,7 +113,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     source: "an earlier etask",
     edits: [
       {
-        file: "src/task/remove-steps.ts",
+        file: "src/task/removal/remove-steps.ts",
         find: "[...hiding, overWrite(id, task.state?.at ?? 0)]",
         replace: "hiding",
       },
@@ -130,7 +130,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     source: "an earlier etask",
     edits: [
       {
-        file: "src/task/remove-steps.ts",
+        file: "src/task/removal/remove-steps.ts",
         find: "[mark, del(failedEntry(task.spec, state).key)]",
         replace: "[mark]",
       },

@@ -239,7 +239,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
         replace: "NOTHING;",
       },
       {
-        file: "src/task/actions.ts",
+        file: "src/task/changes/actions.ts",
         find: "if (isBeingRemoved(task)) throw new TaskNotFoundError(id);",
         replace: ";",
       },
@@ -267,7 +267,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation; etcd 3.4 stale reads",
     edits: [
       {
-        file: "src/task/belongings.ts",
+        file: "src/task/removal/belongings.ts",
         find: "requireSince(since, revision)",
         replace: "requireSince(0 * since, revision)",
       },
@@ -292,7 +292,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation",
     edits: [
       {
-        file: "src/task/remove-steps.ts",
+        file: "src/task/removal/remove-steps.ts",
         find: `    if (below.task.state?.steps === 1) parents.push({ id: below.task.id, keys });
     else yield keys;`,
         replace: `    if (below.task.state?.steps === 1) yield* storedSteps(source, below.task.id);

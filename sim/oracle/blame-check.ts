@@ -1,5 +1,5 @@
 import type { WatchBatch } from "../../src/store/store.ts";
-import { stoppingKey } from "../../src/task/stopping-key.ts";
+import { stoppingKey } from "../../src/task/processes/stopping-key.ts";
 import type { Finding } from "./finding.ts";
 import type { TaskStep } from "./task-step.ts";
 

@@ -4,11 +4,11 @@
  * start after its end.
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { isForgotten } from "../../src/task/forgotten-steps.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { currentState } from "../../src/task/records/current.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import { isFinal } from "../../src/task/records/state.ts";
+import { isForgotten } from "../../src/task/steps/forgotten-steps.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
 import { isNoted, type TaskStep, undoes } from "./task-step.ts";

@@ -5,12 +5,12 @@
  * has something to do, who has started which step, what is remembered, and what handlers were told.
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { currentKey } from "../../src/task/forgotten-steps.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { StateRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
-import { decodeStep, PASSED_STEPS, type StepRecord } from "../../src/task/step-record.ts";
+import { currentKey } from "../../src/task/steps/forgotten-steps.ts";
+import { decodeStep, PASSED_STEPS, type StepRecord } from "../../src/task/steps/step-record.ts";
 import type { Row } from "../world/flows.ts";
 import type { Ledger } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";

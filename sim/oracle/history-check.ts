@@ -1,5 +1,5 @@
 import type { Revision, WatchBatch, WatchEvent } from "../../src/store/store.ts";
-import { claimOf } from "../../src/task/claim.ts";
+import { claimOf } from "../../src/task/define/claim.ts";
 import { parseAcceptanceKey, parseCallKey } from "../../src/task/keys/call-keys.ts";
 import {
   expireKey,

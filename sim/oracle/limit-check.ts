@@ -7,9 +7,9 @@
  */
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { parsePermitKey, poolOf } from "../../src/task/keys/limit-keys.ts";
-import type { LimitRecord, PermitRecord } from "../../src/task/limit-record.ts";
 import { decodePermit } from "../../src/task/records/decode-limit.ts";
 import { formOf } from "../../src/task/records/form.ts";
+import type { LimitRecord, PermitRecord } from "../../src/task/records/limit-record.ts";
 import type { StateRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";

@@ -1,10 +1,10 @@
 /** I2: the tag index. That its entries go after their tasks is part of I14. */
 import type { WatchBatch } from "../../src/store/store.ts";
+import { idOfTagEntry } from "../../src/task/indexes/tag-index.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { tagPrefix } from "../../src/task/keys/tag-keys.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { SpecRecord } from "../../src/task/records/records.ts";
-import { idOfTagEntry } from "../../src/task/tag-index.ts";
 import type { Finding } from "./finding.ts";
 
 /** Checks the tags of each task whose spec or entries have changed. */

@@ -1,5 +1,5 @@
 import type { WatchBatch } from "../../src/store/store.ts";
-import { claimOf } from "../../src/task/claim.ts";
+import { claimOf } from "../../src/task/define/claim.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { currentState } from "../../src/task/records/current.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";

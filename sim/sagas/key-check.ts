@@ -1,6 +1,6 @@
 /** R6 and R7: each piece of work has one idempotency key, and no other piece has that key. */
 import type { WatchEvent } from "../../src/store/store.ts";
-import { decodeStep } from "../../src/task/step-record.ts";
+import { decodeStep } from "../../src/task/steps/step-record.ts";
 import type { Find } from "./check.ts";
 import type { Work } from "./diary.ts";
 import type { Lineage, Turn } from "./lineage.ts";

@@ -1,7 +1,7 @@
 /** Tasks with limits: in some worlds many tasks share a few limits, and users change them. */
 import type { Limits } from "../../src/broker/limits.ts";
 import type { FixedLimit } from "../../src/task/define/enqueue-options.ts";
-import type { LimitKind } from "../../src/task/limit-record.ts";
+import type { LimitKind } from "../../src/task/records/limit-record.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Act, LimitAct } from "./acts.ts";
 import type { Step } from "./plan.ts";

@@ -8,10 +8,10 @@ import {
   forgetNode,
 } from "../broker/nodes/forget.ts";
 import { type ListNodesOptions, listNodes, type NodeView } from "../broker/nodes/list.ts";
+import type { AgentView, ListAgentsOptions } from "../kinds/rpc/list-agents.ts";
 import type { Store } from "../store/store.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import type { Page } from "../task/read/page.ts";
-import type { AgentView, ListAgentsOptions } from "../tasks/rpc/list-agents.ts";
 
 /** The agents of a store, which run the methods that `rpcTask` calls, and their nodes. */
 export class Agents {
@@ -27,7 +27,7 @@ export class Agents {
   async list(options?: ListAgentsOptions): Promise<Page<AgentView>> {
     const revision = await currentRevision(this.#store);
     // Loaded on demand, so that an app that lists no agents does not load gRPC.
-    const { listAgents } = await import("../tasks/rpc/list-agents.ts");
+    const { listAgents } = await import("../kinds/rpc/list-agents.ts");
     return { items: await listAgents(this.#store, options), cursor: undefined, revision };
   }
 

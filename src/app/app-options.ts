@@ -25,7 +25,7 @@ import { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import type { LayoutNeed } from "../task/records/meta.ts";
-import { STREAM_BYTES_DEFAULT } from "../task/stream-records.ts";
+import { STREAM_BYTES_DEFAULT } from "../task/steps/stream-records.ts";
 import { type AlertOptions, webhookOf } from "./alerts/webhook.ts";
 import type { App } from "./app.ts";
 import { programStoreWarning, storeOfEnvironment } from "./default-store.ts";

@@ -11,7 +11,6 @@ import { type KeyRange, keyRange } from "../store/range.ts";
 import { getSince, StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { placeOfToken } from "../task/callback-token.ts";
 import { CallbackClosedError } from "../task/define/callback.ts";
 import type { WaitOptions } from "../task/define/handle.ts";
 import { SignalRefusedError } from "../task/define/steps.ts";
@@ -21,6 +20,7 @@ import { racesRange, stepKey } from "../task/keys/step-keys.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import { readOr, readRecords } from "../task/read/task-reader.ts";
 import { decodeSent } from "../task/records/mail.ts";
+import { placeOfToken } from "../task/steps/callback-token.ts";
 import type { TaskServices } from "./task-services.ts";
 
 /** Completes the waits that workflows have opened with `ctx.callback`. */

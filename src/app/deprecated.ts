@@ -15,7 +15,7 @@ import { listQueues, type QueueView } from "../broker/queues/queue-view.ts";
 import { listWaitingTasks, type WaitingPage } from "../broker/queues/waiting-tasks.ts";
 import { listWorkers, type WorkerView } from "../broker/queues/worker-view.ts";
 import type { Revision, Store } from "../store/store.ts";
-import type { Attempt } from "../task/attempt.ts";
+import type { Attempt } from "../task/attempts/attempt.ts";
 import type {
   EditOptions,
   ManualRetryOptions,

@@ -2,9 +2,9 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { requireKnownKeys, requireNoOptions, shown } from "../base/values/options.ts";
 import { inRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
+import { dismissFindings, findingsIn } from "../task/indexes/lasting-findings.ts";
 import { findingRange } from "../task/keys/diagnosis-keys.ts";
 import { requireId } from "../task/keys/names.ts";
-import { dismissFindings, findingsIn } from "../task/lasting-findings.ts";
 import { pagingOf } from "../task/query/query.ts";
 import type { Page } from "../task/read/page.ts";
 

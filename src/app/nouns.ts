@@ -42,6 +42,8 @@ import {
 import type { TaskWhy } from "../broker/why/reason.ts";
 import { findWhy } from "../broker/why/why.ts";
 import type { Revision, Store } from "../store/store.ts";
+import { type LogLine, type LogOptions, type LogPage, readLog } from "../task/attempts/log.ts";
+import type { IfRevision } from "../task/changes/if-revision.ts";
 import type {
   CancelOptions,
   CancelReceipt,
@@ -57,9 +59,7 @@ import type { AskOptions, TaskHandle, WaitOptions } from "../task/define/handle.
 import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
 import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
-import type { IfRevision } from "../task/if-revision.ts";
 import { requireId, requireTaskName } from "../task/keys/names.ts";
-import { type LogLine, type LogOptions, type LogPage, readLog } from "../task/log.ts";
 import {
   actOnMany,
   type ManyOptions,
@@ -85,7 +85,7 @@ import { inputOf } from "../task/read/task-payloads.ts";
 import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
-import { removeTask } from "../task/remove-task.ts";
+import { removeTask } from "../task/removal/remove-task.ts";
 import type { App } from "./app.ts";
 import type { TaskServices } from "./task-services.ts";
 

@@ -6,6 +6,7 @@ import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import { REQUEST_PREFIX } from "../store/inbox.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError, isUnavailable, StoreClosedError } from "../store/store-errors.ts";
+import { type LogOptions, type LogPage, readLog } from "../task/attempts/log.ts";
 import type { Coder } from "../task/codec/coder.ts";
 import type {
   CancelOptions,
@@ -19,6 +20,7 @@ import type {
 import type { AskOptions, Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { type SendSignalOptions, type Signal, SignalRefusedError } from "../task/define/steps.ts";
 import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
+import { type JoiningCall, requireSameName } from "../task/enqueue/same-name.ts";
 import {
   shownFailure,
   TaskCancelledError,
@@ -28,7 +30,6 @@ import {
   TaskNotFoundError,
 } from "../task/failure.ts";
 import { TASK_KEYS_MAX, taskKey, taskRange } from "../task/keys/keyspace.ts";
-import { type LogOptions, type LogPage, readLog } from "../task/log.ts";
 import {
   isOpen,
   type Located,
@@ -46,7 +47,6 @@ import {
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
-import { type JoiningCall, requireSameName } from "../task/same-name.ts";
 import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
 import { undecidedTask, untilDecided } from "./deposited.ts";

@@ -1,8 +1,8 @@
 import { onAbort } from "../base/async/aborted.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
+import { type LogLine, type LogPage, readLog } from "../task/attempts/log.ts";
 import { logRange } from "../task/keys/log-keys.ts";
-import { type LogLine, type LogPage, readLog } from "../task/log.ts";
 import { type LocateDeps, locateTask } from "../task/read/locate-task.ts";
 import type { Waiters } from "./waiters.ts";
 

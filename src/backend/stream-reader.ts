@@ -26,14 +26,14 @@ import { type LocateDeps, type Located, locateTask, notFound } from "../task/rea
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { malformed } from "../task/records/record-members.ts";
 import { type FinalState, isFinal } from "../task/records/state.ts";
-import { readAllSteps } from "../task/step-record.ts";
+import { readAllSteps } from "../task/steps/step-record.ts";
 import {
   decodeStreamEntry,
   fateOfTries,
   readStreamHead,
   readStreams,
   streamFloor,
-} from "../task/stream-records.ts";
+} from "../task/steps/stream-records.ts";
 import { StreamCursor } from "./stream-cursor.ts";
 import { StreamSubscription, StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";

@@ -5,12 +5,12 @@ import { keyRange } from "../store/range.ts";
 import { replay } from "../store/replay.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { ERASED_KEY, wasErased } from "../task/erasures.ts";
 import { taskKey, taskRange } from "../task/keys/keyspace.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { joinTask, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
+import { ERASED_KEY, wasErased } from "../task/removal/erasures.ts";
 
 /** A store may have to look through all changes of this time to find those of one task. */
 const REVISIONS_MAX = 200_000;

@@ -12,11 +12,8 @@ import { shownPayload } from "../base/values/envelope.ts";
 import { PastStore } from "../store/past-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { isCallbackSeed } from "../task/callback-token.ts";
-import { isDiscarded } from "../task/discarded-signals.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import { shownFailure } from "../task/failure.ts";
-import { stepOfTask, takeForgotten } from "../task/forgotten-steps.ts";
 import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { sizeOf, type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
@@ -26,6 +23,9 @@ import { currentState } from "../task/records/current.ts";
 import { inOrder } from "../task/records/mail.ts";
 import type { SpecRecord, StateRecord } from "../task/records/records.ts";
 import { isFinal, type TaskState } from "../task/records/state.ts";
+import { isCallbackSeed } from "../task/steps/callback-token.ts";
+import { isDiscarded } from "../task/steps/discarded-signals.ts";
+import { stepOfTask, takeForgotten } from "../task/steps/forgotten-steps.ts";
 import {
   chunkKey,
   type PassedSteps,
@@ -35,9 +35,9 @@ import {
   type StepKind,
   type StepRecord,
   type StoredStep,
-} from "../task/step-record.ts";
-import { type TryView, tryViews } from "../task/step-tries.ts";
-import { undosIn } from "../task/undo.ts";
+} from "../task/steps/step-record.ts";
+import { type TryView, tryViews } from "../task/steps/step-tries.ts";
+import { undosIn } from "../task/steps/undo.ts";
 
 /** Most tasks that are read; of a larger workflow only the first ones are shown. */
 const TASKS_MAX = 20_000;

@@ -3,11 +3,11 @@ import { requireKnownKeys } from "../base/values/options.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { keyUnchanged } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
-import type { Attempt } from "../task/attempt.ts";
+import type { Attempt } from "../task/attempts/attempt.ts";
+import { clampPercent, detailOf, progressPart, requirePercent } from "../task/attempts/progress.ts";
 import { AttemptStaleError, TaskNotFoundError, TaskRunningError } from "../task/failure.ts";
 import { taskKey } from "../task/keys/keyspace.ts";
 import { requireId } from "../task/keys/names.ts";
-import { clampPercent, detailOf, progressPart, requirePercent } from "../task/progress.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import type { ProgressRecord } from "../task/records/records.ts";
 

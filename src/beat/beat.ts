@@ -17,7 +17,7 @@ import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import { LEADER_KEY } from "../task/keys/keyspace.ts";
-import type { LayoutMonitor } from "../task/layout-monitor.ts";
+import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { KNOWLEDGE } from "../task/records/may-touch.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { runAwayAgents } from "./away-agents.ts";

@@ -2,13 +2,14 @@
  * Releases tasks that wait for an agent.
  *
  * A task whose agent is absent or has no room is listed under `call/`, by that agent's name or by a
- * selector (`task/node-selector.ts`). It was only put there if the agent's key was unchanged since
- * the worker had read it, so whatever happens to the agent later changes its key and is seen here.
- * Then as many tasks are released as the agent accepts, in one order across all its lines. While
- * more are waiting and it still has room, others follow every {@link PACE_MS}. If it has few free
- * slots, one is reserved for each task with labels, so that a later task cannot take it meanwhile.
- * If its key has not changed after {@link STUCK_ROUNDS} rounds, the released tasks are waiting for
- * something else, such as a limit. Then the lines are emptied, so that those behind them can start.
+ * selector (`task/nodes/node-selector.ts`). It was only put there if the agent's key was unchanged
+ * since the worker had read it, so whatever happens to the agent later changes its key and is seen
+ * here. Then as many tasks are released as the agent accepts, in one order across all its lines.
+ * While more are waiting and it still has room, others follow every {@link PACE_MS}. If it has few
+ * free slots, one is reserved for each task with labels, so that a later task cannot take it
+ * meanwhile. If its key has not changed after {@link STUCK_ROUNDS} rounds, the released tasks are
+ * waiting for something else, such as a limit. Then the lines are emptied, so that those behind
+ * them can start.
  *
  * An agent that workers cannot reach (`unreachable/`) gets one task every {@link PROBE_MS}, so that
  * some worker tries again. If none repeats its report, the record goes, and the others follow.
@@ -38,7 +39,7 @@ import {
   type LabelLine,
   readLabelLines,
   selects,
-} from "../task/node-selector.ts";
+} from "../task/nodes/node-selector.ts";
 import { mustKeepEntries, readOr, readRecords } from "../task/read/task-reader.ts";
 import { decodeAgent, decodeUnreachable } from "../task/records/decode-members.ts";
 import { formOf } from "../task/records/form.ts";

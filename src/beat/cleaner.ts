@@ -1,5 +1,5 @@
 /**
- * Deletes what removed tasks have left behind (`task/cleanup.ts`).
+ * Deletes what removed tasks have left behind (`task/indexes/cleanup.ts`).
  *
  * While the cleanup index is empty, this costs one read every {@link PROBE_MS}. From its first
  * entry on, a watch shows every removal of a task, by whichever process and version. Removals from
@@ -14,7 +14,7 @@ import { afterKey } from "../store/range.ts";
 import { StoreSince } from "../store/read-since.ts";
 import type { Revision } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { cleanUpAfter, cleanUpOrphans } from "../task/cleanup.ts";
+import { cleanUpAfter, cleanUpOrphans } from "../task/indexes/cleanup.ts";
 import { cleanupRange } from "../task/keys/cleanup-keys.ts";
 import { parseTaskKey, tasksRange } from "../task/keys/keyspace.ts";
 import type { BeatDeps } from "./leadership.ts";

@@ -22,9 +22,9 @@ import { put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
 import { heartbeatKey } from "../task/keys/keyspace.ts";
+import { askAhead } from "../task/processes/time-question.ts";
 import { readWorkers } from "../task/read/live-workers.ts";
 import { encodeRecord } from "../task/records/records.ts";
-import { askAhead } from "../task/time-question.ts";
 import { LEAP_MS } from "./steady-clock.ts";
 
 /** How long a Beat whose clock may be ahead does not lead. */

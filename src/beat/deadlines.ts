@@ -25,14 +25,13 @@ import { endOverdue, forceAt, overdueState } from "../broker/moves/overdue.ts";
 import { wakeForMail } from "../broker/moves/signal.ts";
 import { del, keyAbsent, keyUnchanged, type Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
-import { taskAsRead } from "../task/change.ts";
-import { deadlineAgain } from "../task/deadline-entries.ts";
+import { taskAsRead } from "../task/changes/change.ts";
+import { deadlineAgain } from "../task/indexes/deadline-entries.ts";
 import { parseClaimDeadlineKey } from "../task/keys/claim-keys.ts";
 import { deadlineRange, mayHaveSteps, parseDeadlineKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
 import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
 import { overKey } from "../task/keys/step-keys.ts";
-import { overWrite } from "../task/over.ts";
 import {
   mustKeepEntries,
   readOr,
@@ -42,6 +41,7 @@ import {
 import { decodeClaim } from "../task/records/decode.ts";
 import { isNewerRecord } from "../task/records/record-members.ts";
 import { isFinal } from "../task/records/state.ts";
+import { overWrite } from "../task/steps/over.ts";
 import type { BeatDeps } from "./leadership.ts";
 import { runTimedIndex } from "./timed-index.ts";
 import { checkSignals } from "./unread-signals.ts";

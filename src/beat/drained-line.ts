@@ -4,7 +4,7 @@ import { type KeyRange, pagesOf } from "../store/range.ts";
 import { readingSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { parseCallKey } from "../task/keys/call-keys.ts";
-import { runsWhileDrained } from "../task/nodes.ts";
+import { runsWhileDrained } from "../task/nodes/nodes.ts";
 
 /** The line of one drained agent. */
 export class DrainedLine {

@@ -8,7 +8,7 @@
  *
  * The key also stands for two other intents. A deferred run starts in the commit that removes it
  * (`broker/retry/deferral.ts`). And the removal of a workflow is finished here if its caller has
- * not done so in time (`task/remove-steps.ts`).
+ * not done so in time (`task/removal/remove-steps.ts`).
  *
  * If the process dies, the next leader starts with all existing keys. Every write is guarded by the
  * state of the ended task, so any number of these loops is harmless.
@@ -23,12 +23,12 @@ import { startDeferred } from "../broker/retry/deferral.ts";
 import { keyUnchanged } from "../store/part.ts";
 import type { Entry, Revision, WatchBatch } from "../store/store.ts";
 import { idOfOverKey, OVER_RANGE } from "../task/keys/step-keys.ts";
-import { decodeOver, overDeletes } from "../task/over.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { isBeingRemoved, mustKeepEntries, readOr } from "../task/read/task-reader.ts";
 import { isDeferred } from "../task/records/current.ts";
-import { removalOf, removingSteps } from "../task/remove-steps.ts";
-import { removePart } from "../task/remove-task.ts";
+import { removalOf, removingSteps } from "../task/removal/remove-steps.ts";
+import { removePart } from "../task/removal/remove-task.ts";
+import { decodeOver, overDeletes } from "../task/steps/over.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { BeatDeps } from "./leadership.ts";
 

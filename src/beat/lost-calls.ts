@@ -1,5 +1,5 @@
 /**
- * Takes care of the calls (`task/acceptances.ts`) that no worker follows.
+ * Takes care of the calls (`task/nodes/acceptances.ts`) that no worker follows.
  *
  * Such a call is lost when another life of its agent has registered, when none has for
  * {@link ABSENT_MS}, or when a reboot is late. That lets a rescuer put its task back. Once the
@@ -14,6 +14,9 @@ import { releaseHolds } from "../broker/limits/held-permits.ts";
 import { lateResultPart } from "../broker/moves/late-result.ts";
 import { del, type Part } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
+import { taskAsRead } from "../task/changes/change.ts";
+import { acceptanceKey, restartKey } from "../task/keys/call-keys.ts";
+import { workerKey } from "../task/keys/keyspace.ts";
 import {
   type Acceptance,
   acceptanceAsRead,
@@ -21,10 +24,7 @@ import {
   isOfEdition,
   judgeCall,
   listAcceptances,
-} from "../task/acceptances.ts";
-import { taskAsRead } from "../task/change.ts";
-import { acceptanceKey, restartKey } from "../task/keys/call-keys.ts";
-import { workerKey } from "../task/keys/keyspace.ts";
+} from "../task/nodes/acceptances.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
 import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { editionOf } from "../task/records/current.ts";
@@ -34,7 +34,7 @@ import type { BeatDeps } from "./leadership.ts";
 /** Interval of the checks while there are records, and while there are none. */
 const POLL_MS = 2_000;
 const QUIET_MS = 10_000;
-/** How long an agent without a key may be cut off, as in `tasks/rpc/whereabouts.ts`. */
+/** How long an agent without a key may be cut off, as in `kinds/rpc/whereabouts.ts`. */
 const ABSENT_MS = 20_000;
 /** How long the record of a lost call waits for a late result. */
 const LATE_MS = 86_400_000;

@@ -16,11 +16,11 @@ import { commitEach } from "../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part, put } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
-import { decodeBudget } from "../task/budget-record.ts";
 import { budgetPool, PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
-import { numberFor } from "../task/limit-record.ts";
 import { readOr } from "../task/read/task-reader.ts";
+import { decodeBudget } from "../task/records/budget-record.ts";
 import { decodePermit } from "../task/records/decode-limit.ts";
+import { numberFor } from "../task/records/limit-record.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import type { BeatDeps } from "./leadership.ts";
 

@@ -14,7 +14,7 @@ import { keyAbsent, type Part, put } from "../store/part.ts";
 import { type KeyRange, pagesOf } from "../store/range.ts";
 import { getSince, readingSince } from "../store/read-since.ts";
 import type { Store } from "../store/store.ts";
-import { taskAsRead } from "../task/change.ts";
+import { taskAsRead } from "../task/changes/change.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { dueKey, dueRange, idOfDueKey, tasksRange } from "../task/keys/keyspace.ts";
 import { readyRange } from "../task/keys/ready-keys.ts";

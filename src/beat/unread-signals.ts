@@ -12,9 +12,9 @@ import type { Entry } from "../store/store.ts";
 import { TaskNotEndedError, TaskNotFoundError, TaskNotUniqueError } from "../task/failure.ts";
 import { signalCheckKey, unreadKey } from "../task/keys/signal-keys.ts";
 import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task-reader.ts";
-import { readStartSignals, type StartSignals, startsAgain } from "../task/read/unread-signals.ts";
 import { currentState } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
+import { readStartSignals, type StartSignals, startsAgain } from "../task/steps/unread-signals.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 /** The interval of checks while the task runs or has just changed, and otherwise. */

@@ -4,7 +4,7 @@ import { keyUnchanged, type Part } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
 import type { PartResult, Store } from "../store/store.ts";
 import { ADMISSION_KEY, batchOfHandKey, META_KEY } from "../task/keys/keyspace.ts";
-import type { LayoutMonitor } from "../task/layout-monitor.ts";
+import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 
 /**
  * Refuses enqueues, and `app.tasks.take`, once the store has a newer layout.

@@ -10,13 +10,13 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
 import { requireInteger, requireKnownKeys } from "../base/values/options.ts";
 import type { Store } from "../store/store.ts";
+import type { IfRevision } from "../task/changes/if-revision.ts";
 import { limitNumberIn, storedLimitKey } from "../task/define/limit-options.ts";
-import type { IfRevision } from "../task/if-revision.ts";
 import { keyText } from "../task/keys/key-text.ts";
 import { requireTaskName } from "../task/keys/names.ts";
-import type { LimitSettings } from "../task/limit-record.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
+import type { LimitSettings } from "../task/records/limit-record.ts";
 import {
   changeLimit,
   type LimitChange,

@@ -7,8 +7,7 @@ import { BoundedStore, boundedBy } from "../store/bounded-store.ts";
 import { FOLLOWS_REQUEST, unwritten } from "../store/inbox.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
-import { TaskCancellingError } from "../task/cancelling.ts";
-import { claimOf } from "../task/claim.ts";
+import { claimOf } from "../task/define/claim.ts";
 import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { refuseTransaction } from "../task/define/inputs.ts";
@@ -19,8 +18,9 @@ import {
   type EnqueuedKind,
   type Middleware,
 } from "../task/define/middleware.ts";
+import { TaskCancellingError } from "../task/enqueue/cancelling.ts";
 import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
-import { removeWorkflow } from "../task/remove-task.ts";
+import { removeWorkflow } from "../task/removal/remove-task.ts";
 import {
   type BeginNew,
   EnqueuedTally,

@@ -4,16 +4,16 @@ import { COMMIT_PARTS_MAX, PART_OPS_MAX } from "../store/limits.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { getSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
-import { readBelongings } from "../task/belongings.ts";
 import { idOfExpireKey, mayHaveSteps, taskKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
 import { startKey } from "../task/keys/signal-keys.ts";
 import { isBeingRemoved, readOr, readRecords, readTask } from "../task/read/task-reader.ts";
-import { readStartSignals, startsAgain } from "../task/read/unread-signals.ts";
 import { decodeState } from "../task/records/decode.ts";
 import { formOf } from "../task/records/form.ts";
 import { isFinal } from "../task/records/state.ts";
-import { DELETIONS_MAX, hidingWrites, removeSteps } from "../task/remove-steps.ts";
+import { readBelongings } from "../task/removal/belongings.ts";
+import { DELETIONS_MAX, hidingWrites, removeSteps } from "../task/removal/remove-steps.ts";
+import { readStartSignals, startsAgain } from "../task/steps/unread-signals.ts";
 import { sweepParts } from "./moves/sweep.ts";
 
 /**

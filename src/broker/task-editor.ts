@@ -2,8 +2,8 @@ import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import type { IdSource } from "../base/time/ids.ts";
 import type { Revision, Store } from "../store/store.ts";
-import { actOnTask } from "../task/actions.ts";
-import { type Decision, requireWaiting } from "../task/change.ts";
+import { actOnTask } from "../task/changes/actions.ts";
+import { type Decision, requireWaiting } from "../task/changes/change.ts";
 import type {
   CancelOptions,
   CancelReceipt,
@@ -19,10 +19,10 @@ import type {
 import type { Registry } from "../task/define/registry.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { requireId } from "../task/keys/names.ts";
-import { isPaused } from "../task/paused.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
+import { isPaused } from "../task/steps/paused.ts";
 import { inboxFor } from "./enqueue/enqueue-in-transaction.ts";
 import { holdingPermits } from "./limits/held-permits.ts";
 import { cancelTask, resolveCancel } from "./moves/cancel.ts";

@@ -18,7 +18,7 @@ import { limitsFollowInput } from "../task/define/limit-options.ts";
 import type { BaseTask, RegisteredTask } from "../task/define/task.ts";
 import { isTask } from "../task/define/task-module.ts";
 import { requireTaskName } from "../task/keys/names.ts";
-import { STEPS_MAX } from "../task/step-record.ts";
+import { STEPS_MAX } from "../task/steps/step-record.ts";
 import { tagsFollowInput } from "../task/tags.ts";
 import { CanvasTask } from "./canvas-task.ts";
 import { schemaOfAll, schemaOfEach } from "./input-schema.ts";

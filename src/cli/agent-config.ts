@@ -10,9 +10,9 @@ import {
   shown,
 } from "../base/values/options.ts";
 import { type Codec, encrypt } from "../codec/index.ts";
+import type { CommandMethodOptions } from "../kinds/command/command-method.ts";
+import type { AgentOptions, AgentTlsOptions } from "../kinds/rpc/agent-options.ts";
 import { requireLabels, requireTaskName } from "../task/keys/names.ts";
-import type { CommandMethodOptions } from "../tasks/command/command-method.ts";
-import type { AgentOptions, AgentTlsOptions } from "../tasks/rpc/agent-options.ts";
 import { readFlagFile } from "./arguments.ts";
 import { ConfigFile, ConfigFileError, type FieldPath } from "./config-file.ts";
 import { impliedDuration } from "./implied-units.ts";

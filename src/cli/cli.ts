@@ -8,7 +8,7 @@ import type { Random } from "../base/values/random.ts";
 import type { Codec, Store } from "../index.ts";
 import { openStore } from "../store/open-store.ts";
 import { isStoreConfig, parseStoreUrl, type StoreConfig } from "../store/store-url.ts";
-import type { MissingOptions } from "../task/missing-options.ts";
+import type { MissingOptions } from "../task/enqueue/missing-options.ts";
 import {
   type AppFlags,
   type AppModule,

@@ -1,4 +1,4 @@
-import { type MissingOptions, missingText } from "../task/missing-options.ts";
+import { type MissingOptions, missingText } from "../task/enqueue/missing-options.ts";
 
 /** Says which flags a command without `--app` needs to match the task's definition. */
 export function missingFlagsText(name: string, missing: MissingOptions): string {

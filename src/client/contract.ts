@@ -12,12 +12,12 @@ import type { LimitDetail, LimitView } from "../broker/limits/limit-view.ts";
 import type { NodeDetails } from "../broker/nodes/details.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
 import type { LimitWaiter, TaskWhy, WhyReason } from "../broker/why/reason.ts";
+import type { AgentFacts } from "../kinds/rpc/list-agents.ts";
 import type { ScheduleView } from "../schedule/schedule-view.ts";
-import type { ActionLog } from "../task/actions.ts";
-import type { LogLine } from "../task/log.ts";
+import type { LogLine } from "../task/attempts/log.ts";
+import type { ActionLog } from "../task/changes/actions.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { TaskState } from "../task/records/state.ts";
-import type { AgentFacts } from "../tasks/rpc/list-agents.ts";
 import type { LostWorkerRow, WorkerRow } from "./worker-answer.ts";
 
 export { RIGHTS, type Right } from "../base/security/rights.ts";

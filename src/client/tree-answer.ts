@@ -2,7 +2,7 @@
 import type { StepView } from "../backend/task-tree.ts";
 import type { Arrived } from "../base/async/arrived.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
-import type { TryView } from "../task/step-tries.ts";
+import type { TryView } from "../task/steps/step-tries.ts";
 import type { ShownMoment, TaskRow } from "./contract.ts";
 
 /** A task within a tree. */

@@ -3,7 +3,7 @@ import { firstFew } from "../base/text/first-few.ts";
 import { recordedCall } from "../broker/nodes/calls.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import type { Store } from "../store/store.ts";
-import { isUnderWay, listAcceptances } from "../task/acceptances.ts";
+import { isUnderWay, listAcceptances } from "../task/nodes/acceptances.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { type Finding, warning } from "./finding.ts";
 

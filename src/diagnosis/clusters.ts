@@ -12,11 +12,11 @@ import { MINUTES_KEPT_MS } from "../task/keys/stat-keys.ts";
 import { placeText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readEachRelease } from "../task/read/read-statistics.ts";
+import { readReleases } from "../task/read/releases.ts";
 import { readTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { keepsFailing, type OutcomeCounts } from "../task/records/member-records.ts";
 import type { KindStatistics } from "../task/records/statistics.ts";
-import { readReleases } from "../task/releases.ts";
 import { type Finding, type Scene, warning } from "./finding.ts";
 
 const CLUSTERS_MAX = 10;

@@ -1,7 +1,7 @@
 import { firstFew } from "../base/text/first-few.ts";
 import type { Store } from "../store/store.ts";
-import { isDown, listAcceptances } from "../task/acceptances.ts";
-import { downNodeAdvice, listNodePermits } from "../task/read/node-permits.ts";
+import { isDown, listAcceptances } from "../task/nodes/acceptances.ts";
+import { downNodeAdvice, listNodePermits } from "../task/nodes/node-permits.ts";
 import { error, type Finding, firstFindings } from "./finding.ts";
 
 /** Reports the nodes that a task took down, and that are neither back nor forgotten. */

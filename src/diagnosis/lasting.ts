@@ -1,8 +1,8 @@
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { failureText } from "../task/failure.ts";
+import { findingsIn, type StoredFinding } from "../task/indexes/lasting-findings.ts";
 import { findingRange } from "../task/keys/diagnosis-keys.ts";
-import { findingsIn, type StoredFinding } from "../task/lasting-findings.ts";
 import { viewOf } from "../task/read/view.ts";
 import { error, type Finding, type Scene } from "./finding.ts";
 

@@ -2,7 +2,7 @@ import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
 import type { Store } from "../store/store.ts";
-import { isExpiredCertificate } from "../task/nodes.ts";
+import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
 

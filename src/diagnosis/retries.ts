@@ -4,10 +4,10 @@ import { readRefusal } from "../broker/why/why-running.ts";
 import { PageReader } from "../store/page-reader.ts";
 import type { Store } from "../store/store.ts";
 import { IDENTITY_KEY, parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspace.ts";
-import { isPaused } from "../task/paused.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
+import { isPaused } from "../task/steps/paused.ts";
 
 const READS_MAX = 300;
 /** Most running tasks whose steps are read. */

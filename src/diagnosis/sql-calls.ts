@@ -1,8 +1,13 @@
 import { inLanes } from "../base/async/lanes.ts";
 import { ageText } from "../base/time/duration.ts";
+import {
+  decodeSqlCall,
+  factsNamed,
+  missingText,
+  optionsAdvice,
+} from "../task/enqueue/missing-options.ts";
+import { readPublished } from "../task/enqueue/published-definition.ts";
 import { SQL_CALLS_RANGE } from "../task/keys/definition-keys.ts";
-import { decodeSqlCall, factsNamed, missingText, optionsAdvice } from "../task/missing-options.ts";
-import { readPublished } from "../task/published-definition.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { type Finding, type Scene, warning } from "./finding.ts";
 

@@ -19,7 +19,6 @@ import { BLOCKED, whyPaused } from "../broker/why/why-scheduled.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
-import { tasksAbove } from "../task/above.ts";
 import { failureText } from "../task/failure.ts";
 import { CALLS_RANGE, callRange, parseCallKey, restartKey } from "../task/keys/call-keys.ts";
 import {
@@ -36,6 +35,7 @@ import { readMinutes } from "../task/read/read-statistics.ts";
 import { readOr, readTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
+import { tasksAbove } from "../task/steps/above.ts";
 import { checkDurations } from "./durations.ts";
 import { type Finding, LATELY_MS, type Scene } from "./finding.ts";
 import { type RetryingPage, readBlocked, readRetrying } from "./retries.ts";

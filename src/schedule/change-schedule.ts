@@ -7,7 +7,11 @@ import { del, keyPresent, keyUnchanged, put } from "../store/part.ts";
 import { PastStore } from "../store/past-store.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { ChangedSinceError, type IfRevision, requireUnchanged } from "../task/if-revision.ts";
+import {
+  ChangedSinceError,
+  type IfRevision,
+  requireUnchanged,
+} from "../task/changes/if-revision.ts";
 import { nameOfKey, SCHEDULES_RANGE, scheduleKey } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { isScheduleName } from "./resolve-schedule.ts";

@@ -5,7 +5,7 @@ import { instantMs } from "../base/time/date.ts";
 import { durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../base/values/options.ts";
 import { payloadOf } from "../base/values/payload.ts";
-import { type ClaimOptions, resolveClaim } from "../task/claim.ts";
+import { type ClaimOptions, resolveClaim } from "../task/define/claim.ts";
 import {
   type DelayOptions,
   type KeyedOptions,

@@ -1,9 +1,9 @@
 /** `schedule/{name}`: the stored record of a schedule. */
-import type { ResolvedClaim, ResolvedDebounce } from "../task/claim.ts";
+import type { ResolvedClaim, ResolvedDebounce } from "../task/define/claim.ts";
 import type { ClaimKind } from "../task/keys/claim-keys.ts";
-import type { LimitRecord } from "../task/limit-record.ts";
 import { isLimitRecords } from "../task/records/decode-limit.ts";
 import { formOf } from "../task/records/form.ts";
+import type { LimitRecord } from "../task/records/limit-record.ts";
 import type { PauseRecord } from "../task/records/queue-record.ts";
 import {
   COMMON,

@@ -16,14 +16,14 @@ import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
+import type { IfRevision } from "../task/changes/if-revision.ts";
 import type { TaskHandle } from "../task/define/handle.ts";
 import { type Additions, aroundEnqueue, type Middleware } from "../task/define/middleware.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
-import type { IfRevision } from "../task/if-revision.ts";
+import { requireSameName } from "../task/enqueue/same-name.ts";
 import { nameOfKey, SCHEDULES_RANGE, scheduleKey } from "../task/keys/keyspace.ts";
 import { type AtOption, storeAsOf } from "../task/read/as-of.ts";
 import type { Page } from "../task/read/page.ts";
-import { requireSameName } from "../task/same-name.ts";
 import {
   changeSchedule,
   readSchedule,

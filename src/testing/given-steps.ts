@@ -2,9 +2,9 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { decodeJson, encodeJson } from "../base/values/json.ts";
 import type { MapOptions, StepResults } from "../index.ts";
+import { failureWithFields } from "../task/attempts/error-fields.ts";
 import { StepFailedError } from "../task/define/steps.ts";
-import { failureWithFields } from "../task/error-fields.ts";
-import type { Position } from "../task/step-record.ts";
+import type { Position } from "../task/steps/step-record.ts";
 import type { Substitute } from "../worker/steps/engine/methods.ts";
 import type { Step, StepWork } from "../worker/steps/engine/step.ts";
 import type { Result } from "../worker/steps/engine/step-state.ts";

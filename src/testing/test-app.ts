@@ -23,7 +23,7 @@ import { enterHost } from "../task/define/bindings.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { expireRange, isHeartbeatKey, tasksRange } from "../task/keys/keyspace.ts";
 import { ensureLayout, LAYOUT_MAX } from "../task/records/meta.ts";
-import { readJournal } from "../task/step-record.ts";
+import { readJournal } from "../task/steps/step-record.ts";
 import { REHEARSAL, type Rehearsal } from "../worker/steps/rehearsal.ts";
 import { HandlerIo } from "./handler-io.ts";
 import { requireRealTimers } from "./real-timers.ts";

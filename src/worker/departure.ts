@@ -14,10 +14,10 @@ import { type Clock, isSystemClock } from "../base/time/clock.ts";
 import { forgetHandPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
-import type { Attempt } from "../task/attempt.ts";
+import type { Attempt } from "../task/attempts/attempt.ts";
+import { lentKey, refusedKey } from "../task/processes/stopping-key.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { encodeRecord } from "../task/records/records.ts";
-import { lentKey, refusedKey } from "../task/stopping-key.ts";
 import type { PermitView } from "./take/limits/permit-view.ts";
 
 /** Longest delay of the end of the process, for deleting the session's key. */

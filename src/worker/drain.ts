@@ -9,7 +9,7 @@ import { stoppingPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
 import { del } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
-import { stoppingKey } from "../task/stopping-key.ts";
+import { stoppingKey } from "../task/processes/stopping-key.ts";
 import type { Executor } from "./run/executor.ts";
 import type { ResolvedWorkerOptions } from "./worker-options.ts";
 

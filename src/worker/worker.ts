@@ -20,7 +20,7 @@ import type { RunnableTasks } from "../task/define/registry.ts";
 import { blockedKey } from "../task/keys/diagnosis-keys.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
 import { workerIdOf } from "../task/keys/worker-name.ts";
-import type { LayoutMonitor } from "../task/layout-monitor.ts";
+import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { KNOWLEDGE } from "../task/records/may-touch.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";

@@ -1,11 +1,11 @@
 import { expect, test, vi } from "vitest";
 import { postTo } from "../../src/app/alerts/webhook.ts";
 import { createApp, defineSchedule, defineTask, type Store } from "../../src/index.ts";
+import { HttpClient, loadUndici } from "../../src/kinds/http/http-client.ts";
 import { createMetrics } from "../../src/metrics/index.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { HttpClient, loadUndici } from "../../src/tasks/http/http-client.ts";
 import { testApp } from "../../src/testing/index.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld } from "../support/world.ts";

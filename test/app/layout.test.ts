@@ -1,14 +1,14 @@
 import { expect, test } from "vitest";
 import { encrypt } from "../../src/codec/index.ts";
+import { serveAgent } from "../../src/kinds/rpc/index.ts";
 import { type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { upgradeLayout } from "../../src/task/layout-upgrade.ts";
+import { upgradeLayout } from "../../src/task/processes/layout-upgrade.ts";
 import { decodeMeta } from "../../src/task/records/decode.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
-import { serveAgent } from "../../src/tasks/rpc/index.ts";
 import { testInbox } from "../../src/testing/test-inbox.ts";
 import { noteEvents } from "../support/events.ts";
 import { defineHeldTask, defineQuickTask } from "../support/tasks.ts";

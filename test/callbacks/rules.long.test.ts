@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { again, defineSignal, defineTask, type TaskContext } from "../../src/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
-import { callbackSignal } from "../../src/task/callback-token.ts";
+import { callbackSignal } from "../../src/task/steps/callback-token.ts";
 import { runHandler, testApp } from "../../src/testing/index.ts";
 import { KEY_A, withKeys } from "../codec/keys.ts";
 import { openDesk, outcomeOf, schema } from "./desk.ts";

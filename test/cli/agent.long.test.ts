@@ -5,7 +5,7 @@ import { join, resolve } from "node:path";
 import { expect, test } from "vitest";
 import { MissingProgram } from "../../scripts/debian.mjs";
 import { createApp } from "../../src/index.ts";
-import { type RpcTlsOptions, rpcTask } from "../../src/tasks/rpc/index.ts";
+import { type RpcTlsOptions, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { KEY_A, KEY_B, withKeys } from "../codec/keys.ts";
 import { CERTIFICATES } from "../support/certificates.ts";
 import { Witness } from "../tasks/support/witness.ts";

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
+import { rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { openStore } from "../../src/store/open-store.ts";
-import { rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
 
 vi.setConfig({ testTimeout: PROCESSES_MS });

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { openCluster, until, WAIT } from "../nodes/cluster.ts";
 import { KEY_A, KEY_B, withKeys } from "./keys.ts";
 

@@ -2,7 +2,7 @@
 import { expect, vi } from "vitest";
 import { chain, group } from "../../src/canvas/index.ts";
 import { type App, again, defineSignal, defineTask } from "../../src/index.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 
 const WAIT = { timeout: "60s" } as const;
 const planted = new Set<string>();

@@ -6,7 +6,7 @@ import { type App, createApp, defineSignal, defineTask } from "../../src/index.t
 import { put } from "../../src/store/part.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { upgradeLayout } from "../../src/task/layout-upgrade.ts";
+import { upgradeLayout } from "../../src/task/processes/layout-upgrade.ts";
 import { testApp } from "../../src/testing/index.ts";
 import { TroubledStore, writtenKeys } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";

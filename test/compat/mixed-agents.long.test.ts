@@ -4,11 +4,11 @@ import { expect, test, vi } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import * as current from "../../src/index.ts";
+import { AgentConnection } from "../../src/kinds/rpc/agent-connection.ts";
+import * as currentRpc from "../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
-import { AgentConnection } from "../../src/tasks/rpc/agent-connection.ts";
-import * as currentRpc from "../../src/tasks/rpc/index.ts";
 import { buildRelease } from "../support/releases.ts";
 
 const WAIT = { timeout: "30s" } as const;

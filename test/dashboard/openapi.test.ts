@@ -3,9 +3,9 @@ import { z } from "zod";
 import { OPERATIONS } from "../../src/app/operations/table.ts";
 import { createClient } from "../../src/client/index.ts";
 import { openApiDocument } from "../../src/dashboard/openapi.ts";
+import { serveAgent } from "../../src/kinds/rpc/index.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { serveAgent } from "../../src/tasks/rpc/index.ts";
 import { serveDashboard } from "./support.ts";
 
 const { paths, components } = Object(openApiDocument());

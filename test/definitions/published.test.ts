@@ -1,7 +1,10 @@
 import { expect, test } from "vitest";
 import { WATCHED } from "../../src/app/app-options.ts";
 import { defineTask, type TaskOptions } from "../../src/index.ts";
-import { PublishedDefinitions, readPublished } from "../../src/task/published-definition.ts";
+import {
+  PublishedDefinitions,
+  readPublished,
+} from "../../src/task/enqueue/published-definition.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 const KEY = "definition/export";

@@ -1,8 +1,8 @@
 import { transformSync } from "esbuild";
 import { expect, test, vi } from "vitest";
 import * as etask from "../../src/index.ts";
+import * as rpc from "../../src/kinds/rpc/index.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
-import * as rpc from "../../src/tasks/rpc/index.ts";
 import { openCluster, until } from "../nodes/cluster.ts";
 import { textOf } from "../tidy/sources.ts";
 

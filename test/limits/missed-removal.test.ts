@@ -5,7 +5,7 @@ import { systemRandom } from "../../src/base/values/random.ts";
 import { changeLimit } from "../../src/broker/limits/limit-settings.ts";
 import type { ReadyEntry } from "../../src/broker/moves/take.ts";
 import { put } from "../../src/store/part.ts";
-import type { LimitRecord } from "../../src/task/limit-record.ts";
+import type { LimitRecord } from "../../src/task/records/limit-record.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
 import { PermitView } from "../../src/worker/take/limits/permit-view.ts";
 import { TroubledStore } from "../support/troubled-store.ts";

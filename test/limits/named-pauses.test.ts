@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { defineTask } from "../../src/index.ts";
-import { responseError } from "../../src/tasks/http/index.ts";
+import { responseError } from "../../src/kinds/http/index.ts";
 import { testApp } from "../../src/testing/index.ts";
 
 const LIMITS = {

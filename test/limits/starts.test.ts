@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { HttpStatusError } from "../../src/kinds/http/http-errors.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { HttpStatusError } from "../../src/tasks/http/http-errors.ts";
 import { createWorld } from "../support/world.ts";
 import { byTenant, countingTask, permitsIn } from "./support.ts";
 

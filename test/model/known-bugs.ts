@@ -26,7 +26,7 @@ const edit = (file: string, find: string, replace: string): Edit => ({ file, fin
 const DECISION = "src/broker/retry/decision.ts";
 const LOOP = "src/worker/steps/engine/loop.ts";
 const NEXT_ACTION = "src/worker/steps/engine/next-action.ts";
-const MANUAL_RETRY = "src/task/manual-retry.ts";
+const MANUAL_RETRY = "src/task/steps/manual-retry.ts";
 const PLAN = "src/broker/retry/plan.ts";
 const RACE = "src/worker/steps/kinds/race.ts";
 const TRIES = "src/worker/steps/kinds/tries.ts";
@@ -371,7 +371,11 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     rule: 14,
     bug: "a workflow that starts over leaves its senders waiting",
     edits: [
-      edit("src/task/open-asks.ts", "readOr(sent, decodeSent)?.answer) return;", "sent) return;"),
+      edit(
+        "src/task/steps/open-asks.ts",
+        "readOr(sent, decodeSent)?.answer) return;",
+        "sent) return;",
+      ),
     ],
     shownBy: { mode: "again", seeds: [40] },
   },

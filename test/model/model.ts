@@ -1,7 +1,7 @@
 /** The rules of docs/reference/workflow-rules.md as a simulation, without a store or a worker. */
 
 import { isDeepStrictEqual } from "node:util";
-import { keyOfStep } from "../../src/task/step-names.ts";
+import { keyOfStep } from "../../src/task/steps/step-names.ts";
 import { type Ctx, type Ending, names, type StepOptions, type Try } from "./api.ts";
 import { passedSteps } from "./bad-deploy.ts";
 import { allowedEvents, type Event, nextInHistory } from "./model-events.ts";

@@ -5,10 +5,10 @@
 
 import { fieldsIn } from "../../src/base/values/json.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
-import { ownKey } from "../../src/task/forgotten-steps.ts";
+import { UNDO } from "../../src/task/records/current.ts";
 import { isFinal, type TaskState } from "../../src/task/records/state.ts";
-import type { RaceRecord } from "../../src/task/step-record.ts";
-import { UNDO } from "../../src/task/undo.ts";
+import { ownKey } from "../../src/task/steps/forgotten-steps.ts";
+import type { RaceRecord } from "../../src/task/steps/step-record.ts";
 import { Workflow } from "../../src/worker/steps/engine/workflow.ts";
 
 /**

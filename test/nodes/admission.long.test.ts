@@ -2,9 +2,9 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
+import { ServedCall } from "../../src/kinds/rpc/served-call.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
-import { ServedCall } from "../../src/tasks/rpc/served-call.ts";
 import { createWrongClock } from "../support/wrong-clock.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { defineTask } from "../../src/index.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { createWorld } from "../support/world.ts";
 import { openCluster } from "./cluster.ts";
 

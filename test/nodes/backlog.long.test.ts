@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { openCluster, until } from "./cluster.ts";
 
 test.concurrent.each([["n"], [{ labels: {} }]])(

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { type Snooze, snooze } from "../../src/task/define/outcome.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 async function openWith(beforeCall: () => Snooze | undefined) {

@@ -2,11 +2,11 @@ import { vi } from "vitest";
 import { type App, type AppOptions, createApp } from "../../src/app/app.ts";
 import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
+import { type AgentCall, type AgentOptions, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { agentKey, isHeartbeatKey, workerKey } from "../../src/task/keys/keyspace.ts";
-import { type AgentCall, type AgentOptions, serveAgent } from "../../src/tasks/rpc/index.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
 

@@ -3,8 +3,8 @@ import { expect, test } from "vitest";
 import { chain } from "../../src/canvas/index.ts";
 import { checkAbandonedCalls } from "../../src/diagnosis/abandoned-calls.ts";
 import { createApp, defineTask } from "../../src/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { agentKey } from "../../src/task/keys/keyspace.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 type Input = { node: string; deaf?: boolean };

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { createApp } from "../../src/app/app.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { AgentChild } from "../rpc/support/agent-child.ts";
 import { openBundle } from "../rpc/support/bundle.ts";
 import { scenarioStores } from "../scenario/stores.ts";

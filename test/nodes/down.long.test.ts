@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
-import { readAcceptance } from "../../src/task/acceptances.ts";
+import { type AgentOptions, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
+import { readAcceptance } from "../../src/task/nodes/acceptances.ts";
+import { listNodePermits } from "../../src/task/nodes/node-permits.ts";
 import { readRestart } from "../../src/task/read/live-agents.ts";
-import { listNodePermits } from "../../src/task/read/node-permits.ts";
-import { type AgentOptions, rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 type Input = { node: string; deaf?: boolean };

@@ -3,12 +3,12 @@ import { expect, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { forgetNode } from "../../src/broker/nodes/forget.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { KeyRange } from "../../src/store/range.ts";
 import type { RangeOptions } from "../../src/store/store.ts";
 import { currentRevision } from "../../src/task/read/current-revision.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, WAIT } from "./cluster.ts";
 
 type Input = { node: string; deaf?: boolean };

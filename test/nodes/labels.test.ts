@@ -1,7 +1,7 @@
 /** Labels only choose a node: the rules of agents hold for such calls as for any other. */
 import { expect, test } from "vitest";
 import { encrypt } from "../../src/codec/index.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 const labels = { zone: "b" };

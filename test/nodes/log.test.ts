@@ -1,6 +1,6 @@
 /** The log of a method while workers are deployed or killed. */
 import { expect, test } from "vitest";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 const work = rpcTask({ name: "work", agent: "n", method: "work" });

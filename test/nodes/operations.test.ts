@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { freePort } from "../../scripts/etcd.mjs";
 import { checkNodes } from "../../src/diagnosis/nodes.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 const work = rpcTask<string>({ name: "work", agent: (node) => node, method: "work" });

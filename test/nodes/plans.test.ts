@@ -1,7 +1,7 @@
 /** What the plans of a retry and a resolve say about a call that has outlasted its task. */
 import { expect, test } from "vitest";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 type Input = { deaf?: boolean };

@@ -1,6 +1,6 @@
 /** A task that calls an agent again, in the same attempt or after a retry. */
 import { expect, test } from "vitest";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { openCluster, WAIT } from "./cluster.ts";
 
 const labels = { zone: "b" };

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import { createDeferred } from "../../src/base/async/deferred.ts";
+import { rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 
 const WAIT = { timeout: "90s" } as const;

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import { listen } from "../../src/base/events/events.ts";
-import { type AgentCall, rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
+import { type AgentCall, rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 import { textOf } from "../tidy/sources.ts";
 import { WAIT } from "./cluster.ts";

@@ -1,8 +1,8 @@
 /** The rules in docs/guides/agents.md. `npm run sim -- --fleet` checks them under random faults. */
 import { expect, test } from "vitest";
 import { aborted } from "../../src/base/async/aborted.ts";
+import { type AgentCall, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { type AgentCall, rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 interface Job {

@@ -8,12 +8,12 @@ import {
 } from "@opentelemetry/sdk-trace-node";
 import { afterEach, expect, test } from "vitest";
 import { type App, createApp } from "../../src/app/app.ts";
+import { commandTask } from "../../src/kinds/command/index.ts";
+import { httpTask } from "../../src/kinds/http/index.ts";
+import { rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { type OtelOptions, otel } from "../../src/otel/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
-import { commandTask } from "../../src/tasks/command/index.ts";
-import { httpTask } from "../../src/tasks/http/index.ts";
-import { rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { inProcess, inThread } from "../isolation/compiled-tasks.ts";
 import { HttpServer, json } from "../tasks/support/http-server.ts";
 

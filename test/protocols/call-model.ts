@@ -1,13 +1,13 @@
 /**
  * The offers of a task with `atMostOnce` and labels to two nodes, checked state by state. Agents
- * and the worker use the real functions of `src/tasks/rpc/call-state.ts`.
+ * and the worker use the real functions of `src/kinds/rpc/call-state.ts`.
  *
  * A node records its calls, or does not, or behaves as 0.4.0 does without a record. Messages arrive
  * in order and at any time, and a stream may break. The worker moves the task to the other node
  * whenever it concludes that the first has not begun it.
  */
-import * as real from "../../src/tasks/rpc/call-state.ts";
-import type { CallEvent } from "../../src/tasks/rpc/protocol.ts";
+import * as real from "../../src/kinds/rpc/call-state.ts";
+import type { CallEvent } from "../../src/kinds/rpc/protocol.ts";
 
 /** Mistakes that the search must find. */
 export const MISTAKES = [

@@ -1,6 +1,6 @@
 /**
- * The protocol by which a node holds a task (`src/task/acceptances.ts`), as a model that is small
- * enough to check state by state.
+ * The protocol by which a node holds a task (`src/task/nodes/acceptances.ts`), as a model that is
+ * small enough to check state by state.
  *
  * There are two tasks under a limit of one, two workers, one agent with two lives, and a cancel.
  * Each step is one commit, one read or one message. A commit that waits for a store that is away is

@@ -3,13 +3,13 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { aborted } from "../../src/base/async/aborted.ts";
 import { createDeferred } from "../../src/base/async/deferred.ts";
-import type { TaskFailedError } from "../../src/task/failure.ts";
 import {
   type AgentCall,
   type CallAbortedError,
   method,
   rpcTask,
-} from "../../src/tasks/rpc/index.ts";
+} from "../../src/kinds/rpc/index.ts";
+import type { TaskFailedError } from "../../src/task/failure.ts";
 import { openFleet, stores } from "./support/fleet.ts";
 
 const WAIT = { timeout: "20s" } as const;

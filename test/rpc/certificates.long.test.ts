@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { checkWork } from "../../src/diagnosis/diagnose.ts";
-import { type RpcTlsOptions, rpcTask } from "../../src/tasks/rpc/index.ts";
+import { type RpcTlsOptions, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { copiesOf, CERTIFICATES as files, STRANGERS } from "../support/certificates.ts";
 import { openFleet } from "./support/fleet.ts";
 

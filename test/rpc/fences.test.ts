@@ -8,7 +8,7 @@ import {
   type AgentOptions,
   type CallAbortedError,
   serveAgent,
-} from "../../src/tasks/rpc/index.ts";
+} from "../../src/kinds/rpc/index.ts";
 import { openMemory } from "./support/fleet.ts";
 import { RawCaller } from "./support/raw-call.ts";
 

@@ -2,9 +2,9 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
-import { LOG_BYTES_MAX } from "../../src/tasks/rpc/call-log.ts";
-import { type AgentCall, rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
-import type { CallEvent } from "../../src/tasks/rpc/protocol.ts";
+import { LOG_BYTES_MAX } from "../../src/kinds/rpc/call-log.ts";
+import { type AgentCall, rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
+import type { CallEvent } from "../../src/kinds/rpc/protocol.ts";
 import { openFleet, openMemory } from "./support/fleet.ts";
 import { RawCaller } from "./support/raw-call.ts";
 

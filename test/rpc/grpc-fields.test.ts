@@ -5,7 +5,7 @@ import protobuf from "protobufjs";
 import "protobufjs/ext/descriptor/index.js";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
-import { type GrpcTaskOptions, grpcTask } from "../../src/tasks/rpc/index.ts";
+import { type GrpcTaskOptions, grpcTask } from "../../src/kinds/rpc/index.ts";
 import { failureOf, run } from "../tasks/support/attempt.ts";
 
 const PROTO = fileURLToPath(new URL("./support/volumes.proto", import.meta.url));

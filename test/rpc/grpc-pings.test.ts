@@ -3,7 +3,7 @@ import { createServer, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { afterEach, expect, test, vi } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
-import { grpcTask } from "../../src/tasks/rpc/index.ts";
+import { grpcTask } from "../../src/kinds/rpc/index.ts";
 import { run } from "../tasks/support/attempt.ts";
 import { DISKS_PROTO } from "./support/disks-server.ts";
 

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
-import { type GrpcMessage, type GrpcTaskOptions, grpcTask } from "../../src/tasks/rpc/index.ts";
+import { type GrpcMessage, type GrpcTaskOptions, grpcTask } from "../../src/kinds/rpc/index.ts";
 import { createAttempt, failureOf, run } from "../tasks/support/attempt.ts";
 import { DISKS_PROTO, startDisks } from "./support/disks-server.ts";
 import { openFleet } from "./support/fleet.ts";

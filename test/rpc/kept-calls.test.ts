@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
-import { type AgentCall, rpcTask } from "../../src/tasks/rpc/index.ts";
-import type { CallRequest } from "../../src/tasks/rpc/protocol.ts";
+import { type AgentCall, rpcTask } from "../../src/kinds/rpc/index.ts";
+import type { CallRequest } from "../../src/kinds/rpc/protocol.ts";
 import { openFleet } from "./support/fleet.ts";
 import { RawCaller } from "./support/raw-call.ts";
 

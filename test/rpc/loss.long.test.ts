@@ -1,11 +1,11 @@
 import { describe, expect, test, vi } from "vitest";
+import { listAgents, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { put } from "../../src/store/part.ts";
 import { keyRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
 import { agentKey } from "../../src/task/keys/keyspace.ts";
 import { decodeAgent } from "../../src/task/records/decode-members.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
-import { listAgents, rpcTask } from "../../src/tasks/rpc/index.ts";
 import { scenarioStores } from "../scenario/stores.ts";
 import { extent } from "../support/extent.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";

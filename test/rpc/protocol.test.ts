@@ -2,10 +2,10 @@ import { readFileSync } from "node:fs";
 import protobuf from "protobufjs";
 import { expect, test } from "vitest";
 import { generateDescriptor } from "../../scripts/proto.mjs";
-import { AGENT_SERVICE, type CallEvent, type CallRequest } from "../../src/tasks/rpc/protocol.ts";
+import { AGENT_SERVICE, type CallEvent, type CallRequest } from "../../src/kinds/rpc/protocol.ts";
 
 const PROTO = new URL("../../proto/etask/agent.proto", import.meta.url);
-const GENERATED = new URL("../../src/tasks/rpc/proto/generated/agent.ts", import.meta.url);
+const GENERATED = new URL("../../src/kinds/rpc/proto/generated/agent.ts", import.meta.url);
 const text = readFileSync(PROTO, "utf8");
 const { root } = protobuf.parse(text);
 

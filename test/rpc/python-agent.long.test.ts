@@ -2,7 +2,7 @@ import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { dirname } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { MissingProgram } from "../../scripts/debian.mjs";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 import { openBundle } from "./support/bundle.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from "vitest";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { scenarioStores } from "../scenario/stores.ts";
 import { AgentChild } from "./support/agent-child.ts";
 import { openBundle } from "./support/bundle.ts";

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
+import { type AgentCall, rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
@@ -8,7 +9,6 @@ import { type KeyRange, keyRange } from "../../src/store/range.ts";
 import type { WatchOptions } from "../../src/store/store.ts";
 import { agentKey } from "../../src/task/keys/keyspace.ts";
 import { restartWrite } from "../../src/task/read/live-agents.ts";
-import { type AgentCall, rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import { openFleet } from "./support/fleet.ts";
 
 const WAIT = { timeout: "20s" } as const;

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
+import { type AgentChoice, listAgents, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { put } from "../../src/store/part.ts";
 import type { Store } from "../../src/store/store.ts";
 import { agentKey } from "../../src/task/keys/keyspace.ts";
 import type { AgentRecord } from "../../src/task/records/member-records.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
-import { type AgentChoice, listAgents, rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openFleet } from "./support/fleet.ts";
 
 const WAIT = { timeout: "20s" } as const;

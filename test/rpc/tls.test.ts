@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
-import { listAgents, type RpcTlsOptions, rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
+import { listAgents, type RpcTlsOptions, rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { copiesOf, CERTIFICATES as files, STRANGERS } from "../support/certificates.ts";
 import { openFleet, openMemory } from "./support/fleet.ts";
 

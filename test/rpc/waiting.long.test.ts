@@ -3,11 +3,11 @@ import { aborted } from "../../src/base/async/aborted.ts";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { nextTurn, systemClock } from "../../src/base/time/clock.ts";
 import { defineTask } from "../../src/index.ts";
+import { type AgentCall, type AgentChoice, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { TaskHandle } from "../../src/task/define/handle.ts";
-import { type AgentCall, type AgentChoice, rpcTask } from "../../src/tasks/rpc/index.ts";
 import { openFleet, openMemory, stores } from "./support/fleet.ts";
 
 const WAIT = { timeout: "20s" } as const;

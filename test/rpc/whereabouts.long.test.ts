@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { redactionFor } from "../../src/dashboard/redaction.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { openFleet } from "./support/fleet.ts";
 
 const WAIT = { timeout: "20s" } as const;

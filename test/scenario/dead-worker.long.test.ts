@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { type App, createApp } from "../../src/index.ts";
 import { keyRange } from "../../src/store/range.ts";
-import { stoppingKey } from "../../src/task/stopping-key.ts";
+import { stoppingKey } from "../../src/task/processes/stopping-key.ts";
 import { stateHistory } from "./history.ts";
 import { type ScenarioStore, scenarioStores } from "./stores.ts";
 import { block, gate, note, tasks } from "./tasks.ts";

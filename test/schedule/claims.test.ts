@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { ClaimOptions } from "../../src/task/claim.ts";
+import type { ClaimOptions } from "../../src/task/define/claim.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { createScheduleWorld } from "../support/schedules.ts";
 

@@ -2,6 +2,7 @@ import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
+import { sourceOf } from "../../scripts/build.mjs";
 import { ROOT } from "../../scripts/setup.mjs";
 
 const FOLDER = join(ROOT, ".cache", "programs");
@@ -34,7 +35,8 @@ export function compiledProgram(source: URL): string {
   mkdirSync(FOLDER, { recursive: true });
   // Another worker of the test runner may be about to start the same program.
   const work = `${outfile}.${process.pid}`;
-  writeFileSync(work, text.replace(/"((?:\.\.\/)+)src\/([^"]+)\.ts"/g, '"$1dist/$2.js"'));
+  const built = text.replace(/"((?:\.\.\/)+)src\/([^"]+)\.ts"/g, '"$1dist/$2.js"');
+  writeFileSync(work, built.replaceAll("../dist/kinds/", "../dist/tasks/"));
   renameSync(work, outfile);
   return outfile;
 }
@@ -45,5 +47,7 @@ function packageModules(): string[] {
   const targets = Object.values<{ default?: string }>(exports).flatMap(
     (each) => each.default ?? [],
   );
-  return targets.map((path) => join(ROOT, path.replace("/dist/", "/src/").replace(/js$/, "ts")));
+  return targets.map((path) =>
+    join(ROOT, "src", sourceOf(path.slice("./dist/".length)).replace(/js$/, "ts")),
+  );
 }

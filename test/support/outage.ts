@@ -1,8 +1,8 @@
 import { expect, vi } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { createApp, defineTask } from "../../src/index.ts";
+import { rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { RECLAIMED_RANGE } from "../../src/task/keys/keyspace.ts";
-import { rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
 import type { TcpProxy } from "./tcp-proxy.ts";
 
 const LEASE_MS = 15_000;

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { put } from "../../src/store/part.ts";
-import { cleanUpOrphans, cleanupWrite } from "../../src/task/cleanup.ts";
+import { cleanUpOrphans, cleanupWrite } from "../../src/task/indexes/cleanup.ts";
 import { cleanupRange } from "../../src/task/keys/cleanup-keys.ts";
 import { createWorld } from "../support/world.ts";
 import { defineIngest, INDEXES, idsOf, keysWith } from "./support.ts";

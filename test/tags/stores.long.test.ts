@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 import { encrypt } from "../../src/codec/index.ts";
 import { createApp } from "../../src/index.ts";
-import { rpcTask, serveAgent } from "../../src/tasks/rpc/index.ts";
+import { rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { jsonLines, makePlace } from "../cli/command.ts";
 import { sharedStores } from "../scenario/stores.ts";
 import { compiledProgram } from "../support/compiled-program.ts";

@@ -4,8 +4,8 @@ import { systemClock } from "../../src/base/time/clock.ts";
 import {
   type CommandMethodOptions,
   commandMethod,
-} from "../../src/tasks/command/command-method.ts";
-import { type AgentCall, CallAbortedError } from "../../src/tasks/rpc/index.ts";
+} from "../../src/kinds/command/command-method.ts";
+import { type AgentCall, CallAbortedError } from "../../src/kinds/rpc/index.ts";
 
 const ANNOUNCE = "echo reboot 15m >&3; read -r ok <&3";
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { MissingProgram } from "../../scripts/debian.mjs";
 import { openStore } from "../../src/index.ts";
-import { commandTask } from "../../src/tasks/command/index.ts";
+import { commandTask } from "../../src/kinds/command/index.ts";
 import { extent } from "../support/extent.ts";
 import { createAttempt, run } from "./support/attempt.ts";
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { Worker } from "node:worker_threads";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
-import { commandTask } from "../../src/tasks/command/index.ts";
+import { commandTask } from "../../src/kinds/command/index.ts";
 import { compiledProgram } from "../support/compiled-program.ts";
 import { createAttempt, failureOf, run } from "./support/attempt.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { createApp } from "../../src/app/app.ts";
-import { httpTask } from "../../src/tasks/http/index.ts";
+import { httpTask } from "../../src/kinds/http/index.ts";
 import { createAttempt, failureOf, run } from "./support/attempt.ts";
 import { HttpServer, json } from "./support/http-server.ts";
 

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import { group } from "../../src/canvas/index.ts";
+import { httpTask } from "../../src/kinds/http/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { del, put, type Write } from "../../src/store/part.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
@@ -9,7 +10,6 @@ import type { Middleware } from "../../src/task/define/middleware.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { workerKey } from "../../src/task/keys/keyspace.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
-import { httpTask } from "../../src/tasks/http/index.ts";
 import { HttpServer, json } from "./support/http-server.ts";
 
 type Start = (ctx: TaskContext, pay: BaseTask<number, unknown>, cents: number) => Promise<unknown>;

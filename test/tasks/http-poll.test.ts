@@ -1,7 +1,7 @@
 import type { ServerResponse } from "node:http";
 import { expect, test } from "vitest";
 import { systemClock } from "../../src/base/time/clock.ts";
-import { httpTask, verifySignature } from "../../src/tasks/http/index.ts";
+import { httpTask, verifySignature } from "../../src/kinds/http/index.ts";
 import { createAttempt, failureOf, run } from "./support/attempt.ts";
 import { type Arrived, HttpServer, json } from "./support/http-server.ts";
 

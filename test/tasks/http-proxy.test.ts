@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { afterEach, expect, test, vi } from "vitest";
 import { postTo } from "../../src/app/alerts/webhook.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
-import { httpTask } from "../../src/tasks/http/index.ts";
+import { httpTask } from "../../src/kinds/http/index.ts";
 import { failureOf, run } from "./support/attempt.ts";
 import { HttpServer, json } from "./support/http-server.ts";
 

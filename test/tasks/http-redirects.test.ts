@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { httpTask } from "../../src/tasks/http/index.ts";
+import { httpTask } from "../../src/kinds/http/index.ts";
 import { failureOf, run } from "./support/attempt.ts";
 import { HttpServer, json } from "./support/http-server.ts";
 

@@ -5,7 +5,7 @@ import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { createDeferred } from "../../src/base/async/deferred.ts";
-import { httpTask, responseError, verifySignature } from "../../src/tasks/http/index.ts";
+import { httpTask, responseError, verifySignature } from "../../src/kinds/http/index.ts";
 import { createAttempt, failureOf, run } from "./support/attempt.ts";
 import { HttpServer, json } from "./support/http-server.ts";
 

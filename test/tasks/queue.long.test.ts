@@ -1,12 +1,12 @@
 import { describe, expect, test } from "vitest";
 import { type App, createApp } from "../../src/app/app.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
+import { commandTask } from "../../src/kinds/command/index.ts";
+import { httpTask } from "../../src/kinds/http/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { taskKey } from "../../src/task/keys/keyspace.ts";
 import { decodeProgress } from "../../src/task/records/decode.ts";
-import { commandTask } from "../../src/tasks/command/index.ts";
-import { httpTask } from "../../src/tasks/http/index.ts";
 import { scenarioStores } from "../scenario/stores.ts";
 import { HttpServer, json } from "./support/http-server.ts";
 import { Witness } from "./support/witness.ts";

@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import ts from "@typescript/typescript6";
 import { test } from "vitest";
+import { sourceOf } from "../../scripts/build.mjs";
 import { ERROR_CODES } from "../../src/base/errors.ts";
 import {
   cyclesIn,
@@ -33,10 +34,10 @@ const FLOORS: readonly (readonly string[])[] = [
   ["broker", "backend", "host", "codec"],
   ["schedule"],
   ["canvas"],
-  ["worker", "beat", "tasks"],
+  ["worker", "beat", "kinds"],
   ["diagnosis"],
   ["app"],
-  ["doctor", "metrics", "testing", "client"],
+  ["metrics", "testing", "client"],
   ["otel", "probe"],
   ["dashboard"],
   ["cli"],
@@ -44,12 +45,12 @@ const FLOORS: readonly (readonly string[])[] = [
 
 /** Packages that only some folders may import, because others are used without them. */
 const PACKAGE_HOMES: Readonly<Record<string, readonly string[]>> = {
-  "@grpc/grpc-js": ["src/tasks/rpc/"],
-  "@grpc/proto-loader": ["src/tasks/rpc/"],
-  protobufjs: ["src/store/etcd/", "src/tasks/rpc/"],
+  "@grpc/grpc-js": ["src/kinds/rpc/"],
+  "@grpc/proto-loader": ["src/kinds/rpc/"],
+  protobufjs: ["src/store/etcd/", "src/kinds/rpc/"],
   lmdb: ["src/store/embedded/"],
   commander: ["src/cli/"],
-  undici: ["src/tasks/http/"],
+  undici: ["src/kinds/http/"],
   "@opentelemetry/api": ["src/otel/"],
 };
 
@@ -337,7 +338,12 @@ test("tidy: package.json points at sources that exist and stays small", () => {
   };
   const targets = [...leaves(manifest.exports), ...leaves(manifest.bin)];
   const missing = targets
-    .map((target) => target.replace(/^\.\/dist\/(.*?)(\.d\.c?ts|\.c?js)$/, "src/$1.ts"))
+    .map((target) =>
+      target.replace(
+        /^\.\/dist\/(.*?)(\.d\.c?ts|\.c?js)$/,
+        (_all, path) => `src/${sourceOf(path)}.ts`,
+      ),
+    )
     .filter((path) => !existsSync(join(ROOT, path)))
     .map((path) => `${path} does not exist`);
   const { length } = Object.keys(manifest.scripts);

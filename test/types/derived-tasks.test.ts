@@ -1,8 +1,8 @@
 import { expectTypeOf, test } from "vitest";
 import { z } from "zod";
+import { type CommandOutput, commandTask } from "../../src/kinds/command/index.ts";
+import { httpTask } from "../../src/kinds/http/index.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
-import { type CommandOutput, commandTask } from "../../src/tasks/command/index.ts";
-import { httpTask } from "../../src/tasks/http/index.ts";
 
 test("http types: input and output follow from the schemas", () => {
   const task = httpTask({

@@ -1,7 +1,7 @@
 import { expectTypeOf, test } from "vitest";
 import { z } from "zod";
+import { type AgentMethod, grpcTask, method, rpcTask } from "../../src/kinds/rpc/index.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
-import { type AgentMethod, grpcTask, method, rpcTask } from "../../src/tasks/rpc/index.ts";
 
 // Nothing here runs: what counts is that `tsc` accepts it, and refuses what stands under a
 // `@ts-expect-error`.

@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { put } from "../../src/store/part.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { releaseKey } from "../../src/task/keys/stat-keys.ts";
 import { readWorkers } from "../../src/task/read/live-workers.ts";
+import { readReleases } from "../../src/task/read/releases.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
-import { readReleases } from "../../src/task/releases.ts";
-import { rpcTask } from "../../src/tasks/rpc/index.ts";
 import { resolveRelease } from "../../src/worker/release.ts";
 import { openCluster, until } from "../nodes/cluster.ts";
 import { createWorld, type World } from "../support/world.ts";

@@ -6,7 +6,7 @@ import type { TaskContext } from "../../src/task/define/context.ts";
 import { snooze } from "../../src/task/define/outcome.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { readJournal } from "../../src/task/step-record.ts";
+import { readJournal } from "../../src/task/steps/step-record.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld } from "../support/world.ts";
 

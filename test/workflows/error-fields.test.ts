@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { defineTask } from "../../src/index.ts";
-import { errorOf, failureMessage } from "../../src/tasks/rpc/failure-message.ts";
+import { errorOf, failureMessage } from "../../src/kinds/rpc/failure-message.ts";
 import { testApp } from "../../src/testing/index.ts";
 
 const KEPT = { status: 402, body: { reasons: ["expired"] } };

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
+import { LoopHold } from "../../src/task/changes/loop-hold.ts";
 import { again } from "../../src/task/define/outcome.ts";
 import { defineSignal } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { LoopHold } from "../../src/task/loop-hold.ts";
 import { testApp } from "../../src/testing/index.ts";
 import { laggingStore } from "../support/lagging-store.ts";
 import { createWorld } from "../support/world.ts";

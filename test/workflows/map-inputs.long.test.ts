@@ -11,7 +11,7 @@ import { FinalError } from "../../src/task/failure.ts";
 import { ADMISSION_KEY } from "../../src/task/keys/keyspace.ts";
 import { stepKey } from "../../src/task/keys/step-keys.ts";
 import { WITH_STEPS } from "../../src/task/records/form.ts";
-import { decodeStep } from "../../src/task/step-record.ts";
+import { decodeStep } from "../../src/task/steps/step-record.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 const keysOf = async ({ store }: World, prefix: string) =>

@@ -6,10 +6,10 @@ import { snooze } from "../../src/task/define/outcome.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { parseTaskKey, taskKey } from "../../src/task/keys/keyspace.ts";
 import { OVER_RANGE, overKey } from "../../src/task/keys/step-keys.ts";
-import { overWrite } from "../../src/task/over.ts";
 import { decodeState } from "../../src/task/records/decode.ts";
 import type { StateRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
+import { overWrite } from "../../src/task/steps/over.ts";
 import { createWorld, type World } from "../support/world.ts";
 
 /** Every state that a task was in, in order. */

@@ -6,7 +6,7 @@ import { del, put } from "../../src/store/part.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
 import { stepKey } from "../../src/task/keys/step-keys.ts";
-import { PASSED_STEPS } from "../../src/task/step-record.ts";
+import { PASSED_STEPS } from "../../src/task/steps/step-record.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld, type World } from "../support/world.ts";
 

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { createApp, defineSignal, defineTask, snooze } from "../../src/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { tryViews } from "../../src/task/step-tries.ts";
+import { tryViews } from "../../src/task/steps/step-tries.ts";
 import { makePlace } from "../cli/command.ts";
 import { withinAt } from "../cli/within.ts";
 import { createWorld } from "../support/world.ts";

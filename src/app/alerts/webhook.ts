@@ -4,7 +4,7 @@ import { printable } from "../../base/text/printable.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { VERSION } from "../../base/version.ts";
-import { retryAfterMs } from "../../tasks/http/retry-after.ts";
+import { retryAfterMs } from "../../kinds/http/retry-after.ts";
 import type { LedgerEntry } from "./ledger.ts";
 
 const ANSWER_MS = 10_000;
@@ -76,7 +76,7 @@ export async function postTo(
   const cancel = clock.after(ANSWER_MS, () => late.abort());
   try {
     // undici is loaded only by a process that posts.
-    const { HttpClient, loadUndici } = await import("../../tasks/http/http-client.ts");
+    const { HttpClient, loadUndici } = await import("../../kinds/http/http-client.ts");
     const undici = await loadUndici();
     const client = new HttpClient({
       undici,

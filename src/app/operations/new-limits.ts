@@ -6,7 +6,7 @@
 import { readLimit } from "../../broker/limits/limit-settings.ts";
 import { type LimitsOption, onceMoreName, resolveLimits } from "../../task/define/limit-options.ts";
 import { requireTaskName } from "../../task/keys/names.ts";
-import type { LimitRecord, LimitSettings } from "../../task/limit-record.ts";
+import type { LimitRecord, LimitSettings } from "../../task/records/limit-record.ts";
 import type { App } from "../app.ts";
 import type { OperationInput } from "./operation.ts";
 

@@ -8,16 +8,16 @@ import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
-import { sqlCallKey } from "../../task/keys/definition-keys.ts";
-import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
 import {
   decodeSqlCall,
   missingIn,
   missingText,
   optionsAdvice,
   type StatedOptions,
-} from "../../task/missing-options.ts";
-import { PublishedDefinitions } from "../../task/published-definition.ts";
+} from "../../task/enqueue/missing-options.ts";
+import { PublishedDefinitions } from "../../task/enqueue/published-definition.ts";
+import { sqlCallKey } from "../../task/keys/definition-keys.ts";
+import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 

@@ -19,14 +19,14 @@ import { keyUnchanged, put } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { CANVAS } from "../../task/keys/canvas-names.ts";
-import { DEFINITIONS_RANGE, definitionKey } from "../../task/keys/definition-keys.ts";
 import {
   type DefinitionFacts,
   decodePublished,
   factsOf,
   type PublishedDefinition,
-} from "../../task/published-definition.ts";
+} from "../../task/enqueue/published-definition.ts";
+import { CANVAS } from "../../task/keys/canvas-names.ts";
+import { DEFINITIONS_RANGE, definitionKey } from "../../task/keys/definition-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { encodeRecord } from "../../task/records/records.ts";

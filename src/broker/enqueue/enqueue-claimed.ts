@@ -1,5 +1,5 @@
 /**
- * Enqueues a task with a claim; see `task/claim.ts`.
+ * Enqueues a task with a claim; see `task/define/claim.ts`.
  *
  * One part creates the task and its claim, and is refused if the claim has an entry. That entry is
  * read in the same commit. If the task that it names holds the claim, the caller gets that task: a
@@ -17,9 +17,9 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import { asUnknown, StoreBusyError } from "../../store/store-errors.ts";
-import { requireJoinableById } from "../../task/cancelling.ts";
-import { claimOf } from "../../task/claim.ts";
-import { requireSameName } from "../../task/same-name.ts";
+import { claimOf } from "../../task/define/claim.ts";
+import { requireJoinableById } from "../../task/enqueue/cancelling.ts";
+import { requireSameName } from "../../task/enqueue/same-name.ts";
 import { holderOf, requireJoinable } from "../moves/claim-holder.ts";
 import { debouncePart } from "../moves/debounce.ts";
 import { raisedPart } from "../moves/edit.ts";

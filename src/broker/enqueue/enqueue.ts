@@ -9,15 +9,15 @@ import {
   StoreNearlyFullError,
   StoreUnavailableError,
 } from "../../store/store-errors.ts";
-import { requireJoinableById } from "../../task/cancelling.ts";
-import { deadlineWrites } from "../../task/deadline-entries.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { requireJoinableById } from "../../task/enqueue/cancelling.ts";
+import { type JoiningCall, requireSameName } from "../../task/enqueue/same-name.ts";
+import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
+import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { type JoiningCall, requireSameName } from "../../task/same-name.ts";
-import { tagWrites } from "../../task/tag-index.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 
 const HAS_ROOM = keyAbsent(ADMISSION_KEY);

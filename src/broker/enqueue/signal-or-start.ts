@@ -17,9 +17,15 @@ import { partBytes, VALUE_BYTES_MAX } from "../../store/limits.ts";
 import { keyAbsent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
-import { beingRemoved, requireNotCancelling, TaskCancellingError } from "../../task/cancelling.ts";
-import { taskAsRead } from "../../task/change.ts";
+import { taskAsRead } from "../../task/changes/change.ts";
+import { LoopHold } from "../../task/changes/loop-hold.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import {
+  beingRemoved,
+  requireNotCancelling,
+  TaskCancellingError,
+} from "../../task/enqueue/cancelling.ts";
+import { idTakenError, requireSameTags } from "../../task/enqueue/same-name.ts";
 import {
   TaskEndedError,
   TaskHasParentError,
@@ -28,22 +34,20 @@ import {
 } from "../../task/failure.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { signalCheckKey, startKey } from "../../task/keys/signal-keys.ts";
-import { LoopHold } from "../../task/loop-hold.ts";
 import {
   isBeingRemoved,
   readRecords,
   type StoredTask,
   type TaskRecords,
 } from "../../task/read/task-reader.ts";
-import type { StartSignals } from "../../task/read/unread-signals.ts";
-import { readStartSignals } from "../../task/read/unread-signals.ts";
 import { currentState } from "../../task/records/current.ts";
 import { formOf, WITH_STEPS } from "../../task/records/form.ts";
 import type { StartRecord } from "../../task/records/mail.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { removeWorkflow } from "../../task/remove-task.ts";
-import { idTakenError, requireSameTags } from "../../task/same-name.ts";
+import { removeWorkflow } from "../../task/removal/remove-task.ts";
+import type { StartSignals } from "../../task/steps/unread-signals.ts";
+import { readStartSignals } from "../../task/steps/unread-signals.ts";
 import { withOwnLimits } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { inputByName, keepsLimits } from "../moves/new-input.ts";

@@ -1,15 +1,15 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { TEN_YEARS_MS } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
-import type { ResolvedClaim, ResolvedDebounce } from "../../task/claim.ts";
+import type { ResolvedClaim, ResolvedDebounce } from "../../task/define/claim.ts";
 import type { ResolvedDelayOptions } from "../../task/define/enqueue-options.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { withOwnHeaders } from "../../task/define/headers.ts";
 import type { Additions } from "../../task/define/middleware.ts";
-import { isInUndo } from "../../task/in-undo.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { isInUndo } from "../../task/steps/in-undo.ts";
 import { withTags } from "../../task/tags.ts";
 
 /** A task's spec, and its encoded record. */

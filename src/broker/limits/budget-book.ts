@@ -1,9 +1,9 @@
 import type { Rate } from "../../base/time/rate.ts";
 import type { Entry, Revision } from "../../store/store.ts";
-import { type BudgetRecord, decodeBudget } from "../../task/budget-record.ts";
 import { poolOf } from "../../task/keys/limit-keys.ts";
-import type { LimitNumber, LimitRecord } from "../../task/limit-record.ts";
 import { readOr } from "../../task/read/task-reader.ts";
+import { type BudgetRecord, decodeBudget } from "../../task/records/budget-record.ts";
+import type { LimitNumber, LimitRecord } from "../../task/records/limit-record.ts";
 import { Budget } from "./budget.ts";
 
 /** A limit of a task that is a budget. */

@@ -5,7 +5,7 @@ import { BUDGET_LAYOUT, numberText } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
 import { limitKey } from "../../task/keys/limit-keys.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { requireLayout } from "../../task/records/meta.ts";
 import { isBudget } from "./budget-book.ts";
 import { PermitBook } from "./permit-book.ts";

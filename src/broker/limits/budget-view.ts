@@ -1,9 +1,9 @@
 import { PageReader } from "../../store/page-reader.ts";
 import type { Store } from "../../store/store.ts";
-import { decodeBudget } from "../../task/budget-record.ts";
 import { budgetRange } from "../../task/keys/limit-keys.ts";
-import { type LimitSettings, numberFor } from "../../task/limit-record.ts";
 import { readOr } from "../../task/read/task-reader.ts";
+import { decodeBudget } from "../../task/records/budget-record.ts";
+import { type LimitSettings, numberFor } from "../../task/records/limit-record.ts";
 import { Budget } from "./budget.ts";
 
 /** The maximum number of keys to read for one budget. */

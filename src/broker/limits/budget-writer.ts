@@ -13,7 +13,7 @@ import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { budgetKey, poolOf } from "../../task/keys/limit-keys.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import type { Budget } from "./budget.ts";
 import type { BudgetBook } from "./budget-book.ts";

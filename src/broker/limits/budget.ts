@@ -12,7 +12,12 @@
  */
 import { isFromAhead } from "../../base/time/clock.ts";
 import type { Rate } from "../../base/time/rate.ts";
-import type { BudgetRecord, CostShare, NextRecord, Slice } from "../../task/budget-record.ts";
+import type {
+  BudgetRecord,
+  CostShare,
+  NextRecord,
+  Slice,
+} from "../../task/records/budget-record.ts";
 
 const SLICES = 100;
 /** The next task has this long to start once it fits, or a tenth of the period if that is more. */

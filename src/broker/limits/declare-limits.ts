@@ -16,7 +16,7 @@ import { digestOf } from "../../base/values/digest.ts";
 import type { Store } from "../../store/store.ts";
 import { type DeclaredLimit, declaredLimits, numberText } from "../../task/define/limit-options.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import type { LimitRecord, LimitSettings } from "../../task/limit-record.ts";
+import type { LimitRecord, LimitSettings } from "../../task/records/limit-record.ts";
 import { isBudget } from "./budget-book.ts";
 import { BudgetCheck } from "./budget-check.ts";
 import { changeLimit, LimitConflictError, readLimit } from "./limit-settings.ts";

@@ -16,13 +16,12 @@ import { listAll } from "../../coordination/follower.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { acceptanceIn, listAcceptances } from "../../task/acceptances.ts";
 import { acceptancesRange, parseAcceptanceKey } from "../../task/keys/call-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { heldKey, parsePermitKey } from "../../task/keys/limit-keys.ts";
 import { NODES_RANGE } from "../../task/keys/node-keys.ts";
-import type { HoldRecord } from "../../task/limit-record.ts";
-import { callHolds, listHolds, type PermitHold } from "../../task/read/node-permits.ts";
+import { acceptanceIn, listAcceptances } from "../../task/nodes/acceptances.ts";
+import { callHolds, listHolds, type PermitHold } from "../../task/nodes/node-permits.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import {
   mustKeepEntries,
@@ -32,9 +31,10 @@ import {
 } from "../../task/read/task-reader.ts";
 import { currentState, isUnstarted } from "../../task/records/current.ts";
 import { decodeState } from "../../task/records/decode.ts";
+import type { HoldRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord, type SpecRecord, type StateRecord } from "../../task/records/records.ts";
 import { isFinal, type TaskState } from "../../task/records/state.ts";
-import { hasClosed } from "../../task/undo.ts";
+import { hasClosed } from "../../task/steps/undo.ts";
 
 /** A task that gives up permits. Reads must be as of `stateRevision` or later. */
 export interface PermitOwner extends Pick<StoredTask, "state" | "stateRevision"> {

@@ -11,9 +11,9 @@ import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { nameOfKey } from "../../task/keys/keyspace.ts";
 import { limitKey } from "../../task/keys/limit-keys.ts";
-import type { LimitSettings } from "../../task/limit-record.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeLimit } from "../../task/records/decode-limit.ts";
+import type { LimitSettings } from "../../task/records/limit-record.ts";
 
 /** The settings of one limit. */
 export interface SettingsSeen {

@@ -1,9 +1,9 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Store } from "../../store/store.ts";
 import { parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
-import type { LimitRecord, PermitRecord } from "../../task/limit-record.ts";
 import { listRunning } from "../../task/read/running-view.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
+import type { LimitRecord, PermitRecord } from "../../task/records/limit-record.ts";
 
 /** A task that runs on a permit of its worker. */
 export interface LentTask {

@@ -4,12 +4,12 @@ import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged, put } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
-import { type IfRevision, requireUnchanged } from "../../task/if-revision.ts";
+import { type IfRevision, requireUnchanged } from "../../task/changes/if-revision.ts";
 import { heartbeatKey } from "../../task/keys/keyspace.ts";
 import { limitKey, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
-import type { LimitKind, LimitSettings } from "../../task/limit-record.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeLimit } from "../../task/records/decode-limit.ts";
+import type { LimitKind, LimitSettings } from "../../task/records/limit-record.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 
 /** The store has no limit of this name. */

@@ -13,25 +13,25 @@ import {
   parsePermitKey,
   permitRange,
 } from "../../task/keys/limit-keys.ts";
+import { listNodePermits, type NodePermit } from "../../task/nodes/node-permits.ts";
+import type { Page } from "../../task/read/page.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeReady } from "../../task/records/decode.ts";
+import { decodeLimit, decodePermit } from "../../task/records/decode-limit.ts";
 import {
   type LimitKind,
   type LimitNumber,
   type LimitSettings,
   numberFor,
   type PermitRecord,
-} from "../../task/limit-record.ts";
-import { listNodePermits, type NodePermit } from "../../task/read/node-permits.ts";
-import type { Page } from "../../task/read/page.ts";
-import { readOr } from "../../task/read/task-reader.ts";
-import { decodeReady } from "../../task/records/decode.ts";
-import { decodeLimit, decodePermit } from "../../task/records/decode-limit.ts";
+} from "../../task/records/limit-record.ts";
 import { readBudgets, roomTimes } from "./budget-view.ts";
 import { lentTo } from "./lent-to.ts";
 import { readLimit, type StoredLimit } from "./limit-settings.ts";
 import { type LineKind, lineKinds, sampleKinds } from "./line-sample.ts";
 
 export { numberText } from "../../task/define/limit-options.ts";
-export { nodePermitText } from "../../task/read/node-permits.ts";
+export { nodePermitText } from "../../task/nodes/node-permits.ts";
 
 /** Most keys shown of a limit, and most tasks of each key. */
 const KEYS_MAX = 100;

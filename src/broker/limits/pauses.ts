@@ -1,4 +1,4 @@
-import type { LimitPause, LimitSettings } from "../../task/limit-record.ts";
+import type { LimitPause, LimitSettings } from "../../task/records/limit-record.ts";
 
 /** The pause in force for a key of a limit at `now`; of several, the one that ends last. */
 export function pauseOf(

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { LimitRecord, LimitSettings } from "../../task/limit-record.ts";
+import type { LimitRecord, LimitSettings } from "../../task/records/limit-record.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { PermitBook } from "./permit-book.ts";
 

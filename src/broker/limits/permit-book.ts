@@ -18,11 +18,11 @@
  */
 import { type Guard, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
-import type { LentPermit } from "../../task/attempt.ts";
+import type { LentPermit } from "../../task/attempts/attempt.ts";
 import { budgetPool, parsePermitKey, permitKey, poolOf } from "../../task/keys/limit-keys.ts";
-import { type LimitNumber, type LimitRecord, numberFor } from "../../task/limit-record.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodePermit, isForStart, isGivenBack } from "../../task/records/decode-limit.ts";
+import { type LimitNumber, type LimitRecord, numberFor } from "../../task/records/limit-record.ts";
 import { BudgetBook, type BudgetLimit, isBudget } from "./budget-book.ts";
 import { KnownSettings } from "./known-settings.ts";
 import { pauseOf } from "./pauses.ts";

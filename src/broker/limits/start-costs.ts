@@ -6,10 +6,10 @@
  * state, and only the fenced outcome puts the remaining ones back. After a crash, they stay spent.
  */
 import { publish } from "../../base/events/events.ts";
-import type { AttemptCosts } from "../../task/attempt.ts";
-import type { CostShare, Paid } from "../../task/budget-record.ts";
+import type { AttemptCosts } from "../../task/attempts/attempt.ts";
 import { poolOf } from "../../task/keys/limit-keys.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
+import type { CostShare, Paid } from "../../task/records/budget-record.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 import type { Budget, Waiter } from "./budget.ts";
 import type { BudgetLimit } from "./budget-book.ts";

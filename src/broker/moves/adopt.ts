@@ -1,13 +1,13 @@
 /**
- * Moves a running task to another worker while a node has it (`task/acceptances.ts`). The attempt
- * continues with a new fence and keeps its permits; the task never waits in between.
+ * Moves a running task to another worker while a node has it (`task/nodes/acceptances.ts`). The
+ * attempt continues with a new fence and keeps its permits; the task never waits in between.
  */
 import { type Guard, keyAbsent, keyPresent, type Part, put } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
-import { type Acceptance, decides, isDown, isUnderWay } from "../../task/acceptances.ts";
-import type { Attempt } from "../../task/attempt.ts";
-import { stateAsRead } from "../../task/change.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
+import { stateAsRead } from "../../task/changes/change.ts";
 import { handKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
+import { type Acceptance, decides, isDown, isUnderWay } from "../../task/nodes/acceptances.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { editionOf, outcomesOf } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";

@@ -7,8 +7,8 @@
  * tasks does it sleep for {@link NO_ROOM_MS} first.
  */
 import { type Guard, keyAbsent, type Part, type Write } from "../../store/part.ts";
-import { type Attempt, withSteps } from "../../task/attempt.ts";
-import { deadlineWrites } from "../../task/deadline-entries.ts";
+import { type Attempt, withSteps } from "../../task/attempts/attempt.ts";
+import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { formOf } from "../../task/records/form.ts";
 import type {

@@ -3,7 +3,7 @@
  *
  * Whoever would end it, a worker, a caller of `cancel`, a rescuer or the Beat, makes it wait in its
  * queue instead, with the intended end in its spec. Its steps are closed as after an end
- * (`task/over.ts`). A worker then undoes them, and records that end.
+ * (`task/steps/over.ts`). A worker then undoes them, and records that end.
  */
 import { del, type Write } from "../../store/part.ts";
 import { UndoFailedError } from "../../task/define/steps.ts";
@@ -11,7 +11,7 @@ import { failureOf } from "../../task/failure.ts";
 import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { PRIORITY_MAX } from "../../task/keys/names.ts";
 import type { ReadyPosition } from "../../task/keys/ready-keys.ts";
-import { overWrite } from "../../task/over.ts";
+import { isUndoing, UNDO } from "../../task/records/current.ts";
 import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import {
@@ -21,7 +21,7 @@ import {
   type StateRecord,
 } from "../../task/records/records.ts";
 import { isFinal, type TaskState } from "../../task/records/state.ts";
-import { isUndoing, UNDO } from "../../task/undo.ts";
+import { overWrite } from "../../task/steps/over.ts";
 
 /** Whether a task with these counts undoes its steps before it ends in that state. */
 export function undoesFirst({ undo }: Counts, end: TaskState | string): boolean {

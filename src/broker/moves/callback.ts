@@ -8,23 +8,23 @@ import { del, keyUnchanged } from "../../store/part.ts";
 import { getSince, StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
+import { changeTask, type Decision, taskAsRead } from "../../task/changes/change.ts";
+import { requireKey } from "../../task/codec/codec.ts";
+import { CallbackClosedError, type CallbackClosedReason } from "../../task/define/callback.ts";
+import { TaskNotFoundError } from "../../task/failure.ts";
+import { mailRange, stepKey } from "../../task/keys/step-keys.ts";
+import { readOr, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
 import {
   type CallbackPlace,
   callbackSignal,
   callbackToken,
   isCallbackSeed,
   seedKeyOf,
-} from "../../task/callback-token.ts";
-import { changeTask, type Decision, taskAsRead } from "../../task/change.ts";
-import { requireKey } from "../../task/codec/codec.ts";
-import { CallbackClosedError, type CallbackClosedReason } from "../../task/define/callback.ts";
-import { TaskNotFoundError } from "../../task/failure.ts";
-import { currentKey, takeForgotten } from "../../task/forgotten-steps.ts";
-import { mailRange, stepKey } from "../../task/keys/step-keys.ts";
-import { readOr, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
-import { currentState } from "../../task/records/current.ts";
-import { decodeStep, racesIn, readRaces } from "../../task/step-record.ts";
-import { hasClosed } from "../../task/undo.ts";
+} from "../../task/steps/callback-token.ts";
+import { currentKey, takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { decodeStep, racesIn, readRaces } from "../../task/steps/step-record.ts";
+import { hasClosed } from "../../task/steps/undo.ts";
 import { keyOfSent, signalWrites } from "./signal.ts";
 
 /** Most values that wait for a worker. */

@@ -1,10 +1,10 @@
 /**
  * Cancels the remaining steps of a task that has ended, or whose next run is deferred.
  *
- * None of them can start any more (`task/over.ts`), so there is no hurry, except for those that
- * run: they are told to stop first. They are found under `hand/`, without reading a large tree.
- * Waiting steps are ended many per commit. The steps of a step are found in the same way once it
- * has ended.
+ * None of them can start any more (`task/steps/over.ts`), so there is no hurry, except for those
+ * that run: they are told to stop first. They are found under `hand/`, without reading a large
+ * tree. Waiting steps are ended many per commit. The steps of a step are found in the same way once
+ * it has ended.
  *
  * Each part is guarded by the state of the ended task, so nothing is cancelled once that task runs
  * again.
@@ -14,7 +14,6 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
-import { tasksBetween } from "../../task/above.ts";
 import { handRange } from "../../task/keys/keyspace.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readOr, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
@@ -22,6 +21,7 @@ import { currentState } from "../../task/records/current.ts";
 import { decodeHand } from "../../task/records/decode.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { tasksBetween } from "../../task/steps/above.ts";
 import { holdingPermits, releaseHolds } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { cancelledPart, cancelOrphan, orphaned } from "./cancel.ts";

@@ -19,16 +19,15 @@ import { requireKnownKeys, requireText } from "../../base/values/options.ts";
 import { keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { actOnTask } from "../../task/actions.ts";
-import { changeTask, type Decision, stateAsRead } from "../../task/change.ts";
-import { deadlineWrite } from "../../task/deadline-entries.ts";
+import { actOnTask } from "../../task/changes/actions.ts";
+import { changeTask, type Decision, stateAsRead } from "../../task/changes/change.ts";
 import type { CancelOptions, CancelReceipt } from "../../task/define/control.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
+import { deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { requireId } from "../../task/keys/names.ts";
-import { UNDOS_GIVEN_UP, waitsForKey } from "../../task/paused.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, isUndoing } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import {
@@ -38,7 +37,8 @@ import {
   type StateRecord,
 } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { cancelsSteps, isUndoing } from "../../task/undo.ts";
+import { UNDOS_GIVEN_UP, waitsForKey } from "../../task/steps/paused.ts";
+import { cancelsSteps } from "../../task/steps/undo.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { undoesFirst } from "./begin-undo.ts";

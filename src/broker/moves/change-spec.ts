@@ -1,10 +1,10 @@
 /** What follows in a task's spec from another input or time, for an edit and for every new run. */
 
 import { isDeepStrictEqual } from "node:util";
-import type { LimitRecord } from "../../task/limit-record.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { storedInput } from "../../task/records/canvas-input.ts";
 import { hasBegun } from "../../task/records/current.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { Tagged } from "../../task/tags.ts";
@@ -42,7 +42,7 @@ export interface SpecChange {
 
 /**
  * The spec after a change. Work for another input is other work: once a task has begun, it forgets
- * its steps, and gets new idempotency keys (`task/idempotency-key.ts`). `round` never falls.
+ * its steps, and gets new idempotency keys (`task/steps/idempotency-key.ts`). `round` never falls.
  */
 export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   const { input, readyAt, startsOver } = change;

@@ -7,14 +7,14 @@ import { listAll } from "../../coordination/follower.ts";
 import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { requireNotCancelling } from "../../task/cancelling.ts";
-import { claimOf, THROTTLE_MS_MAX } from "../../task/claim.ts";
+import { claimOf, THROTTLE_MS_MAX } from "../../task/define/claim.ts";
 import { limitOnceMore } from "../../task/define/limit-options.ts";
+import { requireNotCancelling } from "../../task/enqueue/cancelling.ts";
+import { requireSameTags, type TaggedCall } from "../../task/enqueue/same-name.ts";
 import { TaskNotUniqueError } from "../../task/failure.ts";
 import { type ClaimKind, claimKey, parseClaimKey } from "../../task/keys/claim-keys.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
 import {
   mustKeepEntries,
   readOr,
@@ -24,10 +24,10 @@ import {
 import { currentState, hasBegun } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { requireSameTags, type TaggedCall } from "../../task/same-name.ts";
 
 /**
  * The task that holds a claim. `task` is `undefined` for a throttle, which does not depend on its

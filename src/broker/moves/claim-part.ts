@@ -13,7 +13,7 @@
  */
 import { type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
-import { claimOf } from "../../task/claim.ts";
+import { claimOf } from "../../task/define/claim.ts";
 import { claimDeadlineKey } from "../../task/keys/claim-keys.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Part } from "../../store/part.ts";
-import { requireWaiting } from "../../task/change.ts";
-import type { ResolvedDebounce } from "../../task/claim.ts";
-import { deadlineDeletes, deadlineWrites } from "../../task/deadline-entries.ts";
+import { requireWaiting } from "../../task/changes/change.ts";
+import type { ResolvedDebounce } from "../../task/define/claim.ts";
+import { deadlineDeletes, deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";

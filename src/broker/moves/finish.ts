@@ -11,14 +11,14 @@
 import type { IdSource } from "../../base/time/ids.ts";
 import { del, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry, PartResult } from "../../store/store.ts";
-import { type Attempt, attemptHolds, indexedTask } from "../../task/attempt.ts";
-import { uniqueDeletes } from "../../task/claim.ts";
+import { type Attempt, attemptHolds, indexedTask } from "../../task/attempts/attempt.ts";
+import { uniqueDeletes } from "../../task/define/claim.ts";
 import type { AgentWait } from "../../task/define/outcome.ts";
 import type { TakenInput } from "../../task/define/taken-input.ts";
 import type { TaskFailure } from "../../task/failure.ts";
 import { expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { hasFamily } from "../../task/records/current.ts";
+import { hasFamily, UNDO } from "../../task/records/current.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import { expectedEntry, expireRecord } from "../../task/records/index-entries.ts";
 import type { StateRecord } from "../../task/records/records.ts";
@@ -31,7 +31,6 @@ import {
   type SpecRecord,
 } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
-import { UNDO } from "../../task/undo.ts";
 import { deadlinesWithSteps, type Sleep, sleepUntilRoom } from "./asleep.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";

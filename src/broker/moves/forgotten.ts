@@ -9,7 +9,7 @@ import { publish } from "../../base/events/events.ts";
 import { keyUnchanged, type Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { stateAsRead } from "../../task/change.ts";
+import { stateAsRead } from "../../task/changes/change.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { mailRange } from "../../task/keys/step-keys.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";

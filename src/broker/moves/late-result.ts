@@ -1,7 +1,7 @@
 /** Keeps a result that arrives after its task has ended, for the person who checks the outcome. */
 import { keyUnchanged, type Part } from "../../store/part.ts";
+import { progressWrite } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { progressWrite } from "../../task/progress.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { LateResult, ProgressRecord } from "../../task/records/entry-records.ts";
 

@@ -1,6 +1,6 @@
 import { del, put, type Write } from "../../store/part.ts";
+import { findingWrites } from "../../task/indexes/lasting-findings.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { findingWrites } from "../../task/lasting-findings.ts";
 import { formOf } from "../../task/records/form.ts";
 import { entriesOf, type IndexedTask } from "../../task/records/index-entries.ts";
 import { encodeRecord, type StateRecord } from "../../task/records/records.ts";

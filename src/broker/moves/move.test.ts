@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { createMemoryStorage, type MemoryStorage } from "../../store/memory/index.ts";
 import { keyAbsent, type Part } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeReady } from "../../task/records/decode.ts";

@@ -6,17 +6,16 @@
  * end (`finish.ts`). A test checks that they write the same as this would.
  */
 import { type Guard, type Part, put, type Write } from "../../store/part.ts";
-import { taskAsRead } from "../../task/change.ts";
+import { taskAsRead } from "../../task/changes/change.ts";
+import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { overWrites } from "../../task/over.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, isUndoing } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { tagWrites } from "../../task/tag-index.ts";
-import { isUndoing } from "../../task/undo.ts";
+import { overWrites } from "../../task/steps/over.ts";
 import { beginUndo, placedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
 import { moveWrites } from "./move-writes.ts";
 import { type ParentSeen, parentNews } from "./parent-news.ts";

@@ -2,8 +2,8 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Store } from "../../store/store.ts";
-import { claimOf, resolveClaim } from "../../task/claim.ts";
 import { requireKey } from "../../task/codec/codec.ts";
+import { claimOf, resolveClaim } from "../../task/define/claim.ts";
 import { LATE } from "../../task/define/enqueue-options.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { declaredLimits, onceMoreName, resolveLimits } from "../../task/define/limit-options.ts";
@@ -11,7 +11,7 @@ import { warnOfOption } from "../../task/define/option-warning.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { kindOf } from "../../task/keys/canvas-names.ts";
 import { CLAIM_KINDS, claimKey } from "../../task/keys/claim-keys.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { mayJoin, TagMismatchError, tagsOfDefinition } from "../../task/tags.ts";
 import { isBudget } from "../limits/budget-book.ts";

@@ -1,6 +1,6 @@
 /**
  * Checks the key that refused the take of a step, because a task above it has ended
- * (`task/over.ts`).
+ * (`task/steps/over.ts`).
  *
  * An older release may have retried the task above, started its deferred run, or removed and
  * recreated it, and left the key behind. Then the key is obsolete, and is deleted here.
@@ -10,12 +10,12 @@ import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Store } from "../../store/store.ts";
-import { taskAsRead } from "../../task/change.ts";
+import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskRunningError } from "../../task/failure.ts";
 import { idOfOverKey } from "../../task/keys/step-keys.ts";
 import { readRecords, type TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
-import { cancelsSteps } from "../../task/undo.ts";
+import { cancelsSteps } from "../../task/steps/undo.ts";
 
 /**
  * Returns the task to which a key belongs, if that has ended, is being undone or is deferred;

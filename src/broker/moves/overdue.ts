@@ -11,7 +11,7 @@
 import { publish } from "../../base/events/events.ts";
 import type { Part } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
-import { stateAsRead } from "../../task/change.ts";
+import { stateAsRead } from "../../task/changes/change.ts";
 import type { TaskFailure } from "../../task/failure.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, deadlineOf, hasBegun } from "../../task/records/current.ts";

@@ -15,7 +15,7 @@ import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.
 import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { StoreBusyError, StoreUnavailableError } from "../../store/store-errors.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { budgetPool, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";

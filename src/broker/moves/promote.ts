@@ -1,6 +1,6 @@
 import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
-import { stateAsRead, taskAsRead } from "../../task/change.ts";
+import { stateAsRead, taskAsRead } from "../../task/changes/change.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";

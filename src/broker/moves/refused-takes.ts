@@ -17,12 +17,12 @@ import { untilAnswered } from "../../coordination/until-answered.ts";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
+import { NO_TASKS, refusedKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { encodeRecord } from "../../task/records/records.ts";
-import { NO_TASKS, refusedKey } from "../../task/stopping-key.ts";
 import { freePart, permitsIn } from "./permits.ts";
 import type { HeldBack, ReadyEntry, TakeBatch, TakerFacts } from "./take.ts";
 

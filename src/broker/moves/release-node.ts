@@ -5,6 +5,8 @@ import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyAbsent } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
+import { restartKey } from "../../task/keys/call-keys.ts";
+import { agentKey } from "../../task/keys/keyspace.ts";
 import {
   type Acceptance,
   acceptanceAsRead,
@@ -13,9 +15,7 @@ import {
   isUnderWay,
   listAcceptances,
   readAcceptance,
-} from "../../task/acceptances.ts";
-import { restartKey } from "../../task/keys/call-keys.ts";
-import { agentKey } from "../../task/keys/keyspace.ts";
+} from "../../task/nodes/acceptances.ts";
 import { listRestarts } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { editionOf } from "../../task/records/current.ts";

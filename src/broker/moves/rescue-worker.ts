@@ -25,7 +25,6 @@ import { del, keyAbsent, keyPresent, put } from "../../store/part.ts";
 import { afterKey, type KeyRange, prefixEnd } from "../../store/range.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { listAcceptances } from "../../task/acceptances.ts";
 import {
   handRange,
   lostKey,
@@ -34,11 +33,12 @@ import {
   workerOfHandKey,
   workerOfSignalKey,
 } from "../../task/keys/keyspace.ts";
+import { listAcceptances } from "../../task/nodes/acceptances.ts";
+import { stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeHand } from "../../task/records/decode.ts";
 import type { LostRecord, WorkerRecord } from "../../task/records/member-records.ts";
 import { encodeRecord } from "../../task/records/records.ts";
-import { stoppingKey, strayKey } from "../../task/stopping-key.ts";
 import type { Adopter } from "./adopt.ts";
 import { freePermitsOf } from "./permits.ts";
 import { forgetHandPart } from "./rescue.ts";

@@ -8,7 +8,7 @@ import {
   put,
 } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import {
   failureOf,
   OutcomeUnknownError,
@@ -17,6 +17,7 @@ import {
 } from "../../task/failure.ts";
 import { taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
+import { NO_TASKS, stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
 import {
@@ -25,7 +26,6 @@ import {
   encodeRecord,
   type StateRecord,
 } from "../../task/records/records.ts";
-import { NO_TASKS, stoppingKey, strayKey } from "../../task/stopping-key.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";

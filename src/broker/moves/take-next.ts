@@ -10,8 +10,8 @@
  */
 import { keyUnchanged, type Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempt.ts";
-import { refusedKey } from "../../task/stopping-key.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
+import { refusedKey } from "../../task/processes/stopping-key.ts";
 import { type ReadyEntry, type TakerFacts, takeBatch } from "./take.ts";
 
 /** The end of a task, with the take of the next one. */

@@ -8,8 +8,7 @@ import {
   type Write,
 } from "../../store/part.ts";
 import type { Entry, PartResult, Revision } from "../../store/store.ts";
-import { stoppedBy } from "../../task/above.ts";
-import type { Attempt, LentPermit } from "../../task/attempt.ts";
+import type { Attempt, LentPermit } from "../../task/attempts/attempt.ts";
 import { handKey, queueKey, taskKey } from "../../task/keys/keyspace.ts";
 import { lineRange } from "../../task/keys/limit-keys.ts";
 import {
@@ -19,13 +18,14 @@ import {
   sequenceFloor,
 } from "../../task/keys/ready-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
-import type { LimitKind } from "../../task/limit-record.ts";
+import { lentKey, NO_TASKS, refusedKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasBegun } from "../../task/records/current.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import { type Form, formOf } from "../../task/records/form.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
+import type { LimitKind } from "../../task/records/limit-record.ts";
 import {
   countsOf,
   encodeRecord,
@@ -33,7 +33,7 @@ import {
   type ReadyRecord,
   type StateRecord,
 } from "../../task/records/records.ts";
-import { lentKey, NO_TASKS, refusedKey } from "../../task/stopping-key.ts";
+import { stoppedBy } from "../../task/steps/above.ts";
 import type { Waiter } from "../limits/budget.ts";
 import type { Permits } from "../limits/permit-book.ts";
 

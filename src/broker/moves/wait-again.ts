@@ -14,14 +14,13 @@ import {
   type Write,
 } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
-import { type Attempt, attemptHolds, indexedTask, withSteps } from "../../task/attempt.ts";
-import { deadlinesMoved, deadlineWrite } from "../../task/deadline-entries.ts";
+import { type Attempt, attemptHolds, indexedTask, withSteps } from "../../task/attempts/attempt.ts";
 import type { AgentWait } from "../../task/define/outcome.ts";
 import { briefFailure, type TaskFailure } from "../../task/failure.ts";
+import { deadlinesMoved, deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
 import { forgottenNodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
-import { MISSING_KEY } from "../../task/paused.ts";
 import { agentIn } from "../../task/read/live-agents.ts";
 import { isFirstTry } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
@@ -32,6 +31,7 @@ import {
   type SpecRecord,
   type StateRecord,
 } from "../../task/records/records.ts";
+import { MISSING_KEY } from "../../task/steps/paused.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
 import type { FinishFacts, FinishPart, Outcome, StartOver } from "./finish.ts";
 import { movePart } from "./move.ts";

@@ -1,6 +1,6 @@
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
-import { changeTask, taskAsRead } from "../../task/change.ts";
+import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { currentState } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";

@@ -4,7 +4,7 @@ import { listAll } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
-import { listNodePermits } from "../../task/read/node-permits.ts";
+import { listNodePermits } from "../../task/nodes/node-permits.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import { type NodeCall, readNodeCalls } from "./calls.ts";

@@ -18,10 +18,10 @@ import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { type KeyRange, pagesOf } from "../../store/range.ts";
 import type { Entry, RangePage, Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
-import { changeTask } from "../../task/change.ts";
-import { uniqueDeletes } from "../../task/claim.ts";
-import { deadlineWrites } from "../../task/deadline-entries.ts";
+import { changeTask } from "../../task/changes/change.ts";
+import { uniqueDeletes } from "../../task/define/claim.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
+import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { dueRange, dueTime, taskKey } from "../../task/keys/keyspace.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
@@ -31,7 +31,7 @@ import { decodeDue, decodeReady } from "../../task/records/decode.ts";
 import { expectedEntry } from "../../task/records/index-entries.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { removePart } from "../../task/remove-task.ts";
+import { removePart } from "../../task/removal/remove-task.ts";
 
 /** Tasks per page: as many as a few commits hold. */
 const PAGE = 960;

@@ -14,12 +14,12 @@ import {
   sequenceTime,
   shardsOf,
 } from "../../task/keys/ready-keys.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
 import { type LiveWorker, readWorkers, slotsOf } from "../../task/read/live-workers.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
 import { sampleLines } from "../limits/line-sample.ts";
 import { type MayStart, mayStartAt } from "../limits/permits-of.ts";

@@ -2,7 +2,7 @@ import { PART_OPS_MAX } from "../../store/limits.ts";
 import { del, keyPresent, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
-import { cleanupWrite } from "../../task/cleanup.ts";
+import { cleanupWrite } from "../../task/indexes/cleanup.ts";
 import { parseTaskKey, taskKey } from "../../task/keys/keyspace.ts";
 import { joinedKey, parseRequestKey } from "../../task/keys/request-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";

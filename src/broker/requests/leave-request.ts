@@ -5,12 +5,12 @@ import { REQUEST_PREFIX, type StoreInbox, unwritten } from "../../store/inbox.ts
 import type { Revision } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { clashWith, joiningCall, PRESUMES_TAGS } from "../../task/enqueue/same-name.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { joinTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { TaskState } from "../../task/records/state.ts";
-import { clashWith, joiningCall, PRESUMES_TAGS } from "../../task/same-name.ts";
 import { TagMismatchError } from "../../task/tags.ts";
 import type { EnqueueReceipt } from "../enqueue/enqueue.ts";
 import { readerIn, type TransactionReader } from "../enqueue/enqueue-in-transaction.ts";

@@ -1,6 +1,7 @@
 import type { Entry, Store } from "../../store/store.ts";
 import { resolveDelayOptions } from "../../task/define/enqueue-options.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { REFUSED_CALL } from "../../task/indexes/refused.ts";
 import { CLAIM_KINDS } from "../../task/keys/claim-keys.ts";
 import { refusedDepositKey } from "../../task/keys/keyspace.ts";
 import { isId, isTaskName } from "../../task/keys/names.ts";
@@ -8,7 +9,6 @@ import { joinedId } from "../../task/read/requested-task.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { REFUSED_CALL } from "../../task/refused.ts";
 import { requireTag } from "../../task/tags.ts";
 import { failedAtOncePart } from "../enqueue/enqueue-in-transaction.ts";
 import type { SpecFacts } from "../enqueue/spec.ts";

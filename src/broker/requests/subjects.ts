@@ -7,7 +7,7 @@ import { fieldsIn } from "../../base/values/json.ts";
 import { PAYLOAD_BYTES_MAX } from "../../base/values/payload.ts";
 import type { NewValue, RequestFilter } from "../../store/inbox.ts";
 import type { Store } from "../../store/store.ts";
-import { claimOf } from "../../task/claim.ts";
+import { claimOf } from "../../task/define/claim.ts";
 import { claimKey, parseClaimKey } from "../../task/keys/claim-keys.ts";
 import { cleanupRange } from "../../task/keys/cleanup-keys.ts";
 import { keyText } from "../../task/keys/key-text.ts";

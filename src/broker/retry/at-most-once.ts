@@ -2,8 +2,8 @@
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
-import { stepOfTask } from "../../task/forgotten-steps.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
+import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { type EndedRun, readEndedRun, undoneSteps } from "./ended-run.ts";
 import { mayHaveCalls } from "./late-calls.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";

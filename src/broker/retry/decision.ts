@@ -8,13 +8,13 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
-import { attachedKey, isUndoKey, ownKey, stepOfRecord } from "../../task/forgotten-steps.ts";
-import { compare, END, eventPosition, latest, START } from "../../task/history-position.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
-import type { RetryChoice } from "../../task/manual-retry.ts";
-import { failedIn, keptIn, ManualRetry } from "../../task/manual-retry.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { raceIn } from "../../task/step-record.ts";
+import { attachedKey, isUndoKey, ownKey, stepOfRecord } from "../../task/steps/forgotten-steps.ts";
+import { compare, END, eventPosition, latest, START } from "../../task/steps/history-position.ts";
+import type { RetryChoice } from "../../task/steps/manual-retry.ts";
+import { failedIn, keptIn, ManualRetry } from "../../task/steps/manual-retry.ts";
+import { raceIn } from "../../task/steps/step-record.ts";
 import {
   type EndedRun,
   endOfStep,

@@ -3,20 +3,21 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { isCallbackSeed } from "../../task/callback-token.ts";
 import type { TaskFailure } from "../../task/failure.ts";
-import { attachedKey, takeForgotten } from "../../task/forgotten-steps.ts";
-import { compare, endOf, eventPosition } from "../../task/history-position.ts";
-import type { StepTask } from "../../task/manual-retry.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
+import { UNDO } from "../../task/records/current.ts";
+import { isCallbackSeed } from "../../task/steps/callback-token.ts";
+import { attachedKey, takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { compare, endOf, eventPosition } from "../../task/steps/history-position.ts";
+import type { StepTask } from "../../task/steps/manual-retry.ts";
 import {
   chunkKey,
   isSuccessItem,
   type Position,
   readAllSteps,
   type StoredStep,
-} from "../../task/step-record.ts";
-import { UNDO, undosIn } from "../../task/undo.ts";
+} from "../../task/steps/step-record.ts";
+import { undosIn } from "../../task/steps/undo.ts";
 import { asEnded, resultOfUndo, type TaskAtEnd } from "./open-tasks.ts";
 
 /** All that decides about a retry. */

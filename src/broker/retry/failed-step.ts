@@ -3,14 +3,15 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
-import { attachedKey, stepOfTask } from "../../task/forgotten-steps.ts";
-import { compare, eventPosition } from "../../task/history-position.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import { isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
-import type { StoredStep } from "../../task/step-record.ts";
-import { isUndoing, undosIn } from "../../task/undo.ts";
+import { attachedKey, stepOfTask } from "../../task/steps/forgotten-steps.ts";
+import { compare, eventPosition } from "../../task/steps/history-position.ts";
+import type { StoredStep } from "../../task/steps/step-record.ts";
+import { undosIn } from "../../task/steps/undo.ts";
 import { readEndedRun, wasFatal } from "./ended-run.ts";
 
 /** A step or an undo that has failed. */

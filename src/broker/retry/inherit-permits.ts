@@ -1,9 +1,9 @@
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { heldKey, parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
-import { listHolds, type PermitHold } from "../../task/read/node-permits.ts";
+import { listHolds, type PermitHold } from "../../task/nodes/node-permits.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 
 /**

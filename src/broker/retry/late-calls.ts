@@ -11,6 +11,10 @@ import { listAll } from "../../coordination/follower.ts";
 import { keyUnchanged, type Part, put } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
+import { progressWrite } from "../../task/attempts/progress.ts";
+import type { RetryPlan } from "../../task/define/control.ts";
+import { acceptanceKey, acceptancesRange } from "../../task/keys/call-keys.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import {
   type Acceptance,
   acceptanceAsRead,
@@ -18,11 +22,7 @@ import {
   isDown,
   isOfEdition,
   isUnderWay,
-} from "../../task/acceptances.ts";
-import type { RetryPlan } from "../../task/define/control.ts";
-import { acceptanceKey, acceptancesRange } from "../../task/keys/call-keys.ts";
-import { taskKey } from "../../task/keys/keyspace.ts";
-import { progressWrite } from "../../task/progress.ts";
+} from "../../task/nodes/acceptances.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { editionOf } from "../../task/records/current.ts";
 import { decodeProgress } from "../../task/records/decode.ts";

@@ -8,9 +8,9 @@
  * | `restart` for a signal: by its caller, the worker or the Beat | none | new | follow the input |
  *
  * Nothing is deleted for a new run: its spec says which steps it has forgotten
- * (`task/forgotten-steps.ts`), and its next attempt removes them. Attempts and lost workers count
- * afresh, while attempt numbers and the records of earlier attempts go on. If tasks of earlier runs
- * have not ended, the run is deferred (`deferral.ts`).
+ * (`task/steps/forgotten-steps.ts`), and its next attempt removes them. Attempts and lost workers
+ * count afresh, while attempt numbers and the records of earlier attempts go on. If tasks of
+ * earlier runs have not ended, the run is deferred (`deferral.ts`).
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -20,13 +20,13 @@ import type { TakenInput } from "../../task/define/taken-input.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { unreadKey } from "../../task/keys/signal-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
-import { overWrite } from "../../task/over.ts";
+import { isUndoing, UNDO } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { Counts, SpecRecord, StateRecord } from "../../task/records/records.ts";
 import { countsOf } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { overWrite } from "../../task/steps/over.ts";
 import { tagsAfter } from "../../task/tags.ts";
-import { isUndoing, UNDO } from "../../task/undo.ts";
 import { ownPosition, withoutDeadlines } from "../moves/begin-undo.ts";
 import type { ChangedTask, NewInput } from "../moves/change-spec.ts";
 import { changedSpec, isOtherInput, withOwnLimits } from "../moves/change-spec.ts";

@@ -8,11 +8,11 @@ import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotEndedError } from "../../task/failure.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
-import { readOlderWorker } from "../../task/older-workers.ts";
+import { readOlderWorker } from "../../task/processes/older-workers.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { readOr } from "../../task/read/task-reader.ts";
+import { isUndoing } from "../../task/records/current.ts";
 import { decodeLeader } from "../../task/records/decode-members.ts";
-import { isUndoing } from "../../task/undo.ts";
 import { cancelBelow } from "../moves/cancel-steps.ts";
 import { openSteps } from "./deferral.ts";
 

@@ -3,11 +3,11 @@
  * step before that is done. So the retry decides as it would an hour later.
  */
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, hasBegun } from "../../task/records/current.ts";
+import { currentState, hasBegun, UNDO } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
-import type { StepRecord } from "../../task/step-record.ts";
-import { UNDO, type UndoResult } from "../../task/undo.ts";
+import type { StepRecord } from "../../task/steps/step-record.ts";
+import type { UndoResult } from "../../task/steps/undo.ts";
 
 /** A task as it has ended, or as it will. */
 export interface TaskAtEnd extends StoredTask {

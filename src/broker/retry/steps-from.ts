@@ -2,11 +2,11 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
-import { isCallbackWait, seedKeyOf } from "../../task/callback-token.ts";
-import { stepOfRecord } from "../../task/forgotten-steps.ts";
-import { compare, eventPosition } from "../../task/history-position.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
-import { raceIn, racesIn, type StoredStep } from "../../task/step-record.ts";
+import { isCallbackWait, seedKeyOf } from "../../task/steps/callback-token.ts";
+import { stepOfRecord } from "../../task/steps/forgotten-steps.ts";
+import { compare, eventPosition } from "../../task/steps/history-position.ts";
+import { raceIn, racesIn, type StoredStep } from "../../task/steps/step-record.ts";
 import { type EndedRun, endOfStep, startedAfter } from "./ended-run.ts";
 
 /**

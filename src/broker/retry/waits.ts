@@ -2,11 +2,12 @@
  * A signal or a callback answers what its sender has seen. These functions find the repeated steps
  * that an answer may refer to, and what belongs to a wait that `rerun` names (rule 12).
  */
-import { isCallbackSeed } from "../../task/callback-token.ts";
-import { ownKey } from "../../task/forgotten-steps.ts";
-import { compare, END } from "../../task/history-position.ts";
+
 import { isRaceKey } from "../../task/keys/step-keys.ts";
-import { raceIn, racesIn } from "../../task/step-record.ts";
+import { isCallbackSeed } from "../../task/steps/callback-token.ts";
+import { ownKey } from "../../task/steps/forgotten-steps.ts";
+import { compare, END } from "../../task/steps/history-position.ts";
+import { raceIn, racesIn } from "../../task/steps/step-record.ts";
 import {
   type EndedRun,
   endOfStep,

@@ -3,8 +3,8 @@
 import { firstFew } from "../../base/text/first-few.ts";
 import { shellWord } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
-import { racesIn } from "../../task/step-record.ts";
-import { undosIn } from "../../task/undo.ts";
+import { racesIn } from "../../task/steps/step-record.ts";
+import { undosIn } from "../../task/steps/undo.ts";
 import { nameInPlan, type StepsDecision, stepsOfRun } from "./decision.ts";
 import { type EndedRun, endOfStep, hasDoneWork, nameOfStep } from "./ended-run.ts";
 import { hasTimedOut } from "./failure-responses.ts";

@@ -2,10 +2,10 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
-import type { LimitRecord, PermitRecord } from "../../task/limit-record.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
+import type { LimitRecord, PermitRecord } from "../../task/records/limit-record.ts";
 import { lentTo } from "../limits/lent-to.ts";
 
 /** Most holders that are checked for hanging handlers. */

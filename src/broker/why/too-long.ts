@@ -3,7 +3,6 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { ageText, durationText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
-import { isPaused } from "../../task/paused.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import {
@@ -14,6 +13,7 @@ import {
 } from "../../task/read/usual-times.ts";
 import { loopRound } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { isPaused } from "../../task/steps/paused.ts";
 import { stalled, type WhyReason } from "./reason.ts";
 import { OWN_TIME, STALL_MS } from "./rules.ts";
 

@@ -1,9 +1,9 @@
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
-import { type Acceptance, isDown, listAcceptances } from "../../task/acceptances.ts";
 import { agentKey } from "../../task/keys/keyspace.ts";
+import { type Acceptance, isDown, listAcceptances } from "../../task/nodes/acceptances.ts";
+import { downNodeAdvice } from "../../task/nodes/node-permits.ts";
 import { agentIn, readRestart } from "../../task/read/live-agents.ts";
-import { downNodeAdvice } from "../../task/read/node-permits.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import { because, type WhyReason } from "./reason.ts";

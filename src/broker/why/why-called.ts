@@ -11,8 +11,8 @@ import {
   labelsText,
   type NodeSelector,
   selects,
-} from "../../task/node-selector.ts";
-import { readKnownNodes } from "../../task/nodes.ts";
+} from "../../task/nodes/node-selector.ts";
+import { readKnownNodes } from "../../task/nodes/nodes.ts";
 import { listLiveAgents } from "../../task/read/live-agents.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";

@@ -9,10 +9,10 @@
  * answer is no.
  */
 import type { Store } from "../../store/store.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { holdersOf } from "./limit-holders.ts";
 

@@ -8,7 +8,7 @@ import { summaryOf } from "../../task/read/summary.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import type { FailingStep } from "../../task/records/records.ts";
-import { readJournal } from "../../task/step-record.ts";
+import { readJournal } from "../../task/steps/step-record.ts";
 import { because, type See, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";

@@ -1,10 +1,10 @@
 import { firstFew } from "../../base/text/first-few.ts";
 import type { Store } from "../../store/store.ts";
-import { takeForgotten } from "../../task/forgotten-steps.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { readRaces, type StepRecord } from "../../task/step-record.ts";
-import { undosIn } from "../../task/undo.ts";
+import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { readRaces, type StepRecord } from "../../task/steps/step-record.ts";
+import { undosIn } from "../../task/steps/undo.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 /** What has been undone of a workflow that is ending, or has ended, and what has not. */

@@ -2,7 +2,7 @@ import { shellWord } from "../../base/text/shell-word.ts";
 import type { Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../../task/failure.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
-import { isUndoing } from "../../task/undo.ts";
+import { isUndoing } from "../../task/records/current.ts";
 import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { because, type WhyReason } from "./reason.ts";
 

@@ -2,8 +2,8 @@ import { counted } from "../../base/text/counted.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import type { Store } from "../../store/store.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { readUnread } from "../../task/read/unread-signals.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { readUnread } from "../../task/steps/unread-signals.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 /** The signals that a task had not read when it ended. */

@@ -9,7 +9,6 @@
 import { firstFew } from "../../base/text/first-few.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
-import { stoppedBy } from "../../task/above.ts";
 import { REQUEST_LEADER_KEY } from "../../task/keys/request-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { type LocateDeps, locateTask, type Patience } from "../../task/read/locate-task.ts";
@@ -17,7 +16,8 @@ import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-
 import { viewOf } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { readPassed } from "../../task/step-record.ts";
+import { stoppedBy } from "../../task/steps/above.ts";
+import { readPassed } from "../../task/steps/step-record.ts";
 import { because, type See, type TaskWhy, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";

@@ -4,7 +4,7 @@ import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
 import type { DrainNodeOptions, NodeView } from "../../index.ts";
-import type { AgentView, ListAgentsOptions } from "../../tasks/rpc/list-agents.ts";
+import type { AgentView, ListAgentsOptions } from "../../kinds/rpc/list-agents.ts";
 import { collectOption } from "../arguments.ts";
 import { type Cli, type GlobalOptions, storeAlone, withApp } from "../cli.ts";
 import { printForgotten, printNode } from "../node-text.ts";

@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { findStrandedTasks } from "../../beat/stranded-tasks.ts";
 import type { Store } from "../../index.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
-import { type LayoutUpgrade, upgradeLayout } from "../../task/layout-upgrade.ts";
+import { type LayoutUpgrade, upgradeLayout } from "../../task/processes/layout-upgrade.ts";
 import { readMeta } from "../../task/records/meta.ts";
 import { type Cli, type GlobalOptions, storeAlone, withStore } from "../cli.ts";
 import { EXIT } from "../failure.ts";

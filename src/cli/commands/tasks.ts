@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { ActionLog, TaskView, TaskWhy } from "../../index.ts";
-import { readActions } from "../../task/actions.ts";
+import { readActions } from "../../task/changes/actions.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import type { Cli } from "../cli.ts";
 import { addOperations, type CommandRun, perform, print } from "../operation-commands.ts";

@@ -6,9 +6,9 @@ import { viewWorkersWork } from "../../broker/queues/work-view.ts";
 import type { NodeAnswer, WorkerList } from "../../client/contract.ts";
 import type { HeldTask, LostWorkerRow, WorkerRow } from "../../client/worker-answer.ts";
 import type { LostWorkerView, Store } from "../../index.ts";
+import { readAgents } from "../../kinds/rpc/list-agents.ts";
 import { readEachWorker } from "../../task/read/read-statistics.ts";
 import { readTask } from "../../task/read/task-reader.ts";
-import { readAgents } from "../../tasks/rpc/list-agents.ts";
 import { paceOf } from "../worker-pace.ts";
 import { momentOf, type View } from "./view.ts";
 

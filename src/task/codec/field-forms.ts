@@ -3,8 +3,8 @@ import { commonMessage } from "../../base/text/common-message.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { ENCRYPTED, type Envelope, isEnvelope } from "../../base/values/envelope.ts";
 import { briefFailure, type TaskFailure } from "../failure.ts";
-import { UNDOS_GIVEN_UP } from "../paused.ts";
 import type { LogRecord } from "../records/records.ts";
+import { UNDOS_GIVEN_UP } from "../steps/paused.ts";
 import type { UserField } from "./user-fields.ts";
 
 /** Short, so that a digest tells groups apart but says little about a message. */

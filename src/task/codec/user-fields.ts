@@ -4,7 +4,7 @@ import { parseFailedKey } from "../keys/keyspace.ts";
 import { startKey } from "../keys/signal-keys.ts";
 import { racesRange, stepKey } from "../keys/step-keys.ts";
 import { isObject } from "../records/record-members.ts";
-import { PASSED_STEPS } from "../step-record.ts";
+import { PASSED_STEPS } from "../steps/step-record.ts";
 import type { CodecContext } from "./codec.ts";
 
 /**

@@ -4,7 +4,7 @@
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
-import type { IfRevision } from "../if-revision.ts";
+import type { IfRevision } from "../changes/if-revision.ts";
 import type { TaskState } from "../records/state.ts";
 import type { ActionOptions } from "./action-options.ts";
 import type { SendSignalOptions, Signal } from "./steps.ts";

@@ -3,13 +3,6 @@ import { type Instant, instantMs } from "../../base/time/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
 import { requireBoolean, requireKnownKeys, requireOneOf } from "../../base/values/options.ts";
 import {
-  type ClaimOptions,
-  checkClaims,
-  type DebounceOptions,
-  type ThrottleOptions,
-  type UniqueOptions,
-} from "../claim.ts";
-import {
   DEFAULT_PRIORITY,
   DEFAULT_QUEUE,
   requireId,
@@ -24,6 +17,13 @@ import type {
   TimeoutRecord,
 } from "../records/records.ts";
 import { requireTags, type TagsOption, tagsFollowInput } from "../tags.ts";
+import {
+  type ClaimOptions,
+  checkClaims,
+  type DebounceOptions,
+  type ThrottleOptions,
+  type UniqueOptions,
+} from "./claim.ts";
 import { requireTaskHeaders, type TaskHeaders } from "./headers.ts";
 import { type IsolateKind, type IsolateOptions, resolveIsolate } from "./isolate.ts";
 import type { LimitOptions, LimitsOption } from "./limit-options.ts";

@@ -1,7 +1,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { resolveClaim } from "../claim.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import { tagsOfDefinition, withTags } from "../tags.ts";
+import { resolveClaim } from "./claim.ts";
 import { type DelayOptions, resolveDelayOptions, type TaskOptions } from "./enqueue-options.ts";
 import type { EnqueueRequest } from "./enqueuer.ts";
 import { parseWith } from "./input.ts";

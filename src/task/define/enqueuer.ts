@@ -1,6 +1,6 @@
 import { EtaskError, messageOf } from "../../base/errors.ts";
-import type { ResolvedClaim } from "../claim.ts";
 import type { ParentRecord } from "../records/records.ts";
+import type { ResolvedClaim } from "./claim.ts";
 import type { ResolvedDelayOptions } from "./enqueue-options.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
 import type { EnqueuedKind } from "./middleware.ts";

@@ -1,8 +1,8 @@
 import type { Arrived } from "../../base/async/arrived.ts";
 import type { Duration } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
+import type { LogOptions, LogPage } from "../attempts/log.ts";
 import type { TaskFailure } from "../failure.ts";
-import type { LogOptions, LogPage } from "../log.ts";
 import type { TaskView } from "../read/view.ts";
 import type {
   CancelOptions,

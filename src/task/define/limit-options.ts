@@ -6,7 +6,6 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { parseRate, type RateBounds, rateText } from "../../base/time/rate.ts";
 import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
-import type { KeyOf, ResolvedClaim } from "../claim.ts";
 import { LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
 import { requireTaskName } from "../keys/names.ts";
 import {
@@ -15,8 +14,9 @@ import {
   type LimitNumber,
   type LimitRecord,
   type LimitSettings,
-} from "../limit-record.ts";
+} from "../records/limit-record.ts";
 import type { LayoutNeed } from "../records/meta.ts";
+import type { KeyOf, ResolvedClaim } from "./claim.ts";
 
 /** Most limits of one task. */
 export const LIMITS_MAX = 3;

@@ -6,7 +6,7 @@ import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
 import { requireNoOptions } from "../../base/values/options.ts";
 import { type FailureHints, rebuildError, type TaskFailure } from "../failure.ts";
-import { requireSignalName } from "../step-names.ts";
+import { requireSignalName } from "../steps/step-names.ts";
 import type { ActionOptions } from "./action-options.ts";
 import type { Callback, CallbackOptions } from "./callback.ts";
 import type { DelayOptions, OptionFor } from "./enqueue-options.ts";

@@ -1,5 +1,5 @@
-import type { LimitRecord } from "../limit-record.ts";
 import { inputOf } from "../read/task-payloads.ts";
+import type { LimitRecord } from "../records/limit-record.ts";
 import { type Tagged, tagsFollowInput, tagsOfDefinition } from "../tags.ts";
 import { parseWith } from "./input.ts";
 import { limitsFollowInput, resolveLimits } from "./limit-options.ts";

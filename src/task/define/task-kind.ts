@@ -1,9 +1,9 @@
 /**
- * The API for the kinds of tasks that come with etask (`src/tasks/`): what every user of etask has,
+ * The API for the kinds of tasks that come with etask (`src/kinds/`): what every user of etask has,
  * and etask's own checks of options, schemas and reports.
  */
 
-export { clampPercent, detailOf } from "../progress.ts";
+export { clampPercent, detailOf } from "../attempts/progress.ts";
 export type { AgentCalls, AttemptFacts, MayBeKeyed, TaskContext } from "./context.ts";
 export { TASK_OPTIONS } from "./enqueue-options.ts";
 export { InvalidInputError, parseWith, requireSchema } from "./input.ts";

@@ -2,11 +2,11 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived, ArrivesSo, InputMistake, OnlyIfChanged } from "../../base/async/arrived.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys, requireNoOptions, shown } from "../../base/values/options.ts";
-import { replaces } from "../claim.ts";
 import { requireId, requireTaskName } from "../keys/names.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import { type BatchLimits, refuseIsolatedBatch } from "./batch-limits.ts";
 import { bindTask, enqueuerOf } from "./bindings.ts";
+import { replaces } from "./claim.ts";
 import type { TaskContext } from "./context.ts";
 import type { Handler, HintedDefinition, TaskDefinition, TaskExtension } from "./definition.ts";
 import {

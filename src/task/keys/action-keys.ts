@@ -1,4 +1,4 @@
-/** The keys of what people have done to a task; see `task/actions.ts`. */
+/** The keys of what people have done to a task; see `task/changes/actions.ts`. */
 import type { Revision } from "../../store/store.ts";
 
 /** Signals are kept apart, so that they never displace other actions. */

@@ -5,7 +5,7 @@
 import { deadlineKey, parseDeadlineKey } from "./keyspace.ts";
 import { isId, isTaskName } from "./names.ts";
 
-/** The kind of a claim, see `task/claim.ts`. */
+/** The kind of a claim, see `task/define/claim.ts`. */
 export type ClaimKind = "unique" | "throttle" | "debounce";
 
 /** Every {@link ClaimKind}. */

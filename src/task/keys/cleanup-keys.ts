@@ -1,4 +1,4 @@
-/** The keys of the cleanup index; see `task/cleanup.ts`. */
+/** The keys of the cleanup index; see `task/indexes/cleanup.ts`. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 
 /** `cleanup/{id}#{name}`: what to delete once the task is gone. */

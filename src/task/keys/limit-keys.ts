@@ -8,7 +8,6 @@
  */
 import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
-import type { LimitRecord } from "../limit-record.ts";
 import { levelOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
 
 /**
@@ -32,8 +31,16 @@ export function limitKey(name: string): string {
   return `limit/${name}`;
 }
 
+/** The fields of a limit that appear in keys. */
+interface KeyedLimit {
+  readonly name: string;
+  readonly key?: string | undefined;
+  readonly kind?: string;
+  readonly cost?: number | undefined;
+}
+
 /** The pool to which a limit's permits belong: `{name}/{key}`. */
-export function poolOf({ name, key = "" }: Pick<LimitRecord, "name" | "key">): string {
+export function poolOf({ name, key = "" }: Pick<KeyedLimit, "name" | "key">): string {
   return `${name}/${key}`;
 }
 
@@ -99,14 +106,14 @@ export function parsePermitKey(
 }
 
 /** The line in which a task with these limits waits: `{names}/{bucket}/{keys}`. */
-export function lineOf(limits: readonly LimitRecord[]): string {
+export function lineOf(limits: readonly KeyedLimit[]): string {
   const names = limits.map(({ name }) => name).join("+");
   const keys = limits.map(keyInLine).join("+");
   return `${names}/${bucketText(hash(keys) % LINE_BUCKETS)}/${keys}`;
 }
 
 /** A workflow that has paid a budget must not wait behind tasks that have not. */
-function keyInLine({ key = "", kind, cost }: LimitRecord): string {
+function keyInLine({ key = "", kind, cost }: KeyedLimit): string {
   return `${key.replaceAll("/", "~")}${kind === "ready" && cost === 0 ? "#" : ""}`;
 }
 

@@ -1,4 +1,4 @@
-/** The keys of streams; see `task/stream-records.ts`. */
+/** The keys of streams; see `task/steps/stream-records.ts`. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 

@@ -16,7 +16,7 @@ import {
   requireKnownKeys,
   shown,
 } from "../../base/values/options.ts";
-import type { IfRevision } from "../if-revision.ts";
+import type { IfRevision } from "../changes/if-revision.ts";
 import { requireId } from "../keys/names.ts";
 import { currentRevision } from "../read/current-revision.ts";
 import type { TaskView } from "../read/view.ts";

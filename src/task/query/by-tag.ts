@@ -2,8 +2,8 @@
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, prefixEnd } from "../../store/range.ts";
+import { idOfTagEntry } from "../indexes/tag-index.ts";
 import { isTagPlace, tagPrefix } from "../keys/tag-keys.ts";
-import { idOfTagEntry } from "../tag-index.ts";
 import { type IndexPart, type Listing, wrongCursor } from "./listing.ts";
 
 /** A cursor is a place in the tag's index. */

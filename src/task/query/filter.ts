@@ -10,8 +10,8 @@ import {
 } from "../../base/values/options.ts";
 import type { TaskFailure } from "../failure.ts";
 import { requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
+import { agentOfTask } from "../nodes/task-agent.ts";
 import type { AtOption } from "../read/as-of.ts";
-import { agentOfTask } from "../read/task-agent.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import type { TaskView } from "../read/view.ts";
 import { FAIL_REASONS, type FailReason } from "../records/records.ts";

@@ -1,6 +1,6 @@
 /**
  * The agents in the store: live ones, those that are away, the tasks that wait for them, and the
- * outcomes of calls that stopped an agent. `src/tasks/rpc/` describes agents and how they are
+ * outcomes of calls that stopped an agent. `src/kinds/rpc/` describes agents and how they are
  * called.
  */
 import type { Clock } from "../../base/time/clock.ts";

@@ -2,7 +2,7 @@
  * What a task waits for, and until when. Views, `why` and the task feed all ask here, and the SQL
  * view `tasks` repeats the rule for `until`.
  */
-import { currentState, loopRound, ownDueAt } from "../records/current.ts";
+import { currentState, isUndoing, loopRound, ownDueAt } from "../records/current.ts";
 import { type AwakeRecord, isAwakeRecord } from "../records/entry-records.ts";
 import type {
   AsleepRecord,
@@ -12,7 +12,6 @@ import type {
   StateRecord,
 } from "../records/records.ts";
 import { isFinal, type TaskStatus } from "../records/state.ts";
-import { isUndoing } from "../undo.ts";
 
 /** The records of one task, where they exist. */
 export interface SummedRecords {

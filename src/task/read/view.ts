@@ -3,7 +3,7 @@ import type { Revision } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
-import { currentState, deadlineOf, loopRound } from "../records/current.ts";
+import { currentState, deadlineOf, isUndoing, loopRound } from "../records/current.ts";
 import type { LateResult } from "../records/entry-records.ts";
 import type {
   AttemptOutcome,
@@ -17,7 +17,6 @@ import type {
   TaskSettings,
 } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
-import { isUndoing } from "../undo.ts";
 import { type SummedRecords, summaryOf } from "./summary.ts";
 
 /** Settings that a task and a schedule's tasks have in common. */

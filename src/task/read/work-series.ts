@@ -15,8 +15,8 @@ import {
   timeOfStatKey,
 } from "../keys/stat-keys.ts";
 import type { StatisticsRecord } from "../records/statistics.ts";
-import { readReleases } from "../releases.ts";
 import { statisticsIn } from "./read-statistics.ts";
+import { readReleases } from "./releases.ts";
 import { WorkCounter, type WorkSummary } from "./work-summary.ts";
 
 /** Selects statistics. */

@@ -50,6 +50,14 @@ export function isUnstarted(state: StateRecord | undefined): boolean {
   return Boolean(state.refused) && outcomesOf(state) === 0 && !state.steps;
 }
 
+/** The values of `undo` in a task's state. A task that ends with `running` was not fully undone. */
+export const UNDO = { declared: 1, running: 2, done: 3 } as const;
+
+/** Whether a task that has not ended does nothing but undo its steps. */
+export function isUndoing({ undo }: Partial<Counts> = {}): boolean {
+  return undo === UNDO.running;
+}
+
 /** Whether a new run waits until the tasks of earlier ones have ended. */
 export function isDeferred(state: StateRecord | undefined): boolean {
   return state?.state === "scheduled" && state.deferred !== undefined;

@@ -13,7 +13,7 @@ import {
   type LimitSettings,
   PERMIT,
   type PermitRecord,
-} from "../limit-record.ts";
+} from "./limit-record.ts";
 import {
   COMMON,
   type Decoder,

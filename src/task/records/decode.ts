@@ -4,9 +4,9 @@
  */
 
 import { decodeJson } from "../../base/values/json.ts";
-import { isPaid } from "../budget-record.ts";
 import { parsePermitKey } from "../keys/limit-keys.ts";
 import { isSequence, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
+import { isPaid } from "./budget-record.ts";
 import { isLimitRecords } from "./decode-limit.ts";
 import { CANCEL_FACTS } from "./entry-records.ts";
 import {

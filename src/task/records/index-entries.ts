@@ -23,9 +23,9 @@ import { callOrder, expectedKey } from "../keys/call-keys.ts";
 import { claimKey } from "../keys/claim-keys.ts";
 import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
 import { lineKey, lineOf, poolOf } from "../keys/limit-keys.ts";
-import type { LimitRecord } from "../limit-record.ts";
-import { isUndoing } from "../undo.ts";
+import { isUndoing } from "./current.ts";
 import { type Form, formOf } from "./form.ts";
+import type { LimitRecord } from "./limit-record.ts";
 import { positionOf } from "./position.ts";
 import {
   type BriefTask,

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { RecordMalformedError } from "../../base/errors.ts";
-import { decodeOver } from "../over.ts";
-import { decodeStep } from "../step-record.ts";
+import { decodeOver } from "../steps/over.ts";
+import { decodeStep } from "../steps/step-record.ts";
 import * as task from "./decode.ts";
 import { decodeLimit, decodePermit } from "./decode-limit.ts";
 import * as member from "./decode-members.ts";

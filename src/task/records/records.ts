@@ -1,8 +1,8 @@
-import type { Paid } from "../budget-record.ts";
 import type { TaskFailure } from "../failure.ts";
 import type { AgentChoice } from "../keys/call-keys.ts";
-import type { LimitRecord } from "../limit-record.ts";
+import type { Paid } from "./budget-record.ts";
 import type { CancelFacts } from "./entry-records.ts";
+import type { LimitRecord } from "./limit-record.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 import type { TaskState } from "./state.ts";
 
@@ -314,7 +314,7 @@ export const COUNTED = {
   toldAt: "number?",
   /** How long its handler stays awake, if a branch of it was left behind too early. */
   awakeMs: "number?",
-  /** Since when its replays have thrown; see `task/paused.ts`. */
+  /** Since when its replays have thrown; see `task/steps/paused.ts`. */
   pausedAt: "number?",
   /** The keys of permits that it holds until it ends. */
   kept: "permits?",

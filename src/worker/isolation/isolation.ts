@@ -20,7 +20,7 @@ import { resolveIsolate } from "../../task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../task/define/outcome.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { AttemptAbortedError, rebuildError } from "../../task/failure.ts";
-import type { KeySource } from "../../task/idempotency-key.ts";
+import type { KeySource } from "../../task/steps/idempotency-key.ts";
 import { TaskNotLoadableError } from "./isolation-errors.ts";
 import type { ResolvedIsolationOptions } from "./isolation-options.ts";
 import { modulesOf } from "./origin-modules.ts";

@@ -11,7 +11,7 @@
 import type { MessagePort } from "node:worker_threads";
 import type { RealCost } from "../../task/define/limit-options.ts";
 import type { AbortReason, FailureHints, TaskFailure } from "../../task/failure.ts";
-import type { KeySource } from "../../task/idempotency-key.ts";
+import type { KeySource } from "../../task/steps/idempotency-key.ts";
 
 /** What a thread sends on `parentPort` at its start: the port for all other messages. */
 export interface ThreadGreeting {

@@ -7,13 +7,13 @@
  * handler never yields, and once more at its end. Later reports are ignored.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
-import type { AttemptAbort } from "../../task/attempt-abort.ts";
+import type { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
+import { requireLogText } from "../../task/attempts/log.ts";
+import { clampPercent, detailOf, reportIn, requirePercent } from "../../task/attempts/progress.ts";
 import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
 import { type RealCost, realCostOf } from "../../task/define/limit-options.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
-import { idempotencyKeyOf } from "../../task/idempotency-key.ts";
-import { requireLogText } from "../../task/log.ts";
-import { clampPercent, detailOf, reportIn, requirePercent } from "../../task/progress.ts";
+import { idempotencyKeyOf } from "../../task/steps/idempotency-key.ts";
 import { NotInRunnerError } from "./isolation-errors.ts";
 import type { Report, RunCall } from "./protocol.ts";
 import { RunnerStreams } from "./runner-streams.ts";

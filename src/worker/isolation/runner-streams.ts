@@ -3,7 +3,7 @@
  * handler waits until the worker has room. A chunk that the worker refuses fails the attempt.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
-import type { AttemptAbort } from "../../task/attempt-abort.ts";
+import type { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import type { TaskContext } from "../../task/define/context.ts";
 import { requireStreamName, type StreamWriter } from "../../task/define/stream.ts";
 import { failureOf, rebuildError } from "../../task/failure.ts";

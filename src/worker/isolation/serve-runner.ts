@@ -10,13 +10,13 @@
 
 import { systemClock } from "../../base/time/clock.ts";
 import { copyJson } from "../../base/values/json.ts";
-import { AttemptAbort } from "../../task/attempt-abort.ts";
+import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
+import { failureWithFields } from "../../task/attempts/error-fields.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import { refusesRetry, resolveRetry } from "../../task/define/retry-policy.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { failureWithFields } from "../../task/error-fields.ts";
 import { type FailureHints, failureOf, hintsOf, invalidRetryAfter } from "../../task/failure.ts";
 import { inputOf, resultOf } from "../../task/read/task-payloads.ts";
 import { findTask } from "./find-task.ts";

@@ -7,7 +7,7 @@
  * request is remembered until its signal goes, and a signal for a task that does not run here is
  * deleted only after {@link STRAY_MS}.
  *
- * A signal may also ask for this worker's time (`task/time-question.ts`).
+ * A signal may also ask for this worker's time (`task/processes/time-question.ts`).
  *
  * While the store is away no signals arrive. The request stays in the store, which refuses every
  * part that would let the task wait again, and Beat ends the task when its time is over.
@@ -19,10 +19,10 @@ import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
 import { idOfSignalKey, signalRange, taskKey } from "../../task/keys/keyspace.ts";
+import { isTimeQuestion, timeAnswer } from "../../task/processes/time-question.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import type { CancelRecord } from "../../task/records/records.ts";
-import { isTimeQuestion, timeAnswer } from "../../task/time-question.ts";
 
 const STRAY_MS = 5_000;
 

@@ -18,7 +18,7 @@ import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
 import { ALL_QUEUES, takesFrom } from "../../task/keys/names.ts";
 import { firstShardLike } from "../../task/keys/ready-keys.ts";
-import { isOlderWorker, recordOlderWorker } from "../../task/older-workers.ts";
+import { isOlderWorker, recordOlderWorker } from "../../task/processes/older-workers.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/decode-members.ts";
 import { knowledgeIn, mayTakeFrom, mayTouch } from "../../task/records/may-touch.ts";

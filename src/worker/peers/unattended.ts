@@ -13,7 +13,7 @@ import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Session } from "../../coordination/session.ts";
 import type { Store } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { batchOfHandKey, handRange } from "../../task/keys/keyspace.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { TakenBatches } from "../take/taken-batches.ts";

@@ -13,7 +13,7 @@ import { remember } from "../../base/collections/remember.ts";
 import { wake, wakeAfter } from "../../broker/moves/wake.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Store } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 
 /** Pause while the task is awake for another reason. */
 const AGAIN_MS = 1_000;

@@ -1,6 +1,6 @@
 /**
- * The calls of one attempt at agents that record them (`task/acceptances.ts`), and what they mean
- * for its outcome:
+ * The calls of one attempt at agents that record them (`task/nodes/acceptances.ts`), and what they
+ * mean for its outcome:
  *
  * - A call that was offered may be accepted at any moment, so the outcome is guarded by its record.
  * - Once it is accepted, a worker that stops leaves the task running, for another one to adopt.
@@ -16,19 +16,19 @@ import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, type Part } from "../../store/part.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { PartResult, Revision } from "../../store/store.ts";
+import { readLogRecords } from "../../task/attempts/log.ts";
+import { fieldsOfCall } from "../../task/codec/user-fields.ts";
+import type { AgentCalls, CallStatus } from "../../task/define/context.ts";
+import { OutcomeUnknownError } from "../../task/failure.ts";
+import { acceptanceKey, callOrder } from "../../task/keys/call-keys.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import {
   type Acceptance,
   acceptanceAsRead,
   acceptanceIn,
   isUnderWay,
   readAcceptance,
-} from "../../task/acceptances.ts";
-import { fieldsOfCall } from "../../task/codec/user-fields.ts";
-import type { AgentCalls, CallStatus } from "../../task/define/context.ts";
-import { OutcomeUnknownError } from "../../task/failure.ts";
-import { acceptanceKey, callOrder } from "../../task/keys/call-keys.ts";
-import { taskKey } from "../../task/keys/keyspace.ts";
-import { readLogRecords } from "../../task/log.ts";
+} from "../../task/nodes/acceptances.ts";
 import { isFirstTry } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { markBegun } from "./at-most-once.ts";

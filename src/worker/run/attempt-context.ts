@@ -1,6 +1,7 @@
 import { requireNoOptions } from "../../base/values/options.ts";
 import { isPreemptible } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { reportIn } from "../../task/attempts/progress.ts";
 import type { BatchMeeting, MayMeet } from "../../task/define/batch.ts";
 import { type Host, runFor } from "../../task/define/bindings.ts";
 import type {
@@ -14,10 +15,9 @@ import { realCostOf } from "../../task/define/limit-options.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { requireStreamName } from "../../task/define/stream.ts";
-import { idempotencyKeyOf } from "../../task/idempotency-key.ts";
-import { reportIn } from "../../task/progress.ts";
 import { editionOf, outcomesOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { idempotencyKeyOf } from "../../task/steps/idempotency-key.ts";
 import { stepMethods } from "../steps/engine/methods.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { createStreamWriter, refuseLateWrite } from "../streams/stream-writer.ts";

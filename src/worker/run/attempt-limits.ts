@@ -2,7 +2,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { unstartedParts } from "../../broker/moves/permits.ts";
 import type { Store } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
 import type { QueueRecord } from "../../task/records/queue-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";

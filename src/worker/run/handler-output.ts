@@ -9,9 +9,9 @@
 import { publish } from "../../base/events/events.ts";
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
-import type { HeldAttempt } from "../../task/attempt.ts";
+import type { HeldAttempt } from "../../task/attempts/attempt.ts";
+import { readLogRecords, requireLogText } from "../../task/attempts/log.ts";
 import type { RealCost } from "../../task/define/limit-options.ts";
-import { readLogRecords, requireLogText } from "../../task/log.ts";
 import type { LogRecord, SpecRecord, StateRecord } from "../../task/records/records.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { type LogDeps, LogWriter } from "./log-writer.ts";

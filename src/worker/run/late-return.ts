@@ -4,12 +4,12 @@ import { orphaned } from "../../broker/moves/cancel.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import { getSince } from "../../store/read-since.ts";
-import { tasksAbove } from "../../task/above.ts";
 import { isDirective } from "../../task/define/outcome.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
+import { tasksAbove } from "../../task/steps/above.ts";
 import type { Engine } from "../steps/engine/step.ts";
 
 /**

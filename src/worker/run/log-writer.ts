@@ -19,16 +19,16 @@ import type { CancelTimer } from "../../base/time/clock.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
-import { attemptHolds, type HeldAttempt } from "../../task/attempt.ts";
-import type { Coder } from "../../task/codec/coder.ts";
-import { decodingStore } from "../../task/codec/decoding-store.ts";
-import { LOG_SLOTS, logKey } from "../../task/keys/log-keys.ts";
+import { attemptHolds, type HeldAttempt } from "../../task/attempts/attempt.ts";
 import {
   LOG_CHUNK_BYTES_MAX,
   LOG_LINE_BYTES,
   lastLogLines,
   readLogRecords,
-} from "../../task/log.ts";
+} from "../../task/attempts/log.ts";
+import type { Coder } from "../../task/codec/coder.ts";
+import { decodingStore } from "../../task/codec/decoding-store.ts";
+import { LOG_SLOTS, logKey } from "../../task/keys/log-keys.ts";
 import { encodeRecord, type LogRecord } from "../../task/records/records.ts";
 
 const PERIOD_MS = 500;

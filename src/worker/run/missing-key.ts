@@ -9,7 +9,7 @@ import { pause } from "../../base/async/loop.ts";
 import type { Store } from "../../store/store.ts";
 import type { DecodeFailedError } from "../../task/codec/codec.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
-import { MISSING_KEY, pauseDelayMs } from "../../task/paused.ts";
+import { MISSING_KEY, pauseDelayMs } from "../../task/steps/paused.ts";
 import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 
 const BACKOFF_MS_MAX = 30_000;

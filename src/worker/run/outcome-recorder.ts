@@ -34,13 +34,18 @@ import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { type Part, put, type Write } from "../../store/part.ts";
 import { InvalidCommitError, isUnavailable, StoreBusyError } from "../../store/store-errors.ts";
-import type { Acceptance } from "../../task/acceptances.ts";
-import { type Attempt, attemptHolds, indexedTask, type LentPermit } from "../../task/attempt.ts";
+import {
+  type Attempt,
+  attemptHolds,
+  indexedTask,
+  type LentPermit,
+} from "../../task/attempts/attempt.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { DEFAULT_RETENTION, resolveRetention } from "../../task/define/enqueue-options.ts";
 import { failureOf, rebuildError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { bellKey } from "../../task/keys/step-keys.ts";
+import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { isDeferred, loopRound } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";

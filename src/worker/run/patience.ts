@@ -1,5 +1,5 @@
 import { isSuspect } from "../../broker/moves/suspects.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { kindOf } from "../../task/keys/canvas-names.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { AttemptRun } from "./attempt-run.ts";

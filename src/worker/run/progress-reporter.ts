@@ -18,15 +18,15 @@ import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Write } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
-import type { HeldAttempt } from "../../task/attempt.ts";
-import { taskKey } from "../../task/keys/keyspace.ts";
+import type { HeldAttempt } from "../../task/attempts/attempt.ts";
 import {
   clampPercent,
   detailOf,
   progressPart,
   progressWrite,
   requirePercent,
-} from "../../task/progress.ts";
+} from "../../task/attempts/progress.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
 import type { AwakeRecord } from "../../task/records/entry-records.ts";

@@ -9,7 +9,7 @@ import { outside } from "../../base/events/outside.ts";
 import { type Clock, unfakedClock } from "../../base/time/clock.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import type { Store } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
 import type { SpecRecord } from "../../task/records/records.ts";

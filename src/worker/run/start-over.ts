@@ -6,13 +6,13 @@ import { openSteps } from "../../broker/retry/deferral.ts";
 import type { Way } from "../../broker/retry/next-run.ts";
 import { nextRun, nextRunWrites } from "../../broker/retry/next-run.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
+import { untilReleased } from "../../task/changes/loop-hold.ts";
 import type { Again } from "../../task/define/outcome.ts";
 import { takeInput } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { untilReleased } from "../../task/loop-hold.ts";
-import { refuseAsks } from "../../task/open-asks.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { refuseAsks } from "../../task/steps/open-asks.ts";
 import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
 
 /** A loop looks for callers that hold it in every n-th round: well within their 200 tries. */

@@ -14,8 +14,8 @@ import type { Runtime } from "../../base/async/loop.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
 import { keyUnchanged } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { clampPercent, progressWrite, STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { clampPercent, progressWrite, STEPS_PERCENT_MAX } from "../../task/progress.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
 

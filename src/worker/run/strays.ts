@@ -27,7 +27,7 @@ import { LinkedList } from "../../base/collections/linked-list.ts";
 import { publish } from "../../base/events/events.ts";
 import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 
 const LAST_MS = 500;

@@ -4,7 +4,8 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { durationMs } from "../../base/time/duration.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import { totalTimeout } from "../../broker/moves/overdue.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
+import { failureWithFields } from "../../task/attempts/error-fields.ts";
 import { isRetryAt, isSnooze, type RetryAt, type Snooze } from "../../task/define/outcome.ts";
 import {
   NO_RETRY,
@@ -15,7 +16,6 @@ import {
   retryDelayMs,
 } from "../../task/define/retry-policy.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { failureWithFields } from "../../task/error-fields.ts";
 import {
   failureOf,
   hintsOf,

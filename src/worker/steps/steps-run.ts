@@ -1,6 +1,6 @@
 /** What `attempt-steps.ts` needs of an attempt and of its worker. */
 import type { Outcome } from "../../broker/moves/finish.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { Coder } from "../../task/codec/coder.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import type {

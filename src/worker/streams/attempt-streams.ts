@@ -13,12 +13,12 @@ import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { StepMisusedError } from "../../task/define/steps.ts";
 import type { StreamWriter } from "../../task/define/stream.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
-import { isForgotten, isUndoKey } from "../../task/forgotten-steps.ts";
-import { compare, START } from "../../task/history-position.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
-import { loopRound } from "../../task/records/current.ts";
+import { isUndoing, loopRound } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { racesIn, type StoredStep } from "../../task/step-record.ts";
+import { isForgotten, isUndoKey } from "../../task/steps/forgotten-steps.ts";
+import { compare, START } from "../../task/steps/history-position.ts";
+import { racesIn, type StoredStep } from "../../task/steps/step-record.ts";
 import {
   fateOfTries,
   type HandlerPlace,
@@ -26,8 +26,7 @@ import {
   type StreamPartRecord,
   streamFloor,
   type TryFate,
-} from "../../task/stream-records.ts";
-import { isUndoing } from "../../task/undo.ts";
+} from "../../task/steps/stream-records.ts";
 import type { HandlerEnd, HostStreams } from "../steps/engine/host.ts";
 import type { Journal } from "../steps/engine/journal.ts";
 import { type Context, currentContext, type Scope } from "../steps/engine/scope.ts";

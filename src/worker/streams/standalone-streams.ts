@@ -2,7 +2,7 @@
 import { listAll } from "../../coordination/follower.ts";
 import { requireStreamName, type StreamWriter } from "../../task/define/stream.ts";
 import { parseStreamEntryKey, streamsPrefix, streamsRange } from "../../task/keys/stream-keys.ts";
-import { decodeStreamEntry, readStreams } from "../../task/stream-records.ts";
+import { decodeStreamEntry, readStreams } from "../../task/steps/stream-records.ts";
 import type { HandlerEnd } from "../steps/engine/host.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { AttemptStreams } from "./attempt-streams.ts";

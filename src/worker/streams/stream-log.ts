@@ -1,5 +1,5 @@
 /**
- * Stores the streams of one attempt (`task/stream-records.ts`).
+ * Stores the streams of one attempt (`task/steps/stream-records.ts`).
  *
  * Changes are queued and stored in order, so a crash loses only the end of the queue. One commit is
  * under way at a time, and the chunks that arrive meanwhile form the next batches. Each commit is
@@ -18,9 +18,9 @@ import { del, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.
 import { pagesOf } from "../../store/range.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { attemptHolds, type HeldAttempt } from "../../task/attempt.ts";
-import { cleanupWrite } from "../../task/cleanup.ts";
+import { attemptHolds, type HeldAttempt } from "../../task/attempts/attempt.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
+import { cleanupWrite } from "../../task/indexes/cleanup.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import {
   streamEntriesRange,
@@ -36,7 +36,7 @@ import {
   readStreams,
   type StreamHead,
   type StreamPartRecord,
-} from "../../task/stream-records.ts";
+} from "../../task/steps/stream-records.ts";
 
 /** A batch takes no more chunks from this size on, and a commit no more batches. */
 const BATCH_BYTES = 32_768;

@@ -1,6 +1,6 @@
 /** Bounds what a task keeps of earlier rounds and of parts that were reset. */
 import { shiftedOffset } from "../../task/keys/stream-keys.ts";
-import { streamFloor } from "../../task/stream-records.ts";
+import { streamFloor } from "../../task/steps/stream-records.ts";
 import type { LoggedPart, StreamLog } from "./stream-log.ts";
 
 const TAIL_PARTS_MAX = 200;

@@ -13,9 +13,9 @@ import { Wakeup } from "../../base/async/wakeup.ts";
 import { endedBy } from "../../broker/moves/over.ts";
 import type { HeldBack, ReadyEntry } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { stoppedBy } from "../../task/above.ts";
 import { idOfOverKey, overKey } from "../../task/keys/step-keys.ts";
 import { isDeferred } from "../../task/records/current.ts";
+import { stoppedBy } from "../../task/steps/above.ts";
 
 const POLL_MS = 250;
 

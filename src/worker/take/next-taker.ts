@@ -22,7 +22,7 @@ import type { Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { PartResult, Revision } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { isStrict, obstacleTo } from "./may-start.ts";
 import type { Picker, PickerDeps } from "./picker.ts";

@@ -14,7 +14,7 @@
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Revision } from "../../store/store.ts";
 import { isIdleOrder, readyLevel } from "../../task/keys/ready-keys.ts";
-import type { LimitRecord } from "../../task/limit-record.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { type Here, obstacleTo, roomIn } from "./may-start.ts";
 import type { TaskBatches } from "./task-batches.ts";
 

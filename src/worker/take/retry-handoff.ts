@@ -17,7 +17,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { lacksKey } from "../../broker/moves/wait-again.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 
 /** How long a retry is left to the others, by where this worker has found it. */
 const WAIT_MS = { ownShard: 3_000, otherShard: 2_000, head: 500 };

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { HELD_MS_MAX, Slots } from "./slots.ts";
 

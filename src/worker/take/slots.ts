@@ -24,7 +24,7 @@
  * handlers have ended.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { TakeAhead } from "./take-ahead.ts";
 import type { TaskBatch } from "./task-batch.ts";
 

@@ -39,7 +39,7 @@ import {
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import type { Session } from "../../coordination/session.ts";
 import type { Revision } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { EndedTrees } from "./ended-trees.ts";
 import { PermitAsks } from "./limits/permit-asks.ts";
 import type { PermitView } from "./limits/permit-view.ts";

@@ -32,7 +32,7 @@
 
 import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
-import { AttemptAbort } from "../../task/attempt-abort.ts";
+import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import type { BatchedCall, BatchMeeting, CallTogether } from "../../task/define/batch.ts";
 import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { AbortReason } from "../../task/failure.ts";

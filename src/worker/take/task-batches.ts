@@ -8,7 +8,7 @@
  */
 import type { Clock } from "../../base/time/clock.ts";
 import { isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
-import type { Attempt } from "../../task/attempt.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import type { SlotCallbacks, Slots } from "./slots.ts";

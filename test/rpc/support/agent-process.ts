@@ -1,7 +1,7 @@
 /** The program of an agent process: tells its parent what happens, and stops when told to. */
 import { channel } from "node:diagnostics_channel";
 import { aborted } from "../../../src/base/async/aborted.ts";
-import { type AgentCall, serveAgent } from "../../../src/tasks/rpc/index.ts";
+import { type AgentCall, serveAgent } from "../../../src/kinds/rpc/index.ts";
 
 const [store = "", name = "", options = "{}"] = process.argv.slice(2);
 const tell = (event: string, facts: object = {}) => process.send?.({ event, ...facts });

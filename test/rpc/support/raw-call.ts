@@ -1,13 +1,13 @@
 import type { ServiceError } from "@grpc/grpc-js";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
-import type { Agent } from "../../../src/tasks/rpc/agent.ts";
-import { AgentConnection } from "../../../src/tasks/rpc/agent-connection.ts";
+import type { Agent } from "../../../src/kinds/rpc/agent.ts";
+import { AgentConnection } from "../../../src/kinds/rpc/agent-connection.ts";
 import {
   type CallEvent,
   type CallRequest,
   CODE_TRAILER,
   encodeValue,
-} from "../../../src/tasks/rpc/protocol.ts";
+} from "../../../src/kinds/rpc/protocol.ts";
 
 /** A call made by hand, without a task. */
 export interface RawCall {

@@ -1,6 +1,6 @@
 /** A thread that runs a command and says what came of it. */
 import { parentPort } from "node:worker_threads";
-import { commandTask } from "../../../src/tasks/command/index.ts";
+import { commandTask } from "../../../src/kinds/command/index.ts";
 import { run } from "./attempt.ts";
 
 const command = () => ({ program: "cat", stdin: "given" });

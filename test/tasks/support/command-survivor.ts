@@ -1,5 +1,5 @@
 /** Starts a program as root, gives up root, and cancels the program that it cannot signal. */
-import { commandTask } from "../../../src/tasks/command/index.ts";
+import { commandTask } from "../../../src/kinds/command/index.ts";
 import { createAttempt, run } from "./attempt.ts";
 
 const NOBODY = 65_534;

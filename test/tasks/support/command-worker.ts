@@ -1,5 +1,5 @@
 /** A process that runs a command, the JavaScript in its argument, until it is killed. */
-import { commandTask } from "../../../src/tasks/command/index.ts";
+import { commandTask } from "../../../src/kinds/command/index.ts";
 import { run } from "./attempt.ts";
 
 const [, , script = ""] = process.argv;

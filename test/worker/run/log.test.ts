@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { prefixRange } from "../../../src/store/range.ts";
+import { LOG_LINE_LENGTH_MAX } from "../../../src/task/attempts/log.ts";
 import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineTask, type TaskDefinition } from "../../../src/task/define/task.ts";
 import { LOG_SLOTS, logRange } from "../../../src/task/keys/log-keys.ts";
-import { LOG_LINE_LENGTH_MAX } from "../../../src/task/log.ts";
 
 import { dropSessions } from "../../support/sessions.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";

@@ -1,8 +1,8 @@
 /** Tracks a handler's position in the event history of its task. */
 import type { Clock } from "../../../base/time/clock.ts";
 import type { Revision } from "../../../store/store.ts";
-import { compare, latest, reachedBy, START } from "../../../task/history-position.ts";
-import type { Position, StoredStep } from "../../../task/step-record.ts";
+import { compare, latest, reachedBy, START } from "../../../task/steps/history-position.ts";
+import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepEvent } from "./step-state.ts";
 
 /** The events that a handler has received, and those that were recorded before it was called. */

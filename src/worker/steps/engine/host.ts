@@ -7,7 +7,7 @@ import type { StepStart } from "../../../broker/moves/asleep.ts";
 import type { Outcome } from "../../../broker/moves/finish.ts";
 import type { Part } from "../../../store/part.ts";
 import type { Revision, Store } from "../../../store/store.ts";
-import type { Attempt } from "../../../task/attempt.ts";
+import type { Attempt } from "../../../task/attempts/attempt.ts";
 import type { Coder } from "../../../task/codec/coder.ts";
 import type { Middleware } from "../../../task/define/middleware.ts";
 import type { AbortReason } from "../../../task/failure.ts";

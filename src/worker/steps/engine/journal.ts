@@ -15,20 +15,21 @@ import { keyUnchanged, put, type Write } from "../../../store/part.ts";
 import { keyRange } from "../../../store/range.ts";
 import { getSince, requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
-import type { Attempt } from "../../../task/attempt.ts";
-import { deleteDiscarded } from "../../../task/discarded-signals.ts";
+import type { Attempt } from "../../../task/attempts/attempt.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
-import { isForgotten, takeForgotten } from "../../../task/forgotten-steps.ts";
-import { START } from "../../../task/history-position.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { recordKey } from "../../../task/keys/step-keys.ts";
-import { keptIn, ManualRetry } from "../../../task/manual-retry.ts";
-import { openAsksIn } from "../../../task/open-asks.ts";
 import { readOr, readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
+import { isUndoing } from "../../../task/records/current.ts";
 import { decodeState } from "../../../task/records/decode.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { StateRecord } from "../../../task/records/records.ts";
 import { isFinal } from "../../../task/records/state.ts";
+import { deleteDiscarded } from "../../../task/steps/discarded-signals.ts";
+import { isForgotten, takeForgotten } from "../../../task/steps/forgotten-steps.ts";
+import { START } from "../../../task/steps/history-position.ts";
+import { keptIn, ManualRetry } from "../../../task/steps/manual-retry.ts";
+import { openAsksIn } from "../../../task/steps/open-asks.ts";
 import {
   PASSED_STEPS,
   type PassedSteps,
@@ -38,8 +39,7 @@ import {
   readAllSteps,
   type StepRecord,
   type StoredStep,
-} from "../../../task/step-record.ts";
-import { isUndoing } from "../../../task/undo.ts";
+} from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "./host.ts";
 import { removeForgotten } from "./remove-forgotten.ts";
 

@@ -10,7 +10,7 @@ import { Wakeup } from "../../../base/async/wakeup.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/finish.ts";
 import type { Revision } from "../../../store/store.ts";
-import { following, latest } from "../../../task/history-position.ts";
+import { following, latest } from "../../../task/steps/history-position.ts";
 import type { LateBranches } from "../heuristics/late-branches.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { startTasks, type TaskWork } from "../kinds/task.ts";

@@ -9,7 +9,7 @@
  */
 import { systemClock } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";
-import type { Attempt } from "../../../task/attempt.ts";
+import type { Attempt } from "../../../task/attempts/attempt.ts";
 import { ScopeClosedError } from "../../../task/define/steps.ts";
 
 /** The handler that received an error, by the error. */

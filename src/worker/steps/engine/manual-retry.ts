@@ -1,5 +1,5 @@
 /** What steps need to know about their runs before a manual retry. */
-import type { StepRecord } from "../../../task/step-record.ts";
+import type { StepRecord } from "../../../task/steps/step-record.ts";
 
 /** Tries count from 1 after a manual retry, but `ctx.attempt` keeps growing by this field. */
 export function retriedBefore(

@@ -5,12 +5,6 @@ import { type Instant, instantMs } from "../../../base/time/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../../base/time/duration.ts";
 import { requireKnownKeys, requireNoOptions, shown } from "../../../base/values/options.ts";
 import { secureBytes } from "../../../base/values/random.ts";
-import {
-  CALLBACK_SEED,
-  callbackSignal,
-  callbackToken,
-  seedStepOf,
-} from "../../../task/callback-token.ts";
 import type { Callback, CallbackOptions } from "../../../task/define/callback.ts";
 import { optionsFor } from "../../../task/define/enqueue-options.ts";
 import { requireSchema } from "../../../task/define/input.ts";
@@ -27,9 +21,15 @@ import type {
 } from "../../../task/define/steps.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { isTask } from "../../../task/define/task-module.ts";
-import { currentKey } from "../../../task/forgotten-steps.ts";
 import { kindOf } from "../../../task/keys/canvas-names.ts";
-import { keyOfStep, requireSignalName } from "../../../task/step-names.ts";
+import {
+  CALLBACK_SEED,
+  callbackSignal,
+  callbackToken,
+  seedStepOf,
+} from "../../../task/steps/callback-token.ts";
+import { currentKey } from "../../../task/steps/forgotten-steps.ts";
+import { keyOfStep, requireSignalName } from "../../../task/steps/step-names.ts";
 import { Listeners, observed, unobserved } from "../heuristics/awaited.ts";
 import { CallbackWork } from "../kinds/callback.ts";
 import { FunctionWork } from "../kinds/function.ts";

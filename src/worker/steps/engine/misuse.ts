@@ -3,7 +3,7 @@ import { firstFew } from "../../../base/text/first-few.ts";
 import { shown } from "../../../base/values/options.ts";
 import { ScopeClosedError, StepMisusedError } from "../../../task/define/steps.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
-import { STEPS_MAX, type StepKind, type StoredStep } from "../../../task/step-record.ts";
+import { STEPS_MAX, type StepKind, type StoredStep } from "../../../task/steps/step-record.ts";
 
 /** The kind of a step, and the name of its task or signal if it has one. */
 export interface StepNature {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { START } from "../../../task/history-position.ts";
+import { START } from "../../../task/steps/history-position.ts";
 import { nextAction, type RunStatus, type StepStatus } from "./next-action.ts";
 import type { StepState } from "./step-state.ts";
 

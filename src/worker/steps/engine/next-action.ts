@@ -6,8 +6,8 @@
  * task sleeps.
  */
 import type { Revision } from "../../../store/store.ts";
-import { compare, END, following } from "../../../task/history-position.ts";
-import type { Position } from "../../../task/step-record.ts";
+import { compare, END, following } from "../../../task/steps/history-position.ts";
+import type { Position } from "../../../task/steps/step-record.ts";
 import type { UndoReplay } from "../kinds/undo-replay.ts";
 import type { Step } from "./step.ts";
 import type { StepEvent, StepState } from "./step-state.ts";

@@ -5,11 +5,11 @@
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/finish.ts";
 import { failureOf, hintsOf } from "../../../task/failure.ts";
-import { stepOfRecord } from "../../../task/forgotten-steps.ts";
-import { compare, reachedBy } from "../../../task/history-position.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
-import { CODE_FIX, pauseDelayMs } from "../../../task/paused.ts";
-import type { StoredStep } from "../../../task/step-record.ts";
+import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
+import { compare, reachedBy } from "../../../task/steps/history-position.ts";
+import { CODE_FIX, pauseDelayMs } from "../../../task/steps/paused.ts";
+import type { StoredStep } from "../../../task/steps/step-record.ts";
 import { changed } from "./misuse.ts";
 import type { Engine } from "./step.ts";
 

@@ -1,6 +1,7 @@
 /**
- * Removes what forgotten steps have left (`task/forgotten-steps.ts`), so that an endless loop needs
- * no more room than one round. A record goes last: until then, the next attempt finds the rest.
+ * Removes what forgotten steps have left (`task/steps/forgotten-steps.ts`), so that an endless loop
+ * needs no more room than one round. A record goes last: until then, the next attempt finds the
+ * rest.
  */
 
 import { cancelTask } from "../../../broker/moves/cancel.ts";
@@ -8,20 +9,20 @@ import { commitEach } from "../../../coordination/commit-bulk.ts";
 import { listAll } from "../../../coordination/follower.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
 import { del, type Part } from "../../../store/part.ts";
-import { tasksBetween } from "../../../task/above.ts";
-import { attemptHolds } from "../../../task/attempt.ts";
-import { stepEnded } from "../../../task/belongings.ts";
-import { isCallbackWait } from "../../../task/callback-token.ts";
-import { taskAsRead } from "../../../task/change.ts";
-import { stepOfTask } from "../../../task/forgotten-steps.ts";
+import { attemptHolds } from "../../../task/attempts/attempt.ts";
+import { taskAsRead } from "../../../task/changes/change.ts";
 import { inputsRange, mailRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
-import { openAsksIn, refuseAsks } from "../../../task/open-asks.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import { removeSteps } from "../../../task/remove-steps.ts";
-import { removePart } from "../../../task/remove-task.ts";
-import type { StoredStep } from "../../../task/step-record.ts";
-import { isUndoing } from "../../../task/undo.ts";
+import { isUndoing } from "../../../task/records/current.ts";
+import { stepEnded } from "../../../task/removal/belongings.ts";
+import { removeSteps } from "../../../task/removal/remove-steps.ts";
+import { removePart } from "../../../task/removal/remove-task.ts";
+import { tasksBetween } from "../../../task/steps/above.ts";
+import { isCallbackWait } from "../../../task/steps/callback-token.ts";
+import { stepOfTask } from "../../../task/steps/forgotten-steps.ts";
+import { openAsksIn, refuseAsks } from "../../../task/steps/open-asks.ts";
+import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "./host.ts";
 
 /** A loop keeps the ids and answers of this many signals; it checks that in every n-th round. */

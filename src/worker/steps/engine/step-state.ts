@@ -4,7 +4,7 @@
  */
 import type { Revision } from "../../../store/store.ts";
 import type { FailingStep } from "../../../task/records/records.ts";
-import type { Position } from "../../../task/step-record.ts";
+import type { Position } from "../../../task/steps/step-record.ts";
 
 /** What the handler receives. */
 export type Result = { readonly value: unknown } | { readonly error: unknown };

@@ -8,7 +8,7 @@ import type { Revision } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import type { AwakeRecord } from "../../../task/records/entry-records.ts";
 import type { FailingStep, NextStep } from "../../../task/records/records.ts";
-import type { StepKind } from "../../../task/step-record.ts";
+import type { StepKind } from "../../../task/steps/step-record.ts";
 import type { Interest, StepState } from "./step-state.ts";
 
 /** Most tasks whose ends are watched. With more, the steps are also read periodically. */

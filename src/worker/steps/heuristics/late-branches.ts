@@ -8,9 +8,9 @@
  * a failure now succeeds; that is recorded, so that no later replay waits again.
  */
 
-import { compare, endOf } from "../../../task/history-position.ts";
-import { type Position, racesIn } from "../../../task/step-record.ts";
-import { undosIn } from "../../../task/undo.ts";
+import { compare, endOf } from "../../../task/steps/history-position.ts";
+import { type Position, racesIn } from "../../../task/steps/step-record.ts";
+import { undosIn } from "../../../task/steps/undo.ts";
 import type { History } from "../engine/history.ts";
 import type { Journal } from "../engine/journal.ts";
 

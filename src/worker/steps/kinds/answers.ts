@@ -6,12 +6,12 @@
 import { put } from "../../../store/part.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import { failureOf } from "../../../task/failure.ts";
-import { attachedKey } from "../../../task/forgotten-steps.ts";
-import { compare, START } from "../../../task/history-position.ts";
 import { sentKey } from "../../../task/keys/step-keys.ts";
 import { answerOf } from "../../../task/read/task-payloads.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { SentRecord } from "../../../task/records/mail.ts";
+import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
+import { compare, START } from "../../../task/steps/history-position.ts";
 import type { Engine, Step } from "../engine/step.ts";
 
 /** The signals that one call of a handler has received. */

@@ -17,7 +17,7 @@ import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import { keyText } from "../../../task/keys/key-text.ts";
 import { limitKey, parsePermitKey, poolOf } from "../../../task/keys/limit-keys.ts";
-import type { LimitRecord } from "../../../task/limit-record.ts";
+import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { SchemaVersionError } from "../../../task/records/meta.ts";
 import type { ParentRecord } from "../../../task/records/records.ts";
 import type { StepsDeps, StepsHost } from "../engine/host.ts";

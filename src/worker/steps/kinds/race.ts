@@ -7,13 +7,13 @@ import { InvalidOptionsError } from "../../../base/errors.ts";
 import { publish } from "../../../base/events/events.ts";
 import { digestOf } from "../../../base/values/digest.ts";
 import { shown } from "../../../base/values/options.ts";
-import { ownKey } from "../../../task/forgotten-steps.ts";
+import { ownKey } from "../../../task/steps/forgotten-steps.ts";
 import {
   type Position,
   type RaceRecord,
   raceIn,
   type StoredStep,
-} from "../../../task/step-record.ts";
+} from "../../../task/steps/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { runIn, type Scope, useContexts } from "../engine/scope.ts";
 import type { Step, StepWork } from "../engine/step.ts";

@@ -5,15 +5,15 @@ import { commitUntilKnown } from "../../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
-import { attemptHolds } from "../../../task/attempt.ts";
+import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import { AttemptStaleError, TaskNotEndedError } from "../../../task/failure.ts";
 import { kindOf } from "../../../task/keys/canvas-names.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
-import type { Position } from "../../../task/step-record.ts";
-import { isUndoing } from "../../../task/undo.ts";
+import { isUndoing } from "../../../task/records/current.ts";
+import type { Position } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "../engine/host.ts";
 import { parentRecord } from "./held-above.ts";
 

@@ -4,7 +4,7 @@ import { AsyncResource } from "node:async_hooks";
 import { createDeferred } from "../../../base/async/deferred.ts";
 import { publish } from "../../../base/events/events.ts";
 import type { CancelTimer } from "../../../base/time/clock.ts";
-import { AttemptAbort } from "../../../task/attempt-abort.ts";
+import { AttemptAbort } from "../../../task/attempts/attempt-abort.ts";
 import { isSnooze, thrownDirectiveText } from "../../../task/define/outcome.ts";
 import {
   type AbortReason,
@@ -12,10 +12,10 @@ import {
   type TaskFailure,
   TimeoutError,
 } from "../../../task/failure.ts";
-import { isUndoKey } from "../../../task/forgotten-steps.ts";
 import type { RetryRecord, TimeoutRecord } from "../../../task/records/records.ts";
-import type { FailedTry, StepRecord } from "../../../task/step-record.ts";
-import { failedTriesIn, withFailedTry } from "../../../task/step-tries.ts";
+import { isUndoKey } from "../../../task/steps/forgotten-steps.ts";
+import type { FailedTry, StepRecord } from "../../../task/steps/step-record.ts";
+import { failedTriesIn, withFailedTry } from "../../../task/steps/step-tries.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { type RunningTry, runIn, type Scope, useContexts } from "../engine/scope.ts";
 import type { Step } from "../engine/step.ts";

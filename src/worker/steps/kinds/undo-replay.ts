@@ -2,10 +2,11 @@
  * The replay before the undos of a workflow (rule 11). Undos are closures, so the handler must get
  * all events that it had received, and the results that have arrived since.
  */
-import { isUndoKey, stepOfRecord } from "../../../task/forgotten-steps.ts";
-import { compare, latest, reachedBy, START } from "../../../task/history-position.ts";
+
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
-import type { Position } from "../../../task/step-record.ts";
+import { isUndoKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
+import { compare, latest, reachedBy, START } from "../../../task/steps/history-position.ts";
+import type { Position } from "../../../task/steps/step-record.ts";
 import type { Engine } from "../engine/step.ts";
 import type { StepEvent } from "../engine/step-state.ts";
 

@@ -14,18 +14,18 @@ import {
   type UndoContext,
   UndoFailedError,
 } from "../../../task/define/steps.ts";
-import { attachedKey } from "../../../task/forgotten-steps.ts";
-import { START } from "../../../task/history-position.ts";
-import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
-import { runAsUndo } from "../../../task/in-undo.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
-import { hasSucceeded, keptIn } from "../../../task/manual-retry.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
-import { hasBegun } from "../../../task/records/current.ts";
+import { hasBegun, isUndoing, UNDO } from "../../../task/records/current.ts";
 import { decodeSpec } from "../../../task/records/decode.ts";
 import { isFinal } from "../../../task/records/state.ts";
-import type { StoredStep } from "../../../task/step-record.ts";
-import { isUndoing, UNDO, type UndoResult, undosIn } from "../../../task/undo.ts";
+import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
+import { START } from "../../../task/steps/history-position.ts";
+import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
+import { runAsUndo } from "../../../task/steps/in-undo.ts";
+import { hasSucceeded, keptIn } from "../../../task/steps/manual-retry.ts";
+import type { StoredStep } from "../../../task/steps/step-record.ts";
+import { type UndoResult, undosIn } from "../../../task/steps/undo.ts";
 import { undoMissing } from "../engine/misuse.ts";
 import type { Engine, Step, StepSeed, StepUndos, StepWork } from "../engine/step.ts";
 import { childId } from "./child.ts";

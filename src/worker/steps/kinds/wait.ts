@@ -7,7 +7,7 @@ import { taskKey } from "../../../task/keys/keyspace.ts";
 import { mailRange } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { decodeMail, inOrder } from "../../../task/records/mail.ts";
-import type { Position } from "../../../task/step-record.ts";
+import type { Position } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "../engine/host.ts";
 import type { Reading, Step, StepWork } from "../engine/step.ts";
 import { type Timer, UNREAD } from "../engine/step-state.ts";

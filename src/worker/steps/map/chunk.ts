@@ -24,7 +24,7 @@ import type { Write } from "../../../store/part.ts";
 import { isAgain, isDirective } from "../../../task/define/outcome.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
-import { chunkKey, STORED, type StoredStep } from "../../../task/step-record.ts";
+import { chunkKey, STORED, type StoredStep } from "../../../task/steps/step-record.ts";
 import type { AttemptSteps as Steps } from "../attempt-steps.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import { CANCELLED } from "../engine/loop.ts";

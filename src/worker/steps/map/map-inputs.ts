@@ -15,14 +15,14 @@ import { deleteRange } from "../../../store/delete-range.ts";
 import { PageReader } from "../../../store/page-reader.ts";
 import { del, put } from "../../../store/part.ts";
 import { readingSince } from "../../../store/read-since.ts";
-import { attemptHolds } from "../../../task/attempt.ts";
+import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import { inputsKey, inputsRange, placeInKey } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
-import { decodeInputs, encodeInputs } from "../../../task/stored-inputs.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Engine, Step } from "../engine/step.ts";
+import { decodeInputs, encodeInputs } from "./stored-inputs.ts";
 
 /** Most tasks of one step. */
 export const MANY_MAX = 10_000;

@@ -9,7 +9,7 @@ import { tasksRange } from "../../../task/keys/keyspace.ts";
 import { readTasks } from "../../../task/read/read-tasks.ts";
 import { joinTask, type StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState } from "../../../task/records/current.ts";
-import type { StoredStep } from "../../../task/step-record.ts";
+import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsDeps, StepsHost } from "../engine/host.ts";
 import { failureOfChild } from "../kinds/child.ts";
 import { type ChunkItem, failureIn, readItems } from "./chunk-items.ts";

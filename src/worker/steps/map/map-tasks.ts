@@ -6,7 +6,12 @@ import type { TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState, isUnstarted } from "../../../task/records/current.ts";
 import { isFinal } from "../../../task/records/state.ts";
-import { chunkKey, isSuccessItem, type MapTally, readAllSteps } from "../../../task/step-record.ts";
+import {
+  chunkKey,
+  isSuccessItem,
+  type MapTally,
+  readAllSteps,
+} from "../../../task/steps/step-record.ts";
 import type { Engine } from "../engine/step.ts";
 import { failureIn } from "./chunk-items.ts";
 import { indexInStep, itemsOf, readMany } from "./map-results.ts";

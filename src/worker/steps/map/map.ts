@@ -18,7 +18,7 @@ import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { type AbortReason, failureOf, type TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import type { Position, StoredStep } from "../../../task/step-record.ts";
+import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Reading, Step, StepWork } from "../engine/step.ts";
 import { UNREAD } from "../engine/step-state.ts";

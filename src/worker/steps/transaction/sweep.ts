@@ -3,11 +3,11 @@ import { inLanes } from "../../../base/async/lanes.ts";
 import { within } from "../../../base/async/within.ts";
 import { publish } from "../../../base/events/events.ts";
 import { keyRange } from "../../../store/range.ts";
-import { isForgotten } from "../../../task/forgotten-steps.ts";
-import { idempotencyKeyOf } from "../../../task/idempotency-key.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { decodeSpec } from "../../../task/records/decode.ts";
+import { isForgotten } from "../../../task/steps/forgotten-steps.ts";
+import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
 import type { StepsHost } from "../engine/host.ts";
 import { isSqlConflict, type OpenTransaction, transact } from "./runner.ts";
 

@@ -16,9 +16,9 @@ import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import { freePart } from "../../../broker/moves/permits.ts";
 import { commitBulk } from "../../../coordination/commit-bulk.ts";
 import type { Store } from "../../../store/store.ts";
-import type { LentPermit } from "../../../task/attempt.ts";
+import type { LentPermit } from "../../../task/attempts/attempt.ts";
 import { poolOf } from "../../../task/keys/limit-keys.ts";
-import type { LimitRecord } from "../../../task/limit-record.ts";
+import type { LimitRecord } from "../../../task/records/limit-record.ts";
 
 /** Time until an unused permit is given back; it may take twice as long. */
 const SPARE_MS = 100;

@@ -1,7 +1,7 @@
 import type { Clock } from "../../../base/time/clock.ts";
 import { poolOf } from "../../../task/keys/limit-keys.ts";
 import { readyLevel, sequenceFloor } from "../../../task/keys/ready-keys.ts";
-import type { LimitNumber, LimitRecord } from "../../../task/limit-record.ts";
+import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 
 /** The turns of lines with the same first key. `after` is the position of the last one. */
 interface Turn {

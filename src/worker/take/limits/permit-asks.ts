@@ -23,7 +23,7 @@ import type { Session } from "../../../coordination/session.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../../store/part.ts";
 import type { PartResult, Store } from "../../../store/store.ts";
 import { poolOf, wantKey } from "../../../task/keys/limit-keys.ts";
-import type { LimitRecord } from "../../../task/limit-record.ts";
+import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { encodeRecord } from "../../../task/records/records.ts";
 import type { PermitView } from "./permit-view.ts";
 

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { systemRandom } from "../../../base/values/random.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { openMemoryStore } from "../../../store/memory/memory-storage.ts";
-import type { LimitRecord } from "../../../task/limit-record.ts";
+import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
 import { PermitView } from "./permit-view.ts";
 

@@ -22,7 +22,7 @@ import { follow } from "../../../coordination/follower.ts";
 import { heartbeatOf } from "../../../coordination/live-watch.ts";
 import { getSince } from "../../../store/read-since.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../../store/store.ts";
-import type { LentPermit } from "../../../task/attempt.ts";
+import type { LentPermit } from "../../../task/attempts/attempt.ts";
 import { nameOfKey } from "../../../task/keys/keyspace.ts";
 import {
   budgetPool,
@@ -31,8 +31,8 @@ import {
   parsePermitKey,
   poolOf,
 } from "../../../task/keys/limit-keys.ts";
-import type { LimitNumber, LimitRecord } from "../../../task/limit-record.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
+import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 import { BudgetTurns, waitsOf } from "./budget-turns.ts";
 import { LentPermits } from "./lent-permits.ts";
 import { PermitWants } from "./permit-wants.ts";

@@ -1,8 +1,8 @@
 import { decodeJson } from "../../../base/values/json.ts";
 import type { Entry, WatchEvent } from "../../../store/store.ts";
 import { parsePermitKey, poolOf, wantedPermit } from "../../../task/keys/limit-keys.ts";
-import type { LimitRecord } from "../../../task/limit-record.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
+import type { LimitRecord } from "../../../task/records/limit-record.ts";
 
 /** The permits that idle tasks should give back, as requested in the store by `permit-asks.ts`. */
 export class PermitWants {

@@ -1,0 +1,38 @@
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import type { Events } from "../base/events/events.ts";
+import { counted } from "../base/text/counted.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { type Finding, ok, warning } from "./finding.ts";
+
+const CHANNEL = "etask:record:malformed";
+const KEYS_MAX = 100;
+
+/** Collects damaged or foreign records that are reported while it listens. */
+export interface RecordListener extends Disposable {
+  /** Their keys and the problem with each, at most 100. */
+  readonly met: ReadonlyMap<string, string>;
+}
+
+/** Starts to listen; every reader reports records that it cannot read. */
+export function listenForRecords(): RecordListener {
+  const met = new Map<string, string>();
+  const onEvent = (event: unknown) => {
+    const { key, reason } = event as Events[typeof CHANNEL];
+    if (met.size < KEYS_MAX) met.set(key, reason);
+  };
+  subscribe(CHANNEL, onEvent);
+  return { met, [Symbol.dispose]: () => void unsubscribe(CHANNEL, onEvent) };
+}
+
+/** The finding about the reported records, among those of this many tasks. */
+export function recordFindings({ met }: RecordListener, tasks: number): Finding {
+  if (met.size === 0) return ok("records", `no damaged records in ${counted(tasks, "task")}`);
+  const [first = ""] = met.values();
+  const least = met.size < KEYS_MAX ? "" : ", possibly more";
+  return warning(
+    "damaged-records",
+    `damaged or not written by etask: ${firstFew([...met.keys()], 3)}${least} (${first})`,
+    "etask ignores these records, and other tasks are not affected. Delete the keys if you " +
+      "do not need them, unless a newer etask wrote them.",
+  );
+}

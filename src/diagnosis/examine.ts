@@ -1,0 +1,89 @@
+import type { Runtime } from "../base/async/loop.ts";
+import type { Clock } from "../base/time/clock.ts";
+import type { LimitView } from "../broker/limits/limit-view.ts";
+import type { Store } from "../store/store.ts";
+import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
+import { META_KEY } from "../task/keys/keyspace.ts";
+import { LAYOUT_MAX, readMeta } from "../task/records/meta.ts";
+import { listenForRecords, recordFindings } from "./damaged-records.ts";
+import { checkWork, type DiagnoseOptions } from "./diagnose.ts";
+import { checkEtcd } from "./etcd.ts";
+import { type Finding, ok } from "./finding.ts";
+import { checkPostgres } from "./postgres.ts";
+import { checkDisk } from "./servers.ts";
+import { checkSpace } from "./space.ts";
+import { probeStore } from "./store-latency.ts";
+import { checkStranded } from "./stranded.ts";
+import { checkWrittenAhead } from "./written-ahead.ts";
+
+const LISTED_MAX = 1_000;
+
+type Lister<Item> = { list(page: { limit: number }): Promise<{ items: readonly Item[] }> };
+
+/** What `doctor` needs of an app. */
+interface ExaminedApp {
+  readonly store: Store;
+  readonly tasks: Lister<unknown>;
+  readonly limits: Lister<LimitView>;
+}
+
+/**
+ * Checks all aspects of a store and yields each finding as soon as it is known. All checks are
+ * bounded: on a large store they cover a part and say so.
+ *
+ * @throws SchemaVersionError (`SCHEMA_VERSION`) and StoreError when nothing more can be checked.
+ */
+export async function* examineStore(
+  store: Store,
+  url: string,
+  runtime: Runtime,
+): AsyncGenerator<Finding, void> {
+  // First, because servers that are out of space say so, while the probe would just fail.
+  const servers = await checkDriver(store.config?.location ?? parseStoreUrl(url));
+  yield* servers;
+  yield* await checkSpace(store, runtime.clock.now());
+  if (!servers.some(({ code }) => code === "store-read-only"))
+    yield await probeStore(store, runtime);
+}
+
+/**
+ * The findings of `diagnose`, what it found to be fine, and three checks that read too much to run
+ * all the time: for damaged records, for stranded tasks, and for times from a wrong clock.
+ */
+export async function* examineWork(
+  app: ExaminedApp,
+  url: string,
+  clock: Clock,
+  options?: DiagnoseOptions,
+): AsyncGenerator<Finding, void> {
+  const { store } = app;
+  const meta = await store.get(META_KEY);
+  const layout = meta ? readMeta(meta).schema : 1;
+  yield ok("schema", `key layout version ${layout}; this etask reads up to version ${LAYOUT_MAX}`);
+  using records = listenForRecords();
+  // Reading the first tasks reports the damaged ones.
+  const tasks = (await app.tasks.list({ limit: LISTED_MAX })).items.length;
+  yield* await checkWork(store, () => clock.now(), options);
+  const limits = await app.limits.list({ limit: LISTED_MAX });
+  const ahead = await checkWrittenAhead(store, limits.items, clock.now());
+  yield* ahead;
+  const { driver } = parseStoreUrl(url);
+  if ((driver === "embedded" || driver === "memory") && ahead.length === 0) {
+    yield ok("clocks", "no clock skew: an embedded store runs on one machine");
+  }
+  yield* await checkStranded(store, clock.now());
+  yield recordFindings(records, tasks);
+}
+
+async function checkDriver(location: StoreLocation): Promise<Finding[]> {
+  switch (location.driver) {
+    case "etcd":
+      return checkEtcd(location);
+    case "postgres":
+      return checkPostgres(location);
+    case "embedded":
+      return [await checkDisk(location.directory)];
+    case "memory":
+      return [];
+  }
+}

@@ -1,0 +1,66 @@
+/** Names what a clock that was ahead has postponed, each with the command that corrects it. */
+
+import { shellWord } from "../base/text/shell-word.ts";
+import { isFromAhead } from "../base/time/clock.ts";
+import { ageText, durationText } from "../base/time/duration.ts";
+import { schedulesFromAhead, tasksFromAhead } from "../beat/written-ahead.ts";
+import type { LimitView } from "../broker/limits/limit-view.ts";
+import type { Store } from "../store/store.ts";
+import { type Finding, firstFindings, warning } from "./finding.ts";
+
+/** If this machine's clock is behind, the commands would make things start early. */
+const IF_RIGHT = "If this machine's clock is correct,";
+
+/** No findings if nothing seems to come from a clock that was ahead. */
+export async function checkWrittenAhead(
+  store: Store,
+  limits: readonly LimitView[],
+  now: number,
+): Promise<Finding[]> {
+  return [
+    ...firstFindings(await taskFindings(store, now), "task"),
+    ...firstFindings(await scheduleFindings(store, now), "schedule"),
+    ...firstFindings(pauseFindings(limits, now), "pause"),
+  ];
+}
+
+async function taskFindings(store: Store, now: number): Promise<Finding[]> {
+  return (await tasksFromAhead(store, now)).map(({ id, aheadMs, delayMs }) =>
+    warning(
+      "written-ahead",
+      `task ${id} seems to have been delayed by a clock that was ahead: it will be at least ` +
+        `${ageText(aheadMs)} late`,
+      delayMs === undefined
+        ? "A workflow's sleep cannot be rescheduled. If it cannot wait, cancel it and enqueue it again: " +
+            `etask tasks cancel ${id}`
+        : `${IF_RIGHT} reschedule it: etask tasks edit ${id} --in ${durationText(delayMs)}`,
+    ),
+  );
+}
+
+async function scheduleFindings(store: Store, now: number): Promise<Finding[]> {
+  return (await schedulesFromAhead(store, now)).map((name) =>
+    warning(
+      "written-ahead",
+      `the next run of schedule ${name} seems to have been postponed by a clock that was ahead`,
+      `${IF_RIGHT} recalculate it: etask schedules pause ${name} && ` +
+        `etask schedules resume ${name}`,
+    ),
+  );
+}
+
+function pauseFindings(limits: readonly LimitView[], now: number): Finding[] {
+  return limits.flatMap(({ limit: name, paused }) =>
+    paused.flatMap(({ key, at, until }) => {
+      if (!until || !isFromAhead(at.getTime(), now)) return [];
+      const which = key === undefined ? name : `${name} --key ${shellWord(key)}`;
+      const what = key === undefined ? `limit ${name}` : `key ${shellWord(key)} of limit ${name}`;
+      return warning(
+        "written-ahead",
+        `${what} seems to have been paused by a clock that was ahead: the pause lasts ` +
+          `until ${until.toISOString()}`,
+        `${IF_RIGHT} end the pause: etask limits resume ${which}`,
+      );
+    }),
+  );
+}

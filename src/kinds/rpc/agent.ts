@@ -1,0 +1,353 @@
+/**
+ * An agent: a process on a node that serves methods to tasks.
+ *
+ * It first listens and then registers, so whoever finds it can call it. It may lose its presence
+ * (`presence.ts`) because the store could not be reached for too long or considered the agent dead.
+ * Then it continues and registers again as the same life, and callers that still reach it know that
+ * it lives. Only if another agent has taken its name by then does it tell its handlers to stop; it
+ * serves again, as another life, when the name is free.
+ *
+ * After `stop`: no new call is accepted, and the presence says so; calls continue up to `drain`;
+ * the rest is told to stop, and abandoned after {@link OBEY_MS}; the results that no worker has
+ * confirmed are stored; the presence is removed; the server closes. If the process dies at any
+ * step, its lease expires.
+ */
+import { hostname } from "node:os";
+import { aborted, onAbort } from "../../base/async/aborted.ts";
+import { runLoop } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
+import { publish } from "../../base/events/events.ts";
+import { leaveAtSignals } from "../../base/process/leave-at-signals.ts";
+import { stoppedBySignals } from "../../base/process/stop-signals.ts";
+import type { Duration } from "../../base/time/duration.ts";
+import { Standstill } from "../../base/time/standstill.ts";
+import { requireKnownKeys } from "../../base/values/options.ts";
+import { VERSION } from "../../base/version.ts";
+import { IdleRoom } from "../../host/room/idle-room.ts";
+import { isOpenStore, openStore } from "../../store/open-store.ts";
+import type { Store } from "../../store/store.ts";
+import { enrolNode, followDrain, isDrained } from "../../task/nodes/nodes.ts";
+import { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
+import { isIdleOrder } from "../../task/read/live-agents.ts";
+import { LAYOUT_MAX } from "../../task/records/meta.ts";
+import { AgentCodec } from "./agent-codec.ts";
+import { type Dial, dialByGrpc } from "./agent-connection.ts";
+import { AgentDrain } from "./agent-drain.ts";
+import {
+  type AgentOptions,
+  drainMsOf,
+  type ResolvedAgentOptions,
+  resolveAgentOptions,
+} from "./agent-options.ts";
+import { type AgentHandlers, type AgentServer, type Listen, listenByGrpc } from "./agent-server.ts";
+import { CallBook } from "./call-book.ts";
+import { CallDispatcher } from "./call-dispatcher.ts";
+import { CallLine } from "./call-line.ts";
+import { CapacityReporter } from "./capacity-reporter.ts";
+import { type AgentPresence, certificateOf, newIncarnation, register } from "./presence.ts";
+import { PROTOCOL } from "./protocol.ts";
+import { Restarts } from "./restarts.ts";
+import { AgentNameTakenError } from "./rpc-errors.ts";
+import { isTaskWanted } from "./task-wanted.ts";
+
+/** How long to wait for handlers that were told to stop. */
+const OBEY_MS = 5_000;
+/** A store that is away must not keep an agent from stopping. */
+const LEAVE_MS = 2_000;
+/** How often the watch of the drain begins anew, because it may have fallen silent. */
+const POLL_MS = 30_000;
+
+/** A running agent, created by {@link serveAgent}. */
+export class Agent implements AsyncDisposable {
+  readonly name: string;
+  readonly #options: ResolvedAgentOptions;
+  readonly #store: Store;
+  readonly #layout: LayoutMonitor;
+  readonly #dial: Dial;
+  readonly #dispatcher: CallDispatcher;
+  readonly #line: CallLine;
+  readonly #book: CallBook;
+  readonly #drain: AgentDrain;
+  readonly #idleRoom: IdleRoom;
+  readonly #standstill: Standstill;
+  readonly #capacityReporter = new CapacityReporter();
+  readonly #stop = new AbortController();
+  readonly #giveUp = new AbortController();
+  #server: AgentServer | undefined;
+  #presence: AgentPresence | undefined;
+  #restarts: Restarts | undefined;
+  /** Its role in the store lets it record calls. */
+  #records = false;
+  #lives: Promise<unknown> | undefined;
+  #forgetSignals = () => {};
+  #stopped: Promise<void> | undefined;
+
+  /** @internal Use {@link serveAgent}. */
+  constructor(options: ResolvedAgentOptions, opened: Store, dial: Dial) {
+    const { name, clock, random, methods, callsMax, callerGraceMs: graceMs } = options;
+    const codec = new AgentCodec(opened, options.codec, clock);
+    const { store } = codec;
+    this.name = name;
+    this.#options = options;
+    this.#store = store;
+    this.#layout = new LayoutMonitor(store, options);
+    this.#dial = dial;
+    this.#standstill = new Standstill(clock);
+    this.#line = new CallLine(store, name, factsOf(options), clock);
+    const [address, giveUp] = [() => this.address, this.#giveUp.signal];
+    this.#book = new CallBook({ store, agent: name, address, clock, random, giveUp });
+    this.#drain = new AgentDrain(store, options);
+    this.#idleRoom = new IdleRoom({ clock, random }, options.idle, () => {
+      this.#dispatcher.preempt();
+      this.#capacityReporter.notify();
+    });
+    this.#dispatcher = new CallDispatcher({
+      ...{ methods, callsMax, clock, random, graceMs, stopping: this.#stop.signal },
+      ...{ line: this.#line, book: this.#book, drain: this.#drain, idleRoom: this.#idleRoom },
+      codec,
+      restarts: () => this.#restarts,
+      isWanted: ({ task }) => isTaskWanted(store, task),
+      wasAway: () => this.#standstill.lately,
+      refused: () => this.#capacityReporter.notify(),
+      freed: () => this.#capacityReporter.freed(),
+    });
+  }
+
+  /** @internal Listens and registers. If that fails, the agent has stopped. */
+  async start(listen: Listen): Promise<this> {
+    const [options, dispatcher, stop] = [this.#options, this.#dispatcher, this.#stop.signal];
+    const renewed = () => void this.#presence?.report(certificateOf(options)).catch(() => {});
+    try {
+      this.#server = await listen({ ...handlersOf(dispatcher), renewed }, options, stop);
+      await this.#layout.open();
+      await this.#register(newIncarnation(options.random));
+    } catch (error) {
+      await this.stop().catch(() => {});
+      throw error;
+    }
+    const report = async (what: Parameters<AgentPresence["report"]>[0]) =>
+      this.#presence?.report(what);
+    const waits = async () => {
+      const first = await this.#line.read();
+      return first === undefined ? first : isIdleOrder(first) ? "idle" : "ordinary";
+    };
+    this.#lives = Promise.all([
+      this.#live(),
+      runLoop("drain", options, stop, () => this.#followDrain()),
+      this.#capacityReporter.run({ places: dispatcher, report, waits }, options, stop),
+      this.#drain.run(() => this.#reportDrained(), stop),
+      this.#idleRoom.run(stop),
+    ]);
+    this.#forgetSignals = leaveAtSignals(options.clock, () => this.stop());
+    const stopWatching = this.#layout.onNewer(() => void this.stop().catch(() => {}));
+    onAbort(stop, stopWatching);
+    return this;
+  }
+
+  /** The address for workers, as `host:port`. */
+  get address(): string {
+    return this.#server?.address ?? "";
+  }
+
+  /** Number of calls whose handler has not ended. */
+  get running(): number {
+    return this.#dispatcher.running;
+  }
+
+  /** Identifies the registered life; changes if another agent had taken the name. */
+  get incarnation(): string {
+    return this.#dispatcher.incarnation;
+  }
+
+  /**
+   * Stops: accepts no more calls, waits for those under way up to `drain` (default: the agent's
+   * option, else 30 s), tells the rest to stop, and leaves. Idempotent: the first call's `drain`
+   * counts.
+   */
+  stop(options: { readonly drain?: Duration } = {}): Promise<void> {
+    requireKnownKeys("agent.stop", options, ["drain"]);
+    const { drain } = options;
+    const drainMs = drain === undefined ? this.#options.drainMs : drainMsOf(drain);
+    this.#stopped ??= this.#end(drainMs);
+    return this.#stopped;
+  }
+
+  /**
+   * Resolves when the agent has stopped, which it does at SIGTERM, SIGINT or SIGHUP, or when
+   * `signal` aborts. If the program has its own listener for SIGHUP, that signal does not stop the
+   * agent.
+   *
+   * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
+   */
+  async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
+    requireKnownKeys("agent.run", options, ["signal"]);
+    // Its error is thrown below.
+    const stop = () => void this.stop().catch(() => {});
+    await stoppedBySignals(this.#options.clock, stop, options.signal, async () => {
+      await aborted(this.#stop.signal);
+      await this.stop();
+      if (this.#layout.error) throw this.#layout.error;
+    });
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #live(): Promise<void> {
+    const stop = this.#stop.signal;
+    while (!stop.aborted) {
+      const { lost } = (this.#presence as AgentPresence).session;
+      await aborted(AbortSignal.any([lost, stop]));
+      if (!lost.aborted) return;
+      publish("etask:agent:lease-lost", { agent: this.name, running: this.running });
+      await runLoop("agent", this.#options, stop, () =>
+        this.#register(this.#dispatcher.incarnation).catch((error: unknown) => {
+          if (error instanceof AgentNameTakenError) this.#replaced(error);
+          throw error;
+        }),
+      );
+    }
+  }
+
+  async #register(incarnation: string): Promise<void> {
+    const { name: agent, address } = this;
+    let free = 0;
+    const open = async () => {
+      await this.#open(incarnation);
+      free = this.#dispatcher.free === 0 ? 0 : this.#dispatcher.callsMax;
+      return { free, ...(this.#records && { records: true as const }) };
+    };
+    const life = { address, incarnation, dial: this.#dial };
+    this.#presence = await register(this.#store, this.#options, life, open);
+    this.#capacityReporter.renewed(free);
+    this.#capacityReporter.freed();
+    if (this.#dispatcher.isDrained) this.#drain.changed();
+    publish("etask:agent:registered", { agent, incarnation, address });
+  }
+
+  /** Reads the store only now, because an earlier life could write there while it had the name. */
+  async #open(incarnation: string): Promise<void> {
+    const [store, dispatcher, { name, clock }] = [this.#store, this.#dispatcher, this.#options];
+    const { labels, methods } = factsOf(this.#options);
+    const node = { host: hostname(), labels, methods, at: clock.now(), layout: LAYOUT_MAX };
+    const enrolledAt = await enrolNode(store, name, node);
+    this.#records = enrolledAt !== undefined;
+    this.#line.expects = this.#records;
+    if (dispatcher.open) return;
+    dispatcher.isDrained = this.#records && (await isDrained(store, name));
+    this.#restarts = await Restarts.read(store, name, enrolledAt ?? 0);
+    this.#restarts.forgetEnded(clock, this.#stop.signal);
+    await this.#line.read();
+    dispatcher.incarnation = incarnation;
+    dispatcher.open = !this.#stop.signal.aborted;
+  }
+
+  async #followDrain(): Promise<void> {
+    const [dispatcher, stop] = [this.#dispatcher, this.#stop.signal];
+    const notify = (drained: boolean) => {
+      const hasChanged = drained !== dispatcher.isDrained;
+      dispatcher.isDrained = drained;
+      if (hasChanged) this.#capacityReporter.notify();
+      if (hasChanged || drained) this.#drain.changed();
+    };
+    while (!stop.aborted) {
+      const round = new AbortController();
+      const forget = [
+        onAbort(stop, () => round.abort()),
+        this.#options.clock.after(POLL_MS, () => round.abort()),
+      ];
+      try {
+        if (this.#records) await followDrain(this.#store, this.name, notify, round.signal);
+        else await aborted(round.signal);
+      } finally {
+        for (const each of forget) each();
+      }
+      if (!this.#records || stop.aborted) continue;
+      await Promise.all([this.#book.audit(dispatcher.incarnation), this.#line.tidy()]);
+    }
+  }
+
+  async #reportDrained(): Promise<void> {
+    const { isDrained, isIdle, freeWhileDrained } = this.#dispatcher;
+    await this.#presence?.report({
+      drained: (isDrained && isIdle) || undefined,
+      freeWhileDrained: isDrained ? freeWhileDrained : 0,
+    });
+  }
+
+  /** Another agent has taken the name, and the tasks with it. */
+  #replaced({ message }: AgentNameTakenError): void {
+    if (!this.#dispatcher.open) return;
+    publish("etask:agent:replaced", { agent: this.name, running: this.running, message });
+    this.#dispatcher.open = false;
+    this.#dispatcher.incarnation = newIncarnation(this.#options.random);
+    this.#dispatcher.abortAll("agent-lease-lost");
+  }
+
+  async #end(drainMs: number): Promise<void> {
+    const { clock } = this.#options;
+    this.#stop.abort();
+    this.#dispatcher.open = false;
+    await this.#lives;
+    const until = clock.monotonic() + drainMs;
+    if (this.running > 0) {
+      const left = (this.#presence as AgentPresence).report({ leaving: true }).catch(() => {});
+      await within(left, { ms: LEAVE_MS, clock });
+      await within(this.#dispatcher.idle(), { ms: drainMs, clock });
+    }
+    const abortedCalls = this.running;
+    this.#dispatcher.abortAll("stopping");
+    await within(this.#dispatcher.idle(), { ms: OBEY_MS, clock });
+    this.#dispatcher.refuseAll();
+    await within(this.#book.flush(), { ms: Math.max(OBEY_MS, until - clock.monotonic()), clock });
+    this.#giveUp.abort();
+    await this.#presence?.session.close();
+    await this.#server?.close();
+    if (!isOpenStore(this.#options.store)) await this.#store.close();
+    this.#standstill.stop();
+    this.#forgetSignals();
+    if (this.#presence) publish("etask:agent:stopped", { agent: this.name, aborted: abortedCalls });
+  }
+}
+
+/**
+ * Starts an agent, which serves `methods` to the tasks of a store until it is stopped.
+ *
+ * ```ts
+ * await using agent = await serveAgent({
+ *   store: "etcds://10.0.0.1:2379/fleet",
+ *   name: "node-7",
+ *   labels: { zone: "b" },
+ *   methods: { "disk.format": async (input: { device: string }, call) => { … } },
+ * });
+ * await agent.run();
+ * ```
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed, or an
+ *   address that cannot be listened on.
+ * @throws AgentNameTakenError (`AGENT_NAME_TAKEN`) when another live agent has the name. One that
+ *   has died keeps it until its lease is over, which is waited for.
+ * @throws StoreError when the store cannot be reached or must not be used.
+ */
+export async function serveAgent(given: AgentOptions): Promise<Agent> {
+  const options = resolveAgentOptions(given);
+  const { store: named, clock, random } = options;
+  const store = isOpenStore(named) ? named : await openStore(named, { clock, random });
+  return new Agent(options, store, dialByGrpc).start(listenByGrpc);
+}
+
+function factsOf({ labels, methods, tls }: ResolvedAgentOptions) {
+  return { labels, methods: [...methods.keys()], tls: tls !== undefined };
+}
+
+function handlersOf(dispatcher: CallDispatcher): AgentHandlers {
+  return {
+    call: (stream) => dispatcher.admit(stream),
+    cancel: (request) => ({ found: dispatcher.cancel(request) }),
+    health: () => {
+      const { incarnation, open: serving, running } = dispatcher;
+      return { protocol: PROTOCOL, incarnation, serving, running, version: VERSION };
+    },
+  };
+}

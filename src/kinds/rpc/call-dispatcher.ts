@@ -1,0 +1,394 @@
+/**
+ * Decides which calls an agent accepts, and takes them through their states (`call-state.ts`).
+ *
+ * A task has at most one handler here at a time. Every call has the fence of its attempt, which
+ * grows from attempt to attempt, so of two calls for one task the higher fence is the current
+ * attempt:
+ *
+ * - A call with a lower fence than the highest that is remembered for its task is refused.
+ * - A call with the same request as the running one takes that over, with its progress so far. The
+ *   same applies to a call that has ended, if its result may have been lost on the way
+ *   (`served-call.ts`).
+ * - Any other call with a higher fence ends the running one: its handler is told to stop, and its
+ *   caller learns that the attempt is stale. The new call is accepted and waits for the end of the
+ *   old handler. If that takes longer than {@link SUPERSEDE_MS}, the new one is refused and comes
+ *   back later. A handler that ignores the request keeps its task, because two at once on one disk
+ *   must never happen.
+ *
+ * If there is no free slot, an ordinary call takes that of an idle one in the same way: the idle
+ * one is told to stop, and the other waits here for its end. If it were refused instead, the idle
+ * one could be back first.
+ *
+ * A call that has a place still needs its turn (`call-line.ts`) and, if its caller asks for that,
+ * its record (`call-book.ts`). A node that has announced its end has no places, and a drained one
+ * has them only for tasks with `whileDrained` (`agent-drain.ts`).
+ *
+ * The record is written after all other checks. A worker that finds it takes the task for started,
+ * so a call that may still be refused must not have one.
+ *
+ * After an agent was frozen, it finds calls that arrived meanwhile, while later messages about them
+ * are still on their way. So for a moment it asks the store before it starts a call that is not
+ * recorded.
+ *
+ * Nothing outlives the process: a restarted agent remembers no fences. There the incarnation helps,
+ * which every call contains: a call for the agent's former life is refused. What remains is a
+ * call without a record from a worker that has lost its task without knowing it, and hears of the
+ * agent's new life first; the store then refuses its result.
+ *
+ * If the agent dies, its calls die with it.
+ */
+import { status } from "@grpc/grpc-js";
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import { within } from "../../base/async/within.ts";
+import type { IdleRoom } from "../../host/room/idle-room.ts";
+import { DecodeFailedError } from "../../task/codec/codec.ts";
+import type { MethodEnd } from "../../task/nodes/acceptances.ts";
+import type { RoomRecord } from "../../task/read/live-agents.ts";
+import type { AgentCodec } from "./agent-codec.ts";
+import type { AgentDrain } from "./agent-drain.ts";
+import type { AgentMethod } from "./agent-method.ts";
+import type { CallBook } from "./call-book.ts";
+import type { CallLine, LinePlaces } from "./call-line.ts";
+import { isBegun } from "./call-state.ts";
+import { CallTable } from "./call-table.ts";
+import { type CallStream, type Refusal, refuse } from "./outbox.ts";
+import { type CallRequest, type CancelRequest, PROTOCOL } from "./protocol.ts";
+import { busy, GONE, STALE, undecodable } from "./refusals.ts";
+import { abortReasonOf, type CallAbortReason } from "./rpc-errors.ts";
+import { type KeepOptions, ServedCall } from "./served-call.ts";
+
+const SUPERSEDE_MS = 30_000;
+/** How long to wait for the store's answer whether a call is still wanted. */
+const WANTED_MS = 1_000;
+const STOPPED = { is: "stopped" } as const;
+
+/** The options of a dispatcher. */
+export interface CallDispatcherOptions extends KeepOptions {
+  readonly methods: ReadonlyMap<string, AgentMethod>;
+  readonly callsMax: number;
+  /** Whether the process was frozen a moment ago. */
+  readonly wasAway: () => boolean;
+  /** The node's room for idle calls. */
+  readonly idleRoom: IdleRoom;
+  readonly line: Pick<CallLine, "admits" | "refused">;
+  readonly book: Pick<CallBook, "accept" | "ended" | "flush" | "isWriting">;
+  readonly drain: Pick<AgentDrain, "exempts" | "changed">;
+  readonly codec: Pick<AgentCodec, "check">;
+  /** Called when a call was refused or stopped, and waits for room. */
+  readonly refused: () => void;
+  /** Called when a call has ended. */
+  readonly freed: () => void;
+}
+
+/** Admits calls and runs their handlers. */
+export class CallDispatcher {
+  /** The current life of the agent, which calls must name. */
+  incarnation = "";
+  /** Whether calls are accepted. */
+  open = false;
+  /** The node is to get no new calls. */
+  isDrained = false;
+  readonly #deps: CallDispatcherOptions;
+  readonly #calls: CallTable;
+  #idle: Deferred<void> | undefined;
+
+  constructor(options: CallDispatcherOptions) {
+    this.#deps = options;
+    this.#calls = new CallTable(options.clock, options.graceMs);
+  }
+
+  /** Number of calls whose handler has not ended. */
+  get running(): number {
+    return this.#calls.open.filter(hasSlot).length;
+  }
+
+  /** Number of calls that can be accepted besides those under way. */
+  get free(): number {
+    return this.isDrained ? 0 : this.freeWhileDrained;
+  }
+
+  /** The same for tasks with `whileDrained`. */
+  get freeWhileDrained(): number {
+    return this.#isRebooting ? 0 : Math.max(0, this.callsMax - this.#calls.open.length);
+  }
+
+  get #isRebooting(): boolean {
+    return this.#calls.open.some(({ state }) => state === "rebooting");
+  }
+
+  #whyShut(isExempt: boolean): string | undefined {
+    if (this.isDrained && !isExempt) return "The node is drained.";
+    return this.#isRebooting ? "The agent has announced that it will exit." : undefined;
+  }
+
+  /** Whether a call of the task has a place. */
+  has(task: string): boolean {
+    return this.#calls.of(task).some(hasSlot);
+  }
+
+  /** Most concurrent calls. */
+  get callsMax(): number {
+    return this.#deps.callsMax;
+  }
+
+  /** The room for idle calls. */
+  get room(): RoomRecord {
+    const others = this.#calls.open.filter(({ request }) => request.idle !== true);
+    return this.#deps.idleRoom.recordWith(others.length);
+  }
+
+  /** Tells idle calls to stop if they are in the way, and may be stopped. */
+  preempt(): void {
+    if (this.#deps.idleRoom.work.running === 0 || this.room.idle) return;
+    const inTheWay = this.#calls.open.filter(({ request }) => request.idle && request.preemptible);
+    for (const call of inTheWay) call.abort("preempted");
+    if (inTheWay.length > 0) this.#deps.refused();
+  }
+
+  /** Accepts or refuses a call. */
+  admit(stream: CallStream): void {
+    const { request } = stream;
+    // Only recorded calls can be exempt. One that continues must not wait for the store.
+    if (!this.isDrained || !request.worker || this.#calls.newest(request.task)?.isFor(request)) {
+      this.#admit(stream, false);
+      return;
+    }
+    void this.#deps.drain.exempts(request.task, request.revision).then((isExempt) => {
+      this.#admit(stream, isExempt);
+      if (isExempt) this.#deps.drain.changed();
+    });
+  }
+
+  #admit(stream: CallStream, isExempt: boolean): void {
+    const { request } = stream;
+    const { task, fence } = request;
+    const refusal = this.#refusalOf(request);
+    if (refusal) {
+      refuse(stream, refusal, true);
+      return;
+    }
+    const known = this.#calls.newest(task);
+    const isStale = fence < this.#calls.highestFence(task);
+    if (!isStale && known?.isFor(request)) {
+      this.#calls.noteFence(task, fence);
+      known.takeOver(stream);
+      known.isExempt ||= isExempt;
+      this.#recordTakeover(known);
+      return;
+    }
+    const claim = !this.open ? GONE : isStale ? STALE : this.#claim(request, isExempt);
+    if (claim) {
+      this.#refuseWhenStored(stream, claim);
+      return;
+    }
+    const older = this.#before(request);
+    const call = new ServedCall(stream, this.#deps);
+    call.isExempt = isExempt;
+    if (older) call.change("wait");
+    if (older?.request.task === task) {
+      older.refuse(STALE);
+      older.abort("superseded");
+    } else older?.abort("preempted");
+    this.#calls.add(call);
+    void this.#serve(call, older);
+    if (!request.idle) this.preempt();
+  }
+
+  /** The record of a call that was taken over may be that of an earlier attempt, or be missing. */
+  #recordTakeover(call: ServedCall): void {
+    const runs = isBegun(call.state) && call.state !== "ended";
+    if (runs && call.isRecorded) void this.#record(call, () => true);
+  }
+
+  #record({ request, isExempt }: ServedCall, isWanted: () => boolean): Promise<boolean> {
+    return this.#deps.book.accept(request, this.incarnation, { whileDrained: isExempt, isWanted });
+  }
+
+  /** Tells the handler of a call to stop. Returns whether the call exists. */
+  cancel({ task, fence, reason }: CancelRequest): boolean {
+    const call = this.#calls.of(task).find((each) => each.request.fence === fence);
+    call?.abort(abortReasonOf(reason));
+    return call !== undefined;
+  }
+
+  /** Tells all handlers to stop. */
+  abortAll(reason: CallAbortReason): void {
+    for (const call of this.#calls.open) call.abort(reason);
+  }
+
+  /** Tells all callers that the agent is gone, whether or not its handlers have ended. */
+  refuseAll(): void {
+    for (const call of this.#calls.open) {
+      call.refuse(GONE);
+      if (call.state !== "rebooting") this.#deps.book.ended(call.request.task, STOPPED, false);
+    }
+  }
+
+  /** Whether there are no calls. */
+  get isIdle(): boolean {
+    return this.#calls.open.length === 0;
+  }
+
+  /** Resolves when there are no more calls. */
+  async idle(): Promise<void> {
+    if (this.isIdle) return;
+    this.#idle ??= createDeferred<void>();
+    await this.#idle.promise;
+  }
+
+  #refusalOf({ protocol, incarnation, method, fence }: CallRequest): Refusal | undefined {
+    if (protocol !== PROTOCOL) {
+      const text = `The agent uses protocol version ${PROTOCOL}, but the caller uses version ${protocol}.`;
+      return { status: status.FAILED_PRECONDITION, code: "AGENT_PROTOCOL", text };
+    }
+    if (incarnation !== "" && incarnation !== this.incarnation) {
+      const text = "The call was meant for a previous instance of the agent.";
+      return { status: status.FAILED_PRECONDITION, code: "AGENT_RESTARTED", text };
+    }
+    if (!this.#deps.methods.has(method)) {
+      const text = `The agent has no method ${JSON.stringify(method.slice(0, 100))}.`;
+      return { status: status.UNIMPLEMENTED, code: "AGENT_METHOD_UNKNOWN", text };
+    }
+    if (Number.isSafeInteger(fence)) return undefined;
+    const text = "The fence is not a safe integer.";
+    return { status: status.INVALID_ARGUMENT, code: "AGENT_PROTOCOL", text };
+  }
+
+  /** Takes the task for the call's fence, or returns why that is refused. */
+  #claim(request: CallRequest, isExempt: boolean): Refusal | undefined {
+    const { task, fence, idle } = request;
+    const newest = this.#calls.of(task).at(-1);
+    if (newest?.request.fence === fence) return busy("The agent is already serving this attempt.");
+    const full = `The agent is at its limit of ${this.#deps.callsMax} concurrent calls.`;
+    const lack =
+      this.#whyShut(isExempt) ??
+      (this.freeWhileDrained === 0 && !this.#before(request) ? full : undefined) ??
+      (idle && !this.room.idle ? "The agent has no capacity for idle tasks." : undefined);
+    if (lack) return this.#refused(request, lack);
+    if (newest?.state === "waiting") {
+      newest.refuse(STALE);
+      newest.abort("superseded");
+      this.#calls.remove(newest);
+    }
+    return undefined;
+  }
+
+  /** The caller may take a refusal to mean that the record of an earlier call has no end. */
+  #refuseWhenStored(stream: CallStream, refusal: Refusal): void {
+    const [{ book }, { task }] = [this.#deps, stream.request];
+    if (book.isWriting(task)) void book.flush(task).then(() => refuse(stream, refusal, true));
+    else refuse(stream, refusal, true);
+  }
+
+  #refused(request: CallRequest, why: string): Refusal {
+    this.#deps.line.refused(request);
+    this.#deps.refused();
+    return busy(why);
+  }
+
+  /**
+   * The call whose end a new one has to wait for: one of the same task, or an idle one whose place
+   * it takes.
+   */
+  #before({ task, idle }: CallRequest): ServedCall | undefined {
+    const older = this.#calls.of(task).find(hasSlot);
+    if (older || idle || this.freeWhileDrained > 0) return older;
+    return this.#calls.open
+      .filter(hasSlot)
+      .find(({ request, signal }) => request.idle && request.preemptible && !signal.aborted);
+  }
+
+  /** Takes a call to its end. Never rejects. */
+  async #serve(call: ServedCall, older: ServedCall | undefined): Promise<void> {
+    const { book, idleRoom, clock } = this.#deps;
+    if (older) {
+      const bounds = { ms: SUPERSEDE_MS, clock, signals: [call.signal] };
+      if (!(await within(this.#calls.untilRemoved(older), bounds))) {
+        const late = "An earlier call is still running on the agent.";
+        call.refuse(call.abortRefusal ?? this.#refused(call.request, late));
+      }
+    }
+    if (call.change("admit")) {
+      const ended = call.request.idle ? idleRoom.work.begin() : () => {};
+      const end = await this.#run(call);
+      ended();
+      if (end) book.ended(call.request.task, end, call.isSent);
+      if (end?.is === "stopped") this.#deps.refused();
+    }
+    this.#calls.remove(call);
+    this.#settle();
+  }
+
+  /** Runs the method of an admitted call, or refuses it. Resolves to what its record is to say. */
+  async #run(call: ServedCall): Promise<MethodEnd | undefined> {
+    const offered = call.request;
+    const before = this.#deps.restarts()?.resultOf(offered);
+    const checked = offered.hasCodec ? await this.#checkKey(call, before?.result) : before;
+    const refusal = checked && "code" in checked ? checked : await this.#whyNot(call);
+    if (refusal) return void call.refuse(refusal);
+    const promised = checked && "result" in checked ? checked.result : undefined;
+    const end = call.run(before ? () => promised : this.#methodOf(call));
+    if (call.request !== offered) this.#recordTakeover(call);
+    return end;
+  }
+
+  /** Decodes the result that an earlier life has promised, or refuses a call for lack of a key. */
+  async #checkKey({ request }: ServedCall, promised: unknown) {
+    try {
+      return { result: await this.#deps.codec.check(request, promised) };
+    } catch (error) {
+      if (error instanceof DecodeFailedError) return undecodable(error);
+      return this.#refused(request, "The agent could not read the task from the store.");
+    }
+  }
+
+  /** Why the method of an admitted call must not begin. The last step is to record the call. */
+  async #whyNot(call: ServedCall): Promise<Refusal | undefined> {
+    const { line, wasAway } = this.#deps;
+    const later = (why: string) => this.#refused(call.request, why);
+    if (!(await line.admits(call.request, this.#places()))) {
+      return later("An earlier task is waiting.");
+    }
+    if (call.hasExpired) return later("The task has expired.");
+    if (!call.isRecorded) {
+      if (wasAway() && !(await this.#isWanted(call))) call.abort("cancelled");
+      return call.abortRefusal;
+    }
+    const isWanted = () => !call.hasExpired && !call.signal.aborted;
+    if (!this.#whyShut(call.isExempt) && (await this.#record(call, isWanted))) return undefined;
+    const unrecorded = "The agent could not record the call as accepted in the store.";
+    return later(this.#whyShut(call.isExempt) ?? unrecorded);
+  }
+
+  #places(): LinePlaces {
+    if (!this.isDrained) return this;
+    return {
+      free: this.freeWhileDrained,
+      has: (task) => this.has(task),
+      isOpenTo: (task) => this.#deps.drain.exempts(task),
+    };
+  }
+
+  /** Assumes yes if the store does not answer in time. */
+  async #isWanted({ request }: ServedCall): Promise<boolean> {
+    const { isWanted, clock } = this.#deps;
+    const answer = isWanted(request).catch(() => true);
+    return (await within(answer, { ms: WANTED_MS, clock })) ?? true;
+  }
+
+  #methodOf({ request }: ServedCall): AgentMethod {
+    return this.#deps.methods.get(request.method) as AgentMethod;
+  }
+
+  #settle(): void {
+    this.#deps.freed();
+    if (this.isDrained) this.#deps.drain.changed();
+    if (!this.isIdle) return;
+    this.#idle?.resolve();
+    this.#idle = undefined;
+  }
+}
+
+function hasSlot({ state }: ServedCall): boolean {
+  return state !== "waiting";
+}

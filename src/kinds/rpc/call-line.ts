@@ -1,0 +1,193 @@
+/**
+ * Gives an agent's last free places to its tasks by priority and age.
+ *
+ * Workers take tasks in parallel, so calls arrive in any order. The store knows the earlier ones:
+ * those that wait in the agent's line (`call/`), and those that are on their way (`expected/`). A
+ * task whose producer did not know its agent is in neither while it is taken or given back, so the
+ * agent also remembers those that it has refused or seen in the line. It does not remember a task
+ * that may go to another node: that counts only while it is in a line by labels, or reserved here.
+ *
+ * A place is kept for {@link KEPT_MS}. That bounds how long a task that waits for a limit or a
+ * worker, or is cancelled meanwhile, holds up the others. If a call has been held up that long by a
+ * succession of such tasks, all that come before it lose their places.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { remember } from "../../base/collections/remember.ts";
+import { isEtaskError } from "../../base/errors.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import type { Store } from "../../store/store.ts";
+import type { WaitingCall } from "../../task/keys/call-keys.ts";
+import {
+  CONTESTED_SLOTS,
+  type NodeFacts,
+  readLabelLines,
+  selects,
+} from "../../task/nodes/node-selector.ts";
+import { forgetExpected, readExpected, readLine } from "../../task/read/live-agents.ts";
+import { readRecords } from "../../task/read/task-reader.ts";
+import type { CallRequest } from "./protocol.ts";
+import { isTaskWanted } from "./task-wanted.ts";
+
+const KEPT_MS = 5_000;
+/** Most tasks whose places are kept. With more free places, all of these can start anyway. */
+const HEAD = CONTESTED_SLOTS;
+/** If it takes several reads to find the lines by labels, they are cached this long for each. */
+const LINES_CACHED_MS = 100;
+/** How soon a role that lacks access to those lines is tried again. */
+const DENIED_MS = 30_000;
+
+/** The time of a task that is not remembered counts from when it first holds up another one. */
+const NOT_YET = Number.POSITIVE_INFINITY;
+
+/** Tasks by id, with their order and until when their place is kept. */
+type Kept = Map<string, { readonly order: string; until: number }>;
+
+/** The places of an agent. */
+export interface LinePlaces {
+  /** Not counting that of the call which is to begin. */
+  readonly free: number;
+  /** Whether a task has one already. */
+  has(task: string): boolean;
+  /** On a drained node: whether a task could have one. */
+  readonly isOpenTo?: (task: string) => Promise<boolean>;
+}
+
+/** The first tasks that wait for one agent. */
+export class CallLine {
+  /** Whether the agent's role in the store lets it use `expected/`. */
+  expects = false;
+  readonly #store: Store;
+  readonly #agent: string;
+  readonly #clock: Clock;
+  readonly #waiting: Kept = new Map();
+  #expected: Kept = new Map();
+  readonly #node: NodeFacts;
+  /** The lines by labels that select this node, and their first tasks. */
+  #lines = { callees: [] as readonly string[], until: 0 };
+  #labelled: Kept = new Map();
+  /** The calls that were refused for earlier tasks since the last admission, and since when. */
+  readonly #heldUp = new Map<string, number>();
+  /** Tasks before this order have lost their places, as long as any of them is seen. */
+  #passed = "";
+  /** The Beat neither releases nor removes these tasks, so no place is kept for them. */
+  #unreadable: readonly string[] = [];
+
+  constructor(store: Store, agent: string, node: NodeFacts, clock: Clock) {
+    this.#node = node;
+    this.#store = store;
+    this.#agent = agent;
+    this.#clock = clock;
+  }
+
+  /** Reads the heads of the lines. Returns the order of the first task. */
+  async read(): Promise<string | undefined> {
+    const [named, labelled] = await Promise.all([
+      readLine(this.#store, this.#agent, HEAD),
+      this.#readLabelled(),
+    ]);
+    for (const { id, order } of named) this.#keep(id, order);
+    this.#labelled = keptOf(labelled, this.#labelled);
+    return [...named, ...labelled].map(({ order }) => order).sort()[0];
+  }
+
+  /** Notes that a call was refused, and will come again. */
+  refused({ task, order, mayMove }: CallRequest): void {
+    if (order && !mayMove) this.#keep(task, order);
+  }
+
+  /** Whether it is the turn of a call that has a place. If so, its task leaves the line. */
+  async admits({ task, order }: CallRequest, places: LinePlaces): Promise<boolean> {
+    if (order && places.free < HEAD) {
+      const before = await this.#before(order, places);
+      const now = this.#clock.monotonic();
+      if (new Map(before).size > places.free) {
+        const since = this.#heldUp.get(task) ?? now;
+        remember(this.#heldUp, task, since, HEAD);
+        for (const [, other] of before) other.until = Math.min(other.until, now + KEPT_MS);
+        if (now < since + KEPT_MS) return false;
+        this.#passed = order;
+      }
+      // The tasks behind this one hold up no slot for now.
+      for (const other of this.#labelled.values()) if (other.order > order) other.until = NOT_YET;
+    }
+    this.#heldUp.clear();
+    this.#waiting.delete(task);
+    return true;
+  }
+
+  /** The tasks that have a place before this order. */
+  async #before(order: string, places: LinePlaces) {
+    // In this order, because a task with labels that leaves its line becomes an expected one.
+    await this.read().catch(() => {});
+    await this.#readExpected().catch(() => {});
+    const now = this.#clock.monotonic();
+    const all = [...this.#waiting, ...this.#labelled, ...this.#expected].filter(
+      ([id, other]) => other.until > now && !places.has(id),
+    );
+    if (all.every(([, other]) => other.order >= this.#passed)) this.#passed = "";
+    const before = all.filter(([, other]) => other.order >= this.#passed && other.order < order);
+    const competes = await Promise.all(before.map(([id]) => places.isOpenTo?.(id) ?? true));
+    return before.filter((_, index) => competes[index]);
+  }
+
+  /** Finds unreadable tasks, and deletes the entries that older workers left of ended tasks. */
+  async tidy(): Promise<void> {
+    const kept = [...this.#waiting].filter(([, { until }]) => until > this.#clock.monotonic());
+    const ids = [...this.#unreadable, ...kept.map(([id]) => id)];
+    const reads = await Promise.all(ids.map((id) => readRecords(this.#store, id)));
+    this.#unreadable = reads.filter(({ unreadable }) => unreadable).map(({ id }) => id);
+    const head = await readExpected(this.#store, this.#agent, HEAD);
+    const wanted = await Promise.all(head.map(({ id }) => isTaskWanted(this.#store, id)));
+    await forgetExpected(
+      this.#store,
+      head.filter((_, index) => !wanted[index]),
+    );
+  }
+
+  /**
+   * Reads the first tasks that are on their way, and deletes the entries of those that are late.
+   */
+  async #readExpected(): Promise<void> {
+    const head = this.expects ? await readExpected(this.#store, this.#agent, HEAD) : [];
+    const [expected, now] = [keptOf(head, this.#expected), this.#clock.monotonic()];
+    this.#expected = expected;
+    const late = head.filter(
+      ({ id, order }) => order < this.#passed || (expected.get(id)?.until ?? NOT_YET) <= now,
+    );
+    await forgetExpected(this.#store, late);
+  }
+
+  async #readLabelled(): Promise<WaitingCall[]> {
+    if (this.#lines.until <= this.#clock.monotonic()) {
+      const { lines, reads } = await readLabelLines(this.#store).catch((error: unknown) => {
+        if (!isEtaskError(error) || error.code !== "STORE_DENIED") throw error;
+        return { lines: [], reads: DENIED_MS / LINES_CACHED_MS };
+      });
+      // A line without a method may be that of an older Beat, which releases named tasks first.
+      const own = lines.filter(
+        ({ selector }) => selector.method && selects(selector, this.#agent, this.#node),
+      );
+      const until = this.#clock.monotonic() + (reads - 1) * LINES_CACHED_MS;
+      this.#lines = { callees: own.map(({ callee }) => callee), until };
+    }
+    return (await inLanes(this.#lines.callees, (line) => readLine(this.#store, line, HEAD))).flat();
+  }
+
+  #keep(task: string, order: string): void {
+    if (this.#unreadable.includes(task)) return;
+    const now = this.#clock.monotonic();
+    this.#waiting.set(task, { order, until: now + KEPT_MS });
+    if (this.#waiting.size < 2 * HEAD) return;
+    const current = [...this.#waiting].filter(([, { until }]) => until > now);
+    current.sort(([, one], [, other]) => (one.order < other.order ? -1 : 1));
+    this.#waiting.clear();
+    for (const [id, kept] of current.slice(0, HEAD)) this.#waiting.set(id, kept);
+  }
+}
+
+/** The places of these tasks, with the times that they had before. */
+function keptOf(calls: readonly WaitingCall[], before: Kept): Kept {
+  return new Map(
+    calls.map(({ id, order }) => [id, { order, until: before.get(id)?.until ?? NOT_YET }]),
+  );
+}

@@ -1,0 +1,150 @@
+/** Chooses the node of a call. That is all that labels do: the call is then like any other. */
+import { firstFew } from "../../base/text/first-few.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import type { Acceptance } from "../../task/nodes/acceptances.ts";
+import { type NodeSelector, selects } from "../../task/nodes/node-selector.ts";
+import { readKnownNodes } from "../../task/nodes/nodes.ts";
+import { readRecords } from "../../task/read/task-reader.ts";
+import type { CallOptions } from "./agent-link.ts";
+import type { KnownAgent } from "./known-agent.ts";
+import { PROTOCOL } from "./protocol.ts";
+import { AgentMethodUnknownError, AgentProtocolError, RpcDeniedError } from "./rpc-errors.ts";
+
+/**
+ * How long a retry waits for a busy node that frees no slot, and for any busy node, rather than go
+ * back to one on which it has failed.
+ */
+const STILL_MS = 10_000;
+const PATIENCE_MS = 300_000;
+const AVOIDED_MAX = 16;
+
+/**
+ * Narrows the labels of a task to the nodes that this attempt should use: the one that may still
+ * run a call that was presumed lost, or else those on which the task has not failed.
+ */
+export async function narrowChoice(
+  options: CallOptions,
+  records: readonly Acceptance[],
+): Promise<CallOptions["choice"]> {
+  const { directory, choice, context } = options;
+  if (!directory.known) await directory.listed(context.signal);
+  if (typeof choice === "string" || !context.calls?.isRepeat) return choice;
+  const open = directory.find(choice).filter((agent) => agent.open);
+  // Its agent would have stored the end of the method, and a drained node has no calls.
+  const mayRun = ({ name, record: life }: KnownAgent) =>
+    records.some(({ agent, record }) => {
+      const isLost = record.end?.is === "lost" && record.incarnation === life.incarnation;
+      return agent === name && isLost && !life.drained;
+    });
+  const only = open.find(mayRun)?.name;
+  if (only) return { ...choice, only };
+  const { failedAt, dueAt } = await readFailures(options);
+  const now = directory.runtime.clock.now();
+  const willDo = open.filter((agent) => {
+    const until = Math.min(Math.max(dueAt, agent.changedAt) + STILL_MS, dueAt + PATIENCE_MS);
+    return rankOf(agent, options) <= (now < until ? BUSY : DRAINED_OK);
+  });
+  // If it has failed on all of them, the node of its oldest failure comes first.
+  for (let except = failedAt; except.length > 0; except = except.slice(0, -1)) {
+    if (willDo.some(({ name }) => !except.includes(name))) return { ...choice, except };
+  }
+  return choice;
+}
+
+/** The nodes on which the task has failed, the latest first, and when its retry was due. */
+async function readFailures({ context, directory }: CallOptions) {
+  const read = () => readRecords(context.store, context.id);
+  const { task } = await untilAnswered(read, directory.runtime, context.signal);
+  const failures = (task?.attempts ?? [])
+    .filter(({ outcome }) => outcome === "failed" || outcome === "timeout")
+    .reverse();
+  const nodes = new Set(failures.flatMap(({ agent }) => agent ?? []));
+  const { retryAt, endedAt = 0 } = failures[0] ?? {};
+  return { failedAt: [...nodes].slice(0, AVOIDED_MAX), dueAt: retryAt ?? endedAt };
+}
+
+/**
+ * Chooses the live agent to call; `undefined` if there is none. Among those of the best rank, it is
+ * the one with the fewest calls from here, and then a random one. The call counts from now on, so
+ * that concurrent choices see it: call the agent's `end` when it is over.
+ *
+ * @throws AgentMethodUnknownError, AgentProtocolError or RpcDeniedError if there are live agents,
+ *   but no known node can take the call.
+ */
+export async function chooseAgent(options: CallOptions): Promise<KnownAgent | undefined> {
+  const { directory, choice, tls, context } = options;
+  const able = directory.find(choice).filter((it) => it.open && !inabilityOf([it], options));
+  if (able.length === 0) return void (await requireAbleNode(options));
+  if (able.length > 1) for (const agent of able) agent.recheck(tls, context.store);
+  const candidates = least(
+    least(able, (agent) => rankOf(agent, options)),
+    ({ calls }) => calls,
+  );
+  const agent = candidates[Math.floor(directory.runtime.random.next() * candidates.length)];
+  if (agent) agent.calls += 1;
+  return agent;
+}
+
+/** Whether an agent would accept the call now, as far as is known. */
+export function wouldAccept(agent: KnownAgent, options: CallOptions): boolean {
+  const isAble = agent.open && !inabilityOf([agent], options);
+  return isAble && agent.isReady(options.context.idle) && rankOf(agent, options) <= DRAINED_OK;
+}
+
+const [RESERVED, READY, DRAINED_OK, BUSY, DRAINED, UNREACHABLE] = [0, 1, 2, 3, 4, 5];
+
+/** An agent without room is offered the call, too, so that it reports when it has room again. */
+function rankOf(agent: KnownAgent, { context: { calls, idle } }: CallOptions): number {
+  const { drained, freeWhileDrained } = agent.record;
+  if (agent.trust === "suspect") return UNREACHABLE;
+  if (agent.name === calls?.reserved) return RESERVED;
+  if (freeWhileDrained && calls?.whileDrained) return DRAINED_OK;
+  if (drained || freeWhileDrained) return DRAINED;
+  return agent.isReady(idle) && agent.record.free !== 0 ? READY : BUSY;
+}
+
+function least<T>(all: readonly T[], measure: (each: T) => number): T[] {
+  const best = Math.min(...all.map(measure));
+  return all.filter((each) => measure(each) === best);
+}
+
+/** Throws if the live agents cannot take the call, and no node is expected that can. */
+async function requireAbleNode(options: CallOptions): Promise<void> {
+  const { directory, choice, context } = options;
+  const byLabels = typeof choice === "string" ? choice : { labels: choice.labels };
+  const open = directory.find(byLabels).filter((agent) => agent.open);
+  const inability = open.length > 0 ? inabilityOf(open, options) : undefined;
+  if (!inability) return;
+  if (typeof choice === "string" || !(await isExpected(choice))) throw inability;
+
+  async function isExpected(selector: NodeSelector): Promise<boolean> {
+    const read = () => readKnownNodes(context.store);
+    const known = await untilAnswered(read, directory.runtime, context.signal);
+    const isOff = (name: string) => !open.some((agent) => agent.name === name);
+    return [...known].some(([name, node]) => isOff(name) && selects(selector, name, node));
+  }
+}
+
+/** Why none of these agents can take the call; `undefined` if one can. */
+function inabilityOf(agents: readonly KnownAgent[], options: CallOptions): Error | undefined {
+  const { method, tls } = options;
+  const speaking = agents.filter(({ record }) => record.protocol === PROTOCOL);
+  const knowing = speaking.filter(({ record }) => record.methods.includes(method));
+  if (knowing.some(({ record }) => record.tls === (tls !== undefined))) return undefined;
+  const { text, record } = (knowing[0] ?? speaking[0] ?? agents[0]) as KnownAgent;
+  if (speaking.length === 0) {
+    return new AgentProtocolError(
+      `The ${text} uses protocol version ${record.protocol}, but this worker uses ` +
+        `version ${PROTOCOL}.`,
+    );
+  }
+  if (knowing.length === 0) {
+    const methods = firstFew(record.methods);
+    return new AgentMethodUnknownError(`The ${text} has no method ${method}; it has ${methods}.`);
+  }
+  // A task with certificates must never talk without TLS, whatever the store says.
+  const mismatch = record.tls
+    ? "requires TLS: set tls on the task"
+    : "does not use TLS, but the task does: set tls on the agent too";
+  return new RpcDeniedError(`The ${text} ${mismatch}.`);
+}

@@ -1,0 +1,67 @@
+/**
+ * What the records of a task's earlier calls (`task/nodes/acceptances.ts`) mean for this attempt.
+ *
+ * An attempt first takes a call or a result that is its own, then a late result. Otherwise it waits
+ * for a method that is known to run. Only then does it choose a node.
+ */
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import {
+  type Acceptance,
+  isDown,
+  isUnderWay,
+  judgeCall,
+  readAcceptance,
+} from "../../task/nodes/acceptances.ts";
+import { searchAcceptances } from "../../task/nodes/search-acceptances.ts";
+import type { CallOptions } from "./agent-link.ts";
+import { isRecordOf } from "./follow-call.ts";
+
+/** The records of a task, and the one that the attempt must follow or wait for. */
+export interface EarlierCalls {
+  readonly records: readonly Acceptance[];
+  readonly followed?: Acceptance | undefined;
+  readonly awaited?: Acceptance | undefined;
+}
+
+/** Reads the records at the agent that the task names, or at any node if it has labels. */
+export async function readEarlierCalls(options: CallOptions): Promise<EarlierCalls> {
+  const { choice, context, directory } = options;
+  const { id, store, fence, calls, signal } = context;
+  const isNamed = typeof choice === "string";
+  if (!calls || !(isNamed ? calls.mayBeAt(choice) : calls.isRepeat || calls.agents.length > 0)) {
+    return { records: [] };
+  }
+  const readAt = (agent: string) => readAcceptance(store, { agent, id }, fence);
+  const read = async () => {
+    const own = await Promise.all((isNamed ? [choice] : calls.agents).map(readAt));
+    const found = own.filter((call) => call !== undefined);
+    if (isNamed || !calls.isRepeat || found.some((call) => isRecordOf(options, call))) return found;
+    return searchAcceptances(store, id, fence);
+  };
+  // A node that is back has ended the call for which the task would wait.
+  const judged = async (call: Acceptance) => {
+    if (!mustAwait(options, call)) return call;
+    const verdict = await judgeCall(store, call, undefined, directory.runtime.clock.now());
+    return verdict === "ended" ? readAt(call.agent) : call;
+  };
+  const readJudged = async () => Promise.all((await read()).map(judged));
+  const all = await untilAnswered(readJudged, directory.runtime, signal);
+  const records = all.filter((call) => call !== undefined);
+  const deciding = records.filter((call) => isRecordOf(options, call));
+  const followed =
+    deciding.find(isUnderWay) ??
+    deciding.find(({ record }) => record.end?.is === "result") ??
+    deciding[0];
+  return { records, followed, awaited: records.find((call) => mustAwait(options, call)) };
+}
+
+/**
+ * A manual retry waits for the call that it has inherited. Any other call that still runs is
+ * replaced by its own agent, which a task with labels cannot rely on.
+ */
+function mustAwait({ context, choice }: CallOptions, call: Acceptance): boolean {
+  const { edition, outcomes, retriedAs } = call.record;
+  if (retriedAs === context.edition) return isUnderWay(call) || isDown(call);
+  const isOfThisAttempt = edition === context.edition && outcomes === context.outcomes;
+  return typeof choice !== "string" && !isOfThisAttempt && isUnderWay(call);
+}

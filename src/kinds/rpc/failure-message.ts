@@ -1,0 +1,60 @@
+/** Converts errors between an agent's handler and the task that called it. */
+
+import { fieldsIn } from "../../base/values/json.ts";
+import { errorFieldsOf, failureWithFields } from "../../task/attempts/error-fields.ts";
+import {
+  hintsOf,
+  rebuildError,
+  type TaskFailure,
+  warnOfInvalidRetryAfter,
+} from "../../task/failure.ts";
+import type { FailureMessage } from "./protocol.ts";
+
+/** The message for anything that a handler threw: limited in size, with its hints. */
+export function failureMessage(thrown: unknown): FailureMessage {
+  warnOfInvalidRetryAfter(thrown);
+  const { final, retryAfterMs } = hintsOf(thrown);
+  return {
+    ...messageOf(failureWithFields(thrown)),
+    final: final ?? false,
+    // Pauses are at least a millisecond and at most 30 days.
+    retryAfterMs: Math.min(Math.ceil(retryAfterMs ?? 0), RETRY_AFTER_MS_MAX),
+  };
+}
+
+const RETRY_AFTER_MS_MAX = 30 * 86_400_000;
+
+function messageOf({ cause, errors, fields, ...failure }: TaskFailure): FailureMessage {
+  return {
+    ...failure,
+    ...(fields && { fieldsJson: JSON.stringify(fields) }),
+    ...(cause === undefined ? undefined : { cause: messageOf(cause) }),
+    ...(errors === undefined ? undefined : { errors: errors.map(messageOf) }),
+  };
+}
+
+/** An error like the original, with its hints. */
+export function errorOf(message: FailureMessage): Error {
+  const { final, retryAfterMs } = message;
+  return rebuildError(failureIn(message), {
+    ...(final ? { final } : undefined),
+    ...(retryAfterMs ? { retryAfterMs } : undefined),
+  });
+}
+
+/** In messages, missing values are empty. */
+function failureIn(given: FailureMessage): TaskFailure {
+  const { name, message, code, stack, cause, errors } = given;
+  const fields = given.fieldsJson
+    ? errorFieldsOf(fieldsIn(Buffer.from(given.fieldsJson)))
+    : undefined;
+  return {
+    name,
+    message,
+    ...(code ? { code } : undefined),
+    ...(stack ? { stack } : undefined),
+    ...(fields && { fields }),
+    ...(cause ? { cause: failureIn(cause) } : undefined),
+    ...(errors?.length ? { errors: errors.map(failureIn) } : undefined),
+  };
+}

@@ -1,0 +1,245 @@
+/**
+ * Follows a call that its agent records (`task/nodes/acceptances.ts`).
+ *
+ * The stream reports the method's outcome sooner, but only the record is reliable. Whenever the
+ * stream fails, the record is read. Without one, the call was not accepted. With one, the node has
+ * the task until that life (one run of the agent's process) is known to have ended, even if it is
+ * unreachable.
+ */
+import { untilOver, within } from "../../base/async/within.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import type { AgentCalls } from "../../task/define/task-kind.ts";
+import { AttemptStaleError } from "../../task/failure.ts";
+import {
+  type Acceptance,
+  type CallLoss,
+  callDigest,
+  decides,
+  judgeCall,
+  type MethodEnd,
+  readAcceptance,
+} from "../../task/nodes/acceptances.ts";
+import { type CallOptions, isLeftToNext, type LinkEnd, link, lossOf } from "./agent-link.ts";
+import { LOG_END_MISSING, relayLog } from "./call-log.ts";
+import { isBegun } from "./call-state.ts";
+import { errorOf } from "./failure-message.ts";
+import type { KnownAgent } from "./known-agent.ts";
+import { deadlineOfCall } from "./restarts.ts";
+import { AgentGoneError, AgentNotBackError, NotAccepted } from "./rpc-errors.ts";
+import { whereabouts } from "./whereabouts.ts";
+
+/** How often the record is read while the agent does not answer. */
+const POLL_MS = 1_000;
+/** How long an attempt that must stop tries to tell its agent. */
+const NOTIFY_MS = 60_000;
+
+/** Whether a record decides this call, so that it must be followed and not offered again. */
+export function isRecordOf(
+  { method, input, repeat, context }: CallOptions,
+  { record }: Acceptance,
+): boolean {
+  const { edition = "", outcomes = 0 } = context;
+  return decides(record, { edition, outcomes, call: callDigest(method, input, repeat) });
+}
+
+/** Offers a call, and resolves to its result. Throws like `callAgent`. */
+export function offerRecorded(
+  options: CallOptions,
+  agent: KnownAgent,
+  seen: number,
+): Promise<unknown> {
+  const call = new RecordedCall(options, agent.name);
+  return call.to(() => call.offer(agent, seen));
+}
+
+/** Resolves to the result of a call that an agent has accepted before. Throws like `callAgent`. */
+export function followRecorded(options: CallOptions, accepted: Acceptance): Promise<unknown> {
+  const call = new RecordedCall({ ...options, isRecorded: true }, accepted.agent);
+  return call.to(() => call.follow(accepted));
+}
+
+/** What the end of a stream suggests, unless the record or an announced restart says otherwise. */
+interface Doubt {
+  readonly loss?: CallLoss;
+  /** The agent has told the method to stop. */
+  readonly stop?: Error;
+}
+
+class RecordedCall {
+  readonly #options: CallOptions;
+  readonly #calls: AgentCalls;
+  readonly #agent: string;
+  /** Reads must be as of this revision or later. */
+  #since: number;
+  #attachedAt = Number.NEGATIVE_INFINITY;
+  /** The method's log has come by a stream. */
+  #hasListened = false;
+  /** Set once the method has announced that it ends its agent. */
+  #wake: (() => Promise<void>) | undefined;
+
+  constructor(options: CallOptions, agent: string) {
+    this.#options = options;
+    this.#calls = options.context.calls as AgentCalls;
+    this.#agent = agent;
+    this.#since = options.context.fence;
+  }
+
+  /** Calls `end`, and gives the handler its slot back afterwards. */
+  async to(end: () => Promise<unknown>): Promise<unknown> {
+    try {
+      return await end();
+    } finally {
+      if (this.#wake) await this.#wake();
+    }
+  }
+
+  #read(): Promise<Acceptance | undefined> {
+    const { id, store } = this.#options.context;
+    return this.#patiently(() => readAcceptance(store, { agent: this.#agent, id }, this.#since));
+  }
+
+  async offer(agent: KnownAgent, seen: number): Promise<unknown> {
+    this.#calls.note(this.#agent, { is: "offered", seen });
+    const end = await this.#link(agent, this.#calls.begun + 1);
+    if (end.kind === "result") return end.output;
+    if (end.kind === "failure") throw end.error;
+    if (end.kind === "status" && !isBegun(end.state)) throw new NotAccepted(end.error);
+    if (isLeftToNext(this.#options.context.signal)) throw end.error;
+    const read = await this.#read();
+    const isIts = read !== undefined && isRecordOf(this.#options, read);
+    if (isIts || isBegun(end.state)) {
+      const found = isIts ? read : await this.#readAgain();
+      return this.follow(found, found.record.end ? {} : await this.#doubtAfter(agent, end));
+    }
+    // A stale read does no harm here, because the record guards the outcome.
+    if (agent.trust !== "lost") agent.trust = "suspect";
+    throw new NotAccepted(end.error);
+  }
+
+  async follow(first: Acceptance, before: Doubt = {}): Promise<unknown> {
+    const { directory, context } = this.#options;
+    const { clock } = directory.runtime;
+    const { signal, store } = context;
+    let giveUpAt = Number.POSITIVE_INFINITY;
+    this.#calls.accepted(this.#agent, first.record.begun);
+    for (let [found, doubt] = [first, before]; ; found = await this.#readAgain()) {
+      this.#since = Math.max(this.#since, found.revision);
+      const { end } = found.record;
+      if (end) return this.#resultOf(found, await this.#calls.decodeEnd(this.#agent, end));
+      this.#calls.note(this.#agent, { is: "open" });
+      if (signal.aborted) giveUpAt = Math.min(giveUpAt, clock.monotonic() + NOTIFY_MS);
+      if (isLeftToNext(signal) || clock.monotonic() > giveUpAt) throw signal.reason;
+      const judged = await this.#patiently(() => judgeCall(store, found, doubt.loss, clock.now()));
+      if (judged === "ended") continue;
+      if (judged === "ends agent") {
+        this.#wake ??= this.#calls.rest();
+        signal.throwIfAborted();
+      } else if (doubt.stop) {
+        this.#calls.note(this.#agent, { is: "stopped" });
+        throw doubt.stop;
+      }
+      const next = await this.#attach(found);
+      if ("output" in next) return next.output;
+      doubt = next;
+    }
+  }
+
+  /** Connects to the agent process that accepted the call, unless it has exited as announced. */
+  async #attach({ record }: Acceptance): Promise<Doubt | { readonly output: unknown }> {
+    const { directory, context, tls } = this.#options;
+    const { clock } = directory.runtime;
+    const ms = this.#attachedAt + POLL_MS - clock.monotonic();
+    const signals = context.signal.aborted ? [] : [context.signal];
+    const bounds = { ms, clock, signals };
+    if (ms > 0) await (this.#wake ? within(directory.changed, bounds) : untilOver(bounds));
+    this.#attachedAt = clock.monotonic();
+    await directory.listed().catch(() => {});
+    const agent = directory.lifeOf(this.#agent, { ...record, tls: tls !== undefined });
+    try {
+      if (!agent || isLeftToNext(context.signal) || (this.#wake && !agent.open)) return {};
+      const end = await this.#link(agent, record.begun);
+      if (end.kind === "failure") throw end.error;
+      return end.kind === "result" ? end : await this.#doubtAfter(agent, end);
+    } finally {
+      agent?.end();
+    }
+  }
+
+  async #link(agent: KnownAgent, begun: number): Promise<LinkEnd> {
+    const end = await link(this.#options, agent, {
+      begun: () => {
+        this.#hasListened = true;
+        this.#calls.note(this.#agent, { is: "open" });
+        this.#calls.accepted(this.#agent, begun);
+      },
+      endsAgent: () => {
+        // If this fails, the time starts when the call is judged.
+        deadlineOfCall(this.#options, this.#agent).catch(() => {});
+        this.#wake ??= this.#calls.rest();
+      },
+    });
+    if (end.kind === "result" || end.kind === "failure") {
+      this.#calls.note(this.#agent, { is: "returned" });
+    }
+    if (end.kind === "status" && end.error instanceof AttemptStaleError) throw end.error;
+    return end;
+  }
+
+  async #doubtAfter(
+    agent: KnownAgent,
+    end: LinkEnd & { kind: "status" | "broken" },
+  ): Promise<Doubt> {
+    const { signal } = this.#options.context;
+    const { code } = end.error as { code?: string };
+    const endsAgent = end.state === "rebooting";
+    if (end.kind === "status") {
+      if (code === "AGENT_RESTARTED") return { loss: code };
+      if (endsAgent || (code !== "AGENT_GONE" && code !== "AGENT_BUSY")) return {};
+      // If the agent still had the call, it would have attached it to this stream.
+      return isBegun(end.state) ? { stop: end.error } : { loss: "AGENT_GONE" };
+    }
+    if (isLeftToNext(signal) || this.#wake) return {};
+    const until = signal.aborted ? new AbortController().signal : signal;
+    const found = end.found ?? (await whereabouts(this.#options, agent, until, false));
+    // The store tells us whether another process has taken over the agent's name.
+    if (found === "restarted" && !agent.replaced) return { loss: "AGENT_RESTARTED" };
+    return found === "gone" && !endsAgent ? { loss: "AGENT_GONE" } : {};
+  }
+
+  #resultOf({ record }: Acceptance, end: MethodEnd): unknown {
+    const text = `agent ${this.#agent} at ${record.address}`;
+    const { context } = this.#options;
+    if (end.log) relayLog(context, end.log);
+    else if (!this.#hasListened) context.log(LOG_END_MISSING);
+    const isUsed = end.is === "result" || end.is === "failure";
+    this.#calls.note(this.#agent, { is: isUsed ? "returned" : end.is });
+    if (end.is === "result") return end.result;
+    if (end.is === "failure") throw errorOf(end.failure);
+    if (end.is === "stopped") throw new AgentGoneError(`The ${text} stopped the method.`, true);
+    if (end.code !== "AGENT_NOT_BACK") {
+      throw lossOf({ text }, end.code === "AGENT_RESTARTED" ? "restarted" : "gone");
+    }
+    if (end.forgotten) {
+      throw new AgentNotBackError(`Node ${this.#agent} was forgotten while it had the task.`);
+    }
+    this.#calls.note(this.#agent, { is: "down" });
+    throw new AgentNotBackError(
+      `The task shut down agent ${this.#agent}, which did not come back in time.`,
+    );
+  }
+
+  /** Reads a record that is known to have existed. Only the end of the attempt deletes it. */
+  async #readAgain(): Promise<Acceptance> {
+    const { directory, context } = this.#options;
+    for (let tries = 0; tries < 3; tries += 1) {
+      const found = await this.#read();
+      if (found && isRecordOf(this.#options, found)) return found;
+      await untilOver({ ms: POLL_MS, clock: directory.runtime.clock, signals: [context.signal] });
+    }
+    throw new AgentGoneError(`The store has no record of the call at agent ${this.#agent}.`);
+  }
+
+  #patiently<T>(act: () => Promise<T>): Promise<T> {
+    return untilAnswered(act, this.#options.directory.runtime, this.#options.context.signal);
+  }
+}

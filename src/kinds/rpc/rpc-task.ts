@@ -1,0 +1,258 @@
+import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
+import { requireKnownKeys, requireOneOf, shown } from "../../base/values/options.ts";
+import {
+  type BaseTask,
+  defineTask,
+  type Handler,
+  isSnooze,
+  parseWith,
+  requireSchema,
+  type Snooze,
+  snooze,
+  TASK_OPTIONS,
+  type TaskContext,
+  type TaskDefinition,
+} from "../../task/define/task-kind.ts";
+import { isTaskName, requireLabels, requireTaskName } from "../../task/keys/names.ts";
+import { callDigest } from "../../task/nodes/acceptances.ts";
+import type { AgentChoice } from "../../task/read/live-agents.ts";
+import { AgentDirectory } from "./agent-directory.ts";
+import type { CallOptions } from "./agent-link.ts";
+import { callAgent } from "./call-agent.ts";
+import { chooseAgent, narrowChoice } from "./choose-agent.ts";
+import { readEarlierCalls } from "./earlier-calls.ts";
+import { followRecorded } from "./follow-call.ts";
+import type { KnownAgent } from "./known-agent.ts";
+import { encodeValue } from "./protocol.ts";
+import { putOff, untilCallEnds, untilPresent } from "./put-off.ts";
+
+/**
+ * The TLS files of a task that calls agents: its own certificate and the trusted authorities. Paths
+ * of files in PEM.
+ */
+export type RpcTlsOptions = TlsOptions;
+
+/** Options of {@link rpcTask}. */
+export interface RpcTaskOptions<In, Parsed, Out, Progress>
+  extends Omit<TaskDefinition<Parsed, Out, Progress>, "run"> {
+  /** Checks the input when the task is enqueued and again before the agent is called. */
+  readonly input?: StandardSchemaV1<In, Parsed>;
+  /** Validates the agent's result. */
+  readonly output?: StandardSchemaV1<unknown, Out>;
+  /**
+   * The name of the agent, or labels that it must have; or a function that computes this from the
+   * input. The producer calls it, too, so that the agent can keep its tasks in order.
+   */
+  readonly agent: AgentChoice | ((input: Parsed) => AgentChoice);
+  /** The agent's method, which gets the task's input. */
+  readonly method: string;
+  /**
+   * Without a live agent, the task either waits for one, which uses up no attempt, or fails.
+   * Default `"wait"`.
+   */
+  readonly ifAbsent?: "wait" | "fail";
+  /**
+   * Runs on the worker each time before the call is offered to a live agent, while the task holds
+   * its permits. Return `snooze(…)` to postpone the task, which has not started then. It does not
+   * run for a recorded call that the node already has, or for a late result.
+   */
+  readonly beforeCall?: (
+    input: Parsed,
+    context: TaskContext<Progress>,
+  ) => Snooze | undefined | Promise<Snooze | undefined>;
+  /** Required for agents with TLS. */
+  readonly tls?: RpcTlsOptions;
+}
+
+const OPTIONS = [
+  ...["name", "input", "output", "progress", "agent", "method", "ifAbsent", "beforeCall", "tls"],
+  ...TASK_OPTIONS,
+];
+
+/**
+ * A task whose work is done by an agent (see `serveAgent`): it is called on the node that the input
+ * names, its progress and log lines become the task's, and its result is the task's result.
+ *
+ * ```ts
+ * const formatDisk = rpcTask({
+ *   name: "disk.format",
+ *   input: z.object({ node: z.string(), device: z.string() }),
+ *   agent: (input) => input.node,
+ *   method: "disk.format",
+ *   retry: { attempts: 5 },
+ * });
+ * ```
+ *
+ * The task begins when the agent accepts the call. From then on it keeps its permits and stays
+ * `running` until the method has ended, whatever happens to workers.
+ *
+ * An attempt fails with `AGENT_GONE` as soon as the agent's lease is gone, with `AGENT_RESTARTED`
+ * if it was restarted meanwhile, and with the agent's own error, including its name, code and
+ * hints, if the method throws. A cancel or a time limit aborts the method's `call.signal`.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+ */
+export function rpcTask<In = void, Out = unknown, Progress = unknown, Parsed = In>(
+  given: RpcTaskOptions<In, Parsed, Out, Progress>,
+): BaseTask<In, Out, Progress> {
+  requireKnownKeys("rpcTask", given, OPTIONS);
+  const {
+    input,
+    output,
+    agent,
+    method,
+    ifAbsent = "wait",
+    beforeCall,
+    tls,
+    progress: _typeOnly,
+    ...options
+  } = given;
+  requireRoute(agent);
+  requireTaskName(method, "method");
+  requireOneOf("ifAbsent", ifAbsent, ["wait", "fail"]);
+  requireSchema(output);
+  if (beforeCall !== undefined && typeof beforeCall !== "function") {
+    throw new InvalidOptionsError(`beforeCall must be a function; got ${shown(beforeCall)}.`);
+  }
+  const route: Route<Parsed> = { agent, method, ifAbsent, tls: tls && readTls(tls) };
+  const definition: TaskDefinition<Parsed, Out, Progress> & { input?: StandardSchemaV1 } = {
+    ...options,
+    ...(input && { input }),
+    run: async (value, context) => {
+      const check = beforeCall && (() => beforeCall(value, context));
+      return (await runAt(route, value, context, check)) as Out;
+    },
+  };
+  // Producers see the input's type before validation, handlers the type after it.
+  const call = defineTask(definition) as unknown as BaseTask<In, Out, Progress>;
+  Object.assign(call, { callsAgent: true, agentOf: (value: Parsed) => nameOf(agent, value) });
+  return output === undefined ? call : call.derive({ run: checkedBy(output, method) });
+}
+
+interface Route<Input> {
+  readonly agent: AgentChoice | ((input: Input) => AgentChoice);
+  readonly method: string;
+  readonly ifAbsent: "wait" | "fail";
+  readonly tls: TlsFiles | undefined;
+}
+
+/** Calls the agent like the base task, and validates its result. */
+function checkedBy<In, Out, Progress>(output: StandardSchemaV1<unknown, Out>, method: string) {
+  return async (base: Handler<In, Out, Progress>, input: In, context: TaskContext<Progress>) => {
+    const result = await base(input, context);
+    if (isSnooze(result)) return result;
+    return (await parseWith(output, `result of ${method}`, result)) as Out;
+  };
+}
+
+async function runAt<Input>(
+  { agent: given, ...route }: Route<Input>,
+  input: Input,
+  context: CallOptions["context"],
+  beforeCall?: () => unknown,
+): Promise<unknown> {
+  const asked = typeof given === "function" ? requireChoice(given(input)) : given;
+  const { calls } = context;
+  const needs = { method: route.method, tls: !!route.tls, whileDrained: calls?.whileDrained };
+  const choice = typeof asked === "string" ? asked : { labels: asked.labels, ...needs };
+  const bytes = encodeValue(input);
+  const repeat = (await calls?.count(callDigest(route.method, bytes))) ?? 0;
+  const directory = AgentDirectory.of(context.store);
+  const done = directory.use();
+  try {
+    const options = { ...route, directory, choice, input: bytes, repeat, context };
+    return await run(options, beforeCall);
+  } finally {
+    done();
+  }
+}
+
+async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unknown> {
+  const { calls } = given.context;
+  const { records, followed, awaited } = await readEarlierCalls(given);
+  if (calls?.isRepeat || followed) await calls?.recallLog();
+  if (followed) {
+    const stopped = (error: unknown) => putOff(error, { ...given, isRecorded: true });
+    return followRecorded(given, followed).catch(stopped);
+  }
+  const ending = ifExpired(given) ?? (await ifForgotten(given));
+  if (ending) return ending;
+  if (awaited) return untilCallEnds(given, awaited);
+  const options = { ...given, choice: await narrowChoice(given, records) };
+  const agent = await chooseAgent(options);
+  if (!agent) return untilPresent(options);
+  const [call, called] = [
+    { ...options, isRecorded: canRecord(options, agent) },
+    { agent, seen: agent.revision },
+  ];
+  try {
+    // The chosen agent may have replaced a node that was forgotten since the check above.
+    const forgotten = await ifForgotten(options);
+    if (forgotten) return forgotten;
+    const pause = beforeCall && (pauseOf(await beforeCall()) ?? ifExpired(options));
+    if (pause) return pause;
+    const seen = records.find((record) => record.agent === agent.name)?.revision ?? 0;
+    return await callAgent(call, agent, seen).catch((error) => putOff(error, call, called));
+  } finally {
+    agent.end();
+  }
+}
+
+function canRecord(
+  { context: { calls }, choice, repeat }: CallOptions,
+  agent: KnownAgent,
+): boolean {
+  // An older agent would take a repeated call for the first one.
+  if (!calls || !agent.record.records || (repeat > 0 && agent.isOlder)) return false;
+  // An older worker that took over a call by labels would start it again on another node.
+  return typeof choice === "string" || !calls.hasOlderPeers;
+}
+
+/** Gives back a task that may no longer start. The Beat ends it. */
+function ifExpired({ context, directory }: CallOptions): Snooze | undefined {
+  const expiresAt = context.calls?.expiresAt ?? Number.POSITIVE_INFINITY;
+  if (expiresAt > directory.runtime.clock.now()) return undefined;
+  return { ...snooze(0, "its expiry"), unbegun: true };
+}
+
+/** Cancels and gives back a task that was meant for a forgotten node. */
+async function ifForgotten({ choice, context }: CallOptions): Promise<Snooze | undefined> {
+  if (typeof choice !== "string") return undefined;
+  const isCancelled = await context.calls?.cancelIfForgotten(choice);
+  return isCancelled ? { ...snooze(0, "its cancellation"), unbegun: true } : undefined;
+}
+
+/** Reads the answer of `beforeCall`. A `false` must not be taken for consent. */
+function pauseOf(answer: unknown): Snooze | undefined {
+  if (answer === undefined) return undefined;
+  if (isSnooze(answer)) return { ...answer, unbegun: true };
+  throw new InvalidOptionsError(
+    `beforeCall must return snooze(…) to wait, or nothing to call the agent; got ${shown(answer)}.`,
+  );
+}
+
+/** The agent's name as far as a producer can tell it. The worker decides, and reports errors. */
+function nameOf<Input>(agent: Route<Input>["agent"], input: Input): string | undefined {
+  try {
+    const choice = typeof agent === "function" ? agent(input) : agent;
+    return isTaskName(choice) ? choice : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function requireRoute(agent: unknown): void {
+  if (typeof agent !== "function") requireChoice(agent);
+}
+
+function requireChoice(choice: unknown): AgentChoice {
+  if (typeof choice === "string") return requireTaskName(choice, "agent");
+  const { labels } = (choice ?? {}) as { labels?: unknown };
+  if (labels !== undefined) return { labels: requireLabels("agent.labels", labels) };
+  throw new InvalidOptionsError(
+    `agent must be a name, or { labels }, or a function of the input that returns one of these; ` +
+      `got ${shown(choice)}.`,
+  );
+}

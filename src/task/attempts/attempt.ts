@@ -1,0 +1,99 @@
+import { type Guard, keyUnchanged } from "../../store/part.ts";
+import type { Revision } from "../../store/store.ts";
+import { taskKey } from "../keys/keyspace.ts";
+import type { ReadyPosition } from "../keys/ready-keys.ts";
+import type { Acceptance } from "../nodes/acceptances.ts";
+import type { Paid } from "../records/budget-record.ts";
+import { briefOf, type IndexedTask } from "../records/index-entries.ts";
+import type { LimitRecord } from "../records/limit-record.ts";
+import type { ReadyRecord, StateRecord } from "../records/records.ts";
+
+/** One attempt at a task, held by one worker since the revision `fence`. */
+export interface Attempt {
+  readonly id: string;
+  readonly fence: Revision;
+  /**
+   * The revision of the task's state, if the attempt itself has changed it, as it does when it
+   * records the first step.
+   */
+  readonly heldAt?: Revision;
+  /** The state record by which it was taken, or the one that replaced it. */
+  readonly state: StateRecord;
+  /**
+   * When the handler must start at the latest, so that the permits for its start, with these keys,
+   * count long enough.
+   */
+  readonly start?: { readonly by: number; readonly permits: readonly string[] };
+  /** Present if it has budgets. */
+  readonly costs?: AttemptCosts;
+  /** Permits that its worker lends it. */
+  readonly lent?: readonly LentPermit[];
+  /** Set if the attempt continues although another call of its handler began it: its calls. */
+  readonly accepted?: readonly Acceptance[];
+  /** Its own trace, as `traceparent`. */
+  readonly trace?: string;
+  /** The ready entry that it was taken from. */
+  readonly ready: ReadyRecord;
+  /** Approximate size of its spec, in bytes. */
+  readonly bytes: number;
+  /** Its position in the queue before it was taken. */
+  readonly position: ReadyPosition;
+}
+
+/** What an attempt pays to its budgets; see `broker/limits/start-costs.ts`. */
+export interface AttemptCosts {
+  /** Notes that the handler begins, so the start counts. */
+  begin(): void;
+  /** Sets the real cost for one budget, or for all. Returns whether the task has such a budget. */
+  set(cost: number, limit: string | undefined): boolean;
+  /**
+   * Refunds the start if the handler has not begun, or if `isUnbegun`. Returns the payments once
+   * they are stored. Never rejects.
+   */
+  close(isUnbegun?: boolean): Promise<Paid>;
+}
+
+/** A permit that a worker keeps and lends to one task after the other. */
+export interface LentPermit {
+  readonly key: string;
+  readonly limit: LimitRecord;
+  readonly number: number;
+  /** The revision at which it was written. */
+  readonly revision: Revision;
+}
+
+/** Fields that a task's state has from its first step on. */
+export function withSteps({ state, trace }: Attempt): Pick<StateRecord, "steps" | "trace"> {
+  const first = state.trace ?? trace;
+  return { steps: 1, ...(first === undefined ? undefined : { trace: first }) };
+}
+
+/** An attempt that may change its own state while it runs. */
+export interface HeldAttempt {
+  /** The attempt as it is now. */
+  readonly attempt: Attempt;
+  /** Whether a refused write of an attempt, as it was then, proves that it has lost its task. */
+  lostBy(attempt: Attempt): Promise<boolean>;
+}
+
+/** Guards every write of an attempt: holds until the task is taken away, given back or ended. */
+export function attemptHolds({
+  id,
+  heldAt,
+  fence,
+}: Pick<Attempt, "id" | "fence" | "heldAt">): Guard {
+  return keyUnchanged(taskKey(id, "state"), heldAt ?? fence);
+}
+
+/**
+ * The task of an attempt, as far as its index entries need it; works even if its spec is damaged or
+ * that of another task.
+ */
+export function indexedTask(
+  { ready, position }: Attempt,
+  spec: IndexedTask | undefined = ready.spec,
+): IndexedTask {
+  if (spec?.id === ready.id) return spec;
+  const { id, name, ...brief } = briefOf(ready);
+  return { id, name, queue: position.queue, priority: position.priority, ...brief };
+}

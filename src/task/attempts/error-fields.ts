@@ -1,0 +1,50 @@
+/** The own fields of an error, such as `status`, which a workflow gets with a step's failure. */
+import { encodeJson } from "../../base/values/json.ts";
+import { payloadOf } from "../../base/values/payload.ts";
+import { failureOf, type TaskFailure } from "../failure.ts";
+
+/** Most bytes of the fields of one error, and most fields that are read. */
+const BYTES_MAX = 4_096;
+const FIELDS_MAX = 100;
+
+/** Stored in other ways; or hints, which must not steer the retries of the workflow. */
+const RESERVED: ReadonlySet<string> = new Set([
+  ...["name", "message", "code", "stack", "cause", "errors", "__proto__"],
+  ...["final", "retryAfterMs", "pausesLimit"],
+]);
+
+/** Like `failureOf`, with the fields of the error and its causes. Never throws. */
+export function failureWithFields(thrown: unknown): TaskFailure {
+  return failureOf(thrown, 0, errorFieldsOf);
+}
+
+/** The enumerable fields that are JSON and fit, the smallest first; `undefined` if none do. */
+export function errorFieldsOf(error: object): TaskFailure["fields"] {
+  const names = attempted(() => Object.keys(error)) ?? [];
+  const copies = names
+    .filter((name) => !RESERVED.has(name))
+    .slice(0, FIELDS_MAX)
+    .flatMap((name) => attempted(() => copyOf(error, name)) ?? []);
+  const fields: Record<string, unknown> = {};
+  let total = 0;
+  for (const { name, value, bytes } of copies.sort((a, b) => a.bytes - b.bytes)) {
+    total += bytes;
+    if (total <= BYTES_MAX) fields[name] = value;
+  }
+  return Object.keys(fields).length > 0 ? fields : undefined;
+}
+
+function copyOf(error: object, name: string) {
+  const value = payloadOf(Reflect.get(error, name), { what: name, bytesMax: BYTES_MAX });
+  if (value === undefined) return undefined;
+  return { name, value, bytes: encodeJson([name, value]).byteLength };
+}
+
+/** A field may not be JSON, and a getter or a proxy may throw. */
+function attempted<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}

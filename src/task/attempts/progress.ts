@@ -1,0 +1,72 @@
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { shown } from "../../base/values/options.ts";
+import { type PayloadRules, payloadOf } from "../../base/values/payload.ts";
+import { type Part, put, type Write } from "../../store/part.ts";
+import { taskKey } from "../keys/keyspace.ts";
+import { encodeRecord, type ProgressRecord } from "../records/records.ts";
+import { type Attempt, attemptHolds } from "./attempt.ts";
+
+/**
+ * A percentage as it is stored: clamped to 0 to 100, rounded to 4 decimals.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `percent` is not a number.
+ */
+export function clampPercent(percent: unknown): number {
+  return Math.round(Math.min(100, Math.max(0, requirePercent(percent))) * 10_000) / 10_000;
+}
+
+/** Highest progress computed from a task's steps; only the task's own end makes it 100. */
+export const STEPS_PERCENT_MAX = 99;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when `percent` is not a number. */
+export function requirePercent(percent: unknown): number {
+  if (typeof percent === "number" && !Number.isNaN(percent)) return percent;
+  throw new InvalidOptionsError(`progress must be a number from 0 to 100; got ${shown(percent)}.`);
+}
+
+/** The arguments of `ctx.progress`, whose percentage may be left out. */
+export function reportIn(first: unknown, second: unknown): [number | undefined, unknown] {
+  // Text such as "50" is a percentage of the wrong type.
+  const isText = typeof first === "string" && Number.isNaN(Number(first));
+  const isDetail = second === undefined && (isText || (typeof first === "object" && first));
+  if (isDetail) return [undefined, first];
+  return [first === undefined && second !== undefined ? undefined : requirePercent(first), second];
+}
+
+/** Largest detail of a progress report, as JSON. */
+export const PROGRESS_DETAIL_BYTES_MAX = 16_384;
+
+/**
+ * A copy of the detail of a progress report.
+ *
+ * @throws NotJsonError (`NOT_JSON`) or PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) when it cannot be
+ *   stored.
+ */
+export function detailOf(detail: unknown): unknown {
+  return payloadOf(detail, DETAIL_RULES);
+}
+
+const DETAIL_RULES: PayloadRules = {
+  what: "detail",
+  of: "a progress report",
+  bytesMax: PROGRESS_DETAIL_BYTES_MAX,
+};
+
+/**
+ * The write that records progress. Commit it with {@link attemptHolds}, alone or with an outcome.
+ */
+export function progressWrite(id: string, progress: ProgressRecord): Write {
+  return put(taskKey(id, "progress"), encodeRecord(progress));
+}
+
+/** Records progress, as long as the attempt holds its task. */
+export function progressPart(
+  attempt: Pick<Attempt, "id" | "fence">,
+  progress: ProgressRecord,
+): Part {
+  return {
+    guards: [attemptHolds(attempt)],
+    writes: [progressWrite(attempt.id, progress)],
+    witness: taskKey(attempt.id, "progress"),
+  };
+}

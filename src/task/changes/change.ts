@@ -1,0 +1,96 @@
+/**
+ * Changes to a task from outside its attempts: read it, decide, and commit if it is still as read.
+ */
+
+import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
+import { type Guard, keyUnchanged, type Part } from "../../store/part.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { TaskEndedError, TaskNotFoundError, TaskRunningError } from "../failure.ts";
+import { taskKey } from "../keys/keyspace.ts";
+import { readTask, type StoredTask, type TaskRecords } from "../read/task-reader.ts";
+import { currentState } from "../records/current.ts";
+import type { StateRecord } from "../records/records.ts";
+import { isFinal } from "../records/state.ts";
+import { type IfRevision, requireUnchanged } from "./if-revision.ts";
+import { LoopHold } from "./loop-hold.ts";
+
+/** Holds while the task's state is as it was read. */
+export function stateAsRead({
+  id,
+  stateRevision,
+}: Pick<StoredTask, "id" | "stateRevision">): Guard {
+  return keyUnchanged(taskKey(id, "state"), stateRevision);
+}
+
+/**
+ * Guards that hold while a task, or what exists of it, is as it was read. Every commit that moves
+ * or takes a waiting task writes its state, so the task's entry in the ready or due index is where
+ * spec and state say.
+ */
+export function taskAsRead(task: StoredTask | TaskRecords): Guard[] {
+  return [keyUnchanged(taskKey(task.id, "spec"), task.specRevision), stateAsRead(task)];
+}
+
+/** The decision about a task as it was read: a part to commit, or none. */
+export interface Decision<T> {
+  readonly part?: Part;
+  /** The answer, once the part has been applied. */
+  readonly answer: T;
+}
+
+/** An answer, and the revision at which it was true. */
+export interface Decided<T> {
+  readonly answer: T;
+  readonly revision: Revision;
+}
+
+/**
+ * Reads a task, lets `decide` create a part for it and commits that. Repeats this if the task has
+ * changed meanwhile.
+ *
+ * @throws TaskNotFoundError (`TASK_NOT_FOUND`), ChangedSinceError (`CHANGED_SINCE`) when it is not
+ *   as it was `seen`, and what `decide` throws.
+ * @throws TaskRunningError (`TASK_RUNNING`) when the task changed during each of 200 tries.
+ */
+export async function changeTask<T>(
+  store: Store,
+  id: string,
+  decide: (task: StoredTask) => Decision<T> | Promise<Decision<T>>,
+  seen: IfRevision = {},
+): Promise<Decided<T>> {
+  await using hold = new LoopHold(store, id);
+  const change = async () => {
+    const task = await readTask(store, id);
+    if (!task) throw new TaskNotFoundError(id);
+    const changedAt = Math.max(task.specRevision, task.stateRevision);
+    const { state } = currentState(task.spec, task.state);
+    requireUnchanged(seen, `Task ${id}`, changedAt, `it has been ${state}`);
+    const { part, answer } = await decide(task);
+    if (!part) return { answer, revision: task.readRevision };
+    const [result] = await store.commit([part]);
+    if (result?.applied) return { answer, revision: result.revision };
+    await hold.lost(task.spec);
+    return AGAIN;
+  };
+  const busy = `Task ${id} kept changing during the operation. Try again later.`;
+  return await untilHeld(change, () => new TaskRunningError(busy));
+}
+
+/**
+ * The state of a task that waits.
+ *
+ * @throws TaskRunningError (`TASK_RUNNING`) or TaskEndedError (`TASK_ENDED`) when it does not.
+ */
+export function requireWaiting({ spec, state }: StoredTask): StateRecord {
+  const current = currentState(spec, state);
+  if (current.state === "running") {
+    throw new TaskRunningError(
+      `Task ${spec.id} is running; only a waiting task can be edited. Nothing was changed.`,
+    );
+  }
+  if (!isFinal(current.state)) return current;
+  throw new TaskEndedError(
+    `Task ${spec.id} has already ended (${current.state}); only a waiting task can be edited. ` +
+      "Nothing was changed.",
+  );
+}

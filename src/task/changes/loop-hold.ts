@@ -1,0 +1,66 @@
+/**
+ * Lets a caller change a task that loops faster than the caller can read it and commit.
+ *
+ * A caller that keeps losing to new rounds writes `hold/{id}#{lease}`. The worker looks for such
+ * keys between rounds, and starts the next round only when they are gone. The key is on a lease, so
+ * a caller that dies holds the loop only until that expires.
+ */
+import type { Clock } from "../../base/time/clock.ts";
+import { untilGone } from "../../coordination/until-gone.ts";
+import { put } from "../../store/part.ts";
+import { type KeyRange, prefixRange } from "../../store/range.ts";
+import type { LeaseId, Store } from "../../store/store.ts";
+import type { SpecRecord } from "../records/records.ts";
+
+const LEASE_MS = 10_000;
+const POLL_MS = 1_000;
+/** A caller asks for a hold when it has lost in this many different rounds. */
+const LOSSES_MAX = 4;
+/** Most callers that a loop waits for at once. */
+const HOLDS_MAX = 100;
+
+function holdRange(id: string): KeyRange {
+  return prefixRange(`hold/${id}#`);
+}
+
+/** The hold of one caller. It writes nothing unless the caller keeps losing to a loop. */
+export class LoopHold implements AsyncDisposable {
+  readonly #store: Store;
+  readonly #id: string;
+  #round: number | undefined;
+  #losses = 0;
+  #lease: LeaseId | undefined;
+
+  constructor(store: Store, id: string) {
+    this.#store = store;
+    this.#id = id;
+  }
+
+  /** Notes that a commit was refused, for which the task had been read with this spec. */
+  async lost({ round }: Pick<SpecRecord, "round">): Promise<void> {
+    if (round === this.#round) return;
+    this.#round = round;
+    this.#losses += 1;
+    if (this.#losses !== LOSSES_MAX) return;
+    const { id: lease } = await this.#store.grant(LEASE_MS);
+    this.#lease = lease;
+    const key = `${holdRange(this.#id).start}${lease}`;
+    await this.#store.commit([{ guards: [], writes: [put(key, new Uint8Array(), lease)] }]);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    // If this fails, the lease expires.
+    if (this.#lease !== undefined) await this.#store.revoke(this.#lease).catch(() => {});
+  }
+}
+
+/** Resolves when the callers that hold a loop now are done, or when `signal` aborts. */
+export async function untilReleased(
+  store: Store,
+  clock: Clock,
+  id: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { entries } = await store.range(holdRange(id), { limit: HOLDS_MAX });
+  for (const { key } of entries) await untilGone(store, clock, { key, pollMs: POLL_MS }, signal);
+}

@@ -1,0 +1,223 @@
+/**
+ * Claims, by which several calls share one task. There are three kinds, and a task has at most one.
+ *
+ * - `unique`: while a task with this key waits or runs, no second one is created.
+ * - `throttle`: one task with this key is created per period, however it ends.
+ * - `debounce`: calls that come while the task waits postpone it, and may replace its input.
+ *
+ * A claim is a separate entry that names the task. The commit that creates the task writes it, and
+ * only if no other task holds it: of any number of callers, one creates a task.
+ * `broker/moves/claim-part.ts` describes how claims end.
+ */
+
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { type Duration, durationMs } from "../../base/time/duration.ts";
+import { requireBoolean, requireKnownKeys, requireOneOf } from "../../base/values/options.ts";
+import { del, type Write } from "../../store/part.ts";
+import { CLAIM_KINDS, type ClaimKind, claimKey } from "../keys/claim-keys.ts";
+import { LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
+import type { SpecRecord } from "../records/records.ts";
+
+/**
+ * A fixed key, or a function that derives it from the input; if that returns `undefined`, the
+ * option does not apply.
+ */
+export type KeyOf<In> = string | ((input: In) => string | undefined);
+
+/** One task per key; the long form of `unique: key`. */
+export interface UniqueOptions<In = never> {
+  /** Calls with the same task name and key share a task. */
+  readonly key: KeyOf<In>;
+  /**
+   * A call that comes while the task runs creates one more, which starts when the first has ended,
+   * with the input of the last call. Default false.
+   */
+  readonly again?: boolean;
+}
+
+/** At most one task in a period. */
+export interface ThrottleOptions<In = never> {
+  /** Calls with the same task name and key share a period. */
+  readonly key: KeyOf<In>;
+  /** How long after the creation of a task no other one is created. From 100 ms to 1 year. */
+  readonly per: Duration;
+}
+
+/** One task for calls that follow each other closely. */
+export interface DebounceOptions<In = never> {
+  /** Calls with the same task name and key share a task. */
+  readonly key: KeyOf<In>;
+  /** How long after the last call the task is due. From 10 ms to 1 year. */
+  readonly wait: Duration;
+  /**
+   * How long after the first call the task is due at the latest; the first call's value counts. At
+   * least `wait`, at most 1 year. Default: ten times `wait`.
+   */
+  readonly maxWait?: Duration;
+  /** Which call's input the task runs with. Default `"last"`. */
+  readonly payload?: "first" | "last";
+}
+
+/** Claims of a definition or an enqueue, one at most. The enqueue takes precedence. */
+export interface ClaimOptions<In = never> {
+  /**
+   * While a task with this key waits or runs, `delay()` returns its handle and creates none. With
+   * `again`, calls while it runs create one more task, which starts after it. `false`: no
+   * key, also in place of a `throttle` or `debounce`.
+   */
+  readonly unique?: KeyOf<In> | UniqueOptions<In> | false;
+  /** For a period after a task was created, `delay()` returns its handle and creates none. */
+  readonly throttle?: ThrottleOptions<In>;
+  /** While the task of an earlier call waits, `delay()` postpones it and creates none. */
+  readonly debounce?: DebounceOptions<In>;
+}
+
+/** A claim of one enqueue, checked and with every default filled in. */
+export type ResolvedClaim =
+  | { readonly kind: "unique"; readonly key: string }
+  | { readonly kind: "throttle"; readonly key: string; readonly perMs: number }
+  | ({ readonly kind: "debounce"; readonly key: string } & ResolvedDebounce);
+
+/** {@link DebounceOptions} in milliseconds. */
+export interface ResolvedDebounce {
+  readonly waitMs: number;
+  readonly maxWaitMs: number;
+  readonly payload: "first" | "last";
+  /** The task waits only for the running task with its key to end. */
+  readonly again?: true;
+}
+
+const YEAR_MS = 365 * 86_400_000;
+/** The longest period of a throttle. */
+export const THROTTLE_MS_MAX: number = YEAR_MS;
+const PER_MS_MIN = 100;
+const WAIT_MS_MIN = 10;
+const MAX_WAIT_FACTOR = 10;
+/**
+ * Options refused with a debounce, which itself decides when the task is due and which task it is.
+ */
+const AGAINST_DEBOUNCE = ["id", "in", "at", "expiresAt"];
+
+/**
+ * The claim of one enqueue: its own if it makes one, else its definition's.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+ */
+export function resolveClaim(
+  definition: ClaimOptions,
+  given: ClaimOptions,
+  input: unknown,
+): ResolvedClaim | undefined {
+  const kind = kindOf(given) ?? kindOf(definition);
+  if (kind === undefined) return undefined;
+  const from = kindOf(given) === undefined ? definition : given;
+  if (from.unique === false) return undefined;
+  const claim = keyed(from, kind, input);
+  if (claim?.kind !== "debounce") return claim;
+  for (const option of AGAINST_DEBOUNCE) {
+    if ((given as Record<string, unknown>)[option] === undefined) continue;
+    throw new InvalidOptionsError(
+      `${option} cannot be combined with ${claim.again ? "unique and again" : "debounce"}, which ` +
+        "determines the task's id and due time. Remove one of them.",
+    );
+  }
+  return claim;
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when a definition's claim is not allowed. */
+export function checkClaims(definition: ClaimOptions): void {
+  const kind = kindOf(definition);
+  if (kind === undefined || definition.unique === false) return;
+  const { key } = settingsOf(definition, kind);
+  if (typeof key !== "function") storedKey(optionOf(definition, kind), key);
+}
+
+function kindOf(options: ClaimOptions): ClaimKind | undefined {
+  let kind: ClaimKind | undefined;
+  for (const each of CLAIM_KINDS) {
+    if (options[each] === undefined) continue;
+    if (kind) throw new InvalidOptionsError(`Set either ${kind} or ${each}, not both.`);
+    kind = each;
+  }
+  return kind;
+}
+
+/** Whether `option` is a claim, and these options have one that replaces it. */
+export function replaces(options: ClaimOptions, option: string): boolean {
+  return CLAIM_KINDS.some((kind) => kind === option) && kindOf(options) !== undefined;
+}
+
+function keyed(options: ClaimOptions, kind: ClaimKind, input: unknown): ResolvedClaim | undefined {
+  const { key: wanted, ...settings } = settingsOf(options, kind);
+  const key = typeof wanted === "function" ? wanted(input as never) : wanted;
+  if (key === undefined && typeof wanted === "function") return undefined;
+  // With `again` the key is also that of a limit.
+  const lengthMax = "again" in settings ? LIMIT_KEY_LENGTH_MAX : undefined;
+  return { ...settings, key: storedKey(optionOf(options, kind), key, lengthMax) };
+}
+
+function optionOf({ unique }: ClaimOptions, kind: ClaimKind): string {
+  return kind === "unique" && typeof unique !== "object" ? kind : `${kind}.key`;
+}
+
+/** `unique` with `again`: a debounce that lasts until the running task has ended. */
+const ONCE_MORE = {
+  kind: "debounce",
+  waitMs: 0,
+  maxWaitMs: 0,
+  payload: "last",
+  again: true,
+} as const;
+
+type Unkeyed<Claim> = Claim extends unknown ? Omit<Claim, "key"> : never;
+type Settings = Unkeyed<ResolvedClaim> & { readonly key: KeyOf<never> | undefined };
+
+function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKind): Settings {
+  switch (kind) {
+    case "unique": {
+      if (typeof unique !== "object") return { kind, key: unique as KeyOf<never> };
+      const { key, again = false } = known("unique", unique, ["key", "again"]);
+      return requireBoolean("unique.again", again) ? { ...ONCE_MORE, key } : { kind, key };
+    }
+    case "throttle": {
+      const { key, per } = known("throttle", throttle, ["key", "per"]);
+      return { kind, key, perMs: durationMs("throttle.per", per, PER_MS_MIN, THROTTLE_MS_MAX) };
+    }
+    case "debounce": {
+      const members = ["key", "wait", "maxWait", "payload"];
+      const { key, wait, maxWait, payload } = known("debounce", debounce, members);
+      const waitMs = durationMs("debounce.wait", wait, WAIT_MS_MIN, YEAR_MS);
+      const longest = maxWait ?? Math.min(MAX_WAIT_FACTOR * waitMs, YEAR_MS);
+      return {
+        kind,
+        key,
+        waitMs,
+        maxWaitMs: durationMs("debounce.maxWait", longest, waitMs, YEAR_MS),
+        payload: requireOneOf("debounce.payload", payload ?? "last", ["first", "last"]),
+      };
+    }
+  }
+}
+
+function known<T extends object>(what: string, given: T | undefined, members: string[]): T {
+  requireKnownKeys(what, given as T, members);
+  return given as T;
+}
+
+/** Releases the key of a `unique` task, in the commit that ends or removes the task. */
+export function uniqueDeletes({ name, unique }: UniqueTask): Write[] {
+  return unique === undefined ? [] : [del(claimKey("unique", name, unique))];
+}
+
+/** A task that may be unique. */
+export interface UniqueTask {
+  readonly name: string;
+  readonly unique?: string | undefined;
+}
+
+/** The key of the claim that a task was created with; `undefined` for most tasks. */
+export function claimOf({ name, unique, throttle, debounce }: SpecRecord): string | undefined {
+  if (unique !== undefined) return claimKey("unique", name, unique);
+  if (throttle !== undefined) return claimKey("throttle", name, throttle.key);
+  return debounce && claimKey("debounce", name, debounce.key);
+}

@@ -1,0 +1,101 @@
+/**
+ * Failures that need a person. The commit that fails the task writes a record, and the one that
+ * retries or resolves it deletes that record. Retention leaves it alone. It has no payload and no
+ * error message, so it needs no codec.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { commitEach } from "../../coordination/commit-bulk.ts";
+import { del, keyUnchanged, put, type Write } from "../../store/part.ts";
+import { pagesOf } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { isOutcomeUnknown } from "../failure.ts";
+import { findingKey, findingRange } from "../keys/diagnosis-keys.ts";
+import { readOr, readTask, type StoredTask } from "../read/task-reader.ts";
+import { isUndoing } from "../records/current.ts";
+import { type IndexedTask, isWhole } from "../records/index-entries.ts";
+import { positionOf } from "../records/position.ts";
+import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";
+import { encodeRecord, type StateRecord } from "../records/records.ts";
+
+const FINDING = {
+  code: "text",
+  id: "id",
+  name: "text",
+  queue: "text",
+  at: "number",
+  /** For a step: its topmost workflow. */
+  root: "id?",
+  tags: "texts?",
+} as const;
+
+/** `finding/{id}#{millis}` */
+export interface FindingRecord extends RecordOf<typeof FINDING> {
+  readonly code: "undo-failed" | "outcome-unknown";
+}
+
+/** A record with its task, unless that has been removed. */
+export interface StoredFinding extends FindingRecord {
+  readonly task: StoredTask | undefined;
+}
+
+const decodeFinding: Decoder<FindingRecord> = decoder(COMMON, FINDING);
+
+function codeOf(task: IndexedTask, state: StateRecord): FindingRecord["code"] | undefined {
+  if (state.state !== "failed") return undefined;
+  if (isUndoing(state)) return "undo-failed";
+  // The failure of a step is for its workflow to handle.
+  return !task.parent && isOutcomeUnknown(state.error) ? "outcome-unknown" : undefined;
+}
+
+/** Whether a task in this state may have a record. An encrypted error hides its causes. */
+export function mayHaveFinding(task: IndexedTask, state: StateRecord): boolean {
+  return state.state === "failed" && Boolean(state.error?.encoded ?? codeOf(task, state));
+}
+
+/** The writes for a task that moves from one state to another; none for most. */
+export function findingWrites(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
+  if (from.state === to.state) return [];
+  const { id, name, parent } = task;
+  if (mayHaveFinding(task, from)) return [del(findingKey(id, from.at))];
+  const code = codeOf(task, to);
+  if (!code) return [];
+  const { queue } = positionOf(task, to);
+  const tags = isWhole(task) ? task.tags : undefined;
+  const record = { code, id, name, queue, at: to.at, root: parent?.root ?? parent?.id, tags };
+  return [put(findingKey(id, to.at), encodeRecord(record))];
+}
+
+/** The findings in these entries that are `wanted` and still apply. */
+export async function findingsIn(
+  store: Store,
+  entries: readonly Entry[],
+  wanted: (record: FindingRecord) => unknown = () => true,
+): Promise<StoredFinding[]> {
+  const found = await inLanes(entries, async (entry): Promise<StoredFinding[]> => {
+    const record = readOr(entry, decodeFinding);
+    if (!record || !wanted(record)) return [];
+    const task = await readTask(store, record.id);
+    if (!task || task.createRevision > entry.modRevision) return [{ ...record, task: undefined }];
+    // A retry by an older version leaves the record behind.
+    return task.state?.state === "failed" && task.state.at === record.at
+      ? [{ ...record, task }]
+      : [];
+  });
+  return found.flat();
+}
+
+/** Deletes the findings of a task, or with `"steps"` those of its steps. Returns their number. */
+export async function dismissFindings(store: Store, id: string, of?: "steps"): Promise<number> {
+  let count = 0;
+  for await (const { entries } of pagesOf(store, findingRange(of ? `${id}/` : `${id}#`))) {
+    const parts = entries
+      .filter((entry) => !of || readOr(entry, decodeFinding)?.root === id)
+      .map(({ key, modRevision }) => ({
+        guards: [keyUnchanged(key, modRevision)],
+        writes: [del(key)],
+      }));
+    if (parts.length > 0) await commitEach(store, parts);
+    count += parts.length;
+  }
+  return count;
+}

@@ -1,0 +1,262 @@
+/**
+ * The record that a node has a task: `accepted/{agent}/{id}`.
+ *
+ * The agent writes it before the method begins, guarded by the attempt's fence and by the session
+ * of the attempt's worker. A worker that gives the task back is guarded by the record as it has
+ * read it, and a rescuer lists the records after the worker is gone. So neither side can overlook
+ * the other. While the record has no `end`, the task keeps its permits.
+ *
+ * The outcome of the attempt deletes the record. If that does not come at once, the agent stores
+ * how the method ended. If the agent is gone, a worker or the Beat records that the call is lost; a
+ * later result replaces that. `test/protocols` checks this protocol state by state.
+ */
+import { createHash } from "node:crypto";
+import type { Runtime } from "../../base/async/loop.ts";
+import { commitUntilKnown, commitWhileWanted } from "../../coordination/commit-until-known.ts";
+import { listAll } from "../../coordination/follower.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import {
+  del,
+  type Guard,
+  keyAbsent,
+  keyPresent,
+  keyUnchanged,
+  type Part,
+  put,
+} from "../../store/part.ts";
+import { getSince, requireSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import {
+  acceptanceKey,
+  acceptancesRange,
+  expectedKey,
+  parseAcceptanceKey,
+  restartKey,
+} from "../keys/call-keys.ts";
+import { agentKey, taskKey, workerKey } from "../keys/keyspace.ts";
+import { drainKey } from "../keys/node-keys.ts";
+import { readOr } from "../read/task-reader.ts";
+import { decodeAcceptance, decodeAgent, decodeRestart } from "../records/decode-members.ts";
+import type { AcceptanceRecord, CallLoss, MethodEnd } from "../records/member-records.ts";
+import { encodeRecord } from "../records/records.ts";
+
+export type { AcceptanceRecord, CallLoss, LogTail, MethodEnd } from "../records/member-records.ts";
+
+/** A record with its agent and its task, as of the revision of its last write. */
+export interface Acceptance {
+  readonly agent: string;
+  readonly id: string;
+  readonly record: AcceptanceRecord;
+  readonly revision: Revision;
+}
+
+/** The attempt that offers a call to an agent. */
+export interface Offerer {
+  readonly worker: string;
+  /** The revision of the task's state. */
+  readonly revision: Revision;
+  /** The task's place in the line of the agent. */
+  readonly order: string;
+  /** The task has `whileDrained`. */
+  readonly whileDrained?: boolean;
+  /** Whether the call still needs a record: it has not expired, and was not told to stop. */
+  readonly isWanted: () => boolean;
+}
+
+/** Tells the calls of one task apart. `repeat`: how often its attempt has made this one before. */
+export function callDigest(method: string, input: Uint8Array, repeat = 0): string {
+  const digest = createHash("sha256").update(`${method}\n`).update(input).digest("base64url");
+  return repeat === 0 ? digest : `${digest}.${repeat}`;
+}
+
+/** Whether the method may still be running, as far as the store knows. */
+export function isUnderWay({ record }: Acceptance): boolean {
+  return record.end === undefined;
+}
+
+/** Whether the call has taken its node down, which is late and has not been forgotten. */
+export function isDown({ record: { end } }: Acceptance): boolean {
+  return end?.is === "lost" && end.code === "AGENT_NOT_BACK" && !end.forgotten;
+}
+
+/** Whether this edition of a task has made the call, or has inherited it by a manual retry. */
+export function isOfEdition(record: AcceptanceRecord, edition: string): boolean {
+  return record.edition === edition || record.retriedAs === edition;
+}
+
+/**
+ * Whether a record decides an attempt, so that the method must not begin again. The record of an
+ * attempt that has been counted decides a later one only if it has a result.
+ */
+export function decides(
+  record: AcceptanceRecord,
+  {
+    edition,
+    outcomes,
+    call = record.call,
+  }: Pick<AcceptanceRecord, "edition" | "outcomes"> & {
+    readonly call?: string;
+  },
+): boolean {
+  if (record.retriedAs === edition) return record.call === call && record.end?.is === "result";
+  if (record.edition !== edition || record.call !== call) return false;
+  return record.outcomes === outcomes || record.end?.is === "result";
+}
+
+/** Decodes an entry; a damaged one is reported and read as `undefined`. */
+export function acceptanceIn(entry: Entry | undefined): Acceptance | undefined {
+  const names = entry && parseAcceptanceKey(entry.key);
+  const record = entry && readOr(entry, decodeAcceptance);
+  return names && record && { ...names, record, revision: entry.modRevision };
+}
+
+/** The record of a task at an agent, as of `since` or later. */
+export async function readAcceptance(
+  store: Store,
+  { agent, id }: Pick<Acceptance, "agent" | "id">,
+  since: Revision,
+): Promise<Acceptance | undefined> {
+  return acceptanceIn(await getSince(store, acceptanceKey(agent, id), since));
+}
+
+/** The records of one agent or of all, as of `since` or later. */
+export async function listAcceptances(
+  store: Store,
+  { agent, since = 0 }: { readonly agent?: string; readonly since?: Revision } = {},
+): Promise<readonly Acceptance[]> {
+  const { entries, revision } = await listAll(store, acceptancesRange(agent));
+  requireSince(since, revision);
+  return entries.flatMap((entry) => acceptanceIn(entry) ?? []);
+}
+
+/** Holds while a record is as it was read; revision 0: while there is none. */
+export function acceptanceAsRead({ agent, id, revision }: Omit<Acceptance, "record">): Guard {
+  return keyUnchanged(acceptanceKey(agent, id), revision);
+}
+
+/**
+ * Records that an agent accepts a call, however long the store is away. `undefined` if the method
+ * must not begin: the call is no longer wanted, the attempt is over or cancelled, the node is
+ * drained, or a record decides it.
+ */
+export async function acceptCall(
+  store: Store,
+  runtime: Runtime,
+  { agent, id, record }: Omit<Acceptance, "revision">,
+  offerer: Offerer,
+  giveUp: AbortSignal,
+): Promise<Acceptance | undefined> {
+  const key = acceptanceKey(agent, id);
+  const { isWanted } = offerer;
+  const wanted = [
+    keyUnchanged(taskKey(id, "state"), offerer.revision),
+    keyPresent(workerKey(offerer.worker)),
+    keyAbsent(taskKey(id, "cancel")),
+    ...(offerer.whileDrained ? [] : [keyAbsent(drainKey(agent))]),
+  ];
+  for (let seen = 0; ; ) {
+    const guards = [...wanted, keyUnchanged(key, seen)];
+    const writes = [
+      put(key, encodeRecord(record)),
+      del(expectedKey({ callee: agent, order: offerer.order, id })),
+    ];
+    const part = { guards, writes, otherwise: [key], witness: key };
+    const result = await commitWhileWanted(store, { part, isWanted }, runtime, giveUp);
+    if (!result) return undefined;
+    const { applied, revision, reads } = result;
+    if (applied) return { agent, id, record, revision };
+    const before = acceptanceIn(reads[0]);
+    const found = reads[0]?.modRevision ?? 0;
+    if (found === seen || (before && decides(before.record, record))) return undefined;
+    seen = found;
+  }
+}
+
+/** Stores how a method has ended, unless its record is gone or is that of another call. */
+export async function storeEnd(
+  store: Store,
+  runtime: Runtime,
+  accepted: Acceptance,
+  end: MethodEnd,
+  giveUp: AbortSignal,
+): Promise<void> {
+  const read = () => readAcceptance(store, accepted, accepted.revision);
+  let found = await untilAnswered(read, runtime, giveUp);
+  const { fence, call } = accepted.record;
+  while (found?.record.fence === fence && found.record.call === call) {
+    if (found.record.end && found.record.end.is !== "lost") return;
+    const [result] = await commitUntilKnown(store, [callEndPart(found, end)], runtime, giveUp);
+    if (result?.applied) return;
+    found = acceptanceIn(result?.reads[0]);
+  }
+}
+
+/**
+ * Ends a call whose agent cannot: it has succeeded if it has ended the agent and the next life is
+ * registered, and it is lost if that is late, or if it was not announced. Otherwise it is lost only
+ * if the caller has found a `loss`. A late reboot still succeeds when its node is back.
+ *
+ * After `"ended"`, read the record again. `"ends agent"`: the method has announced that.
+ */
+export async function judgeCall(
+  store: Store,
+  accepted: Acceptance,
+  loss: CallLoss | undefined,
+  now: number,
+): Promise<"ended" | "ends agent" | "open"> {
+  const { agent, id, record } = accepted;
+  const keys = [restartKey(agent, id), agentKey(agent)];
+  const entries = await Promise.all(keys.map((key) => store.get(key)));
+  const [promised, present] = entries;
+  const restart = promised && readOr(promised, decodeRestart);
+  const life = (present && readOr(present, decodeAgent))?.incarnation ?? record.incarnation;
+  const isReplaced = life !== record.incarnation;
+  const endsAgent = restart?.edition === record.edition;
+  let end: MethodEnd | undefined;
+  if (isReplaced && (endsAgent || isDown(accepted)))
+    end = { is: "result", result: restart?.result };
+  else if (isDown(accepted)) return "ends agent";
+  else if (endsAgent) {
+    const by = await restartDeadline(store, promised, now);
+    end = now > by ? { is: "lost", code: "AGENT_NOT_BACK" } : undefined;
+  } else if (isReplaced) end = { is: "lost", code: "AGENT_RESTARTED" };
+  else if (loss) end = { is: "lost", code: loss };
+  if (!end) return endsAgent ? "ends agent" : "open";
+  const guards = keys.map((key, index) => keyUnchanged(key, entries[index]?.modRevision ?? 0));
+  await store.commit([callEndPart(accepted, end, guards)]);
+  return "ended";
+}
+
+/**
+ * When an agent must be back, given its entry under `restart/`. The first reader stores that time
+ * by its own clock, because that of a node may be far off.
+ */
+export async function restartDeadline(
+  store: Store,
+  entry: Entry | undefined,
+  now: number,
+): Promise<number> {
+  const restart = entry && readOr(entry, decodeRestart);
+  if (!restart) return Number.POSITIVE_INFINITY;
+  const { withinMs, ...rest } = restart;
+  if (withinMs === undefined) return restart.by;
+  const by = now + withinMs;
+  const writes = [put(entry.key, encodeRecord({ ...rest, by }))];
+  await store.commit([{ guards: [keyUnchanged(entry.key, entry.modRevision)], writes }]);
+  return by;
+}
+
+/** Records the end of a call, if its record is as it was read. */
+export function callEndPart(
+  accepted: Acceptance,
+  end: MethodEnd,
+  guards: readonly Guard[] = [],
+): Part {
+  const key = acceptanceKey(accepted.agent, accepted.id);
+  return {
+    guards: [acceptanceAsRead(accepted), ...guards],
+    writes: [put(key, encodeRecord({ ...accepted.record, end }))],
+    otherwise: [key],
+    witness: key,
+  };
+}

@@ -1,0 +1,78 @@
+/** Reads the permits that outlast their tasks; see `broker/limits/held-permits.ts`. */
+import { listAll } from "../../coordination/follower.ts";
+import { requireSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { keyText } from "../keys/key-text.ts";
+import { heldRange, parsePermitKey } from "../keys/limit-keys.ts";
+import { readOr } from "../read/task-reader.ts";
+import { decodeHold } from "../records/decode-limit.ts";
+import type { HoldRecord } from "../records/limit-record.ts";
+import { type Acceptance, isDown, isUnderWay, listAcceptances } from "./acceptances.ts";
+
+/** The record of a held permit, as of the revision of its last write. */
+export interface PermitHold {
+  readonly record: HoldRecord;
+  readonly revision: Revision;
+}
+
+/** A permit that has passed from a task to a node. */
+export interface NodePermit {
+  readonly node: string;
+  readonly limit: string;
+  /** The key of the limit, if it has keys. */
+  readonly key: string | undefined;
+  /** The task or workflow that had the permit. */
+  readonly task: string;
+  /** True if the node did not come back in time; false while its call is still open. */
+  readonly overdue: boolean;
+}
+
+/** The holds of the tasks whose ids begin with `prefix`, as of `since` or later. */
+export async function listHolds(store: Store, prefix = "", since = 0): Promise<PermitHold[]> {
+  const { entries, revision } = await listAll(store, heldRange(prefix));
+  requireSince(since, revision);
+  return entries.flatMap((entry) => {
+    const record = readOr(entry, decodeHold);
+    return record ? [{ record, revision: entry.modRevision }] : [];
+  });
+}
+
+/** Whether a call was made under a permit, and is still open or has left its node down. */
+export function callHolds(call: Acceptance, { record, revision }: PermitHold): boolean {
+  const { fence } = call.record;
+  const isOwn = call.id === record.id || (record.steps && call.id.startsWith(`${record.id}/`));
+  const isUnder = fence >= record.since && (fence <= revision || record.inherited);
+  return Boolean(isOwn && isUnder) && (isUnderWay(call) || isDown(call));
+}
+
+/** The permits that one node holds, or all nodes. Several nodes may hold a workflow's permit. */
+export async function listNodePermits(store: Store, node?: string): Promise<NodePermit[]> {
+  const holds = await listHolds(store);
+  if (holds.length === 0) return [];
+  const calls = await listAcceptances(store, node === undefined ? {} : { agent: node });
+  return holds.flatMap((hold) => {
+    const { name = "", key } = parsePermitKey(hold.record.permit) ?? {};
+    const permit = { limit: name, key: key ? keyText(key) : undefined, task: hold.record.id };
+    const holding = calls.filter((call) => callHolds(call, hold));
+    return [...new Set(holding.map(({ agent }) => agent))].map((agent) => ({
+      node: agent,
+      ...permit,
+      overdue: holding.some((call) => call.agent === agent && isDown(call)),
+    }));
+  });
+}
+
+/** The two ways to free the permits of a node that is down. */
+export function downNodeAdvice(node: string): string {
+  return `Start its agent again or, if the node is gone for good, run: etask agents forget ${node}`;
+}
+
+/** Says which node holds a permit, and how it is freed. */
+export function nodePermitText({ node, task, overdue }: NodePermit): string {
+  const holds = `Node ${node} holds the permit of ${task}`;
+  if (overdue) return `${holds}, because it did not come back. ${downNodeAdvice(node)}`;
+  return (
+    `${holds} until its method has ended or it is back from its reboot. If the node is ` +
+    `gone for good, run: etask agents forget ${node}`
+  );
+}

@@ -1,0 +1,110 @@
+/**
+ * The records about nodes that agents and workers write and read; the keys are in `node-keys.ts`.
+ */
+import { hostname } from "node:os";
+import { isEtaskError } from "../../base/errors.ts";
+import { follow } from "../../coordination/follower.ts";
+import { del, keyAbsent, put } from "../../store/part.ts";
+import { keyRange } from "../../store/range.ts";
+import { getSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
+import { acceptanceKey, expectedKey } from "../keys/call-keys.ts";
+import { AWAY_RANGE, taskKey, workerKey } from "../keys/keyspace.ts";
+import { drainKey, NODES_RANGE, nodeKey, unreachableKey } from "../keys/node-keys.ts";
+import { readNamed, readOr } from "../read/task-reader.ts";
+import { decodeSpec } from "../records/decode.ts";
+import { decodeAway, decodeNode } from "../records/decode-members.ts";
+import type { NodeRecord, UnreachableRecord } from "../records/member-records.ts";
+import { encodeRecord } from "../records/records.ts";
+import type { NodeFacts } from "./node-selector.ts";
+
+/** No id or name begins with this. */
+const NOBODY = "~";
+
+/**
+ * Records that a node exists. The same commit names every kind of key that an acceptance needs, so
+ * it returns its revision only if the agent's role allows it to record calls.
+ */
+export async function enrolNode(
+  store: Store,
+  name: string,
+  record: NodeRecord,
+): Promise<Revision | undefined> {
+  const reads = [taskKey(NOBODY, "state"), workerKey(`${NOBODY}${name}`)];
+  const writes = [
+    put(nodeKey(name), encodeRecord(record)),
+    del(acceptanceKey(name, NOBODY)),
+    del(expectedKey({ callee: name, order: "", id: NOBODY })),
+  ];
+  try {
+    const part = { guards: reads.map(keyAbsent), writes, otherwise: [drainKey(name)] };
+    return (await store.commit([part]))[0]?.revision;
+  } catch (error) {
+    if (isEtaskError(error) && error.code === "STORE_DENIED") return undefined;
+    throw error;
+  }
+}
+
+/** What the nodes had when their agents last ran, also those that are off. */
+export async function readKnownNodes(store: Store): Promise<Map<string, NodeFacts>> {
+  const [away, known] = await Promise.all([
+    readNamed(store, AWAY_RANGE, decodeAway),
+    readNamed(store, NODES_RANGE, decodeNode),
+  ]);
+  const nodes = new Map<string, NodeFacts>(known);
+  for (const [name, { labels = {}, methods }] of away) {
+    // Only the Beat records the methods of an older or foreign agent.
+    if (!known.get(name)?.methods && (methods || !known.has(name))) {
+      nodes.set(name, { labels, methods });
+    }
+  }
+  return nodes;
+}
+
+/** Whether a node is drained. */
+export async function isDrained(store: Store, name: string): Promise<boolean> {
+  return (await store.get(drainKey(name))) !== undefined;
+}
+
+/** Whether a task has `whileDrained`, as of `since` or later. */
+export async function runsWhileDrained(
+  store: Store,
+  id: string,
+  since: Revision,
+): Promise<boolean> {
+  const entry = await getSince(store, taskKey(id, "spec"), since);
+  return entry !== undefined && readOr(entry, decodeSpec)?.whileDrained === 1;
+}
+
+/**
+ * Calls `onChange` with whether a node is drained, now and at each change, until `signal` aborts.
+ */
+export function followDrain(
+  store: Store,
+  name: string,
+  onChange: (isDrained: boolean) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const sink = {
+    reset: (entries: readonly Entry[]) => onChange(entries.length > 0),
+    apply: ({ events }: WatchBatch) => {
+      for (const { type } of events) onChange(type === "put");
+    },
+  };
+  return follow(store, keyRange(drainKey(name)), sink, signal);
+}
+
+/** Records that this worker cannot reach an agent. The Beat deletes that unless it is repeated. */
+export async function noteUnreachable(
+  store: Store,
+  name: string,
+  facts: Omit<UnreachableRecord, "from">,
+): Promise<void> {
+  const record = encodeRecord({ ...facts, from: hostname() });
+  await store.commit([{ guards: [], writes: [put(unreachableKey(name), record)] }]);
+}
+
+/** Whether the text of a connection's error says that a certificate is outside its validity. */
+export function isExpiredCertificate(error: string): boolean {
+  return /certificate (has expired|expired|is not yet valid)|CERT_HAS_EXPIRED/i.test(error);
+}

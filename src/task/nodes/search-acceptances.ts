@@ -1,0 +1,37 @@
+/**
+ * Finds the records of a task at all nodes. They are stored by node, so this lists all of them. The
+ * attempts of one process share such a list, and it reads only one at a time.
+ */
+
+import { shared } from "../../base/async/shared.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
+import { listAll } from "../../coordination/follower.ts";
+import { requireSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { acceptancesRange, parseAcceptanceKey } from "../keys/call-keys.ts";
+import { type Acceptance, acceptanceIn } from "./acceptances.ts";
+
+interface Listing {
+  readonly byTask: ReadonlyMap<string, readonly Entry[]>;
+  readonly revision: Revision;
+}
+
+const searches = new WeakMap<Store, () => Promise<Listing>>();
+
+/** The records of a task, as of this call and of `since`. */
+export async function searchAcceptances(
+  store: Store,
+  id: string,
+  since: Revision,
+): Promise<Acceptance[]> {
+  const search = searches.get(store) ?? shared(() => list(store));
+  searches.set(store, search);
+  const { byTask, revision } = await search();
+  requireSince(since, revision);
+  return (byTask.get(id) ?? []).flatMap((entry) => acceptanceIn(entry) ?? []);
+}
+
+async function list(store: Store): Promise<Listing> {
+  const { entries, revision } = await listAll(store, acceptancesRange());
+  return { byTask: groupBy(entries, ({ key }) => parseAcceptanceKey(key)?.id ?? ""), revision };
+}

@@ -1,0 +1,113 @@
+/**
+ * Notices that a newer etask has raised the store's layout while this process runs.
+ *
+ * It watches the layout only while a worker, Beat or agent listens. A producer checks as part of an
+ * enqueue (`broker/layout-guard.ts`), so an idle one sends nothing to the store.
+ */
+
+import { pause, type Runtime, runLoop } from "../../base/async/loop.ts";
+import { messageOf } from "../../base/errors.ts";
+import { publish } from "../../base/events/events.ts";
+import { type FollowerSink, follow } from "../../coordination/follower.ts";
+import { keyRange } from "../../store/range.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { META_KEY } from "../keys/keyspace.ts";
+import { ensureLayout, type LayoutNeed, readMeta, SchemaVersionError } from "../records/meta.ts";
+
+/** The layout is also read this often, because a watch can die unnoticed. */
+const POLL_MS = 300_000;
+/** How long a check is valid. */
+const VALID_MS = 10_000;
+
+/** What one app or agent knows of its store's layout. */
+export class LayoutMonitor {
+  /** Set for good once the layout is newer than this release. */
+  error: SchemaVersionError | undefined;
+  /** The revision of `meta` at the last check; 0 if it was absent. */
+  revision: Revision = 0;
+  readonly #store: Store;
+  readonly #runtime: Runtime;
+  readonly #listeners = new Set<() => void>();
+  #checkedAt = Number.NEGATIVE_INFINITY;
+  #watching: AbortController | undefined;
+
+  constructor(store: Store, runtime: Runtime) {
+    this.#store = store;
+    this.#runtime = runtime;
+  }
+
+  /** Whether the last check is too old to rely on. */
+  get isStale(): boolean {
+    return this.#runtime.clock.monotonic() - this.#checkedAt >= VALID_MS;
+  }
+
+  /** The first check; see {@link ensureLayout}. */
+  async open(needs: readonly LayoutNeed[] = []): Promise<void> {
+    this.revision = await ensureLayout(this.#store, this.#runtime.clock, needs);
+    this.confirm();
+  }
+
+  /** Reads the layout again; throws what the store throws. */
+  async refresh(): Promise<void> {
+    this.update(await this.#store.get(META_KEY));
+  }
+
+  /** Records that `meta` is unchanged. */
+  confirm(): void {
+    this.#checkedAt = this.#runtime.clock.monotonic();
+  }
+
+  /** Records `meta` as it was just read. A missing or damaged record stops nothing. */
+  update(entry: Pick<Entry, "value" | "modRevision"> | undefined): void {
+    if (this.error) return;
+    this.revision = entry?.modRevision ?? 0;
+    this.confirm();
+    try {
+      if (entry) readMeta(entry);
+    } catch (error) {
+      if (error instanceof SchemaVersionError) this.#fail(error);
+      else publish("etask:record:malformed", { key: META_KEY, reason: messageOf(error) });
+    }
+  }
+
+  /** Calls `listener` once the layout is newer. Watches until the returned function is called. */
+  onNewer(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    if (this.error) listener();
+    else if (this.#listeners.size === 1) this.#watch();
+    return () => {
+      this.#listeners.delete(listener);
+      if (this.#listeners.size > 0) return;
+      this.#watching?.abort();
+      // The stack trace of the abort's reason would keep the last listener in memory.
+      this.#watching = undefined;
+    };
+  }
+
+  #watch(): void {
+    this.#watching = new AbortController();
+    const { signal } = this.#watching;
+    const sink: FollowerSink = {
+      reset: ([entry]) => this.update(entry),
+      apply: ({ events }) => {
+        for (const event of events) this.update(event.type === "put" ? event.entry : undefined);
+      },
+    };
+    void runLoop("layout", this.#runtime, signal, () =>
+      follow(this.#store, keyRange(META_KEY), sink, signal),
+    );
+    void runLoop("layout", this.#runtime, signal, async () => {
+      for (;;) {
+        await pause(this.#runtime, POLL_MS, signal);
+        if (signal.aborted) return;
+        await this.refresh();
+      }
+    });
+  }
+
+  #fail(error: SchemaVersionError): void {
+    this.error = error;
+    publish("etask:store:newer-layout", { error });
+    for (const listener of this.#listeners) listener();
+  }
+}

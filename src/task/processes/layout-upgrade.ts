@@ -1,0 +1,79 @@
+/** Raises the layout of a store that is in use, for `etask store upgrade`. */
+import { listAll } from "../../coordination/follower.ts";
+import { keyUnchanged, put } from "../../store/part.ts";
+import { type KeyRange, keyRange } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { StoreBusyError } from "../../store/store-errors.ts";
+import {
+  AGENTS_RANGE,
+  AWAY_RANGE,
+  LEADER_KEY,
+  META_KEY,
+  nameOfKey,
+  WORKERS_RANGE,
+} from "../keys/keyspace.ts";
+import { NODES_RANGE } from "../keys/node-keys.ts";
+import { readOr } from "../read/task-reader.ts";
+import { LAYOUT_MAX, readMeta } from "../records/meta.ts";
+import { decodeObject } from "../records/record-members.ts";
+import { encodeRecord } from "../records/records.ts";
+
+/** A known process that does not read the newest layout. */
+export interface OlderProcess {
+  readonly kind: "worker" | "beat" | "node";
+  readonly name: string;
+  readonly host: string;
+}
+
+/** The outcome of {@link upgradeLayout}. */
+export interface LayoutUpgrade {
+  readonly from: number;
+  readonly to: number;
+  readonly changed: boolean;
+  /** The processes that prevent the upgrade. */
+  readonly older: readonly OlderProcess[];
+}
+
+/**
+ * Raises the layout to the newest one, unless a known process is older. Returns `undefined` if no
+ * app has opened the store yet.
+ *
+ * @throws SchemaVersionError (`SCHEMA_VERSION`) when the layout is newer than this release.
+ */
+export async function upgradeLayout(
+  store: Store,
+  { dryRun = false }: { readonly dryRun?: boolean } = {},
+): Promise<LayoutUpgrade | undefined> {
+  const entry = await store.get(META_KEY);
+  if (!entry) return undefined;
+  const { schema: from, createdAt } = readMeta(entry);
+  const older = from < LAYOUT_MAX ? await olderProcesses(store) : [];
+  const plan = { from, to: LAYOUT_MAX, changed: false, older };
+  if (dryRun || from === LAYOUT_MAX || older.length > 0) return plan;
+  const guards = [keyUnchanged(META_KEY, entry.modRevision)];
+  const writes = [put(META_KEY, encodeRecord({ schema: LAYOUT_MAX, createdAt }))];
+  const [result] = await store.commit([{ guards, writes, witness: META_KEY }]);
+  if (result?.applied) return { ...plan, changed: true };
+  throw new StoreBusyError("Another process has just changed the layout. Run the command again.");
+}
+
+async function olderProcesses(store: Store): Promise<OlderProcess[]> {
+  const list = async (range: KeyRange) => (await listAll(store, range)).entries;
+  // A node that is off counts too. Of a node's records, the later ones here are more reliable.
+  const records = await Promise.all([AWAY_RANGE, NODES_RANGE, AGENTS_RANGE].map(list));
+  const nodes = new Map(records.flat().map((entry) => [nameOfKey(entry.key), entry]));
+  return [
+    ...olderAmong("worker", await list(WORKERS_RANGE)),
+    ...olderAmong("beat", await list(keyRange(LEADER_KEY))),
+    ...olderAmong("node", [...nodes.values()]),
+  ];
+}
+
+/** A record without `layout`, or an unreadable one, counts as older. */
+function olderAmong(kind: OlderProcess["kind"], entries: readonly Entry[]): OlderProcess[] {
+  return entries.flatMap((entry) => {
+    const { layout = 1, host = "an unknown host" } = readOr(entry, decodeObject) ?? {};
+    if (Number(layout) >= LAYOUT_MAX) return [];
+    return [{ kind, name: nameOfKey(entry.key), host: String(host) }];
+  });
+}

@@ -1,0 +1,35 @@
+import type { HandRecord } from "../records/records.ts";
+
+/**
+ * `hand/{worker}/stopping`: the worker is stopping, and still runs tasks. It sorts after all hands
+ * of the worker and reads like one without tasks, so code that removes those removes it last.
+ */
+export function stoppingKey(worker: string): string {
+  return `hand/${worker}/stopping`;
+}
+
+/**
+ * `hand/{worker}/refused`: rewritten when a take was refused for lack of a permit, or because a
+ * task above had ended. Such takes are guarded by its revision: the reason for a refusal may be
+ * gone a moment later, when a copy of the take whose answer was lost might still arrive.
+ */
+export function refusedKey(worker: string): string {
+  return `hand/${worker}/refused`;
+}
+
+/** `hand/{worker}/permits`: the worker may hold permits that belong to no task. */
+export function lentKey(worker: string): string {
+  return `hand/${worker}/permits`;
+}
+
+/**
+ * `hand/{worker}/stray`: the worker's process crashed by an unhandled error. It lists the task that
+ * caused it, unless that belonged to another worker of the process. It sorts last and reads like a
+ * hand, so versions that do not know it take that task for the one that was started last.
+ */
+export function strayKey(worker: string): string {
+  return `hand/${worker}/stray`;
+}
+
+/** The value of the other keys: a hand without tasks. */
+export const NO_TASKS: HandRecord = { queues: {} };

@@ -1,0 +1,71 @@
+/** Budgets as they are stored; `broker/limits/budget.ts` has their rules. */
+import {
+  COMMON,
+  type Decoder,
+  decoder,
+  fitting,
+  type Guards,
+  isListOf,
+  isObject,
+  type Kinds,
+  type RecordOf,
+} from "./record-members.ts";
+
+/** Starts that are close in time: the time of the first, which names it, and of the last. */
+export type Slice = readonly [first: number, last: number, cost: number];
+
+/** What one task has added to a slice, and when. */
+export type CostShare = readonly [slice: number, at: number, cost: number];
+
+/** What a task has paid to one budget. Only the attempt that has the `shares` may free them. */
+export interface Payment {
+  readonly cost: number;
+  readonly shares?: readonly CostShare[];
+}
+
+/** The payments of a task, by pool. */
+export type Paid = Readonly<Record<string, Payment>>;
+
+const NEXT = {
+  id: "id",
+  /** The prefix of its line. */
+  line: "text",
+  /** Its priority, and since when it has waited for a budget; the lowest goes first. */
+  rank: "text",
+  cost: "number",
+  /** No room is kept after this time, because the task may have no worker any more. */
+  until: "number",
+} as const;
+
+/** The waiting task for which a budget keeps room. */
+export interface NextRecord extends RecordOf<typeof NEXT> {}
+
+interface BudgetKinds extends Kinds {
+  readonly slices: readonly Slice[];
+  readonly next: NextRecord;
+}
+
+const BUDGET = { perMs: "number", slices: "slices", next: "next?" } as const;
+
+/** `permit/$/{name}/{key}`: the costs of recent starts. */
+export interface BudgetRecord extends RecordOf<typeof BUDGET, BudgetKinds> {}
+
+const GUARDS: Guards<BudgetKinds> = {
+  ...COMMON,
+  slices: (value) => isListOf(value, isThreeNumbers),
+  next: fitting(COMMON, NEXT),
+};
+
+/** Reads the record of a budget. */
+export const decodeBudget: Decoder<BudgetRecord> = decoder(GUARDS, BUDGET);
+
+/** Whether `given` is a valid {@link Paid}. */
+export function isPaid(given: unknown): boolean {
+  const isPayment = (each: unknown) =>
+    isObject(each) && Number.isFinite(each.cost) && isListOf(each.shares ?? [], isThreeNumbers);
+  return isObject(given) && Object.values(given).every(isPayment);
+}
+
+function isThreeNumbers(given: unknown): boolean {
+  return Array.isArray(given) && given.length === 3 && given.every(Number.isFinite);
+}

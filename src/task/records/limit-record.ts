@@ -1,0 +1,117 @@
+/** Limits as they are stored; `limit-options.ts` has them as users write them. */
+import type { Kinds, RecordOf } from "./record-members.ts";
+
+/**
+ * The kind of a limit, which determines how long a task holds its permit:
+ *
+ * - `running`: while its handler runs;
+ * - `unfinished`: from its first start until it has ended;
+ * - `starts`: for the limit's period from each start, however long the task runs;
+ * - `ready`: no permit; the number is how many tasks a key starts per turn.
+ */
+export type LimitKind = "running" | "unfinished" | "starts" | "ready";
+
+/** Every {@link LimitKind}. */
+export const LIMIT_KINDS: readonly LimitKind[] = ["running", "unfinished", "starts", "ready"];
+
+/** Kinds of fields in these records. */
+export interface LimitKinds extends Kinds {
+  readonly limitKind: LimitKind;
+  readonly count: number;
+  readonly perMs: number;
+  readonly cost: number;
+  readonly numbersByKey: Readonly<Record<string, LimitNumber>>;
+  readonly pausesByKey: Readonly<Record<string, LimitPause>>;
+}
+
+/** The fields of {@link LimitNumber}. */
+export const LIMIT_NUMBER = { count: "count", perMs: "perMs?" } as const;
+
+/** The number of a limit, and for `starts` its period. */
+export interface LimitNumber extends RecordOf<typeof LIMIT_NUMBER, LimitKinds> {}
+
+/** The fields of {@link LimitRecord}, besides its number. */
+export const LIMIT_RECORD = {
+  name: "taskName",
+  /** Tasks with the same name and key count together; absent: all with the name. */
+  key: "id?",
+  kind: "limitKind",
+  /** Of a budget: how much a start of this task counts. */
+  cost: "cost?",
+} as const;
+
+/** A limit of one task, as in its spec. Its number applies unless one is stored for the name. */
+export interface LimitRecord extends LimitNumber, RecordOf<typeof LIMIT_RECORD, LimitKinds> {}
+
+/** The checked fields of {@link LimitSettings}, besides its number. */
+export const LIMIT_SETTINGS = {
+  kind: "limitKind",
+  /** Numbers that replace it for single keys. */
+  keys: "numbersByKey?",
+  /** Pauses, for single keys or under `""` for all. */
+  paused: "pausesByKey?",
+} as const;
+
+/** `limit/{name}`: the current settings of a limit. */
+export interface LimitSettings extends LimitNumber, RecordOf<typeof LIMIT_SETTINGS, LimitKinds> {
+  /** Tasks use it with keys, so it applies to each key. */
+  readonly keyed?: true;
+  /** Of `starts`: it counts costs. */
+  readonly budget?: true;
+  /** The last stored definition from code, and those that it replaced. */
+  readonly declared?: { readonly hash: string; readonly superseded: readonly string[] };
+}
+
+/** The number for one key of a limit. A key may be any word, such as `constructor`. */
+export function numberFor(settings: LimitSettings, key = ""): LimitNumber {
+  const { keys } = settings;
+  return (keys && Object.hasOwn(keys, key) && keys[key]) || settings;
+}
+
+/** The checked fields of {@link LimitPause}. */
+export const LIMIT_PAUSE = { at: "number", until: "number?" } as const;
+
+/**
+ * A pause, in which no task starts. Without `until` it lasts until the limit is resumed by hand.
+ */
+export interface LimitPause extends RecordOf<typeof LIMIT_PAUSE> {
+  readonly reason?: string;
+  readonly by?: string;
+}
+
+/** The checked fields of {@link PermitRecord}. */
+export const PERMIT = {
+  /** The task that holds it; absent: the worker keeps it for any of its tasks. */
+  id: "id?",
+  /** The worker that took the task; empty if the permit has a {@link HoldRecord}. */
+  worker: "text",
+  /** Except for `starts`: the batch of that worker whose take wrote it. */
+  hand: "number?",
+  /** The fence of that take, if the permit was written again in another form. */
+  fence: "number?",
+  /** Of `starts`: the latest time of the start, and how long it counts. */
+  at: "number?",
+  perMs: "number?",
+} as const;
+
+/** `permit/{name}/{key}#{number}` */
+export interface PermitRecord extends RecordOf<typeof PERMIT> {
+  /** Of `running`: its task is idle, and returns it when others wait for it. */
+  readonly preempt?: true;
+}
+
+/** The fields of {@link HoldRecord}. */
+export const HOLD = {
+  /** The task that had the permit, and the permit's key. */
+  id: "id",
+  permit: "text",
+  /** The lowest fence of a call that was made under the permit. */
+  since: "number",
+  /** 1: the calls of the task's steps count, too. */
+  steps: "number?",
+  /** 1: a manual retry has used the permit, so calls after this record count, too. */
+  inherited: "number?",
+} as const;
+
+/** `held/{id}#{permit}` */
+export interface HoldRecord extends RecordOf<typeof HOLD> {}

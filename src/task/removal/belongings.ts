@@ -1,0 +1,82 @@
+/**
+ * Everything that belongs to an ended task besides its own records: all tasks below it, and the
+ * step records of each. Most workflows are small, so three reads return all of it, and one commit
+ * can remove it; `remove-steps.ts` handles larger ones.
+ */
+import { requireSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { tasksRange } from "../keys/keyspace.ts";
+import { logKeys } from "../keys/log-keys.ts";
+import {
+  bellKey,
+  mailBelowRange,
+  overKey,
+  ownerInKey,
+  removingKey,
+  stepsBelowRange,
+} from "../keys/step-keys.ts";
+import { groupsOf } from "../read/read-tasks.ts";
+import { amongThese, type TaskBelow } from "../read/steps-of.ts";
+import { currentState, isUndoing } from "../records/current.ts";
+import { failedEntry } from "../records/index-entries.ts";
+import { isFinal } from "../records/state.ts";
+
+/** Most mail entries to read: they may hold inputs of a `ctx.map`, 150 kB each. */
+const MAIL_MAX = 20;
+
+/** Everything that belongs to a task besides its own records. */
+export interface Belongings {
+  /** Whether all tasks below it have ended. */
+  readonly ended: boolean;
+  readonly keys: readonly string[];
+}
+
+/**
+ * Reads what belongs to a task as of `since` or later; `undefined` if that is more than `most`
+ * keys. It reads little beyond these, because each may have a payload.
+ *
+ * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when the store shows an earlier revision.
+ */
+export async function readBelongings(
+  store: Store,
+  id: string,
+  since: Revision,
+  most: number,
+): Promise<Belongings | undefined> {
+  const [below, steps, mail] = await Promise.all([
+    store.range(tasksRange(`${id}/`), { limit: most }),
+    store.range(stepsBelowRange(id), { limit: most }),
+    store.range(mailBelowRange(id), { limit: MAIL_MAX }),
+  ]);
+  for (const { revision } of [below, steps, mail]) requireSince(since, revision);
+  if (below.more || steps.more || mail.more) return undefined;
+  const owners = new Set([id]);
+  const read = { groups: groupsOf(below.entries), revision: below.revision };
+  const tasks = [...amongThese(read, owners)];
+  const storedSteps = [...steps.entries, ...mail.entries].map(({ key }) => key);
+  const keys = [
+    ...tasks.flatMap(keysOf),
+    ...storedSteps.filter((key) => owners.has(ownerInKey(key))),
+    // Its other marks go with the task, because they may stand for the intent to remove it.
+    bellKey(id),
+    ...[...owners].slice(1).flatMap(marksOf),
+  ];
+  if (keys.length > most) return undefined;
+  return { ended: tasks.every(stepEnded), keys };
+}
+
+/** The marks that a child workflow may have. The removal of a forgotten one may have begun. */
+export function marksOf(id: string): string[] {
+  return [bellKey(id), overKey(id), removingKey(id)];
+}
+
+/** Whether a step has ended. */
+export function stepEnded({ task: { spec, state } }: TaskBelow): boolean {
+  return isFinal(currentState(spec, state).state);
+}
+
+/** All keys of a step that is a task. They fit into one part. */
+export function keysOf({ task: { id, spec, state }, entries }: TaskBelow): string[] {
+  const letter = state && isUndoing(state) ? [failedEntry(spec, state)] : [];
+  return [...[...entries, ...letter].map(({ key }) => key), ...(state?.logged ? logKeys(id) : [])];
+}

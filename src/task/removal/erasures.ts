@@ -1,0 +1,40 @@
+/** The mark that an erasure leaves in the store's history, whose copies the feed must not show. */
+import { createHash } from "node:crypto";
+import { del, put } from "../../store/part.ts";
+import type { Revision, Store, WatchEvent } from "../../store/store.ts";
+import { StoreFullError } from "../../store/store-errors.ts";
+import { encodeRecord } from "../records/records.ts";
+
+/** `erased`: written and deleted at once, so that it lasts as long as the history. */
+export const ERASED_KEY = "erased";
+
+/** Marks all tasks with the tag that have been removed so far as erased. */
+export async function markErasure(store: Store, tag: string): Promise<void> {
+  try {
+    await store.commit([{ guards: [], writes: [put(ERASED_KEY, markOf(tag))] }]);
+  } catch (error) {
+    // An erasure is a way to free a full store.
+    if (!(error instanceof StoreFullError)) throw error;
+  }
+  await store.commit([{ guards: [], writes: [del(ERASED_KEY)] }]);
+}
+
+/** Whether the changes of {@link ERASED_KEY} show that a tag was erased after a revision. */
+export function wasErased(
+  changes: readonly WatchEvent[],
+  tags: readonly string[],
+  after: Revision,
+): boolean {
+  const marks = tags.map(markOf);
+  return changes.some(
+    (change) =>
+      change.type === "put" &&
+      change.modRevision > after &&
+      marks.some((mark) => Buffer.compare(mark, change.entry.value) === 0),
+  );
+}
+
+/** A tag may name a person, and a process may die before it deletes the key. */
+function markOf(tag: string): Uint8Array {
+  return encodeRecord({ digest: createHash("sha256").update(tag).digest("hex") });
+}

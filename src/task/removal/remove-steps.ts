@@ -1,0 +1,145 @@
+/**
+ * Removes what belongs to a task besides its own records: all tasks below it, and the records of
+ * its steps. They exist exactly as long as the task does.
+ *
+ * Nothing is removed before all of them have ended. Then `removing/{id}` is written, after which
+ * the task cannot be retried; it also guards all further deletions. If little belongs to the task,
+ * the same commit deletes everything. Otherwise children are deleted before their parents, so that
+ * if the process dies half way, the next one finds the rest. The commit that removes the task
+ * itself, last of all, deletes `removing/{id}` as well.
+ *
+ * For a top-level task, the first commit is a recorded intent ({@link removalOf}): readers no
+ * longer show the task, and the Beat finishes the removal if its caller dies.
+ */
+
+import { PART_OPS_MAX } from "../../store/limits.ts";
+import { PageReader, type RangeSource } from "../../store/page-reader.ts";
+import { del, type Guard, keyPresent, type Part, put, type Write } from "../../store/part.ts";
+import { pagesOf } from "../../store/range.ts";
+import { readingSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { progressWrite } from "../attempts/progress.ts";
+import { taskAsRead } from "../changes/change.ts";
+import { bellKey, mailRange, removingKey, stepRange } from "../keys/step-keys.ts";
+import { tasksBelow } from "../read/steps-of.ts";
+import type { StoredTask } from "../read/task-reader.ts";
+import { isBeingRemoved } from "../read/task-reader.ts";
+import { currentState } from "../records/current.ts";
+import { WITH_STEPS } from "../records/form.ts";
+import { failedEntry } from "../records/index-entries.ts";
+import { overWrite } from "../steps/over.ts";
+import { keysOf, marksOf, readBelongings, stepEnded } from "./belongings.ts";
+
+/** Most deletions per commit, a small share of the store's time. */
+export const DELETIONS_MAX = 200;
+
+/** Mail entries per read: each may have 150 kB. */
+const MAIL_PAGE = 50;
+
+/** An ended task as it was read. */
+export interface EndedTask {
+  readonly id: string;
+  /** The revision at which it was read: earlier reads may miss a step, or the retry of an undo. */
+  readonly since: Revision;
+  /** Guards that hold while the task is as it was read. */
+  readonly guards: readonly Guard[];
+  /** Further writes of the first commit. */
+  readonly intent?: readonly Write[];
+}
+
+/**
+ * The writes that hide a task. The mark is in its progress, which every reader of the task gets,
+ * and every release removes with it.
+ */
+export function hidingWrites(task: StoredTask): Write[] {
+  if (isBeingRemoved(task)) return [];
+  const state = currentState(task.spec, task.state);
+  const { attempt, at } = state;
+  const mark = progressWrite(task.id, {
+    percent: 0,
+    silent: 1,
+    attempt,
+    at,
+    removing: task.stateRevision,
+  });
+  return state.state === "failed" ? [mark, del(failedEntry(task.spec, state).key)] : [mark];
+}
+
+/** The removal of an ended top-level workflow that a caller asks for. */
+export function removalOf(task: StoredTask): EndedTask {
+  const { id, readRevision: since } = task;
+  const hiding = hidingWrites(task);
+  const intent = hiding.length > 0 ? [...hiding, overWrite(id, task.state?.at ?? 0)] : [];
+  return { id, since, guards: taskAsRead(task), intent };
+}
+
+/** Removes everything that belongs to an ended task. Returns whether all of it is gone. */
+export async function removeSteps(store: Store, task: EndedTask): Promise<boolean> {
+  for (const removal = removingSteps(store, task); ; ) {
+    const { done, value } = await removal.next();
+    if (done) return value;
+  }
+}
+
+/** Like {@link removeSteps}, and yields after each commit. */
+export async function* removingSteps(store: Store, task: EndedTask): AsyncGenerator<void, boolean> {
+  const { id, since, guards, intent = [] } = task;
+  const first = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
+  const few = await readBelongings(store, id, since, DELETIONS_MAX);
+  if (few) return few.ended && commitAll(store, guards, [...first, ...few.keys.map(del)]);
+  for await (const below of tasksBelow(store, id, { since })) if (!stepEnded(below)) return false;
+  if (!(await commitAll(store, guards, first))) return false;
+  const begun = [keyPresent(removingKey(id))];
+  let deletes: Write[] = [];
+  for await (const keys of keysInOrder(store, task)) {
+    if (deletes.length + keys.length > DELETIONS_MAX) {
+      if (!(await commitAll(store, begun, deletes))) return false;
+      deletes = [];
+      yield;
+    }
+    deletes.push(...keys.map(del));
+  }
+  return commitAll(store, begun, deletes);
+}
+
+/** The keys of all that belongs to a task, children first, in groups that go in one commit. */
+async function* keysInOrder(
+  store: Store,
+  { id, since }: EndedTask,
+): AsyncGenerator<readonly string[], void> {
+  const source = readingSince(new PageReader(store), since);
+  const parents: { readonly id: string; readonly keys: readonly string[] }[] = [];
+  for await (const below of tasksBelow(store, id, { since })) {
+    const keys = keysOf(below);
+    if (below.task.state?.steps === 1) parents.push({ id: below.task.id, keys });
+    else yield keys;
+  }
+  for (const parent of parents.reverse()) {
+    yield* storedSteps(source, parent.id);
+    yield [...marksOf(parent.id), ...parent.keys];
+  }
+  yield* storedSteps(source, id);
+  yield [bellKey(id)];
+}
+
+/** The keys of a task's step records and mail, page by page. */
+async function* storedSteps(source: RangeSource, id: string): AsyncGenerator<string[], void> {
+  const steps = pagesOf(source, stepRange(id), { limit: DELETIONS_MAX });
+  for (const pages of [steps, pagesOf(source, mailRange(id), { limit: MAIL_PAGE })]) {
+    for await (const { entries } of pages) yield entries.map(({ key }) => key);
+  }
+}
+
+/** Commits all writes at once if the guards hold, else none. */
+async function commitAll(
+  store: Store,
+  guards: readonly Guard[],
+  writes: readonly Write[],
+): Promise<boolean> {
+  const parts: Part[] = [];
+  for (let from = 0; from < writes.length; from += PART_OPS_MAX) {
+    parts.push({ guards, writes: writes.slice(from, from + PART_OPS_MAX) });
+  }
+  const results = parts.length === 0 ? [] : await store.commit(parts);
+  return results.every(({ applied }) => applied);
+}

@@ -1,0 +1,112 @@
+/** Removes a task on request. Retention reads less; see `broker/sweep-entries.ts`. */
+
+import { requireKnownKeys } from "../../base/values/options.ts";
+import type { Write } from "../../store/part.ts";
+import { del, type Part } from "../../store/part.ts";
+import { requireSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import type { Decision } from "../changes/change.ts";
+import { changeTask, taskAsRead } from "../changes/change.ts";
+import type { IfRevision } from "../changes/if-revision.ts";
+import { TaskHasParentError, TaskNotFoundError, TaskRunningError } from "../failure.ts";
+import { cleanUpTrees } from "../indexes/cleanup.ts";
+import { deadlineDeletes } from "../indexes/deadline-entries.ts";
+import { dismissFindings, mayHaveFinding } from "../indexes/lasting-findings.ts";
+import { attemptKeys, taskKey } from "../keys/keyspace.ts";
+import { logKeys } from "../keys/log-keys.ts";
+import { overKey, removingKey } from "../keys/step-keys.ts";
+import type { StoredTask } from "../read/task-reader.ts";
+import { readRecords } from "../read/task-reader.ts";
+import { currentState } from "../records/current.ts";
+import { entriesOf } from "../records/index-entries.ts";
+import { isFinal } from "../records/state.ts";
+import { removalOf, removeSteps } from "./remove-steps.ts";
+
+/**
+ * Removes a task that waits or has ended, with all its records and steps. Returns whether the task
+ * existed.
+ *
+ * @throws TaskRunningError (`TASK_RUNNING`) while it runs, or sleeps between two of its steps.
+ * @throws TaskHasParentError (`TASK_HAS_PARENT`) when it is a step of another one.
+ */
+export async function removeTask(
+  store: Store,
+  id: string,
+  options: IfRevision = {},
+  findings: "dismiss" | "keep" = "dismiss",
+): Promise<boolean> {
+  requireKnownKeys("remove", options, ["ifRevision"]);
+  const decide = async (task: StoredTask): Promise<Decision<StoredTask>> => {
+    const { parent } = task.spec;
+    if (parent) throw new TaskHasParentError(id, parent.id);
+    const { state, steps } = currentState(task.spec, task.state);
+    if (state === "running") {
+      throw new TaskRunningError(`Task ${id} is running; a running task cannot be removed.`);
+    }
+    if (steps !== 1) return { part: removePart(task), answer: task };
+    const revision = isFinal(state) ? await removeWorkflow(store, task) : undefined;
+    if (revision !== undefined) return { answer: { ...task, readRevision: revision } };
+    throw new TaskRunningError(
+      `Task ${id} has unfinished steps. Cancel it, then remove it once they have ended.`,
+    );
+  };
+  try {
+    const { answer: task, revision } = await changeTask(store, id, decide, options);
+    const state = currentState(task.spec, task.state);
+    const mayLeaveKeys = task.spec.tags ?? state.steps ?? state.logged;
+    const goneAt = Math.max(revision, task.readRevision);
+    // The task is gone in any case, and after a failure the Beat cleans up.
+    if (mayLeaveKeys) await cleanUpTrees(store, new Map([[id, goneAt]])).catch(() => {});
+    if (findings === "keep") return true;
+    // After a failure a finding stays, and says how to dismiss it.
+    if (mayHaveFinding(task.spec, state)) await dismissFindings(store, id).catch(() => {});
+    if (state.steps) await dismissFindings(store, id, "steps").catch(() => {});
+    return true;
+  } catch (error) {
+    if (error instanceof TaskNotFoundError) return false;
+    throw error;
+  }
+}
+
+/**
+ * Removes an ended top-level task with all its steps. Returns a revision at which its id was free,
+ * whichever process has finished that; `undefined` if it stays, because it or a step is active.
+ * `also` is written with the first commit.
+ */
+export async function removeWorkflow(
+  store: Store,
+  task: StoredTask,
+  also: readonly Write[] = [],
+): Promise<Revision | undefined> {
+  const { intent = [], ...removal } = removalOf(task);
+  const isEmpty = await removeSteps(store, { ...removal, intent: [...intent, ...also] });
+  const [result] = isEmpty ? await store.commit([removePart(task)]) : [];
+  if (result?.applied) return result.revision;
+  const now = await readRecords(store, task.id);
+  requireSince(result?.revision ?? task.readRevision, now.readRevision);
+  if (now.specRevision === 0) return now.readRevision;
+  // The id was free just before its next task was created.
+  const { createRevision = 0 } = now.task ?? {};
+  return createRevision > task.createRevision ? createRevision - 1 : undefined;
+}
+
+/** Removes a task that waits or has ended, with all its keys, if it is still as it was read. */
+export function removePart(task: StoredTask): Part {
+  const { spec } = task;
+  const { id } = spec;
+  const state = currentState(spec, task.state);
+  return {
+    guards: taskAsRead(task),
+    writes: [
+      del(taskKey(id, "spec")),
+      del(taskKey(id, "state")),
+      del(taskKey(id, "progress")),
+      del(taskKey(id, "cancel")),
+      ...attemptKeys(id, state.attempt).map(del),
+      ...(state.logged ? logKeys(id).map(del) : []),
+      ...entriesOf(spec, state).map(({ key }) => del(key)),
+      ...deadlineDeletes(task),
+      ...(state.steps === 1 ? [del(removingKey(id)), del(overKey(id))] : []),
+    ],
+  };
+}

@@ -1,0 +1,46 @@
+/**
+ * The ancestors of a step.
+ *
+ * A step's id is its parent's id, a slash and a name without a slash, so the ids of all ancestors
+ * follow from that of the topmost task.
+ */
+
+import { isUndoing } from "../records/current.ts";
+import type { Counts, ReadyRecord } from "../records/records.ts";
+
+/**
+ * Most ancestors that are checked when a step is taken: the topmost and the nearest ones. Few trees
+ * are deeper, and a part has room for this many guards.
+ */
+const ABOVE_MAX = 12;
+
+/** The ids of a step's ancestors, the topmost first; empty for a task that is not a step. */
+export function tasksAbove({ parent }: Pick<ReadyRecord, "parent">): readonly string[] {
+  if (!parent) return NONE;
+  const { id, root } = parent;
+  // Records of older versions have no `root`, so only the parent is known.
+  if (root === undefined || !id.startsWith(`${root}/`)) return [id];
+  const above = [root, ...tasksBetween(root, id)];
+  return above.length <= ABOVE_MAX ? above : [root, ...above.slice(1 - ABOVE_MAX)];
+}
+
+/** The ancestors whose end or cancel stops a task. Nothing stops an undo. */
+export function stoppedBy(
+  task: Pick<ReadyRecord, "parent">,
+  counts: Partial<Counts> | undefined,
+): readonly string[] {
+  return isUndoing(counts) ? NONE : tasksAbove(task);
+}
+
+const NONE: readonly never[] = [];
+
+/** The ids on the path from a task down to one below it, which is the last of them. */
+export function tasksBetween(top: string, id: string): readonly string[] {
+  const ids: string[] = [];
+  for (let end = top.length; end < id.length; ) {
+    const next = id.indexOf("/", end + 1);
+    end = next < 0 ? id.length : next;
+    ids.push(id.slice(0, end));
+  }
+  return ids;
+}

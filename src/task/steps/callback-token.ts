@@ -1,0 +1,69 @@
+/**
+ * The tokens and names of callbacks (rule 15).
+ *
+ * A callback is two steps: a function whose result is a random seed, and a wait for a signal. The
+ * token says where these are, and has a hash of the seed and the wait's key. Forgetting changes
+ * that key, so a token never reaches another wait.
+ */
+import { digestOf } from "../../base/values/digest.ts";
+import { isId } from "../keys/names.ts";
+import type { SpecRecord } from "../records/records.ts";
+import { currentKey, ownKey } from "./forgotten-steps.ts";
+import { keyOfStep } from "./step-names.ts";
+import type { StepRecord } from "./step-record.ts";
+
+/** `of` in the record of a seed. Other functions have no `of`. */
+export const CALLBACK_SEED = "callback";
+
+const SIGNAL_PREFIX = "etask.callback:";
+const TOKEN = /^([\w-]{4,2000})[0-9a-f]{32}$/;
+const PLACE = /^([^#]+)#([A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99})$/;
+
+/** Where a token points. Until it is compared with the seed, anybody may have made this up. */
+export interface CallbackPlace {
+  readonly id: string;
+  /** The key that follows from the wait's name. */
+  readonly own: string;
+}
+
+/** The token of the wait with this key. */
+export function callbackToken(id: string, key: string, seed: unknown): string {
+  return Buffer.from(`${id}#${ownKey(key)}`).toString("base64url") + digestOf([seed, key]);
+}
+
+/** `undefined` if the text is no token. */
+export function placeOfToken(token: string): CallbackPlace | undefined {
+  const encoded = TOKEN.exec(token)?.[1] ?? "";
+  const [, id, own] = PLACE.exec(Buffer.from(encoded, "base64url").toString()) ?? [];
+  return isId(id) && own ? { id, own } : undefined;
+}
+
+/** The name of the step that records the seed for a wait. */
+export function seedStepOf(key: string): string {
+  return `${ownKey(key)}:token`;
+}
+
+/** The key of that step. */
+export function seedKeyOf(spec: SpecRecord, key: string): string {
+  return currentKey(spec, keyOfStep(seedStepOf(key), "function"));
+}
+
+/** The signal that only the wait with this key receives. */
+export function callbackSignal(key: string): string {
+  return SIGNAL_PREFIX + digestOf(key);
+}
+
+/** Whether a signal is that of a callback. */
+export function isCallbackSignal(name: string): boolean {
+  return name.startsWith(SIGNAL_PREFIX);
+}
+
+/** Whether a record is that of a callback's wait. */
+export function isCallbackWait(key: string, { kind, of }: StepRecord): boolean {
+  return kind === "signal" && of !== undefined && of === callbackSignal(key);
+}
+
+/** Whether a record is that of a callback's seed. */
+export function isCallbackSeed(record: StepRecord | undefined): boolean {
+  return record?.kind === "function" && record.of === CALLBACK_SEED;
+}

@@ -1,0 +1,54 @@
+/**
+ * Forgetting steps (rule 12). Nothing has to be deleted for it: the spec of a task determines the
+ * keys of its steps, so one write of the spec makes any number of them new. A record under another
+ * key belongs to a forgotten step, and a later attempt removes it.
+ */
+import type { SpecRecord } from "../records/records.ts";
+
+type Forgetting = Pick<SpecRecord, "round" | "forgot" | "chunk">;
+
+/** The key of a step now, given the one that follows from its name; that never starts with `_`. */
+export function currentKey({ round = 1, forgot }: Forgetting, own: string): string {
+  const since = forgot && Object.hasOwn(forgot, own) ? `-${forgot[own]}` : "";
+  return round === 1 && since === "" ? own : `_${round}${since}_${own}`;
+}
+
+/** The reverse of {@link currentKey}. */
+export function ownKey(key: string): string {
+  return key.replace(/^_[\d-]+_/, "");
+}
+
+/** The key of the record of a step's undo, or of the answer to its signal. */
+export function attachedKey(key: string, what: "undo" | "answer"): string {
+  return `${key}!${what}`;
+}
+
+/** Whether a key is that of an undo. */
+export function isUndoKey(key: string): boolean {
+  return key.endsWith("!undo");
+}
+
+/** The key of the step to which a record belongs. */
+export function stepOfRecord(key: string): string {
+  return key.replace(/!(undo|answer)$/, "");
+}
+
+/** Whether a record belongs to a forgotten step, or is the undo of a step that is final. */
+export function isForgotten(spec: Forgetting, key: string): boolean {
+  if (isUndoKey(key) && spec.forgot?.[key] !== undefined) return true;
+  // The steps of a chunk begin with the index of their input.
+  const step = stepOfRecord(spec.chunk ? key.replace(/^\d+\./, "") : key);
+  return currentKey(spec, ownKey(step)) !== step;
+}
+
+/** Takes the records of forgotten steps out of `records`, and returns them. */
+export function takeForgotten<T>(spec: Forgetting, records: Map<string, T>): [string, T][] {
+  const forgotten = spec.round ? [...records].filter(([key]) => isForgotten(spec, key)) : [];
+  for (const [key] of forgotten) records.delete(key);
+  return forgotten;
+}
+
+/** The key of the step that has started a task: `own` is the last part of its id. */
+export function stepOfTask(own: string, steps: Pick<ReadonlySet<string>, "has">): string {
+  return steps.has(own) ? own : own.replace(/\.\d{5}$/, "");
+}

@@ -1,0 +1,60 @@
+/**
+ * Asks that a run has received and will never answer, because it has forgotten their waits (rule
+ * 14). The worker that starts the task over refuses them at once, and so does a sender that asks
+ * again. Any attempt does so before it removes such a wait, so none is missed.
+ */
+
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import type { Clock } from "../../base/time/clock.ts";
+import { keyUnchanged, put } from "../../store/part.ts";
+import { getSince } from "../../store/read-since.ts";
+import type { Store } from "../../store/store.ts";
+import type { Attempt } from "../attempts/attempt.ts";
+import { sentKey } from "../keys/step-keys.ts";
+import type { StoredTask } from "../read/task-reader.ts";
+import { readOr } from "../read/task-reader.ts";
+import { WITH_STEPS } from "../records/form.ts";
+import type { SentRecord } from "../records/mail.ts";
+import { decodeSent } from "../records/mail.ts";
+import { attachedKey, takeForgotten } from "./forgotten-steps.ts";
+import type { StoredStep } from "./step-record.ts";
+import { readAllSteps } from "./step-record.ts";
+
+const STARTED_OVER = { name: "Error", message: "The workflow started over without answering." };
+
+/** The digests of the asks that these records have received and not answered. */
+export function openAsksIn(records: ReadonlyMap<string, StoredStep>): string[] {
+  return [...records].flatMap(([key, { record }]) =>
+    record.ask === undefined || records.has(attachedKey(key, "answer")) ? [] : record.ask,
+  );
+}
+
+/** Tells their senders, unless they have an answer. Safe to repeat. */
+export async function refuseAsks(
+  { store, runtime }: { readonly store: Store; readonly runtime: Pick<Runtime, "clock"> },
+  { id, fence }: Pick<Attempt, "id" | "fence">,
+  asks: readonly string[],
+): Promise<void> {
+  await inLanes(asks, async (ask) => {
+    const key = sentKey(id, ask);
+    const sent = await getSince(store, key, fence);
+    if (!sent || readOr(sent, decodeSent)?.answer) return;
+    const refusal: SentRecord = { at: runtime.clock.now(), answer: { error: STARTED_OVER } };
+    const writes = [put(key, WITH_STEPS.encode(refusal))];
+    await store.commit([{ guards: [keyUnchanged(key, sent.modRevision)], writes }]);
+  });
+}
+
+/** The same for all forgotten waits of a task, whose next attempt may be far away. */
+export async function refuseForgottenAsks(
+  store: Store,
+  clock: Clock,
+  task: StoredTask,
+): Promise<void> {
+  const { id, spec, readRevision } = task;
+  if (!spec.round) return;
+  const { records } = await readAllSteps(store, id, readRevision);
+  const asks = openAsksIn(new Map(takeForgotten(spec, records)));
+  await refuseAsks({ store, runtime: { clock } }, { id, fence: readRevision }, asks);
+}

@@ -1,0 +1,43 @@
+/**
+ * A workflow that waits for a fix of its code (rule 13), or a task that waits for its key. It is
+ * stored like a snooze with an error, so every version can replay, cancel and time it out.
+ */
+import type { Runtime } from "../../base/async/loop.ts";
+import type { StateRecord } from "../records/records.ts";
+
+/** The `waitsFor` of a workflow whose replay has thrown. */
+export const CODE_FIX = "a fix of its code";
+/** The `waitsFor` of a task whose worker or agent could not decode it. */
+export const MISSING_KEY = "the key to its data";
+
+/** The failure of a workflow whose undos no longer wait for its key. It is stored plain. */
+export const UNDOS_GIVEN_UP = {
+  name: "UndoFailedError",
+  code: "UNDO_FAILED",
+  message: "Its undos were given up while they waited for a key. With the key, a retry runs them.",
+} as const;
+
+const BACKOFF_MS_MIN = 1_000;
+
+/** Whether a task is paused and waits to be tried again. */
+export function isPaused(state: StateRecord | undefined): boolean {
+  if (state?.pausedAt === undefined) return false;
+  if (state.waitsFor !== CODE_FIX && state.waitsFor !== MISSING_KEY) return false;
+  return state.state === "scheduled" || state.state === "pending";
+}
+
+/** Whether a task is paused because a process could not decode it. */
+export function waitsForKey(state: StateRecord | undefined): boolean {
+  return isPaused(state) && state?.waitsFor === MISSING_KEY;
+}
+
+/** The delay until the next try is about as long as the pause has lasted, so it doubles. */
+export function pauseDelayMs(
+  state: StateRecord,
+  { clock, random }: Runtime,
+  msMax: number,
+): number {
+  const now = clock.now();
+  const pausedMs = Math.min(now - (state.pausedAt ?? now), msMax);
+  return Math.max(BACKOFF_MS_MIN, Math.ceil(pausedMs * (1 - random.next() / 4)));
+}

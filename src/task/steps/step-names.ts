@@ -1,0 +1,40 @@
+/** The names of steps and signals, and what is derived from them. */
+
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { digestOf } from "../../base/values/digest.ts";
+import { shown } from "../../base/values/options.ts";
+import type { StepKind } from "./step-record.ts";
+
+/** Longest name of a step. */
+const NAME_LENGTH_MAX = 1_000;
+/** Names that are used in keys as they are. The name of a signal must be one. */
+const PLAIN = /^[A-Za-z0-9][A-Za-z0-9 ._:@-]{0,99}$/;
+/** How much of any other name stays readable in its key. */
+const READABLE_MAX = 30;
+const HASH_LENGTH = 20;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `name` may name a signal. */
+export function requireSignalName(name: unknown): string {
+  if (typeof name === "string" && PLAIN.test(name)) return name;
+  throw new InvalidOptionsError(
+    "A signal name must be 1 to 100 characters (letters, digits, spaces and . _ : @ -) and start " +
+      `with a letter or digit; got ${shown(name)}.`,
+  );
+}
+
+/**
+ * The name of a step as it is used in keys, and in the ids of its tasks.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `name` may name a step.
+ */
+export function keyOfStep(name: unknown, kind: StepKind): string {
+  if (typeof name !== "string" || name.length === 0 || name.length > NAME_LENGTH_MAX) {
+    throw new InvalidOptionsError(
+      `A step name must be a string of 1 to ${NAME_LENGTH_MAX} characters; got ${shown(name)}.`,
+    );
+  }
+  const isInId = kind === "task" || kind === "tasks";
+  if (PLAIN.test(name) && !(isInId && name.includes(" "))) return name;
+  const readable = name.replace(/[^A-Za-z0-9.@]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
+  return `${readable.slice(0, READABLE_MAX) || "step"}-${digestOf(name).slice(0, HASH_LENGTH)}`;
+}

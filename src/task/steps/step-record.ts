@@ -1,0 +1,324 @@
+/** The records of a task's steps, under `step/`. */
+
+import { decodeJson } from "../../base/values/json.ts";
+import { afterKey, type KeyRange, pagesOf } from "../../store/range.ts";
+import { requireSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { isRaceKey, racesRange, stepKey, stepRange } from "../keys/step-keys.ts";
+import { readOr } from "../read/task-reader.ts";
+import {
+  COMMON,
+  checked,
+  fitting,
+  type Guards,
+  isListOf,
+  type Kinds,
+  type RecordOf,
+} from "../records/record-members.ts";
+import type { ResolvedRecord, SpecRecord } from "../records/records.ts";
+import { currentKey } from "./forgotten-steps.ts";
+
+/** The kind of a step: a function, a task, many tasks, a time, or a signal. */
+export type StepKind = "function" | "task" | "tasks" | "time" | "signal";
+
+/** In place of an item of a chunk that is stored separately. Older versions fail on a number. */
+export const STORED = { succeeded: 1, failed: 2 } as const;
+
+/** Whether an item in the record of a chunk is a success. */
+export function isSuccessItem(item: unknown): boolean {
+  return Array.isArray(item) || item === STORED.succeeded;
+}
+
+/** The key of the step under which a task with several inputs records how far it is. */
+export function chunkKey(spec: SpecRecord): string {
+  return currentKey(spec, "chunk");
+}
+
+/** Most steps of one task. */
+export const STEPS_MAX = 1_000;
+
+/** The record of steps that the handler no longer reaches, under a name that no step can have. */
+export const PASSED_STEPS = "~passed";
+
+interface StepKinds extends Kinds {
+  readonly stepKind: StepKind;
+  readonly failedTries: readonly FailedTry[];
+}
+
+const FAILED_TRY = {
+  attempt: "number",
+  since: "number",
+  at: "number",
+  until: "number?",
+  error: "failure",
+} as const;
+
+/** A try that ran from `since` and failed `at`. The pause after it was to last `until`. */
+export interface FailedTry extends RecordOf<typeof FAILED_TRY> {}
+
+const STEP = {
+  kind: "stepKind",
+  /** When this was written, by the writer's clock. */
+  at: "number",
+  /** When the step began, if that was earlier. */
+  since: "number?",
+  /** The fence of the attempt that wrote it, which makes the record unique. */
+  fence: "number",
+  /**
+   * Milliseconds between the call of the handler and its request for this step, if that did not
+   * follow immediately from the call or from a result; else 0. Absent: not measured.
+   */
+  late: "number?",
+  /** Set with `late`: the revision of the last result that the handler had received by then. */
+  after: "number?",
+  /** When the handler was first called; `ctx.now()` begins with this. */
+  began: "number?",
+  /** The time of its event, if that is not `at`. */
+  time: "number?",
+  /** 1: the step has ended, see `result` or `error`. */
+  done: "number?",
+  error: "failure?",
+  /**
+   * The generation of the task that wrote this, if not the first. Failures always have it, because
+   * a later generation tries them again.
+   */
+  generation: "number?",
+  /** How often a function has failed so far. */
+  tries: "number?",
+  /** Some of its failed tries, of all generations; see `step-tries.ts`. */
+  failedTries: "failedTries?",
+  /** When a function was first called, if it has failed or snoozed since. */
+  firstAt: "number?",
+  /** How many of its tries before the last manual retry had followed a failed one. */
+  retried: "number?",
+  /** Why its last try failed, while it waits for the next one. */
+  failure: "failure?",
+  /** When a sleep ends, the wait for a signal times out, or a function is tried again. */
+  until: "number?",
+  /** The revision at which a wait's `until` was stored, if a manual retry has kept it. */
+  storedAt: "number?",
+  /** The sender of its signal waits for an answer; as in the signal's record. */
+  ask: "text?",
+  /** 1: the handler has given this task its input, so it has waited for no other step. */
+  direct: "number?",
+  /** 1: this undo also runs if its step has no result. */
+  unsure: "number?",
+  /** 1: `failure` was the last try of a transaction, which has no tombstone yet. */
+  unsettled: "number?",
+  /** The lasting refusal of its database, which a transaction waits out. */
+  refusal: "failure?",
+  /** 1: this undo ended after the handler or failed after a cancel, so it is no event. */
+  afterEnd: "number?",
+  /** Number of tasks. Once it is known, their inputs are not read from the handler again. */
+  total: "number?",
+  /** Number of inputs per task, which gets them as a list. */
+  chunk: "number?",
+  /** Number of tasks started so far, from the first one on. */
+  begun: "number?",
+  /** 1: all tasks have been started. */
+  all: "number?",
+  /** Number of their inputs, and of those that did not succeed. */
+  inputs: "number?",
+  failed: "number?",
+} as const;
+
+/**
+ * `step/{id}#{name}`: the record of a step. If the step is a task, the task's own state is
+ * authoritative.
+ */
+export interface StepRecord extends RecordOf<typeof STEP, StepKinds> {
+  /** The name of the task that it runs, or of its signal, if that is not its own. */
+  readonly of?: string;
+  /** Its name, if the key has only a part of it. */
+  readonly name?: string;
+  readonly result?: unknown;
+  /** A person has given the result. */
+  readonly resolved?: ResolvedRecord;
+  /** The position of its event. Absent: its revision and key, with count 0. */
+  readonly position?: Position;
+  /** The position of the last event that the handler had received when it requested the step. */
+  readonly askedAfter?: Position;
+  /** The same for an answer. It does not extend the history, since a retry may forget the event. */
+  readonly answeredAfter?: Position;
+  /** The keys of the steps in response to whose failures it was requested. */
+  readonly handles?: readonly string[];
+  readonly tally?: MapTally;
+}
+
+/** The place of an event in a history: `count` events after the one with that revision and key. */
+export type Position = readonly [revision: Revision, key: string, count: number];
+
+/** How far the first `known` tasks of a map had got. */
+export interface MapTally {
+  readonly known: number;
+  /** The indexes of those that had not ended. */
+  readonly open: readonly number[];
+  /** Inputs of the others, and the failed ones among them. */
+  readonly inputs: number;
+  readonly failed: number;
+}
+
+/** The `result` in the record of a race. */
+export interface RaceRecord {
+  /** The name of the branch that has won; in the list form, its index. */
+  readonly winner: string;
+  /** The keys of the steps that it has stopped. */
+  readonly lost: readonly string[];
+  /** 1: their tasks have been cancelled. */
+  readonly cancelled?: 1;
+  /** List form: the keys of the steps that have lost, but that it has not stopped. */
+  readonly spared?: readonly string[];
+  /** If failed steps have won it: their keys, and those of all of its steps. */
+  readonly failures?: readonly string[];
+  readonly steps?: readonly string[];
+  /** 1: it has the list form, and could not stop one of its losers. */
+  readonly continues?: 1;
+}
+
+/** The result in the record of a race; `undefined` if a retry has reopened it, or it is no race. */
+export function raceIn({ record }: StoredStep): RaceRecord | undefined {
+  return record.done && typeof record.result === "object"
+    ? (record.result as RaceRecord)
+    : undefined;
+}
+
+/** The races among these records that have a winner. */
+export function racesIn(records: ReadonlyMap<string, StoredStep>): RaceRecord[] {
+  return [...records].flatMap(([key, stored]) => (isRaceKey(key) && raceIn(stored)) || []);
+}
+
+const KINDS: readonly unknown[] = ["function", "task", "tasks", "time", "signal"];
+const isFailedTry = fitting(COMMON, FAILED_TRY);
+const GUARDS: Guards<StepKinds> = {
+  ...COMMON,
+  stepKind: (value) => KINDS.includes(value),
+  failedTries: (value) => isListOf(value, isFailedTry),
+};
+const asStep = checked(GUARDS, STEP);
+
+/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a step's record. */
+export function decodeStep(bytes: Uint8Array): StepRecord {
+  return asStep(decodeJson(bytes));
+}
+
+/** The record of a step, with its revisions. */
+export interface StoredStep {
+  readonly record: StepRecord;
+  readonly revision: Revision;
+  /** The revision of its first record. */
+  readonly created: Revision;
+}
+
+/** A recorded step that the handler no longer reaches. */
+export interface PassedStep {
+  /** Results from this revision on are not held back until the handler asks for the step. */
+  readonly since?: Revision;
+  /** The step has ended, and the handler asked for this one in its place. */
+  readonly instead?: string;
+}
+
+/** The recorded steps that the handler of a task no longer reaches. */
+export interface PassedSteps {
+  /** By their names. */
+  readonly steps: Readonly<Record<string, PassedStep>>;
+  /** How many calls of the handler in a row started other steps than the call before. */
+  readonly laps?: number;
+  /** Failures that ended the workflow, with the generation. Before 0.4.0, only handled ones. */
+  readonly fatal?: Readonly<Record<string, number>>;
+  /** The last event before a cancel, if the handler has received further ones after that. */
+  readonly cancelled?: { readonly generation: number; readonly after: Position };
+}
+
+/** The recorded steps of a task by name, as of one revision. */
+export interface StoredSteps {
+  readonly steps: ReadonlyMap<string, StoredStep>;
+  readonly passed: PassedSteps;
+  readonly revision: Revision;
+}
+
+/** Reads the recorded steps of a task, now or as of a revision. */
+export async function readJournal(store: Store, id: string, at?: Revision): Promise<StoredSteps> {
+  const { steps, revision } = await readRange(store, stepRange(id), at);
+  return { steps, passed: takePassed(steps), revision };
+}
+
+/** Reads the recorded races of a task, like {@link readJournal}. */
+export function readRaces(
+  store: Store,
+  id: string,
+  at?: Revision,
+): Promise<Omit<StoredSteps, "passed">> {
+  return readRange(store, racesRange(id), at);
+}
+
+/**
+ * Reads the records of a task's steps and races together, including forgotten ones.
+ *
+ * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`.
+ */
+export async function readAllSteps(
+  store: Store,
+  id: string,
+  since: Revision,
+): Promise<{ records: Map<string, StoredStep>; passed: StoredSteps["passed"] }> {
+  const [own, raced] = await Promise.all([readJournal(store, id), readRaces(store, id)]);
+  requireSince(since, Math.min(own.revision, raced.revision));
+  return { records: new Map([...own.steps, ...raced.steps]), passed: own.passed };
+}
+
+async function readRange(store: Store, range: KeyRange, at: Revision | undefined) {
+  const steps = new Map<string, StoredStep>();
+  let { start, end } = range;
+  let asOf = at;
+  // Each input of a chunk may have as many steps as a task.
+  for (;;) {
+    const page = await store.range({ start, end }, asOf === undefined ? {} : { revision: asOf });
+    asOf ??= page.revision;
+    for (const entry of page.entries) {
+      const record = readOr(entry, decodeStep);
+      const { modRevision: revision, createRevision: created } = entry;
+      if (record) steps.set(entry.key.slice(range.start.length), { record, revision, created });
+    }
+    const last = page.entries.at(-1);
+    if (!page.more || !last) return { steps, revision: asOf };
+    start = afterKey(last.key);
+  }
+}
+
+/** Reads which recorded steps the handler of a task no longer reaches. */
+export async function readPassed(store: Store, id: string): Promise<PassedSteps> {
+  const entry = await store.get(stepKey(id, PASSED_STEPS));
+  return passedIn(entry && readOr(entry, decodeStep));
+}
+
+/**
+ * Takes out {@link PASSED_STEPS}, which is stored among the steps so that it is removed with them.
+ */
+function takePassed(steps: Map<string, StoredStep>): PassedSteps {
+  const stored = steps.get(PASSED_STEPS);
+  steps.delete(PASSED_STEPS);
+  return passedIn(stored?.record);
+}
+
+function passedIn(record: StepRecord | undefined): PassedSteps {
+  return { steps: {}, ...(record?.result as Partial<PassedSteps> | undefined) };
+}
+
+/** Records per read: results may be large, and one new record is enough. */
+const PAGE = 50;
+
+/**
+ * Whether any step of a task was recorded at `since` or later, by a read as of `seenAt` or later.
+ */
+export async function hasStoredStepSince(
+  store: Store,
+  id: string,
+  since: Revision,
+  seenAt: Revision,
+): Promise<boolean> {
+  for await (const { entries, revision } of pagesOf(store, stepRange(id), { limit: PAGE })) {
+    requireSince(seenAt, revision);
+    if (entries.some(({ modRevision }) => modRevision >= since)) return true;
+  }
+  return false;
+}

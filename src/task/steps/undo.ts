@@ -1,0 +1,29 @@
+/** What a task stores about the undo of its steps (rule 11). */
+
+import { isDeferred, isUndoing } from "../records/current.ts";
+import type { StateRecord } from "../records/records.ts";
+import { isFinal } from "../records/state.ts";
+import { isUndoKey, stepOfRecord } from "./forgotten-steps.ts";
+import type { StoredStep } from "./step-record.ts";
+
+/**
+ * The result in the record of an undo. `needless`: its step has failed, never began, or has undone
+ * itself. `cut-off`: its step was stopped, so it is not known what that has done.
+ */
+export type UndoResult = "undone" | "needless" | "cut-off";
+
+/** Whether no step of a task may start any more. */
+export function hasClosed(state: StateRecord): boolean {
+  return isFinal(state.state) || isUndoing(state);
+}
+
+/** Whether the tasks below this one that have not ended must be cancelled. */
+export function cancelsSteps(state: StateRecord): boolean {
+  return hasClosed(state) || isDeferred(state);
+}
+
+/** The records of undos among these, by the keys of their steps. */
+export function undosIn(records: Iterable<[string, StoredStep]>): Map<string, StoredStep> {
+  const all = [...records].filter(([key]) => isUndoKey(key));
+  return new Map(all.map(([key, stored]) => [stepOfRecord(key), stored]));
+}

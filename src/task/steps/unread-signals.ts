@@ -1,0 +1,78 @@
+/** Reads the signals that a task has not received. */
+
+import { PageReader } from "../../store/page-reader.ts";
+import { pagesOf } from "../../store/range.ts";
+import { getSince, readingSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { taskKey } from "../keys/keyspace.ts";
+import { startKey } from "../keys/signal-keys.ts";
+import { signalInKey, signalsRange } from "../keys/step-keys.ts";
+import { readOr } from "../read/task-reader.ts";
+import { decodeSpec } from "../records/decode.ts";
+import type { StartRecord } from "../records/mail.ts";
+import { decodeMail } from "../records/mail.ts";
+import type { SpecRecord } from "../records/records.ts";
+import { isCallbackSignal } from "./callback-token.ts";
+
+const PAGE_ENTRIES = 100;
+
+/** An unread signal, without its value. */
+export interface UnreadSignal {
+  readonly name: string;
+  readonly revision: Revision;
+  /** It was sent by `signalOrStart`. */
+  readonly starts: boolean;
+}
+
+/** The unread signals of a task as of `since` or later, without a namesake's or discarded ones. */
+export async function readUnread(
+  store: Store,
+  id: string,
+  since: Revision,
+): Promise<UnreadSignal[]> {
+  const source = readingSince(new PageReader(store), since);
+  const unread: (UnreadSignal & { readonly asks: boolean })[] = [];
+  for await (const { entries } of pagesOf(source, signalsRange(id), { limit: PAGE_ENTRIES })) {
+    for (const entry of entries) {
+      if (isCallbackSignal(signalInKey(entry.key))) continue;
+      const { starts, ask } = readOr(entry, decodeMail) ?? {};
+      const facts = { starts: starts === 1, asks: ask !== undefined };
+      unread.push({ name: signalInKey(entry.key), revision: entry.createRevision, ...facts });
+    }
+  }
+  if (unread.length === 0) return unread;
+  const spec = await getSince(store, taskKey(id, "spec"), since);
+  const { signalsAfter = 0 } = (spec && readOr(spec, decodeSpec)) ?? {};
+  return unread.filter(
+    ({ revision, asks }) =>
+      revision >= (spec?.createRevision ?? 0) && (asks || revision > signalsAfter),
+  );
+}
+
+/** What `signalOrStart` has sent to a task. */
+export interface StartSignals {
+  /** The revision and the record of the last call; 0 if there was none. */
+  readonly revision: Revision;
+  readonly call: Partial<StartRecord> | undefined;
+  readonly read: number;
+  readonly unread: number;
+}
+
+/** Counts the signals from `signalOrStart`. The counts are exact while no handler reads any. */
+export async function readStartSignals(
+  store: Store,
+  id: string,
+  since: Revision,
+): Promise<StartSignals> {
+  const start = await getSince(store, startKey(id), since);
+  if (!start) return { revision: 0, call: undefined, read: 0, unread: 0 };
+  const { modRevision: revision, version: sent } = start;
+  const all = await readUnread(store, id, Math.max(since, revision));
+  const unread = all.filter((signal) => signal.starts && signal.revision <= revision).length;
+  return { revision, call: readOr(start, decodeMail), read: sent - unread, unread };
+}
+
+/** Whether a run that succeeds starts again: not if it was started for a signal and read none. */
+export function startsAgain({ signalsRead }: SpecRecord, { read, unread }: StartSignals): boolean {
+  return unread > 0 && read !== signalsRead;
+}
