@@ -8,7 +8,7 @@ import type { Random } from "../base/values/random.ts";
 import type { Codec, Store } from "../index.ts";
 import { openStore } from "../store/open-store.ts";
 import { isStoreConfig, parseStoreUrl, type StoreConfig } from "../store/store-url.ts";
-import type { MissingOptions } from "../task/enqueue/missing-options.ts";
+import { type MissingOptions, missingText } from "../task/enqueue/missing-options.ts";
 import {
   type AppFlags,
   type AppModule,
@@ -16,7 +16,6 @@ import {
   type StoreChoice,
   usualStore,
 } from "./app-module.ts";
-import { missingFlagsText } from "./missing-flags.ts";
 import type { Output } from "./output.ts";
 
 /** The environment of a command. */
@@ -171,4 +170,17 @@ export async function withApp<T>(
   const own = { codec: options.codec, ...module?.options, schedules: [] };
   const onStore = (store: Store) => run(createApp({ ...own, store, logger: false }));
   return withStore(cli, options, onStore).finally(stopLogging);
+}
+
+/** Says which flags a command without `--app` needs to match the task's definition. */
+function missingFlagsText(name: string, missing: MissingOptions): string {
+  const { queue, priority, unique, throttle, debounce, codec } = missing;
+  const flags = [
+    queue !== undefined && `--queue ${queue}`,
+    priority !== undefined && `--priority ${priority}`,
+    unique && "--unique KEY (or --no-unique)",
+    (throttle ?? debounce) && "--no-unique to do without a key",
+    codec && "--allow-plain to store the input unencoded",
+  ];
+  return `${missingText(name, missing)}. Pass --app FILE, or ${flags.filter(Boolean).join(", ")}.`;
 }

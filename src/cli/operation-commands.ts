@@ -2,6 +2,8 @@
  * The commands that come from the table of operations. Each takes its arguments and flags from its
  * entry, and prints the result as JSON unless a {@link Presentation} says more.
  */
+
+import { userInfo } from "node:os";
 import type { Command } from "commander";
 import type { App } from "../app/app.ts";
 import {
@@ -16,7 +18,6 @@ import { OPERATIONS } from "../app/operations/table.ts";
 import type { Page } from "../index.ts";
 import { type Cli, storeAlone, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
-import { systemUser } from "./system-user.ts";
 
 /** A run of a command, with the open app. */
 export interface CommandRun {
@@ -134,4 +135,14 @@ export function printChanged(what: string): NonNullable<Presentation["render"]> 
     if (change.changed) output.line(`${name} ${what} as of revision ${change.revision}`);
     else output.line(`${name} ${what} already; nothing changed`);
   };
+}
+
+/** The name of whoever runs the command, also through `sudo`. */
+function systemUser({ env }: Cli): string {
+  try {
+    return env.SUDO_USER || env.USER || userInfo().username;
+  } catch {
+    // A container may run under a user id that has no name.
+    return `uid ${process.getuid?.()}`;
+  }
 }

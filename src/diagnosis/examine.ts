@@ -1,5 +1,8 @@
 import type { Runtime } from "../base/async/loop.ts";
+import { counted } from "../base/text/counted.ts";
+import { firstFew } from "../base/text/first-few.ts";
 import type { Clock } from "../base/time/clock.ts";
+import { findStrandedTasks } from "../beat/stranded-tasks.ts";
 import type { LimitView } from "../broker/limits/limit-view.ts";
 import type { Store } from "../store/store.ts";
 import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
@@ -8,14 +11,14 @@ import { LAYOUT_MAX, readMeta } from "../task/records/meta.ts";
 import { listenForRecords, recordFindings } from "./damaged-records.ts";
 import { checkWork, type DiagnoseOptions } from "./diagnose.ts";
 import { checkEtcd } from "./etcd.ts";
-import { type Finding, ok } from "./finding.ts";
+import { error, type Finding, ok } from "./finding.ts";
 import { checkPostgres } from "./postgres.ts";
 import { checkDisk } from "./servers.ts";
 import { checkSpace } from "./space.ts";
 import { probeStore } from "./store-latency.ts";
-import { checkStranded } from "./stranded.ts";
 import { checkWrittenAhead } from "./written-ahead.ts";
 
+const KEYS_MAX = 5_000;
 const LISTED_MAX = 1_000;
 
 type Lister<Item> = { list(page: { limit: number }): Promise<{ items: readonly Item[] }> };
@@ -86,4 +89,17 @@ async function checkDriver(location: StoreLocation): Promise<Finding[]> {
     case "memory":
       return [];
   }
+}
+
+/** Reports delayed tasks that will never start, and says if it could not check all tasks. */
+async function checkStranded(store: Store, now: number): Promise<Finding[]> {
+  const { tasks, complete } = await findStrandedTasks(store, now, KEYS_MAX);
+  if (tasks.length === 0) {
+    const note = `none in the first ${KEYS_MAX} records; check all: etask store repair --dry-run`;
+    return complete ? [] : [ok("stranded", note)];
+  }
+  const count = `${complete ? "" : "at least "}${counted(tasks.length, "task")}`;
+  const ids = tasks.map(({ id }) => id);
+  const message = `${count} cannot start because of a missing index entry: ${firstFew(ids, 3)}`;
+  return [error("stranded", message, "See what a repair would do: etask store repair --dry-run")];
 }

@@ -2,9 +2,11 @@ import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
 import type { Store } from "../store/store.ts";
+import { isDown, listAcceptances } from "../task/nodes/acceptances.ts";
+import { downNodeAdvice, listNodePermits } from "../task/nodes/node-permits.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
-import { error, type Finding, ok, warning } from "./finding.ts";
+import { error, type Finding, firstFindings, ok, warning } from "./finding.ts";
 
 /** Reports nodes that are unreachable, drained or not recording their calls. */
 export async function checkNodes(
@@ -57,4 +59,18 @@ export async function checkNodes(
   return findings.length > 0
     ? findings
     : [ok("agents", `${counted(live.length, "live agent")}${off}`)];
+}
+
+/** Reports the nodes that a task took down, and that are neither back nor forgotten. */
+export async function checkDownNodes(store: Store): Promise<Finding[]> {
+  const nodes = new Set((await listAcceptances(store)).filter(isDown).map(({ agent }) => agent));
+  const permits = nodes.size > 0 ? await listNodePermits(store) : [];
+  const findings = [...nodes].map((node) => {
+    const limits = new Set(permits.filter((each) => each.node === node).map(({ limit }) => limit));
+    const counts =
+      limits.size > 0 ? `, and holds permits of these limits: ${firstFew([...limits], 5)}` : "";
+    const text = `node ${node} did not come back after a task took it down${counts}`;
+    return { ...error("node-not-back", text, downNodeAdvice(node)), key: `down ${node}` };
+  });
+  return firstFindings(findings, "node");
 }

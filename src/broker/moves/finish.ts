@@ -16,12 +16,11 @@ import { uniqueDeletes } from "../../task/define/claim.ts";
 import type { AgentWait } from "../../task/define/outcome.ts";
 import type { TakenInput } from "../../task/define/taken-input.ts";
 import type { TaskFailure } from "../../task/failure.ts";
-import { expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
+import { ADMISSION_KEY, expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasFamily, UNDO } from "../../task/records/current.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import { expectedEntry, expireRecord } from "../../task/records/index-entries.ts";
-import type { StateRecord } from "../../task/records/records.ts";
 import {
   type AttemptOutcome,
   type CancelFacts,
@@ -29,20 +28,29 @@ import {
   type FailReason,
   type RetentionRecord,
   type SpecRecord,
+  type StateRecord,
 } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
-import { deadlinesWithSteps, type Sleep, sleepUntilRoom } from "./asleep.ts";
+import { deadlinesWithSteps, type Sleep, type StepStart, sleepUntilRoom } from "./asleep.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
-import { endRefusal, stepRefusalKeys } from "./end-refusal.ts";
 import { type Ending, expiryWrite } from "./expiry.ts";
 import { movePart } from "./move.ts";
 import { type AttemptEnd, finalState } from "./next-state.ts";
+import { blockingKeys, othersOf } from "./next-steps.ts";
 import type { ParentSeen } from "./parent-news.ts";
 import type { Parents } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
-import { redefined, released, retried, sleeps, snoozed, waitsWith } from "./wait-again.ts";
+import {
+  redefined,
+  released,
+  retried,
+  sleeps,
+  snoozeAgain,
+  snoozed,
+  waitsWith,
+} from "./wait-again.ts";
 
 /** Set in the end of a workflow that has undone all of its steps. */
 type Undone = { readonly undone?: true };
@@ -313,4 +321,60 @@ function succeeded(attempt: Attempt, result: unknown, facts: FinishFacts): Finis
 export function acknowledgeWrites(id: string, worker: string | undefined): Write[] {
   const cancel = del(taskKey(id, "cancel"));
   return worker === undefined ? [cancel] : [cancel, del(signalKey(worker, id))];
+}
+
+/** Why the end of an attempt was refused. */
+type EndRefusal =
+  /** The attempt no longer holds its task. */
+  | { readonly is: "task-lost" }
+  | { readonly is: "cancel-requested"; readonly request: Entry }
+  | { readonly is: "parent-changed"; readonly id: string; readonly state: Entry | undefined }
+  /** Another step of the same join has changed. */
+  | { readonly is: "sibling-changed" }
+  /** The next step cannot be created, because its id is in use or the store is full. */
+  | { readonly is: "next-step-blocked" }
+  /** The agent that the task waits for may have changed. `snooze` is the outcome to try next. */
+  | { readonly is: "agent-changed"; readonly snooze: Outcome }
+  /** The store has no room for the steps that the sleep would start. */
+  | { readonly is: "store-full"; readonly sleep: Sleep }
+  /** What the task waits for may have happened, or some of its new steps exist already. */
+  | { readonly is: "sleep-outdated"; readonly sleep: Sleep; readonly existing: StepStart[] };
+
+/** Classifies a refused end of task `id`. Pass `parent` if its state guarded the part. */
+function endRefusal(
+  id: string,
+  outcome: Outcome,
+  parent: ParentSeen | undefined,
+  { reads }: PartResult,
+): EndRefusal {
+  const found = new Map(reads.flatMap((entry) => (entry ? [[entry.key, entry] as const] : [])));
+  if (parent) return refusalOfStep(id, parent, found);
+  const request = found.get(taskKey(id, "cancel"));
+  if (request) return { is: "cancel-requested", request };
+  if (outcome.kind === "asleep") {
+    if (found.has(ADMISSION_KEY)) return { is: "store-full", sleep: outcome };
+    const existing = outcome.starts.filter(({ specKey }) => found.has(specKey));
+    return { is: "sleep-outdated", sleep: outcome, existing };
+  }
+  const snooze = outcome.kind === "snoozed" && snoozeAgain(outcome, found);
+  return snooze ? { is: "agent-changed", snooze } : { is: "task-lost" };
+}
+
+function refusalOfStep(id: string, parent: ParentSeen, found: Map<string, Entry>): EndRefusal {
+  const state = found.get(taskKey(parent.id, "state"));
+  if ((state?.modRevision ?? 0) !== parent.revision) {
+    return { is: "parent-changed", id: parent.id, state };
+  }
+  // A part that wakes the parent creates no steps, so only the fence can have failed.
+  if (parent.mustWake) return { is: "task-lost" };
+  if (blockingKeys(parent, id).some((key) => found.has(key))) return { is: "next-step-blocked" };
+  const hasChanged = (other: string) =>
+    found.get(taskKey(other, "state"))?.modRevision !== parent.others?.get(other)?.modRevision;
+  return { is: othersOf(parent, id).some(hasChanged) ? "sibling-changed" : "task-lost" };
+}
+
+/** The keys that {@link endRefusal} needs if the end of step `id` is refused. */
+function stepRefusalKeys(parent: ParentSeen, id: string): string[] {
+  const states = [parent.id, ...othersOf(parent, id)].map((task) => taskKey(task, "state"));
+  return [...states, ...blockingKeys(parent, id)];
 }

@@ -2,9 +2,9 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
-import { afterKey, countIn, prefixEnd, prefixRange } from "../../store/range.ts";
+import { afterKey, countIn, firstOfEach, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { nameOfKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
+import { failedRange, nameOfKey, parseFailedKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
 import { isQueue, PRIORITY_MAX, takesFrom } from "../../task/keys/names.ts";
 import {
   idlePrefix,
@@ -16,16 +16,18 @@ import {
 } from "../../task/keys/ready-keys.ts";
 import { type LiveWorker, readWorkers, slotsOf } from "../../task/read/live-workers.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";
-import { readOr } from "../../task/read/task-reader.ts";
+import { sampleScheduled } from "../../task/read/scheduled-sample.ts";
+import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { decodeReady } from "../../task/records/decode.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
+import { positionOf } from "../../task/records/position.ts";
 import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
 import { sampleLines } from "../limits/line-sample.ts";
 import { type MayStart, mayStartAt } from "../limits/permits-of.ts";
 import { readQueueSettings, type StoredSettings } from "./queue-settings.ts";
-import { quietQueues } from "./quiet-queues.ts";
 
+const READS_MAX = 50;
 /** Tasks per read; one read covers several queues that have fewer. */
 const PAGE = 100;
 
@@ -307,4 +309,19 @@ function timeOf(sequence: string): number | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** The queues of failed tasks, and of a sample of scheduled ones, which have no index by queue. */
+async function quietQueues(store: Store, now: number): Promise<string[]> {
+  const [failed, { due }] = await Promise.all([
+    firstOfEach(new PageReader(store), failedRange(), READS_MAX),
+    sampleScheduled(store, now, READS_MAX),
+  ]);
+  const started = new Map(due.flatMap(({ id, name, spec }) => (spec ? [] : [[name, id] as const])));
+  const tasks = await inLanes([...started.values()], (id) => readTask(store, id));
+  return [
+    ...failed.flatMap(({ key }) => parseFailedKey(key)?.queue ?? []),
+    ...due.flatMap(({ spec }) => spec?.queue ?? []),
+    ...tasks.flatMap((task) => (task ? positionOf(task.spec, task.state).queue : [])),
+  ];
 }

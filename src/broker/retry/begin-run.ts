@@ -6,20 +6,22 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
-import { del, keyAbsent, keyUnchanged, type Part, type Write } from "../../store/part.ts";
+import { del, keyAbsent, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
+import { heldKey, parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
-import type { StoredTask } from "../../task/read/task-reader.ts";
-import { isBeingRemoved } from "../../task/read/task-reader.ts";
+import { listHolds, type PermitHold } from "../../task/nodes/node-permits.ts";
+import { isBeingRemoved, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, editionOf, isUndoing } from "../../task/records/current.ts";
 import type { AttemptOutcome } from "../../task/records/entry-records.ts";
 import { formOf } from "../../task/records/form.ts";
-import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
+import { encodeRecord, type SpecRecord, type StateRecord } from "../../task/records/records.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import { discardedSignals } from "../../task/steps/discarded-signals.ts";
 import { isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
@@ -28,10 +30,8 @@ import type { Edit } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
 import { attemptWrite } from "../moves/wait-again.ts";
 import { openSteps } from "./deferral.ts";
-import { inheritPermits } from "./inherit-permits.ts";
 import { lateCallsPart } from "./late-calls.ts";
-import type { NextRun, Way } from "./next-run.ts";
-import { nextRun, nextRunWrites } from "./next-run.ts";
+import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
 import { prepareBesideOlder } from "./older-processes.ts";
 import { runAgain } from "./scheduled-run.ts";
 
@@ -139,4 +139,35 @@ export function lastAttempt({ spec, attempts }: StoredTask, ended: StateRecord):
 function outcomeOf({ state, reason }: StateRecord): AttemptOutcome {
   if (state === "succeeded" || state === "cancelled") return state;
   return reason === "timeout" || reason === "worker-lost" ? reason : "failed";
+}
+
+/**
+ * The spec of the next run, and what its commit needs. It inherits no permit that was taken for
+ * another input, or by an earlier task of this id, because it may take down another node.
+ */
+async function inheritPermits(
+  store: Store,
+  task: StoredTask,
+  next: SpecRecord,
+  isSameInput: boolean,
+): Promise<Part & { readonly spec: SpecRecord }> {
+  const { limits = [], ...unlimited } = next;
+  const holds = limits.length > 0 ? await listHolds(store, `${task.id}#`, task.stateRevision) : [];
+  const inputSince = next.inputSince ?? task.createRevision;
+  const covers = ({ record, revision }: PermitHold, limit: LimitRecord) =>
+    isSameInput &&
+    (record.since || revision) >= inputSince &&
+    parsePermitKey(record.permit)?.pool === poolOf(limit);
+  const isUsed = (hold: PermitHold) => limits.some((limit) => covers(hold, limit));
+  const open = limits.filter((limit) => !holds.some((hold) => covers(hold, limit)));
+  const changed = holds.filter((hold) => isUsed(hold) || hold.record.inherited);
+  const heir = { ...unlimited, ...(open.length > 0 && { limits: open }), inherited: limits };
+  return {
+    spec: open.length < limits.length ? heir : next,
+    guards: changed.map(({ record, revision }) => keyUnchanged(heldKey(record), revision)),
+    writes: changed.map((hold) => {
+      const record = { ...hold.record, inherited: isUsed(hold) ? 1 : undefined };
+      return put(heldKey(record), encodeRecord(record));
+    }),
+  };
 }

@@ -22,16 +22,12 @@ import { currentState, isUndoing } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
-import type { Edit } from "../moves/edit.ts";
-import { EDIT_OPTIONS, resolveEdit } from "../moves/edit.ts";
-import type { BeginFacts } from "./begin-run.ts";
-import { beginRun } from "./begin-run.ts";
+import { EDIT_OPTIONS, type Edit, editPart, resolveEdit } from "../moves/edit.ts";
+import { type BeginFacts, beginRun } from "./begin-run.ts";
 import { decideRetry } from "./decision.ts";
 import { readEndedRun } from "./ended-run.ts";
 import { beginsAnew } from "./next-run.ts";
-import type { PlanAndAdvice } from "./plan.ts";
-import { olderWorkersWarning, planRetry } from "./plan.ts";
-import { replayPausedPart } from "./replay-paused.ts";
+import { olderWorkersWarning, type PlanAndAdvice, planRetry } from "./plan.ts";
 
 /** Validates the options of a manual retry. */
 export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
@@ -113,4 +109,18 @@ export async function retryPart(
   const run = resumesUndo || isAnew ? undefined : await readEndedRun(facts.history ?? store, task);
   const decided = { ...(run && decideRetry(run, edit).spec), ...facts.asStep };
   return beginRun(store, task, { is: "retry", edit, spec: decided }, facts);
+}
+
+/**
+ * Builds the part that ends the backoff of a paused workflow.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the retry would run steps again.
+ */
+function replayPausedPart(task: StoredTask, edit: Edit, now: number): Part {
+  const option = ["from", "input", "rerun"].find((name) => name in edit);
+  if (option === undefined) return editPart(task, { dueAt: now, ...edit }, now);
+  throw new InvalidOptionsError(
+    `Task ${task.id} is paused and has not ended, so a retry only replays it. Retry it without ` +
+      `${option}, or cancel it first; nothing was changed.`,
+  );
 }

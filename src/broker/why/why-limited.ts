@@ -2,12 +2,14 @@ import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText, durationText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
-import { LIMIT_COUNT_MAX, numberText } from "../../task/define/limit-options.ts";
+import { COST_MAX, LIMIT_COUNT_MAX, numberText } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { listNodePermits, type NodePermit, nodePermitText } from "../../task/nodes/node-permits.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
 import type { LimitNumber, LimitPause, LimitRecord } from "../../task/records/limit-record.ts";
+import type { Budget } from "../limits/budget.ts";
+import type { BudgetLimit } from "../limits/budget-book.ts";
 import { keyOption } from "../limits/budget-check.ts";
 import { readLimit } from "../limits/limit-settings.ts";
 import { pauseOf } from "../limits/pauses.ts";
@@ -15,7 +17,6 @@ import { bookOf } from "../limits/permits-of.ts";
 import { holdersOf, type LimitHolder } from "./limit-holders.ts";
 import { because, stalled, type WhyLimit, type WhyReason } from "./reason.ts";
 import { behind, insteadOfRaising } from "./too-long.ts";
-import { whyBudget } from "./why-budget.ts";
 import { CircleSearch } from "./why-circle.ts";
 
 /** A waiting task, and the number of tasks `before` it in its line. */
@@ -158,4 +159,35 @@ function holderText({ id, hangsIn }: LimitHolder): string {
 
 function aboutOf(name: string, key: string | undefined): WhyLimit {
   return key === undefined ? { name } : { name, key: keyText(key) };
+}
+
+/** Why a budget keeps a task from starting, with `before` tasks ahead of it in its line. */
+function whyBudget(
+  budget: Budget,
+  { name, key, cost }: BudgetLimit,
+  { id, before }: { readonly id: string; readonly before: number },
+): WhyReason | undefined {
+  const { rate, now, used } = budget;
+  const isOver = cost > rate.count;
+  const count = isOver ? cost : Math.min(COST_MAX, 2 * rate.count);
+  const starts = numberText({ perMs: rate.perMs, count });
+  const remedy = `etask limits set ${name}${keyOption(key)} --starts ${starts}`;
+  const about = { name, ...(key !== undefined && { key: keyText(key) }), more: { starts } };
+  const whose = about.key === undefined ? "" : ` for ${about.key}`;
+  const allows = `${name} allows ${rate.count} per ${durationText(rate.perMs)}${whose}`;
+  if (isOver) {
+    const text = `It costs ${cost}, but budget ${allows}. Raise the budget, or cancel the task`;
+    return because("over-budget", text, remedy, about);
+  }
+  const ahead = budget.next?.id === id ? undefined : budget.next;
+  const leftMs = budget.fitsAt(cost + (ahead?.cost ?? 0)) - now;
+  if (leftMs <= 0) return undefined;
+  const facts = [
+    `Budget ${allows}, of which ${used} is used, and this task costs ${cost}`,
+    ahead
+      ? `task ${ahead.id} is next, and costs ${ahead.cost}`
+      : `there is room in ${ageText(leftMs + 999)}`,
+    ...(before === 0 ? [] : [`${before} ${before === 1 ? "is" : "are"} ahead of it in line`]),
+  ];
+  return because("limit", facts.join("; "), remedy, about);
 }

@@ -7,17 +7,22 @@
  */
 
 import { firstFew } from "../../base/text/first-few.ts";
+import { shellWord } from "../../base/text/shell-word.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
+import { isOutcomeUnknown } from "../../task/failure.ts";
 import { REQUEST_LEADER_KEY } from "../../task/keys/request-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { type LocateDeps, locateTask, type Patience } from "../../task/read/locate-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { stoppedBy } from "../../task/steps/above.ts";
-import { readPassed } from "../../task/steps/step-record.ts";
+import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { readPassed, readRaces, type StepRecord } from "../../task/steps/step-record.ts";
+import { undosIn } from "../../task/steps/undo.ts";
+import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { because, type See, type TaskWhy, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
@@ -25,8 +30,6 @@ import { whyGone } from "./why-gone.ts";
 import { withRetryAdvice } from "./why-retry.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
-import { whyUndo } from "./why-undo.ts";
-import { whyUnknown } from "./why-unknown.ts";
 import { whyUnread } from "./why-unread.ts";
 import { whyWaiting } from "./why-waiting.ts";
 
@@ -139,4 +142,65 @@ async function whyPassed(store: Store, { id, state }: StoredTask): Promise<reado
     `Its handler no longer requests these finished steps: ${firstFew(renamed, 5)}. A ` +
     "renamed step runs twice";
   return [because("steps-passed-by", text, `etask tasks tree ${id}`)];
+}
+
+/** What has been undone of a workflow that is ending, or has ended, and what has not. */
+async function whyUndo(
+  store: Store,
+  { id, spec, state }: StoredTask,
+): Promise<readonly WhyReason[]> {
+  if (!spec.ending || !state) return [];
+  const undos = undosIn((await readRaces(store, id)).steps);
+  takeForgotten(spec, undos);
+  const list = (label: string, matches: (record: StepRecord) => unknown) => {
+    const records = [...undos.values()].map(({ record }) => record).filter(matches);
+    const names = records.map(({ name = "" }) => name);
+    return names.length > 0 ? [`${label}: ${firstFew(names, 5)}`] : [];
+  };
+  const cause = spec.ending.cancel ? "was cancelled" : "has failed";
+  const text = [
+    ...(isFinal(state.state) ? [] : [`It ${cause}, and ends once its steps are undone`]),
+    ...list("Undone", ({ result }) => result === "undone"),
+    ...list("Not undone yet", ({ done }) => !done),
+    ...list("Could not be undone", ({ error }) => error),
+    ...list("Stopped without a result, so check manually", ({ result }) => result === "cut-off"),
+  ].join(". ");
+  return text === "" ? [] : [because("undo", text, `etask tasks tree ${id}`)];
+}
+
+/** How to record the result of interrupted work, if that has failed the task. */
+async function whyUnknown(store: Store, task: StoredTask): Promise<readonly WhyReason[]> {
+  const { id, state } = task;
+  if (state?.state !== "failed" || isUndoing(state) || !isOutcomeUnknown(state.error)) return [];
+  // A step can be resolved only while its workflow has failed.
+  const parent = task.spec.parent && (await readTask(store, task.spec.parent.id));
+  if (parent && parent.state?.state !== "failed") return [];
+  if (state.error?.code === "OUTCOME_UNKNOWN") {
+    return [state.steps === 1 ? workflowAdvice(id) : advice(`task ${id}`, id)];
+  }
+  const workflow = await readFailedWorkflow(store, task);
+  const step = workflow.causes.find(({ tasks }) => isOutcomeUnknown(tasks[0]?.state?.error));
+  const child = step?.tasks[0];
+  if (!child || wasUndone(workflow, step.name)) {
+    const text = "Its interrupted step can no longer be resolved, so check the plan of a retry";
+    const root = task.spec.parent?.root ?? task.spec.parent?.id ?? id;
+    return [because("outcome-unknown", text, `etask tasks retry ${root} --dry-run`)];
+  }
+  if (child.state?.error?.code !== "OUTCOME_UNKNOWN") return whyUnknown(store, child);
+  const { text, remedy } = advice(`task ${child.id}`, `${id} --step ${shellWord(step.name)}`);
+  if (!task.spec.ending) return [because("outcome-unknown", text, remedy)];
+  const check = "Steps were undone, so check the plan, then run the command without --dry-run";
+  return [because("outcome-unknown", `${text}. ${check}`, `${remedy} --dry-run`)];
+}
+
+function workflowAdvice(id: string): WhyReason {
+  const text =
+    `Check what the interrupted step of task ${id} did. A retry repeats that step and continues. ` +
+    "If you resolve the task instead, its remaining steps never run";
+  return because("outcome-unknown", text, `etask tasks resolve ${id} --result JSON --dry-run`);
+}
+
+function advice(subject: string, target: string): WhyReason {
+  const text = `Check what ${subject} did. Retry only if it had no effect; otherwise resolve it`;
+  return because("outcome-unknown", text, `etask tasks resolve ${target} --result JSON`);
 }

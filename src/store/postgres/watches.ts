@@ -4,7 +4,7 @@ import {
   holdProcess,
   releaseProcess,
 } from "../../base/time/clock.ts";
-import type { Part } from "../part.ts";
+import type { Part, Write } from "../part.ts";
 import { inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent, WatchOptions } from "../store.ts";
 import {
@@ -17,7 +17,6 @@ import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
 import type { Database } from "./database.ts";
 import { sqlStateOf } from "./failure.ts";
 import { Listener } from "./listener.ts";
-import { ownEvents } from "./own-events.ts";
 import { RAISED } from "./sql/common.ts";
 import { JUMP_MIN } from "./sql/writing.ts";
 import type { PostgresLocation } from "./url.ts";
@@ -239,4 +238,40 @@ export class Watches implements SubscriptionOwner {
     const final = isAhead ? new HistoryLostError(`${error.message} Was it restored?`, 0) : error;
     for (const watch of watches) watch.fail(final);
   }
+}
+
+/**
+ * The events of a revision that consists of these applied parts, for the keys that are watched.
+ * `undefined` unless their guards prove each event, because only the log knows what a key held.
+ */
+function ownEvents(
+  parts: readonly Part[],
+  revision: Revision,
+  isWatched: (key: string) => boolean,
+): WatchEvent[] | undefined {
+  const events: WatchEvent[] = [];
+  for (const { guards, writes } of parts) {
+    for (const write of writes) {
+      if (!isWatched(write.key)) continue;
+      const guard = guards.find(({ key }) => key === write.key);
+      const event = guard && provenEvent(write, guard.is !== "absent", revision);
+      if (!event) return undefined;
+      events.push(event);
+    }
+  }
+  return events;
+}
+
+function provenEvent(
+  write: Write,
+  existed: boolean,
+  modRevision: Revision,
+): WatchEvent | undefined {
+  const { key } = write;
+  if (write.op !== "put") return existed ? { type: "delete", key, modRevision } : undefined;
+  if (existed) return undefined;
+  const value = Buffer.from(write.value);
+  const lease = write.lease !== undefined && { lease: write.lease };
+  const entry = { key, value, createRevision: modRevision, modRevision, version: 1, ...lease };
+  return { type: "put", key, modRevision, entry };
 }

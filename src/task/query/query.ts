@@ -6,16 +6,26 @@
 
 import { inLanes } from "../../base/async/lanes.ts";
 import { requireInteger } from "../../base/values/options.ts";
+import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { afterKey, prefixEnd } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
+import { idOfTagEntry } from "../indexes/tag-index.ts";
+import { isTagPlace, tagPrefix } from "../keys/tag-keys.ts";
 import type { Page } from "../read/page.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
 import { isBeingRemoved, readTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
 import { byId } from "./by-id.ts";
-import { byTag } from "./by-tag.ts";
 import { STATE_INDEXES, type StateOrder } from "./indexes.ts";
 import { latestFirst } from "./latest.ts";
-import type { Listed, Listing, TaskIndex } from "./listing.ts";
+import {
+  type IndexPart,
+  type Listed,
+  type Listing,
+  type TaskIndex,
+  wrongCursor,
+} from "./listing.ts";
 
 export { selectionOf } from "./filter.ts";
 export { cursorFrom } from "./latest.ts";
@@ -108,4 +118,23 @@ export async function queryIndex<Item>(
     if (spent >= KEYS_READ_MAX) return { items, cursor: part.cursor, revision };
   }
   throw new Error(`The index ${query.order} ended before its last part.`);
+}
+
+/** A cursor is a place in the tag's index. */
+async function* byTag(listing: Listing): AsyncGenerator<IndexPart, void> {
+  let { cursor } = listing;
+  if (cursor !== undefined && !isTagPlace(cursor)) throw wrongCursor(cursor);
+  const prefix = tagPrefix(listing.tag as string);
+  const reader = new PageReader(listing.store);
+  for (let limit = Math.min(listing.limit, RANGE_LIMIT_MAX); ; limit = RANGE_LIMIT_MAX) {
+    const start = cursor === undefined ? prefix : afterKey(prefix + cursor);
+    const page = await reader.range({ start, end: prefixEnd(prefix) }, { limit });
+    const listed = page.entries.flatMap((entry) => {
+      const id = idOfTagEntry(entry);
+      const place = entry.key.slice(prefix.length);
+      return id === undefined ? [] : [{ id, cursor: place, existedAt: entry.modRevision }];
+    });
+    cursor = page.more ? page.entries.at(-1)?.key.slice(prefix.length) : undefined;
+    yield { listed, cursor, revision: page.revision, keys: page.entries.length };
+  }
 }

@@ -15,11 +15,11 @@ import { isUndoing } from "../../task/records/current.ts";
 import type { CancelRecord, SpecRecord, TimeoutRecord } from "../../task/records/records.ts";
 import type { Killable } from "../isolation/isolation.ts";
 import type { AttemptSteps } from "../steps/attempt-steps.ts";
+import type { HandlerEnd } from "../steps/engine/host.ts";
 import type { AwakeWait } from "../steps/engine/waits.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
 import { AttemptStreams } from "../streams/attempt-streams.ts";
-import { handlerEndOf } from "../streams/handler-end.ts";
 import type { SlotHandle } from "../take/slot-handle.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
 import { AttemptCalls } from "./attempt-calls.ts";
@@ -442,4 +442,13 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     for (const cancel of this.#timers ?? []) cancel();
     this.#timers = undefined;
   }
+}
+
+/** What an outcome means for the streams of its attempt. */
+function handlerEndOf(outcome: Outcome, isCancelled: boolean): HandlerEnd {
+  const { kind } = outcome;
+  if (kind === "succeeded" || "again" in outcome) return "succeeded";
+  if (kind === "cancelled" || isCancelled) return "stopped";
+  if (kind === "failed") return outcome.reason === "total-timeout" ? "stopped" : "failed";
+  return kind === "retry" ? "retried" : "paused";
 }

@@ -25,13 +25,14 @@
 
 import { createDeferred } from "../../base/async/deferred.ts";
 import { LinkedList } from "../../base/collections/linked-list.ts";
-import { RecordMalformedError } from "../../base/errors.ts";
+import { isEtaskError, RecordMalformedError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { copyJson } from "../../base/values/json.ts";
 import { isBudget } from "../../broker/limits/budget-book.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { Outcome } from "../../broker/moves/finish.ts";
+import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { encodingStore } from "../../task/codec/encoding-store.ts";
 import { contextOf } from "../../task/codec/user-fields.ts";
@@ -46,6 +47,7 @@ import {
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import type { AbortReason } from "../../task/failure.ts";
+import { kindOf } from "../../task/keys/canvas-names.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { resultOf } from "../../task/read/task-payloads.ts";
 import { isUndoing } from "../../task/records/current.ts";
@@ -55,10 +57,12 @@ import type { PendingCancel } from "../peers/inbox.ts";
 import { AttemptSteps } from "../steps/attempt-steps.ts";
 import { AwakeHandlers } from "../steps/awake-handlers.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
+import { pauseAfter } from "../steps/engine/pause.ts";
 import { readOut } from "../steps/map/map-results.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
 import { pauseLimit } from "../take/limits/pause-limit.ts";
 import type { PermitView } from "../take/limits/permit-view.ts";
+import type { QueueSettingsView } from "../take/queue-settings.ts";
 import { NO_SLOT, type SlotHandle } from "../take/slot-handle.ts";
 import type { Slots } from "../take/slots.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
@@ -73,8 +77,6 @@ import { callHandler, checkedInput } from "./call-handler.ts";
 import { lateReturn } from "./late-return.ts";
 import { storeForSteps } from "./missing-key.ts";
 import { OutcomeRecorder, type OutcomeRecorderDeps } from "./outcome-recorder.ts";
-import { patienceOf, playsCanvas } from "./patience.ts";
-import { isReplay, pausedAttempt } from "./paused-attempt.ts";
 import { startOver } from "./start-over.ts";
 import { Suspicion } from "./strays.ts";
 import { needsResults, undoAttempt } from "./undo-attempt.ts";
@@ -421,4 +423,48 @@ export class Executor {
   #stale({ id, state }: Attempt, what: string): void {
     publish("etask:task:stale", { id, attempt: state.attempt, worker: this.#deps.worker, what });
   }
+}
+
+/**
+ * How long the handler of an attempt stays awake while it waits for steps and nothing moves.
+ *
+ * `awakeMs` by default, but not at all if others would wait for what it holds: a permit, one of the
+ * few slots of a queue with a limit of its own, the slot of a batch, or a host that a suspect has
+ * for itself. A canvas is code of our own that waits for nothing but steps. If a branch was left
+ * behind before, its handler stays awake for long enough all the same.
+ */
+function patienceOf(
+  { attempt, batch, spec }: AttemptRun,
+  { awakeMs, settings }: { readonly awakeMs: number; readonly settings: QueueSettingsView },
+): number {
+  const { state, lent, ready, position } = attempt;
+  const { concurrency, order } = settings.of(position.queue).record;
+  const holdsPermit = (state.permits ?? lent ?? []).length > 0;
+  const isCounted = concurrency !== undefined || order === "strict";
+  const isSingle = position.idle === true || isSuspect(ready);
+  const sharesSlot = batch !== undefined || spec?.chunk === true;
+  const holdsUp = holdsPermit || isCounted || isSingle || sharesSlot || playsCanvas(attempt);
+  return Math.max(state.awakeMs ?? 0, holdsUp ? 0 : awakeMs);
+}
+
+/** Whether the handler of an attempt is our own code, which plays a canvas. */
+function playsCanvas({ ready }: Attempt): boolean {
+  return kindOf(ready.name) !== ready.name;
+}
+
+/** Whether an attempt replays a workflow. */
+function isReplay({ attempt, spec, batch, workflow }: AttemptRun): boolean {
+  if (workflow) return workflow.history.records.size > 0;
+  return spec !== undefined && !spec.chunk && !batch && mayHaveHistory(attempt);
+}
+
+/** The outcome that pauses a replay, which may have thrown before its first step. Never rejects. */
+async function pausedAttempt(run: AttemptRun, error: unknown): Promise<Outcome | undefined> {
+  const { journal } = run.steps;
+  // The deploy may have changed the schema, which is applied before the history is read.
+  if (!journal.isLoaded && isEtaskError(error) && error.code === "INVALID_INPUT") {
+    await run.recall().catch(() => {});
+  }
+  if (!journal.isLoaded || journal.recordsOf("").size === 0) return undefined;
+  return pauseAfter(run.workflow ?? run.beginWorkflow("", false), error);
 }

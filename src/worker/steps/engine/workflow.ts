@@ -12,7 +12,7 @@ import type { AbortReason } from "../../../task/failure.ts";
 import { RACE_MARK } from "../../../task/keys/step-keys.ts";
 import { currentKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { keyOfStep } from "../../../task/steps/step-names.ts";
-import type { StoredStep } from "../../../task/steps/step-record.ts";
+import type { StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
 import { reportRenamed } from "../heuristics/renamed.ts";
 import { SignalAnswers } from "../kinds/answers.ts";
@@ -23,7 +23,6 @@ import type { StepsHost } from "./host.ts";
 import type { Journal, StepFacts } from "./journal.ts";
 import { Loop } from "./loop.ts";
 import { LooseFailures } from "./loose-failures.ts";
-import { retriedBefore } from "./manual-retry.ts";
 import {
   changed,
   misuseBy,
@@ -359,4 +358,14 @@ export class Workflow implements Engine {
     this.looseFailures.gives(error);
     return error;
   }
+}
+
+/** Tries count from 1 after a manual retry, but `ctx.attempt` keeps growing by this field. */
+function retriedBefore(
+  record: StepRecord | undefined,
+  current: number,
+): Pick<StepRecord, "retried"> {
+  const { retried: before = 0, tries = 1, generation = 1 } = record ?? {};
+  const retried = before + (generation < current ? Math.max(0, tries - 1) : 0);
+  return retried > 0 ? { retried } : {};
 }

@@ -11,6 +11,7 @@
  * Inputs that fit one part are written with that record and need not be read back.
  */
 import { RecordMalformedError } from "../../../base/errors.ts";
+import { decodeJson } from "../../../base/values/json.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
 import { PageReader } from "../../../store/page-reader.ts";
 import { del, put } from "../../../store/part.ts";
@@ -20,9 +21,11 @@ import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import { inputsKey, inputsRange, placeInKey } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
+import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Engine, Step } from "../engine/step.ts";
-import { decodeInputs, encodeInputs } from "./stored-inputs.ts";
+
+const HEAD = WITH_STEPS.encode({ inputs: [] }).toString().slice(0, -2);
 
 /** Most tasks of one step. */
 export const MANY_MAX = 10_000;
@@ -179,4 +182,16 @@ function tooLarge(name: string, count: number): StepMisusedError {
       "tasks. None were started. Pass references to large data, or split the inputs across " +
       "several steps.",
   );
+}
+
+/** Encodes a page of inputs, each of which is already JSON text. */
+function encodeInputs(texts: readonly string[]): Buffer {
+  return Buffer.from(`${HEAD}${texts.join(",")}]}`, "utf8");
+}
+
+/** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not such a record. */
+function decodeInputs(bytes: Uint8Array): readonly TakenInput[] {
+  const { inputs } = Object(decodeJson(bytes));
+  if (Array.isArray(inputs)) return inputs;
+  throw new RecordMalformedError("The record is not a valid inputs record.");
 }

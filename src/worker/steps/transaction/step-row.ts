@@ -1,20 +1,27 @@
 /** `ctx.transaction`: commits the function of a step together with its row. See `schema.ts`. */
 import { InvalidOptionsError, messageOf } from "../../../base/errors.ts";
+import { encodeJson, fieldsIn } from "../../../base/values/json.ts";
+import { secureBytes } from "../../../base/values/random.ts";
+import { untilAnswered } from "../../../coordination/until-answered.ts";
+import { keyAbsent, put } from "../../../store/part.ts";
 import { hasSqlState } from "../../../store/postgres/failure.ts";
+import { getSince } from "../../../store/read-since.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
 import { isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
-import { ERASED_RESULT } from "../../../task/keys/keyspace.ts";
+import { ERASED_RESULT, IDENTITY_KEY } from "../../../task/keys/keyspace.ts";
 import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
+import type { StepsHost } from "../engine/host.ts";
 import type { Step } from "../engine/step.ts";
 import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/function.ts";
 import { ResultErased, reasonIn } from "../kinds/refusal.ts";
-import { storeIdentity } from "./identity.ts";
 import type { OwnSql } from "./role.ts";
 import { isSqlConflict, type OpenTransaction, runnerMisused, transact } from "./runner.ts";
 import { createStepRowsSql } from "./schema.ts";
 import { isSessionLost } from "./sessions.ts";
 import { sweepStepRows } from "./sweep.ts";
 
+/** By the lease of a worker, which ends if its store is emptied. */
+const identities = new WeakMap<object, Promise<string>>();
 /** Most transactions in a row without a pause. */
 const REPEATS_MAX = 5;
 
@@ -235,4 +242,25 @@ function explained(cause: unknown): unknown {
       "As an administrator, run the SQL in docs/reference/transactional-steps.md.",
     { cause },
   );
+}
+
+/** The random name of the store. The first call creates it. */
+function storeIdentity(host: StepsHost): Promise<string> {
+  const lease = host.leaseLost ?? host;
+  const known = identities.get(lease);
+  if (known) return known;
+  const identity = untilAnswered(() => readOrCreate(host), host.runtime, host.giveUp);
+  identities.set(lease, identity);
+  identity.catch(() => identities.delete(lease));
+  return identity;
+}
+
+async function readOrCreate({ store }: StepsHost): Promise<string> {
+  let entry = await store.get(IDENTITY_KEY);
+  while (!entry) {
+    const writes = [put(IDENTITY_KEY, encodeJson({ id: secureBytes(12).toString("hex") }))];
+    const [result] = await store.commit([{ guards: [keyAbsent(IDENTITY_KEY)], writes }]);
+    entry = await getSince(store, IDENTITY_KEY, result?.revision ?? 0);
+  }
+  return String(fieldsIn(entry.value).id);
 }
