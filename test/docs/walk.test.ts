@@ -3,7 +3,7 @@ import { Session } from "node:inspector/promises";
 import { expect, test } from "vitest";
 import { createApp, defineTask } from "../../src/index.ts";
 
-const ARCHITECTURE = new URL("../../docs/architecture.md", import.meta.url);
+const ARCHITECTURE = new URL("../../docs/contributing/architecture.md", import.meta.url);
 
 test("architecture: one task passes the files of the walk, and they are at most 25", async () => {
   const [, walk = ""] = (await readFile(ARCHITECTURE, "utf8")).split(

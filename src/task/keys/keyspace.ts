@@ -2,9 +2,9 @@ import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { MARKS } from "../apart.ts";
 
 /**
- * The keys that etask writes, under the namespace of its store. `docs/keyspace.md` describes them
- * for users of `etcdctl` and for clients in other languages. Only this file and those in this
- * folder whose names end in `-key` or `-keys` build and parse keys.
+ * The keys that etask writes, under the namespace of its store. `docs/contributing/keyspace.md`
+ * describes them for users of `etcdctl` and for clients in other languages. Only this file and
+ * those in this folder whose names end in `-key` or `-keys` build and parse keys.
  *
  * A task's keys end in `#spec`, `#state`, `#progress`, `#cancel` or `#attempt-{slot}`. No id
  * contains `#`, so the keys of one task are adjacent, even if other ids begin with its id.
