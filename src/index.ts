@@ -27,7 +27,8 @@ export {
   RecordMalformedError,
   WaitTimeoutError,
 } from "./base/errors.ts";
-export type { LogFacts, Logger, LogLevel } from "./base/events/event-log.ts";
+export type { LogFacts, Logger } from "./base/events/event-log.ts";
+export type { LogLevel } from "./base/events/event-texts.ts";
 export type { AllEvents as Events } from "./base/events/retired-events.ts";
 export { PackageBundledError } from "./base/package-folder.ts";
 export type { Clock } from "./base/time/clock.ts";
@@ -172,6 +173,7 @@ export {
   type TaskDeclaration,
 } from "./task/define/declaration.ts";
 export type { DelayOptions, RetentionOptions, TaskOptions } from "./task/define/enqueue-options.ts";
+export type { EnqueuedKind } from "./task/define/enqueuer.ts";
 export {
   EnqueueCutError,
   type EnqueuedCount,
@@ -189,7 +191,6 @@ export type {
   AttemptReport,
   EnqueueCall,
   Enqueued,
-  EnqueuedKind,
   Middleware,
   MoreHeaders,
   MoreOptions,
@@ -211,18 +212,20 @@ export type {
   RetryOptions,
   StoredRetryOptions,
 } from "./task/define/retry-policy.ts";
-export type { SignalOrStartOptions } from "./task/define/signal-or-start-options.ts";
 export {
   defineSignal,
   type Heard,
+  type SendSignalOptions,
+  type Signal,
+  SignalRefusedError,
+} from "./task/define/signal.ts";
+export type { SignalOrStartOptions } from "./task/define/signal-or-start-options.ts";
+export {
   type MapOptions,
   type RaceWinner,
   type RunOptions,
   ScopeClosedError,
-  type SendSignalOptions,
-  type Signal,
   type SignalOptions,
-  SignalRefusedError,
   type StepContext,
   StepFailedError,
   StepMisusedError,
@@ -296,9 +299,10 @@ export type {
 } from "./task/read/view.ts";
 export type { TaskStats, TaskStatsOptions, WorkPeriod } from "./task/read/work-series.ts";
 export type { TimeSummary, WorkSummary } from "./task/read/work-summary.ts";
+export type { FailReason } from "./task/records/entry-records.ts";
 export type { LimitKind, LimitNumber } from "./task/records/limit-record.ts";
 export { SchemaVersionError } from "./task/records/meta.ts";
-export type { AttemptOutcome, FailReason } from "./task/records/records.ts";
+export type { AttemptOutcome } from "./task/records/records.ts";
 export type { FinalState, TaskState } from "./task/records/state.ts";
 export type { StepKind } from "./task/steps/step-record.ts";
 export type { TryView } from "./task/steps/step-tries.ts";

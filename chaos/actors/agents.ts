@@ -7,7 +7,7 @@ import type { Clock } from "../../src/base/time/clock.ts";
 import { type AgentCall, type AgentOptions, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { isSnooze } from "../../src/task/define/outcome.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
-import type { AgentChoice } from "../../src/task/keys/call-keys.ts";
+import type { AgentChoice } from "../../src/task/keys/names.ts";
 import { askService, type Call } from "./calls.ts";
 
 /** The names of the agents; the second one serves one call at a time. */

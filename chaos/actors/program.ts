@@ -9,7 +9,7 @@ import { chanceFor } from "../../sim/engine/chance.ts";
 import { planLimits } from "../../sim/world/limits.ts";
 import { type App, createApp } from "../../src/app/app.ts";
 import { isEtaskError } from "../../src/base/errors.ts";
-import type { Events } from "../../src/base/events/events.ts";
+import type { Events } from "../../src/base/events/event-payloads.ts";
 import { type Clock, systemClock } from "../../src/base/time/clock.ts";
 import { VERSION } from "../../src/base/version.ts";
 import * as etask from "../../src/index.ts";

@@ -2,7 +2,8 @@
 import type { Clock } from "../../src/base/time/clock.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { again } from "../../src/task/define/outcome.ts";
-import { defineSignal, type Signal, type StepContext } from "../../src/task/define/steps.ts";
+import { defineSignal, type Signal } from "../../src/task/define/signal.ts";
+import type { StepContext } from "../../src/task/define/steps.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
 import { waitFor } from "../world/flows.ts";

@@ -14,7 +14,7 @@ import type { EditOptions } from "../../src/task/define/control.ts";
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
 import { requestOf } from "../../src/task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../src/task/define/enqueuer.ts";
-import type { SendSignalOptions } from "../../src/task/define/steps.ts";
+import type { SendSignalOptions } from "../../src/task/define/signal.ts";
 import type { Chance } from "../engine/chance.ts";
 import { type OperatorAct, operate } from "../sagas/operations.ts";
 import { type Visit, visit } from "../sagas/visits.ts";

@@ -4,7 +4,7 @@
  */
 import type { Clock } from "../../src/base/time/clock.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import type { Chance } from "../engine/chance.ts";
 import { type Around, type Input, MOVES, type Move } from "./handlers.ts";

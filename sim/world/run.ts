@@ -5,7 +5,7 @@
 
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { isEtaskError } from "../../src/base/errors.ts";
-import type { Events } from "../../src/base/events/events.ts";
+import type { Events } from "../../src/base/events/event-payloads.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { COMPACTION_KEY } from "../../src/task/keys/diagnosis-keys.ts";
 import { isHeartbeatKey, LEADER_KEY } from "../../src/task/keys/keyspace.ts";

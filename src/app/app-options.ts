@@ -27,7 +27,6 @@ import { requireTaskName } from "../task/keys/names.ts";
 import type { LayoutNeed } from "../task/records/meta.ts";
 import { STREAM_BYTES_DEFAULT } from "../task/steps/stream-records.ts";
 import { type AlertOptions, webhookOf } from "./alerts/webhook.ts";
-import type { App } from "./app.ts";
 import { programStoreWarning, storeOfEnvironment } from "./default-store.ts";
 
 /** Options of {@link createApp}. */
@@ -82,11 +81,7 @@ export const WATCHED: unique symbol = Symbol.for("etask.watched");
 
 /** The `telemetry` option: the outermost middleware, which may also observe the app. */
 export interface Telemetry extends Middleware {
-  /**
-   * Called once the app is open. The result is disposed of when the app closes, which waits up to
-   * 5 s for it, so that remaining data can be sent.
-   */
-  observe?(app: App): AsyncDisposable;
+  // `observe` takes the app, so `app.ts` declares it.
 }
 
 const OPTIONS = [

@@ -1,10 +1,8 @@
-import type { App } from "./app.ts";
-
 /**
  * The promise of an app that is opened by whoever needs it first: by `await`, or by a task of the
  * app. A failure is told to all who waited, and is then forgotten, so the next one tries again.
  */
-export function promiseOnFirstUse(open: () => Promise<App>): Promise<App> {
+export function promiseOnFirstUse<App>(open: () => Promise<App>): Promise<App> {
   // It has everything from `Promise` but the inside, or `await` would not ask its `then`.
   // biome-ignore lint/suspicious/noThenProperty: that it is called opens the app.
   const members = { open: { value: open }, then: { value: openThen } };
@@ -12,7 +10,7 @@ export function promiseOnFirstUse(open: () => Promise<App>): Promise<App> {
 }
 
 /** Not a closure: Terser 5 confuses the variables of those that it inlines, as webpack lets it. */
-function openThen(
+function openThen<App>(
   this: { open(): Promise<App> },
   ...given: Parameters<Promise<App>["then"]>
 ): Promise<unknown> {

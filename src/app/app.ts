@@ -67,6 +67,16 @@ declare module "../task/define/app-definition.ts" {
   interface AppDefinition extends AppOptions {}
 }
 
+declare module "./app-options.ts" {
+  interface Telemetry {
+    /**
+     * Called once the app is open. The result is disposed of when the app closes, which waits up to
+     * 5 s for it, so that remaining data can be sent.
+     */
+    observe?(app: App): AsyncDisposable;
+  }
+}
+
 const OBSERVED_MS_MAX = 5_000;
 /** How long `close` waits for enqueues in progress. */
 const DRAIN_MS_MAX = 10_000;

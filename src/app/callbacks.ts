@@ -13,7 +13,7 @@ import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { CallbackClosedError } from "../task/define/callback.ts";
 import type { WaitOptions } from "../task/define/handle.ts";
-import { SignalRefusedError } from "../task/define/steps.ts";
+import { SignalRefusedError } from "../task/define/signal.ts";
 import { shownFailure } from "../task/failure.ts";
 import { taskKey } from "../task/keys/keyspace.ts";
 import { racesRange, stepKey } from "../task/keys/step-keys.ts";

@@ -32,8 +32,7 @@ import type { Middleware } from "../task/define/middleware.ts";
 import type { Registry } from "../task/define/registry.ts";
 import type { ListOptions } from "../task/query/filter.ts";
 import type { ProgressView, TaskView } from "../task/read/view.ts";
-import type { App } from "./app.ts";
-import { listTasks, type TaskItems, Tasks } from "./nouns.ts";
+import { listTasks, type TaskItems, Tasks, type TasksDeps } from "./nouns.ts";
 import { TaskServices } from "./task-services.ts";
 
 /** One page of `backend.list`. */
@@ -43,7 +42,7 @@ export interface TaskPage extends Omit<TaskItems, "items"> {
 
 /** These classes also work without an app. The methods that they call need only its services. */
 function tasksOn(services: TaskServices): Tasks {
-  return new Tasks({ services } as App);
+  return new Tasks({ services } as TasksDeps);
 }
 
 /** @deprecated Use `app.tasks`, `app.queues` and `app.workers`. */

@@ -8,9 +8,9 @@ import type { Clock } from "../base/time/clock.ts";
 import type { HandleMaker } from "../broker/enqueue/enqueue-many.ts";
 import { givenUp } from "../store/bounded-store.ts";
 import { type Host, hostFor } from "../task/define/bindings.ts";
+import type { HandlerApp } from "../task/define/context.ts";
 import type { EnqueuedCount, EnqueueRequest, Enqueuer } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
-import type { App } from "./app.ts";
 import { onceOpen } from "./app-promise.ts";
 
 /**
@@ -19,7 +19,7 @@ import { onceOpen } from "./app-promise.ts";
  * open app: enqueues under way finish, and later calls and handles use that app.
  */
 export class AppHost implements Host {
-  readonly app: App;
+  readonly app: HandlerApp;
   readonly place: unknown;
   readonly payloadBytesMax: number;
   readonly takeOver: Host["takeOver"];
@@ -27,7 +27,7 @@ export class AppHost implements Host {
   readonly #enqueues = new PendingCalls();
   readonly #parts = () => hostFor(this).app.services.parts;
 
-  constructor(app: App, payloadBytesMax: number, takeOver: Host["takeOver"]) {
+  constructor(app: HandlerApp, payloadBytesMax: number, takeOver: Host["takeOver"]) {
     this.app = app;
     this.place = app.store.url ?? app.store;
     this.payloadBytesMax = payloadBytesMax;
@@ -74,7 +74,7 @@ export class AppHost implements Host {
 
 /** The access to an app that `open` opens, or returns once it is open. */
 export function enqueuerOnFirstUse(
-  open: () => Promise<App>,
+  open: () => Promise<HandlerApp>,
   { clock, payloadBytesMax }: { readonly clock: Clock; readonly payloadBytesMax: number },
 ): Enqueuer {
   /** Calls `act` with the open app, and with what is left of the wait. */

@@ -55,8 +55,10 @@ import type {
 } from "../task/define/control.ts";
 import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import { requestOf } from "../task/define/enqueue-request.ts";
+import type { Enqueuer } from "../task/define/enqueuer.ts";
 import type { AskOptions, TaskHandle, WaitOptions } from "../task/define/handle.ts";
-import type { SendSignalOptions, Signal } from "../task/define/steps.ts";
+import type { Registry } from "../task/define/registry.ts";
+import type { SendSignalOptions, Signal } from "../task/define/signal.ts";
 import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
 import { requireId, requireTaskName } from "../task/keys/names.ts";
@@ -86,7 +88,6 @@ import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
 import { removeTask } from "../task/removal/remove-task.ts";
-import type { App } from "./app.ts";
 import type { TaskServices } from "./task-services.ts";
 
 /** One page of tasks. With `partial`, older ones may be missing; see {@link Tasks.list}. */
@@ -132,11 +133,18 @@ const WAITING: Doable = {
   can: ({ state }) => state === "scheduled" || state === "pending",
 };
 
+/** The members of an app that {@link Tasks} uses. */
+export interface TasksDeps {
+  /** @internal */ readonly services: TaskServices;
+  /** @internal */ readonly registry: Registry;
+  /** @internal */ readonly host: Enqueuer;
+}
+
 /** Operations on all tasks of a store, whichever program enqueued them. */
 export class Tasks {
-  readonly #app: App;
+  readonly #app: TasksDeps;
 
-  constructor(app: App) {
+  constructor(app: TasksDeps) {
     this.#app = app;
   }
 

@@ -9,7 +9,7 @@ import type { Clock } from "../base/time/clock.ts";
 import type { Store } from "../store/store.ts";
 import { appDefinitionOf } from "../task/define/app-definition.ts";
 import { hostHere } from "../task/define/bindings.ts";
-import type { App } from "./app.ts";
+import type { HandlerApp } from "../task/define/context.ts";
 import type { AppOptions, AppPlan } from "./app-options.ts";
 
 /** A test, as other apps see it. */
@@ -17,9 +17,9 @@ export interface OpenTest {
   readonly store: Store;
   readonly clock: Clock;
   /** Its app; another one after a restart. */
-  readonly app: App;
+  readonly app: HandlerApp;
   /** The other apps that were opened on its store, by their definitions. */
-  readonly guests: Map<AppOptions, Promise<App>>;
+  readonly guests: Map<AppOptions, Promise<HandlerApp>>;
 }
 
 /** The open tests of this process, the newest last. */

@@ -18,7 +18,7 @@ import type {
   TaskControl,
 } from "../task/define/control.ts";
 import type { AskOptions, Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
-import { type SendSignalOptions, type Signal, SignalRefusedError } from "../task/define/steps.ts";
+import { type SendSignalOptions, type Signal, SignalRefusedError } from "../task/define/signal.ts";
 import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
 import { type JoiningCall, requireSameName } from "../task/enqueue/same-name.ts";
 import {

@@ -1,8 +1,7 @@
 import { PageReader, type RangeSource } from "../store/page-reader.ts";
-import { afterKey } from "../store/range.ts";
+import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { PRIORITY_MAX } from "../task/keys/names.ts";
-import type { TimedIndex } from "./timed-index.ts";
 
 /** Entries handed out at once. Urgent ones that come due meanwhile wait for these. */
 const TAKEN_MAX = 200;
@@ -10,6 +9,16 @@ const TAKEN_MAX = 200;
 const READ_MAX = 500;
 /** Room for about 20,000 tasks with small inputs. */
 const BYTES_MAX = 8 * 1024 * 1024;
+
+/** The order of an index: by time, and among due entries by urgency. */
+export interface IndexOrder {
+  /** All entries that are due at `now`. */
+  range(now: number): KeyRange;
+  /** The time in a key; `undefined` for foreign keys. */
+  timeOf(key: string): number | undefined;
+  /** Urgency of an entry from 0 to 9. Without this method, the earliest entries go first. */
+  priorityOf?(entry: Entry): number;
+}
 
 /**
  * The due entries of an index that are not handled yet, most urgent first: if very many are due at
@@ -22,7 +31,7 @@ export class Backlog {
   readonly #store: Store;
   /** Usually few entries are due, and a single read returns them all. */
   #source: RangeSource;
-  readonly #index: TimedIndex;
+  readonly #index: IndexOrder;
   /** By priority, each list in order of time. */
   readonly #waiting: Entry[][] = Array.from({ length: PRIORITY_MAX + 1 }, () => []);
   #bytes = 0;
@@ -32,7 +41,7 @@ export class Backlog {
   #more = true;
 
   /** Starts with the entries due at `from`. */
-  constructor(store: Store, index: TimedIndex, from: number) {
+  constructor(store: Store, index: IndexOrder, from: number) {
     this.#store = store;
     this.#source = store;
     this.#index = index;

@@ -18,11 +18,10 @@
 import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import type { Clock } from "../base/time/clock.ts";
-import type { KeyRange } from "../store/range.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
-import { Backlog } from "./backlog.ts";
+import { Backlog, type IndexOrder } from "./backlog.ts";
 
 const SCAN_MS = 5_000;
 /** A longer scan is interrupted and started again, because earlier entries may have been added. */
@@ -34,15 +33,9 @@ const WATCH_MS = 10_000;
 const NEVER = Number.MAX_SAFE_INTEGER;
 
 /** An index ordered by time, and what to do with due entries. */
-export interface TimedIndex {
+export interface TimedIndex extends IndexOrder {
   /** For reports. */
   readonly name: string;
-  /** All entries that are due at `now`. */
-  range(now: number): KeyRange;
-  /** The time in a key; `undefined` for foreign keys. */
-  timeOf(key: string): number | undefined;
-  /** Urgency of an entry from 0 to 9. Without this method, the earliest entries go first. */
-  priorityOf?(entry: Entry): number;
   /**
    * Handles due entries. Resolves to false if some could not be handled; these are passed on again
    * after a second.

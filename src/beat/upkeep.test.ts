@@ -1,6 +1,6 @@
 import { channel } from "node:diagnostics_channel";
 import { expect, onTestFinished, test } from "vitest";
-import type { Events } from "../base/events/events.ts";
+import type { Events } from "../base/events/event-payloads.ts";
 import { enqueuePart, receiptOf } from "../broker/enqueue/enqueue.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { put } from "../store/part.ts";

@@ -8,14 +8,18 @@ import { FOLLOWS_REQUEST, unwritten } from "../store/inbox.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
 import { claimOf } from "../task/define/claim.ts";
-import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/define/enqueuer.ts";
+import type {
+  Coming,
+  EnqueuedCount,
+  EnqueuedKind,
+  EnqueueRequest,
+} from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { refuseTransaction } from "../task/define/inputs.ts";
 import {
   type Additions,
   aroundEnqueue,
   type EnqueueCall,
-  type EnqueuedKind,
   type Middleware,
 } from "../task/define/middleware.ts";
 import { TaskCancellingError } from "../task/enqueue/cancelling.ts";

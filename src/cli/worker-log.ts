@@ -3,12 +3,8 @@
  */
 
 import { type DestinationStream, type Logger as Pino, pino } from "pino";
-import {
-  type LogLevel as Level,
-  type Logger,
-  logText,
-  withoutRepeatedFields,
-} from "../base/events/event-log.ts";
+import { type Logger, logText, withoutRepeatedFields } from "../base/events/event-log.ts";
+import type { LogLevel as Level } from "../base/events/event-texts.ts";
 import { printableJson } from "../base/text/printable.ts";
 import type { Colour, Output } from "./output.ts";
 

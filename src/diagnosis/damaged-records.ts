@@ -1,5 +1,5 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import type { Events } from "../base/events/events.ts";
+import type { Events } from "../base/events/event-payloads.ts";
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { type Finding, ok, warning } from "./finding.ts";

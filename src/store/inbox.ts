@@ -1,4 +1,4 @@
-import type { Entry, Revision } from "./store.ts";
+import type { Entry, Revision } from "./entry.ts";
 
 /**
  * Writes that belong to a transaction of the caller's own database: they are made exactly once if

@@ -1,5 +1,6 @@
 import { InvalidOptionsError } from "../base/errors.ts";
-import { type Events, hasListeners, publish } from "../base/events/events.ts";
+import type { Events } from "../base/events/event-payloads.ts";
+import { hasListeners, publish } from "../base/events/events.ts";
 import { unloadable } from "../base/package-folder.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";

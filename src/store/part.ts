@@ -1,4 +1,4 @@
-import type { Entry, LeaseId, Revision } from "./store.ts";
+import type { Entry, LeaseId, Revision } from "./entry.ts";
 
 /**
  * A guarded set of writes, as a value that somebody will commit.

@@ -1,13 +1,6 @@
-import type { Entry, RangeOptions, RangePage, Store } from "./store.ts";
+import type { Entry, KeyRange, RangeOptions, RangePage, Store } from "./store.ts";
 
-/**
- * Keys from `start` (inclusive) to `end` (exclusive), in byte order. An empty `start` means from
- * the first key on.
- */
-export interface KeyRange {
-  readonly start: string;
-  readonly end: string;
-}
+export type { KeyRange };
 
 /** Sorts after every valid key. */
 const LAST = "\x7f";

@@ -1,5 +1,5 @@
 import { type Applied, EtaskError } from "../base/errors.ts";
-import type { LeaseId, Revision } from "./store.ts";
+import type { LeaseId, Revision } from "./entry.ts";
 
 /** Any failure of a store. `applied` says whether a failed write may have been applied. */
 export abstract class StoreError extends EtaskError {

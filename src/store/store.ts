@@ -1,8 +1,10 @@
+import type { Entry, LeaseId, Revision } from "./entry.ts";
 import type { StoreInbox } from "./inbox.ts";
 import type { Part } from "./part.ts";
-import type { KeyRange } from "./range.ts";
 import type { StoreConfig } from "./store-url.ts";
 import type { StoreUpkeep } from "./upkeep.ts";
+
+export type { Entry, LeaseId, Revision };
 
 /**
  * # The store contract
@@ -115,27 +117,19 @@ export interface Store extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** A position in the store's total order of changes. A safe integer; 0 is before everything. */
-export type Revision = number;
-
-/** A lease's id. Text, because etcd's ids exceed the safe integers. */
-export type LeaseId = string;
-
 /** A granted lease; `ttlMs` may exceed the requested time. */
 export interface Lease {
   readonly id: LeaseId;
   readonly ttlMs: number;
 }
 
-/** One key with its value and history. */
-export interface Entry {
-  readonly key: string;
-  readonly value: Uint8Array;
-  readonly createRevision: Revision;
-  readonly modRevision: Revision;
-  readonly version: number;
-  /** The lease that the key is attached to, if any. */
-  readonly lease?: LeaseId;
+/**
+ * Keys from `start` (inclusive) to `end` (exclusive), in byte order. An empty `start` means from
+ * the first key on.
+ */
+export interface KeyRange {
+  readonly start: string;
+  readonly end: string;
 }
 
 /** Options for reading a range. */

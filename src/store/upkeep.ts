@@ -1,4 +1,4 @@
-import type { Revision } from "./store.ts";
+import type { Revision } from "./entry.ts";
 
 /**
  * Maintenance that a store leaves to its clients. A store without it trims its history by itself

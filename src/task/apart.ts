@@ -11,7 +11,9 @@
  * Only `src/task/` imports this file. Other folders get keys and encoders from `form.ts`, and from
  * `may-touch.ts` which process may handle which task.
  */
+
 import { hasFamily } from "./records/current.ts";
+import type { RECORD_VERSIONS } from "./records/record-members.ts";
 import type { Counts, ReadyRecord } from "./records/records.ts";
 
 /** The fields of a task that determine its level. */
@@ -20,7 +22,7 @@ export type TaskNeeds = Pick<ReadyRecord, "parent" | "limits" | "atMostOnce" | "
 /** Features that some versions of etask know and older ones do not. */
 export interface Level {
   /** Version of the records of a task at this level. */
-  readonly version: number;
+  readonly version: (typeof RECORD_VERSIONS)[number];
   /** Prefix of such a task's id in entries that are ordered by time; no id contains it. */
   readonly mark: string;
   /** The first of the shards for such tasks: a multiple of 10. As text, it sorts after shard 7. */

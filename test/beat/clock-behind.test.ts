@@ -4,7 +4,7 @@
  */
 import { expect, test } from "vitest";
 import { snooze } from "../../src/task/define/outcome.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { createScheduleWorld } from "../support/schedules.ts";
 import { createWorld } from "../support/world.ts";

@@ -1,7 +1,7 @@
 /** Forms save what they showed, and nothing else, in a real browser. */
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { extent } from "../support/extent.ts";
 import { openPage, serveDashboard, startBrowser } from "./support.ts";

@@ -5,7 +5,7 @@ import type { TaskList } from "../../src/client/contract.ts";
 import { Viewer } from "../../src/dashboard/viewer.ts";
 import { TASKS } from "../../src/dashboard/views/tasks.ts";
 import { countIn, prefixRange } from "../../src/store/range.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { currentRevision } from "../../src/task/read/current-revision.ts";
 import { defineHeldTask } from "../support/tasks.ts";

@@ -4,7 +4,7 @@ import { OPERATIONS } from "../../src/app/operations/table.ts";
 import { createClient } from "../../src/client/index.ts";
 import { openApiDocument } from "../../src/dashboard/openapi.ts";
 import { serveAgent } from "../../src/kinds/rpc/index.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { serveDashboard } from "./support.ts";
 

@@ -13,7 +13,7 @@ import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { optionsFor } from "../../src/task/define/enqueue-options.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { currentRevision } from "../../src/task/read/current-revision.ts";
 import { makePlace } from "../cli/command.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { createClient, type TaskQuery } from "../../src/client/index.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { serveDashboard } from "./support.ts";
 

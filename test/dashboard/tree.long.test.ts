@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import type { TreeAnswer } from "../../src/client/tree-answer.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { makePlace } from "../cli/command.ts";
 import { holdStore } from "../support/held-store.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { createClient } from "../../src/client/index.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { serveDashboard } from "./support.ts";
 

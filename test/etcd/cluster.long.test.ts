@@ -1,7 +1,7 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { rm } from "node:fs/promises";
 import { describe, expect, test } from "vitest";
-import type { Events } from "../../src/base/events/events.ts";
+import type { Events } from "../../src/base/events/event-payloads.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { systemRandom } from "../../src/base/values/random.ts";
 import { type EtcdStore, openEtcdStore } from "../../src/store/etcd/index.ts";

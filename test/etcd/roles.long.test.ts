@@ -1,7 +1,7 @@
 import { channel } from "node:diagnostics_channel";
 import { expect, onTestFinished, test } from "vitest";
 import { runLoop } from "../../src/base/async/loop.ts";
-import type { Events } from "../../src/base/events/events.ts";
+import type { Events } from "../../src/base/events/event-payloads.ts";
 import { systemRandom } from "../../src/base/values/random.ts";
 import { runCompactor } from "../../src/beat/compactor.ts";
 import { runHeartbeat } from "../../src/beat/heartbeat.ts";

@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { Events } from "../../src/base/events/events.ts";
+import type { Events } from "../../src/base/events/event-payloads.ts";
 import { type EtcdOptions, type EtcdStore, openEtcdStore } from "../../src/store/etcd/index.ts";
 import { keyRange, prefixRange } from "../../src/store/range.ts";
 import { copiesOf, STRANGERS } from "../support/certificates.ts";

@@ -2,7 +2,7 @@ import { channel } from "node:diagnostics_channel";
 import { expect, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import { runLoop } from "../../src/base/async/loop.ts";
-import type { Events } from "../../src/base/events/events.ts";
+import type { Events } from "../../src/base/events/event-payloads.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { systemRandom } from "../../src/base/values/random.ts";
 import { runCompactor } from "../../src/beat/compactor.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { type AgentOptions, rpcTask } from "../../src/kinds/rpc/index.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { readAcceptance } from "../../src/task/nodes/acceptances.ts";
 import { listNodePermits } from "../../src/task/nodes/node-permits.ts";

@@ -3,7 +3,7 @@ import { AppMetrics } from "../../src/metrics/app-metrics.ts";
 import { Answers } from "../../src/probe/answers.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { Store } from "../../src/store/store.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { HangingStore } from "../support/hanging-store.ts";
 import { holdStore } from "../support/held-store.ts";

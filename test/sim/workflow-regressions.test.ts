@@ -5,7 +5,7 @@ import { PassingStore } from "../../src/store/passing-store.ts";
 import type { KeyRange } from "../../src/store/range.ts";
 import type { RangeOptions } from "../../src/store/store.ts";
 import { snooze } from "../../src/task/define/outcome.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { ADMISSION_KEY } from "../../src/task/keys/keyspace.ts";
 import { currentRevision } from "../../src/task/read/current-revision.ts";

@@ -30,7 +30,7 @@ export function readSources(...folders: readonly string[]): readonly Source[] {
   return folders
     .flatMap((folder) => filesIn(folder, /\.(ts|mts|mjs|js)$/))
     .filter((path) => !path.includes("/proto/generated/") && !path.startsWith("bench/results/"))
-    .map(parse);
+    .map((path) => parse(path));
 }
 
 /**
@@ -50,8 +50,8 @@ export function textOf(path: string): string {
   return existsSync(join(ROOT, path)) ? readFileSync(join(ROOT, path), "utf8") : "";
 }
 
-function parse(path: string): Source {
-  const text = textOf(path);
+/** A file, or another text in its place. */
+export function parse(path: string, text: string = textOf(path)): Source {
   return {
     path,
     lines: text.replace(/\n$/, "").split("\n"),
@@ -145,13 +145,10 @@ function packageName(specifier: string): string {
   return specifier.split("/", specifier.startsWith("@") ? 2 : 1).join("/");
 }
 
-/**
- * The groups of files that import one another in a circle, by imports that are loaded with the
- * file.
- */
+/** The groups of files that import one another in a circle, by any {@link Import}. */
 export function importCycles(sources: readonly Source[]): readonly (readonly string[])[] {
   const edges = sources.map((source): [string, string[]] => {
-    const targets = importsOf(source).filter((each) => each.local && each.value);
+    const targets = importsOf(source).filter((each) => each.local);
     return [source.path, targets.map((each) => each.target)];
   });
   return cyclesIn(new Map(edges));

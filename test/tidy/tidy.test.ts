@@ -12,6 +12,7 @@ import {
   importsOf,
   lineOf,
   nodesIn,
+  parse,
   ROOT,
   readSources,
   type Source,
@@ -206,7 +207,11 @@ test("tidy: only the command line ends the process or writes to the terminal", (
   expectNone(usesOutside(TERMINAL));
 });
 
-test("tidy: no files import one another in a circle", () => {
+test("tidy: no files import one another in a circle, not even for types", () => {
+  // The contract imports nothing but types, so this shows that such imports count.
+  const contract = sources.filter(({ path }) => path === "src/store/store.ts");
+  const back = parse("src/store/part.ts", 'type Back = import("./store.ts").Store;');
+  expectNone(importCycles([...contract, back]).length === 1 ? [] : ["a circle was missed"]);
   expectNone(importCycles(sources).map((cycle) => cycle.join(" <-> ")));
 });
 
@@ -322,7 +327,7 @@ test("tidy: docs/errors.md has a heading for every error code and for nothing el
 
 test("tidy: docs/telemetry.md names every event, and no other", () => {
   const named = (text: string) => new Set(text.match(/etask(?::[a-z]+(?:-[a-z]+)*){2}/g) ?? []);
-  const events = named(textOf("src/base/events/events.ts"));
+  const events = named(textOf("src/base/events/event-payloads.ts"));
   const documented = named(textOf("docs/telemetry.md"));
   expectNone([
     ...[...events].filter((name) => !documented.has(name)).map((name) => `${name} is not there`),

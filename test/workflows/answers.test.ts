@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { again } from "../../src/task/define/outcome.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { runHandler } from "../../src/testing/run-handler.ts";
 import { createWorld, type World } from "../support/world.ts";

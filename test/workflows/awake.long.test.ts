@@ -1,7 +1,7 @@
 /** Handlers that stay awake for a while when they wait for steps. */
 import { expect, test } from "vitest";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { shardOf, shardPrefix } from "../../src/task/keys/ready-keys.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { snooze } from "../../src/task/define/outcome.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { signalRange } from "../../src/task/keys/keyspace.ts";
 import { troubledApp } from "../support/troubled-store.ts";

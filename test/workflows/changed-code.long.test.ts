@@ -1,7 +1,7 @@
 /** Workflows under way whose code is changed by a deploy. */
 import { expect, test } from "vitest";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
 import { noteEvents } from "../support/events.ts";

@@ -4,7 +4,7 @@ import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { snooze } from "../../src/task/define/outcome.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { readJournal } from "../../src/task/steps/step-record.ts";
 import { noteEvents } from "../support/events.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { LoopHold } from "../../src/task/changes/loop-hold.ts";
 import { again } from "../../src/task/define/outcome.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { testApp } from "../../src/testing/index.ts";
 import { laggingStore } from "../support/lagging-store.ts";

@@ -1,6 +1,7 @@
 /** Rule 5: a function is a step like a task. */
 import { describe, expect, test } from "vitest";
-import { defineSignal, type StepContext } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
+import type { StepContext } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld } from "../support/world.ts";

@@ -1,6 +1,6 @@
 /** Rules 1 to 4, 9 and 10: what a workflow records, and what replays make of it. */
 import { expect, test } from "vitest";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { startMortalWorker } from "../support/mortal-worker.ts";
 import { createWorld } from "../support/world.ts";

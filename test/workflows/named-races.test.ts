@@ -1,7 +1,7 @@
 /** Rules 6 and 7: a race owns its branches. */
 import { describe, expect, expectTypeOf, test } from "vitest";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld, type World } from "../support/world.ts";

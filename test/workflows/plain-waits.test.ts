@@ -4,7 +4,7 @@ import { decodeJson, encodeJson } from "../../src/base/values/json.ts";
 import type { Part, Write } from "../../src/store/part.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { chain, each } from "../../src/canvas/index.ts";
 import type { TaskHandle } from "../../src/task/define/handle.ts";
 import { snooze } from "../../src/task/define/outcome.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { reportsOf } from "../support/reports.ts";
 import { createWorld, type World } from "../support/world.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld, type World } from "../support/world.ts";
 

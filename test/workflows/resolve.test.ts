@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from "vitest";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
 import { startMortalWorker } from "../support/mortal-worker.ts";

@@ -4,7 +4,7 @@ import { sweepEntries } from "../../src/broker/sweep-entries.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { put } from "../../src/store/part.ts";
 import { again } from "../../src/task/define/outcome.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { removingKey } from "../../src/task/keys/step-keys.ts";
 import { noteEvents } from "../support/events.ts";

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { defineSignal, type StepFailedError } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
+import type { StepFailedError } from "../../src/task/define/steps.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createWorld } from "../support/world.ts";

@@ -4,7 +4,7 @@ import type { Part } from "../../src/store/part.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { createWorld } from "../support/world.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { App } from "../../src/app/app.ts";
 import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { defineSignal } from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { taskKey } from "../../src/task/keys/keyspace.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";

@@ -1,11 +1,7 @@
 import { expect, expectTypeOf, test } from "vitest";
 import type { TaskContext } from "../../src/task/define/context.ts";
-import {
-  defineSignal,
-  type StepContext,
-  type StepOptions,
-  type UndoContext,
-} from "../../src/task/define/steps.ts";
+import { defineSignal } from "../../src/task/define/signal.ts";
+import type { StepContext, StepOptions, UndoContext } from "../../src/task/define/steps.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { runHandler } from "../../src/testing/run-handler.ts";
 import { dropSessions } from "../support/sessions.ts";

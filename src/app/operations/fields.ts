@@ -1,7 +1,7 @@
 /** The fields of operations' inputs, with those that several operations share. */
 import type { Right } from "../../base/security/rights.ts";
 import { type OptionFor, optionsFor, optionsWhere } from "../../task/define/enqueue-options.ts";
-import { FAIL_REASONS } from "../../task/records/records.ts";
+import { FAIL_REASONS } from "../../task/records/entry-records.ts";
 import { FINAL_STATES, TASK_STATES } from "../../task/records/state.ts";
 
 /**

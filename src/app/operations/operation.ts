@@ -4,10 +4,28 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Right } from "../../base/security/rights.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireBoolean, requireKnownKeys, shown } from "../../base/values/options.ts";
+import type { Limits } from "../../broker/limits.ts";
+import type { Queues } from "../../broker/queues.ts";
+import type { Schedules } from "../../schedule/schedules.ts";
 import type { ManyProgress } from "../../task/query/act-on-many.ts";
 import type { TaskView } from "../../task/read/view.ts";
-import type { App } from "../app.ts";
+import type { Agents } from "../agents.ts";
+import type { EraseOptions, EraseReport } from "../erase/report.ts";
+import type { Findings } from "../findings.ts";
+import type { Tasks, TasksDeps, Workers } from "../nouns.ts";
 import { DELAY_FIELDS, type InputFields } from "./fields.ts";
+
+/** The members of an app that operations use. */
+export interface OperatedApp extends TasksDeps {
+  readonly tasks: Tasks;
+  readonly queues: Queues;
+  readonly limits: Limits;
+  readonly schedules: Schedules;
+  readonly workers: Workers;
+  readonly findings: Findings;
+  readonly agents: Agents;
+  erase(options: EraseOptions): Promise<EraseReport>;
+}
 
 /** The input of an operation: one object with its arguments and options. */
 export type OperationInput = Readonly<Record<string, unknown>>;
@@ -33,7 +51,7 @@ export interface Operation<Args extends string = string, Result = unknown> {
   /** Describes the result. */
   readonly returns: string;
   run(
-    app: App,
+    app: OperatedApp,
     input: Readonly<Record<NoInfer<Args>, never>>,
     caller: CallContext,
   ): Promise<Result>;
@@ -92,12 +110,12 @@ function knownIn(what: string, fields: InputFields, given: unknown): OperationIn
 
 /** Gives the app a method for each operation that its noun does not have yet. */
 export function addMethods(
-  app: App,
+  app: OperatedApp,
   operations: Readonly<Record<string, Operation>>,
   clock: Clock,
 ): void {
   for (const [name, operation] of Object.entries(operations)) {
-    const [noun, verb] = name.split(".") as [keyof App, string];
+    const [noun, verb] = name.split(".") as [keyof OperatedApp, string];
     if (verb in (app[noun] as object)) continue;
     const args = Object.keys(operation.args ?? {});
     const method = async (...given: unknown[]) => {

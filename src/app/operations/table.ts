@@ -35,7 +35,6 @@ import {
   type TaskStats,
   type TaskStatsOptions,
 } from "../../task/read/work-series.ts";
-import type { App } from "../app.ts";
 import {
   BULK,
   CHANGE,
@@ -55,7 +54,7 @@ import {
   textField,
   WATCH_FILTER,
 } from "./fields.ts";
-import type { CallContext, Operation } from "./operation.ts";
+import type { CallContext, OperatedApp, Operation } from "./operation.ts";
 
 /** How long to wait for news. */
 export interface PollOptions {
@@ -778,7 +777,7 @@ function operation<Args extends string = never>(entry: Operation<Args>): Operati
 
 /** Says what calls by name lack of the task's definition, if this app does not have that. */
 async function warningFor(
-  { registry, services }: App,
+  { registry, services }: OperatedApp,
   name: string,
   calls: readonly object[],
 ): Promise<{ warning?: string }> {
@@ -804,7 +803,7 @@ function pollMs({ timeout = "30s" }: PollOptions): number {
 }
 
 /** Says so if the task's request still waits. */
-async function missing({ services }: App, id: string): Promise<never> {
+async function missing({ services }: OperatedApp, id: string): Promise<never> {
   throw notFound(await locateTask(services, id, async () => undefined, "never"));
 }
 

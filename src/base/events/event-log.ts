@@ -8,12 +8,10 @@
 
 import { isEtaskError, messageOf } from "../errors.ts";
 import { printable } from "../text/printable.ts";
-import { type EventLogLine, LOG_LINES } from "./event-texts.ts";
-import { type Events, type Failure, listen } from "./events.ts";
+import type { Events, Failure } from "./event-payloads.ts";
+import { type EventLogLine, LOG_LINES, type LogLevel } from "./event-texts.ts";
+import { listen } from "./events.ts";
 import { Outage } from "./outage.ts";
-
-/** Severity of a message, lowest first. */
-export type LogLevel = "debug" | "info" | "warn" | "error";
 
 /** The details of a message, by name; `event` is the name of the event behind it. */
 export type LogFacts = Readonly<Record<string, unknown>>;

@@ -1,7 +1,6 @@
 import { firstFew } from "../text/first-few.ts";
 import { ageText } from "../time/duration.ts";
-import type { LogLevel } from "./event-log.ts";
-import type { Events } from "./events.ts";
+import type { Events } from "./event-payloads.ts";
 
 /** The level and the text of a log message. */
 export type EventLogLine = readonly [LogLevel, string];
@@ -225,3 +224,6 @@ export const LOG_LINES: {
   ],
   "etask:loop:failed": ["error", "a background loop failed and will continue"],
 };
+
+/** Severity of a message, lowest first. */
+export type LogLevel = "debug" | "info" | "warn" | "error";

@@ -1,4 +1,4 @@
-import type { Events } from "./events.ts";
+import type { Events } from "./event-payloads.ts";
 
 /**
  * Every event by the name of its `node:diagnostics_channel`. Those listed here are no longer

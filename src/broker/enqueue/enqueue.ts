@@ -1,4 +1,5 @@
-import { type Events, hasListeners, publish } from "../../base/events/events.ts";
+import type { Events } from "../../base/events/event-payloads.ts";
+import { hasListeners, publish } from "../../base/events/events.ts";
 import { keyAbsent, type Part, put } from "../../store/part.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import {

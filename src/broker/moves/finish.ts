@@ -8,30 +8,19 @@
  * guarded by the state of its parent; see `parent-news.ts`.
  */
 
-import type { IdSource } from "../../base/time/ids.ts";
 import { del, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry, PartResult } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask } from "../../task/attempts/attempt.ts";
 import { uniqueDeletes } from "../../task/define/claim.ts";
-import type { AgentWait } from "../../task/define/outcome.ts";
-import type { TakenInput } from "../../task/define/taken-input.ts";
-import type { TaskFailure } from "../../task/failure.ts";
 import { ADMISSION_KEY, expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasFamily, UNDO } from "../../task/records/current.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import { expectedEntry, expireRecord } from "../../task/records/index-entries.ts";
-import {
-  type AttemptOutcome,
-  type CancelFacts,
-  encodeRecord,
-  type FailReason,
-  type RetentionRecord,
-  type SpecRecord,
-  type StateRecord,
-} from "../../task/records/records.ts";
+import { type CancelFacts, encodeRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
 import { deadlinesWithSteps, type Sleep, type StepStart, sleepUntilRoom } from "./asleep.ts";
+import type { FinishFacts, FinishPart, Outcome } from "./attempt-outcome.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { type Ending, expiryWrite } from "./expiry.ts";
@@ -39,7 +28,6 @@ import { movePart } from "./move.ts";
 import { type AttemptEnd, finalState } from "./next-state.ts";
 import { blockingKeys, othersOf } from "./next-steps.ts";
 import type { ParentSeen } from "./parent-news.ts";
-import type { Parents } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
 import {
@@ -51,79 +39,6 @@ import {
   snoozed,
   waitsWith,
 } from "./wait-again.ts";
-
-/** Set in the end of a workflow that has undone all of its steps. */
-type Undone = { readonly undone?: true };
-
-/** The outcome of an attempt, decided by the process that ran it. */
-export type Outcome =
-  | { readonly kind: "succeeded"; readonly result: unknown }
-  | (Undone & { readonly kind: "failed"; readonly error: TaskFailure; readonly reason: FailReason })
-  | (Undone & { readonly kind: "cancelled"; readonly cancel: CancelFacts })
-  | {
-      readonly kind: "retry";
-      readonly error: TaskFailure;
-      readonly delayMs: number;
-      /** Whether the pause ends at a date that the handler has given. */
-      readonly dated?: boolean;
-      readonly outcome: AttemptOutcome;
-      /** A step failed: its record. The failure does not count against the task. */
-      readonly step?: Write;
-    }
-  /** Put off by the handler: the attempt does not count, and the task waits for a time. */
-  | {
-      readonly kind: "snoozed";
-      readonly delayMs: number;
-      readonly waitsFor?: string;
-      /** The error of a replay that pauses its workflow. */
-      readonly pausedBy?: TaskFailure;
-      /** It starts over with this input. */
-      readonly again?: TakenInput;
-      /** It waits for an agent, and resumes earlier if one has room. */
-      readonly calls?: AgentWait;
-      /** Its agent has stopped. */
-      readonly stopped?: true;
-      /** No agent has accepted it, so this attempt has begun nothing. */
-      readonly unbegun?: true;
-      /** The agent has changed since `calls` was read, so the part is not guarded by it. */
-      readonly unguarded?: true;
-    }
-  /** Given back: the attempt does not count, and the task returns to its old place. */
-  | { readonly kind: "released"; readonly spec?: SpecRecord }
-  | Sleep;
-
-/** The facts that {@link finishPart} needs besides the outcome. */
-export interface FinishFacts {
-  readonly at: number;
-  /** Generates the place of the next attempt in the queue; used only for a retry. */
-  readonly nextSequence: IdSource;
-  readonly retention: RetentionRecord;
-  /** `undefined` if the spec could not be read. */
-  readonly spec: SpecRecord | undefined;
-  /** The size of the spec's record, if it is known already. */
-  readonly specBytes?: number | undefined;
-  /** This end answers a requested cancellation. */
-  readonly acknowledge?: boolean;
-  /**
-   * Further writes of the same part, such as the last progress, or the deletion of a hand entry.
-   */
-  readonly also: readonly Write[];
-  /** Needed for steps: the states of their parents. */
-  readonly parents?: Parents;
-  /** All child tasks have ended. */
-  readonly stepsEnded?: boolean;
-  /** Its handler still runs, so its permits stay taken. */
-  readonly leavesPermits?: boolean;
-  /** The next run, for a snooze that starts the task over. */
-  readonly startOver?: StartOver;
-}
-
-/** The records of a task's next run, and the further writes of its commit. */
-export interface StartOver {
-  readonly spec: SpecRecord;
-  readonly state: StateRecord;
-  readonly writes: readonly Write[];
-}
 
 /** The result of ending an attempt. */
 export interface Ended {
@@ -206,11 +121,6 @@ export async function endAttempt(
 }
 
 const ENDS: ReadonlySet<Outcome["kind"]> = new Set(["succeeded", "failed", "cancelled"]);
-
-/** A part that ends an attempt, and the one that removes its task afterwards, if it is not kept. */
-export interface FinishPart extends Ending {
-  readonly sweep: Part | undefined;
-}
 
 /**
  * Builds the part that ends an attempt: it writes the new state and its index entries. It applies

@@ -25,7 +25,7 @@ import { actOnTask } from "../../task/changes/actions.ts";
 import { type Decision, taskAsRead } from "../../task/changes/change.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import type { ActionOptions } from "../../task/define/action-options.ts";
-import type { SendSignalOptions, Signal } from "../../task/define/steps.ts";
+import type { SendSignalOptions, Signal } from "../../task/define/signal.ts";
 import { TaskEndedError } from "../../task/failure.ts";
 import { deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";

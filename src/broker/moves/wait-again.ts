@@ -33,7 +33,7 @@ import {
 } from "../../task/records/records.ts";
 import { MISSING_KEY } from "../../task/steps/paused.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
-import type { FinishFacts, FinishPart, Outcome, StartOver } from "./finish.ts";
+import type { FinishFacts, FinishPart, Outcome, StartOver } from "./attempt-outcome.ts";
 import { movePart } from "./move.ts";
 import { firstStartOf, startsOf, waitingState } from "./next-state.ts";
 import { permitsMoved } from "./permits.ts";

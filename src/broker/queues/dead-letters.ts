@@ -16,8 +16,8 @@ import {
 } from "../../task/query/query.ts";
 import type { AtOption } from "../../task/read/as-of.ts";
 import { readTask } from "../../task/read/task-reader.ts";
+import type { FailReason } from "../../task/records/entry-records.ts";
 import { failedEntry } from "../../task/records/index-entries.ts";
-import type { FailReason } from "../../task/records/records.ts";
 
 export type { DeadLetter };
 

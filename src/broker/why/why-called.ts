@@ -3,8 +3,9 @@ import { byWhom } from "../../base/text/by-whom.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
-import { type AgentChoice, restartKey } from "../../task/keys/call-keys.ts";
+import { restartKey } from "../../task/keys/call-keys.ts";
 import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
+import type { AgentChoice } from "../../task/keys/names.ts";
 import { drainKey, unreachableKey } from "../../task/keys/node-keys.ts";
 import {
   decodeSelector,

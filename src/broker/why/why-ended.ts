@@ -5,7 +5,7 @@ import { failureText, isOutcomeUnknown } from "../../task/failure.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import { currentState } from "../../task/records/current.ts";
-import type { FailReason } from "../../task/records/records.ts";
+import type { FailReason } from "../../task/records/entry-records.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 const FAILED: Record<FailReason, string> = {

@@ -11,17 +11,15 @@
  * its handler is awaited like that of any handler; after {@link OBEY_MS} the call is abandoned. If
  * only the worker has to stop, the call is left to the next one, provided that the agent keeps it.
  */
+
 import { type ServiceError, status } from "@grpc/grpc-js";
 import { within } from "../../base/async/within.ts";
-import type { TlsFiles } from "../../base/security/tls-files.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
-import type { AttemptFacts, TaskContext } from "../../task/define/task-kind.ts";
 import { AttemptAbortedError, AttemptStaleError } from "../../task/failure.ts";
-import type { NodeSelector } from "../../task/nodes/node-selector.ts";
-import type { AgentDirectory } from "./agent-directory.ts";
+import type { CallOptions } from "./call-options.ts";
 import { type CallChange, type CallState, changeOfStatus } from "./call-state.ts";
-import { type CallEnd, ClientCall } from "./client-call.ts";
+import { type CallEnd, ClientCall, type LinkEvents } from "./client-call.ts";
 import { errorTextOf, isConnectionLost, isPermissionDenied, unavailable } from "./grpc-client.ts";
 import { type GrpcVerdicts, statusError } from "./grpc-status.ts";
 import type { KnownAgent } from "./known-agent.ts";
@@ -42,23 +40,6 @@ const ASK_MS = 1_000;
 /** How often an agent is asked during a call, to find a connection that has died silently. */
 const QUIET_MS = 10_000;
 
-/** A call that a task wants to make. */
-export interface CallOptions {
-  readonly directory: AgentDirectory;
-  /** The name of its agent, or what selects one. */
-  readonly choice: string | NodeSelector;
-  readonly method: string;
-  readonly input: Buffer;
-  /** How often the attempt has made the same call before. */
-  readonly repeat: number;
-  /** Isolated handlers and those of `runHandler` lack the facts. */
-  readonly context: TaskContext<never> & Partial<AttemptFacts>;
-  readonly tls: TlsFiles | undefined;
-  readonly ifAbsent: "wait" | "fail";
-  /** The agent records the call; see `task/nodes/acceptances.ts`. */
-  readonly isRecorded?: boolean;
-}
-
 /** How a stream has ended, and the last state that the agent has reported on it. */
 export type LinkEnd = { readonly state: CallState } & (
   | Exclude<CallEnd, { kind: "status" }>
@@ -70,14 +51,6 @@ export type LinkEnd = { readonly state: CallState } & (
   /** Its connection broke, or this side gave it up. `found`: the agent has no key, and is gone. */
   | { readonly kind: "broken"; readonly error: Error; readonly found?: Whereabouts }
 );
-
-/** What happens during a call. */
-export interface LinkEvents {
-  /** The method has begun, or had before. */
-  begun(): void;
-  /** The method has announced that it ends the agent. */
-  endsAgent(): void;
-}
 
 /** Sends a call, and follows its stream to the end. Never rejects. */
 export async function link(

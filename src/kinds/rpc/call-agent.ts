@@ -7,7 +7,8 @@
  * not. Its method is assumed to have begun unless the agent says otherwise (`call-state.ts`).
  */
 import { DecodeFailedError } from "../../task/codec/codec.ts";
-import { type CallOptions, isKept, link, lossOf } from "./agent-link.ts";
+import { isKept, link, lossOf } from "./agent-link.ts";
+import type { CallOptions } from "./call-options.ts";
 import { type CallState, isBegun, nextState } from "./call-state.ts";
 import { offerRecorded } from "./follow-call.ts";
 import type { KnownAgent } from "./known-agent.ts";

@@ -5,7 +5,7 @@ import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { type NodeSelector, selects } from "../../task/nodes/node-selector.ts";
 import { readKnownNodes } from "../../task/nodes/nodes.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
-import type { CallOptions } from "./agent-link.ts";
+import type { CallOptions } from "./call-options.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { AgentMethodUnknownError, AgentProtocolError, RpcDeniedError } from "./rpc-errors.ts";

@@ -1,8 +1,8 @@
 import { type ClientReadableStream, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { createDeferred } from "../../base/async/deferred.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
-import type { CallOptions, LinkEvents } from "./agent-link.ts";
 import { relayLog } from "./call-log.ts";
+import type { CallOptions } from "./call-options.ts";
 import { type CallState, changeOfEvent, isBegun, nextState } from "./call-state.ts";
 import { errorOf } from "./failure-message.ts";
 import { type CallEvent, decodeValue } from "./protocol.ts";
@@ -139,4 +139,12 @@ export class ClientCall {
     this.#settled = true;
     this.#ending.resolve(ending);
   }
+}
+
+/** What happens during a call. */
+export interface LinkEvents {
+  /** The method has begun, or had before. */
+  begun(): void;
+  /** The method has announced that it ends the agent. */
+  endsAgent(): void;
 }

@@ -13,7 +13,7 @@ import {
   readAcceptance,
 } from "../../task/nodes/acceptances.ts";
 import { searchAcceptances } from "../../task/nodes/search-acceptances.ts";
-import type { CallOptions } from "./agent-link.ts";
+import type { CallOptions } from "./call-options.ts";
 import { isRecordOf } from "./follow-call.ts";
 
 /** The records of a task, and the one that the attempt must follow or wait for. */

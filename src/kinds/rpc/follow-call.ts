@@ -19,8 +19,9 @@ import {
   type MethodEnd,
   readAcceptance,
 } from "../../task/nodes/acceptances.ts";
-import { type CallOptions, isLeftToNext, type LinkEnd, link, lossOf } from "./agent-link.ts";
+import { isLeftToNext, type LinkEnd, link, lossOf } from "./agent-link.ts";
 import { LOG_END_MISSING, relayLog } from "./call-log.ts";
+import type { CallOptions } from "./call-options.ts";
 import { isBegun } from "./call-state.ts";
 import { errorOf } from "./failure-message.ts";
 import type { KnownAgent } from "./known-agent.ts";

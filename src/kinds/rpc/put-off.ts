@@ -14,7 +14,7 @@ import { type Acceptance, isDown } from "../../task/nodes/acceptances.ts";
 import { encodeSelector, labelsText } from "../../task/nodes/node-selector.ts";
 import { isExpiredCertificate } from "../../task/nodes/nodes.ts";
 import { readLeader } from "../../task/read/live-agents.ts";
-import type { CallOptions } from "./agent-link.ts";
+import type { CallOptions } from "./call-options.ts";
 import { wouldAccept } from "./choose-agent.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { hasEnded } from "./restarts.ts";

@@ -30,7 +30,7 @@ import {
   readRestart,
   restartWrite,
 } from "../../task/read/live-agents.ts";
-import type { CallOptions } from "./agent-link.ts";
+import type { CallOptions } from "./call-options.ts";
 import type { CallRequest } from "./protocol.ts";
 import { AgentGoneError, AgentNotBackError } from "./rpc-errors.ts";
 import { isTaskWanted } from "./task-wanted.ts";

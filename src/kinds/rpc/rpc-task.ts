@@ -19,8 +19,8 @@ import { isTaskName, requireLabels, requireTaskName } from "../../task/keys/name
 import { callDigest } from "../../task/nodes/acceptances.ts";
 import type { AgentChoice } from "../../task/read/live-agents.ts";
 import { AgentDirectory } from "./agent-directory.ts";
-import type { CallOptions } from "./agent-link.ts";
 import { callAgent } from "./call-agent.ts";
+import type { CallOptions } from "./call-options.ts";
 import { chooseAgent, narrowChoice } from "./choose-agent.ts";
 import { readEarlierCalls } from "./earlier-calls.ts";
 import { followRecorded } from "./follow-call.ts";

@@ -7,7 +7,7 @@ import type { Revision } from "../../store/store.ts";
 import type { IfRevision } from "../changes/if-revision.ts";
 import type { TaskState } from "../records/state.ts";
 import type { ActionOptions } from "./action-options.ts";
-import type { SendSignalOptions, Signal } from "./steps.ts";
+import type { SendSignalOptions, Signal } from "./signal.ts";
 
 /** Options of a cancellation. */
 export interface CancelOptions extends IfRevision {

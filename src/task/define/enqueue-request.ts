@@ -1,3 +1,4 @@
+import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import { tagsOfDefinition, withTags } from "../tags.ts";
@@ -6,12 +7,17 @@ import { type DelayOptions, resolveDelayOptions, type TaskOptions } from "./enqu
 import type { EnqueueRequest } from "./enqueuer.ts";
 import { parseWith } from "./input.ts";
 import { resolveLimits, withOnceMore } from "./limit-options.ts";
-import type { RegisteredTask } from "./task.ts";
 import { withChanges } from "./variant.ts";
 
-/** The fields of a task that a request needs. */
-export type RequestedTask = TaskOptions &
-  Pick<RegisteredTask, "name" | "input" | "wrap" | "claimScope" | "agentOf" | "callsAgent">;
+/** The fields of a task that a request needs; `RegisteredTask` explains them. */
+export interface RequestedTask extends TaskOptions {
+  readonly name: string;
+  readonly input?: StandardSchemaV1 | undefined;
+  readonly claimScope?: string;
+  readonly callsAgent?: true;
+  readonly agentOf?: (input: never) => string | undefined;
+  wrap?(input: unknown, options?: DelayOptions): unknown;
+}
 
 /**
  * Creates the request for one call of a task, or of a name without a definition.

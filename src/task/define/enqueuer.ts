@@ -3,8 +3,7 @@ import type { ParentRecord } from "../records/records.ts";
 import type { ResolvedClaim } from "./claim.ts";
 import type { ResolvedDelayOptions } from "./enqueue-options.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
-import type { EnqueuedKind } from "./middleware.ts";
-import type { Signal } from "./steps.ts";
+import type { Signal } from "./signal.ts";
 
 /** One task to enqueue, checked and ready to be written. */
 export interface EnqueueRequest {
@@ -143,4 +142,11 @@ export class EnqueuePartialError extends EtaskError {
     this.missing = missing;
     this.resume = resume;
   }
+}
+
+/** The name and queue of tasks that one call enqueues. */
+export interface EnqueuedKind {
+  readonly name: string;
+  /** The queue of the first task. */
+  readonly queue: string;
 }

@@ -12,7 +12,7 @@ import type {
   RetryPlan,
   RetryPlanOptions,
 } from "./control.ts";
-import type { SendSignalOptions, Signal } from "./steps.ts";
+import type { SendSignalOptions, Signal } from "./signal.ts";
 import type { StreamOptions, StreamReader, TaskStream } from "./stream.ts";
 
 /** Limits of a wait; the first one reached ends the wait, never the task. */

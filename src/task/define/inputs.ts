@@ -1,7 +1,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { DEFAULT_QUEUE } from "../keys/names.ts";
 import type { DelayOptions } from "./enqueue-options.ts";
-import type { EnqueuedKind } from "./middleware.ts";
+import type { EnqueuedKind } from "./enqueuer.ts";
 
 /** The options of all tasks of a `delayMany`, or a function that returns those of each. */
 export type OptionsOfEach<In> = DelayOptions | ((input: In, index: number) => DelayOptions);

@@ -5,6 +5,7 @@
  * A middleware can observe, add headers and tags, and refuse. It cannot change the outcome, which
  * counts as soon as it is known, so no middleware can lose or delay a task.
  */
+
 import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -14,6 +15,7 @@ import { givenUp } from "../../store/bounded-store.ts";
 import type { AttemptEnding } from "../records/statistics.ts";
 import { requireTags } from "../tags.ts";
 import type { TaskContext } from "./context.ts";
+import type { EnqueuedKind } from "./enqueuer.ts";
 import { addedHeaders, type TaskHeaders } from "./headers.ts";
 
 /** Headers to add; those with the value `undefined` are skipped. */
@@ -28,13 +30,6 @@ export interface MoreOptions {
 export interface Additions {
   readonly headers?: TaskHeaders;
   readonly tags?: readonly string[];
-}
-
-/** The name and queue of tasks that one call enqueues. */
-export interface EnqueuedKind {
-  readonly name: string;
-  /** The queue of the first task. */
-  readonly queue: string;
 }
 
 /** Tasks of one kind that are about to be enqueued by one call. */

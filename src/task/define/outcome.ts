@@ -2,7 +2,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Instant, instantMs } from "../../base/time/date.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import type { Revision } from "../../store/store.ts";
-import type { AgentChoice } from "../keys/call-keys.ts";
+import type { AgentChoice } from "../keys/names.ts";
 
 /** A handler returns this instead of a result if the task is not done yet. */
 export type Directive = Snooze | RetryAt | Again;

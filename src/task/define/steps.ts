@@ -1,18 +1,15 @@
-/** The steps of a task, for its handler and for those that send it signals. */
+/** The steps of a task, as its handler sees them. */
 
 import type { Arrived } from "../../base/async/arrived.ts";
 import { EtaskError } from "../../base/errors.ts";
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
-import { requireNoOptions } from "../../base/values/options.ts";
 import { type FailureHints, rebuildError, type TaskFailure } from "../failure.ts";
-import { requireSignalName } from "../steps/step-names.ts";
-import type { ActionOptions } from "./action-options.ts";
 import type { Callback, CallbackOptions } from "./callback.ts";
 import type { DelayOptions, OptionFor } from "./enqueue-options.ts";
 import type { Directive } from "./outcome.ts";
 import type { StoredRetryOptions } from "./retry-policy.ts";
-import type { BaseTask } from "./task.ts";
+import type { Heard, Signal } from "./signal.ts";
 import type { TimeoutOptions } from "./timeout.ts";
 import type { TransactionSource } from "./transaction-step.ts";
 
@@ -71,14 +68,6 @@ export type RaceWinner<Branches extends Readonly<Record<string, () => unknown>>>
   };
 }[keyof Branches];
 
-/** Options for sending a signal. */
-export interface SendSignalOptions extends ActionOptions {
-  /** 1 to 200 characters. A task accepts a signal of one name only once with the same id. */
-  readonly id?: string;
-  /** An open transaction. The signal is sent after it commits. */
-  readonly tx?: object | undefined;
-}
-
 /** Options of a task that runs as a step; all others come from its definition. */
 export interface RunOptions extends Pick<DelayOptions, OptionFor<"step">> {
   /** The name of the step. Default: that of the task. */
@@ -123,29 +112,13 @@ export interface SignalOptions {
   readonly as?: string;
 }
 
-/** A message for tasks that wait for it, see {@link defineSignal}. */
-export interface Signal<Value = unknown, Answer = unknown> {
-  readonly name: string;
-  /** Only their types are used. */
-  readonly value?: Value;
-  readonly answer?: Answer;
-}
-
-/** The value type of a signal without a value. */
-type NoValue = ReturnType<() => void>;
-
-/** The type that `ctx.waitFor` returns for a signal. */
-export type Heard<Value> = 0 extends 1 & Value
-  ? Value
-  : [Value] extends [NoValue]
-    ? true
-    : Arrived<Value>;
-
 /**
  * The steps of a task. Each is identified by its name and done once, however often the handler is
  * called. See the guide on workflows.
  */
 export interface TaskSteps {
+  // `run` and `map` take a task, so `task.ts` declares them.
+
   /**
    * The time of the last event that the handler has received, in milliseconds since the epoch;
    * before the first one, when it was first called. The same in every replay, unlike `Date.now()`.
@@ -182,39 +155,6 @@ export interface TaskSteps {
     work: (tx: Tx, step: StepContext) => Out | Directive | PromiseLike<Out | Directive>,
     options?: Omit<StepOptions<NoInfer<Arrived<Out>>>, "undoIfUnsure">,
   ): Promise<Arrived<Out>>;
-  /**
-   * Runs another task, on any worker that has it, and returns its result. Meanwhile this task
-   * sleeps and occupies no slot. The input may be the promise of another `ctx.run`, or of a
-   * `ctx.all` of them: then the task starts as soon as these have ended.
-   *
-   * @throws StepFailedError (`STEP_FAILED`) when it did not succeed.
-   */
-  run<In, Out>(
-    task: BaseTask<In, Out>,
-    input: In | Promise<In>,
-    options?: RunOptions & UndoOptions<NoInfer<Out>>,
-  ): Promise<Out>;
-  /** The same for a task that is undone even if it has failed or was cut off. */
-  run<In, Out>(
-    task: BaseTask<In, Out>,
-    input: In | Promise<In>,
-    options: RunOptions & UndoIfUnsureOptions<NoInfer<Out>>,
-  ): Promise<Out>;
-  /** The same for a task without an input. */
-  run<Out>(task: BaseTask<void, Out>): Promise<Out>;
-  /**
-   * Runs another task for each input of a list or any other iterable, and returns the results. All
-   * inputs are read once and stored before the first task runs. At most 10,000 inputs, or 10,000
-   * chunks of them, and 64 MiB.
-   *
-   * @throws StepFailedError (`STEP_FAILED`) when one did not succeed, unless failures are
-   *   collected.
-   */
-  map<In, Out>(
-    task: BaseTask<In, Out>,
-    inputs: Iterable<In> | AsyncIterable<In>,
-    options?: MapOptions,
-  ): Promise<StepResults<Out>>;
   /**
    * Waits for several steps, in a list or by name. With many steps, the task wakes far less often
    * than if it waited for each.
@@ -267,20 +207,6 @@ export interface TaskSteps {
   since(name: string): boolean;
 }
 
-/**
- * Defines a signal: a message that is sent to a task with `handle.signal`, and received there with
- * `ctx.waitFor`. With `handle.ask`, the sender also gets an `Answer`.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the name is not allowed.
- */
-export function defineSignal<Value = void, Answer = unknown>(
-  name: string,
-  ...extra: []
-): Signal<Value, Answer> {
-  requireNoOptions("defineSignal", extra);
-  return { name: requireSignalName(name) };
-}
-
 /** A step is used in a way that cannot work. The message names the step and the remedy. */
 export class StepMisusedError extends EtaskError implements FailureHints {
   readonly code = "STEP_MISUSED";
@@ -298,17 +224,6 @@ export class UndoFailedError extends EtaskError implements FailureHints {
         `then run the undo again: etask tasks retry ${id}`,
       { cause: cause && rebuildError(cause) },
     );
-  }
-}
-
-/** A workflow has answered a signal with an error, which is the `cause`. */
-export class SignalRefusedError extends EtaskError {
-  readonly code = "SIGNAL_REFUSED";
-
-  constructor(id: string, signal: string, failure: TaskFailure, what = "signal") {
-    super(`Task ${id} refused the ${what} ${signal}: ${failure.message}`, {
-      cause: rebuildError(failure),
-    });
   }
 }
 

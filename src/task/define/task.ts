@@ -30,8 +30,8 @@ import {
 } from "./inputs.ts";
 import { declaredLimits } from "./limit-options.ts";
 import type { Directive } from "./outcome.ts";
+import type { Signal } from "./signal.ts";
 import { checkSignalOrStart, type SignalOrStartOptions } from "./signal-or-start-options.ts";
-import type { Signal } from "./steps.ts";
 import { noteDerived } from "./variant.ts";
 
 export type { Handler, TaskDefinition, TaskExtension } from "./definition.ts";
@@ -262,6 +262,45 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
       Object.defineProperty(handle, name, { value: method, enumerable: true });
     }
     return own as TaskHandle<Out, Progress> & Methods;
+  }
+}
+
+// The steps that take a task. They stand here because a task's handler in turn takes these steps.
+declare module "./steps.ts" {
+  interface TaskSteps {
+    /**
+     * Runs another task, on any worker that has it, and returns its result. Meanwhile this task
+     * sleeps and occupies no slot. The input may be the promise of another `ctx.run`, or of a
+     * `ctx.all` of them: then the task starts as soon as these have ended.
+     *
+     * @throws StepFailedError (`STEP_FAILED`) when it did not succeed.
+     */
+    run<In, Out>(
+      task: BaseTask<In, Out>,
+      input: In | Promise<In>,
+      options?: RunOptions & UndoOptions<NoInfer<Out>>,
+    ): Promise<Out>;
+    /** The same for a task that is undone even if it has failed or was cut off. */
+    run<In, Out>(
+      task: BaseTask<In, Out>,
+      input: In | Promise<In>,
+      options: RunOptions & UndoIfUnsureOptions<NoInfer<Out>>,
+    ): Promise<Out>;
+    /** The same for a task without an input. */
+    run<Out>(task: BaseTask<void, Out>): Promise<Out>;
+    /**
+     * Runs another task for each input of a list or any other iterable, and returns the results.
+     * All inputs are read once and stored before the first task runs. At most 10,000 inputs, or
+     * 10,000 chunks of them, and 64 MiB.
+     *
+     * @throws StepFailedError (`STEP_FAILED`) when one did not succeed, unless failures are
+     *   collected.
+     */
+    map<In, Out>(
+      task: BaseTask<In, Out>,
+      inputs: Iterable<In> | AsyncIterable<In>,
+      options?: MapOptions,
+    ): Promise<StepResults<Out>>;
   }
 }
 

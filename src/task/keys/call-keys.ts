@@ -2,12 +2,11 @@
  * Keys of tasks that wait for an agent: `call/{callee}/{order}/{id}`, in the order of ready keys.
  * The callee is the agent's name, or a digest of labels if any agent with these will do.
  */
+
 import { createHash } from "node:crypto";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import type { AgentChoice } from "./names.ts";
 import { levelOf, type ReadyPosition } from "./ready-keys.ts";
-
-/** The agent that a task calls: the one of this name, or any that has all these labels. */
-export type AgentChoice = string | { readonly labels: Readonly<Record<string, string>> };
 
 /** Prefix of a digest of labels; no name contains it. */
 const LABELS_MARK = "@";

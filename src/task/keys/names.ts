@@ -128,3 +128,6 @@ export const ALL_QUEUES = "*";
 export function takesFrom(queues: readonly string[], queue: string): boolean {
   return queues[0] === ALL_QUEUES || queues.includes(queue);
 }
+
+/** The agent that a task calls: the one of this name, or any that has all these labels. */
+export type AgentChoice = string | { readonly labels: Readonly<Record<string, string>> };

@@ -5,7 +5,7 @@ import { parseFailedKey } from "../keys/keyspace.ts";
 import { readOr, readTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
 import { decodeFailed } from "../records/decode.ts";
-import type { FailReason } from "../records/records.ts";
+import type { FailReason } from "../records/entry-records.ts";
 
 /** A failed task. `app.tasks.get` returns all that is known of it. */
 export interface DeadLetter {

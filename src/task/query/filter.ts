@@ -14,7 +14,7 @@ import { agentOfTask } from "../nodes/task-agent.ts";
 import type { AtOption } from "../read/as-of.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import type { TaskView } from "../read/view.ts";
-import { FAIL_REASONS, type FailReason } from "../records/records.ts";
+import { FAIL_REASONS, type FailReason } from "../records/entry-records.ts";
 import { TASK_STATES, type TaskState } from "../records/state.ts";
 import { requireTag } from "../tags.ts";
 

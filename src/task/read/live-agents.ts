@@ -24,8 +24,8 @@ import type { AgentRecord, LeaderRecord, RestartRecord } from "../records/member
 import { encodeRecord } from "../records/records.ts";
 import { readNamed, readOr } from "./task-reader.ts";
 
-export type { AgentChoice } from "../keys/call-keys.ts";
 export { agentKey } from "../keys/keyspace.ts";
+export type { AgentChoice } from "../keys/names.ts";
 export { isIdleOrder } from "../keys/ready-keys.ts";
 export type { AgentRecord, RestartRecord, RoomRecord } from "../records/member-records.ts";
 

@@ -4,12 +4,11 @@ import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
 import { currentState, deadlineOf, isUndoing, loopRound } from "../records/current.ts";
-import type { LateResult } from "../records/entry-records.ts";
+import type { FailReason, LateResult } from "../records/entry-records.ts";
 import type {
   AttemptOutcome,
   AttemptRecord,
   CancelFacts,
-  FailReason,
   ProgressRecord,
   ResolvedRecord,
   SpecRecord,

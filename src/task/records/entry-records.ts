@@ -12,7 +12,6 @@ import {
   type Kinds,
   type RecordOf,
 } from "./record-members.ts";
-import type { FailReason } from "./records.ts";
 
 interface EntryKinds extends Kinds {
   readonly idsByQueue: Readonly<Record<string, readonly string[]>>;
@@ -251,3 +250,16 @@ export interface LateResult {
   readonly agent?: string;
   readonly result?: unknown;
 }
+
+/** Why a task failed. */
+export type FailReason = (typeof FAIL_REASONS)[number];
+
+/** Every {@link FailReason}. */
+export const FAIL_REASONS = [
+  "error",
+  "no-retry",
+  "invalid",
+  "timeout",
+  "total-timeout",
+  "worker-lost",
+] as const;

@@ -3,8 +3,9 @@
  * task's features, so that only versions of etask that know them all handle the task (`apart.ts`).
  */
 import { LEVELS, type Level, neededLevel, type TaskNeeds } from "../apart.ts";
-import { type AgentChoice, callKey } from "../keys/call-keys.ts";
+import { callKey } from "../keys/call-keys.ts";
 import { deadlineKey, dueKey, expireKey } from "../keys/keyspace.ts";
+import type { AgentChoice } from "../keys/names.ts";
 import { type ReadyPosition, readyKeyIn, shardOf } from "../keys/ready-keys.ts";
 import { type Counts, encodeRecord, type RecordEncoder, recordEncoder } from "./records.ts";
 

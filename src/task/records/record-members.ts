@@ -12,7 +12,6 @@
  */
 import { RecordMalformedError } from "../../base/errors.ts";
 import { decodeJson } from "../../base/values/json.ts";
-import { LEVELS } from "../apart.ts";
 import type { TaskFailure } from "../failure.ts";
 import { isId, isQueue, isTaskName, PRIORITY_MAX } from "../keys/names.ts";
 
@@ -158,7 +157,9 @@ export function decodeObject(bytes: Uint8Array): Record<string, unknown> {
   return value;
 }
 
-const VERSIONS: ReadonlySet<unknown> = new Set(LEVELS.map(({ version }) => version));
+/** The versions of records that this etask reads: one for each level of `apart.ts`. */
+export const RECORD_VERSIONS = [1, 2, 3, 4] as const;
+const VERSIONS: ReadonlySet<unknown> = new Set(RECORD_VERSIONS);
 
 /** Whether the bytes are a record of a newer etask. It is unreadable here, but not damaged. */
 export function isNewerRecord(bytes: Uint8Array): boolean {
@@ -170,7 +171,7 @@ export function isNewerRecord(bytes: Uint8Array): boolean {
 }
 
 function isNewerVersion(value: unknown): boolean {
-  return Number.isInteger(value) && LEVELS.every(({ version }) => Number(value) > version);
+  return Number.isInteger(value) && RECORD_VERSIONS.every((version) => Number(value) > version);
 }
 
 function requireObject(value: unknown): Record<string, unknown> {

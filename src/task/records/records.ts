@@ -1,7 +1,7 @@
 import type { TaskFailure } from "../failure.ts";
-import type { AgentChoice } from "../keys/call-keys.ts";
+import type { AgentChoice } from "../keys/names.ts";
 import type { Paid } from "./budget-record.ts";
-import type { CancelFacts } from "./entry-records.ts";
+import type { CancelFacts, FailReason } from "./entry-records.ts";
 import type { LimitRecord } from "./limit-record.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 import type { TaskState } from "./state.ts";
@@ -359,19 +359,6 @@ export interface DueRecord extends Pick<SpecRecord, "id" | "name"> {
   readonly priority?: number;
   readonly spec?: SpecRecord;
 }
-
-/** Why a task failed. */
-export type FailReason = (typeof FAIL_REASONS)[number];
-
-/** Every {@link FailReason}. */
-export const FAIL_REASONS = [
-  "error",
-  "no-retry",
-  "invalid",
-  "timeout",
-  "total-timeout",
-  "worker-lost",
-] as const;
 
 /** The checked fields of {@link StateRecord}, besides {@link COUNTED}. */
 export const STATE = {

@@ -5,7 +5,8 @@
  * agent's acceptance. A rescuer fails a task with `began` (`broker/moves/rescue.ts`), unless its
  * worker has reclaimed it (`worker/reclaim.ts`).
  */
-import type { Outcome } from "../../broker/moves/finish.ts";
+
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { lateResultPart } from "../../broker/moves/late-result.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import { outcomeUnknown } from "../../broker/moves/rescue.ts";
@@ -18,14 +19,26 @@ import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import type { Workflow } from "../steps/engine/workflow.ts";
+import type { StepsRun } from "../steps/steps-run.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
+
+/** The members of an attempt that record whether it has begun. */
+export interface OnceRun
+  extends Pick<StepsRun, "attempt" | "spec" | "signal" | "aborted" | "marks" | "lose"> {
+  readonly workflow: Workflow | undefined;
+  readonly agentCalls: { readonly facts: { readonly agent: string } | undefined } | undefined;
+  readonly marked: Promise<void> | undefined;
+  readonly isSpent: boolean;
+  hasBegun: boolean;
+}
 
 /**
  * Records that the task of an attempt begins.
  *
  * @throws the reason of the attempt's signal if it must stop, or has lost its task.
  */
-export async function markBegun(run: AttemptRun, deps: AttemptRunDeps): Promise<void> {
+export async function markBegun(run: OnceRun, deps: AttemptRunDeps): Promise<void> {
   await run.marked;
   if (!run.attempt.state.began && !run.aborted) await run.marks(marked(run, deps));
   if (!run.attempt.state.began && !run.aborted) run.lose("start");
@@ -34,7 +47,7 @@ export async function markBegun(run: AttemptRun, deps: AttemptRunDeps): Promise<
 }
 
 async function marked(
-  { attempt, spec }: AttemptRun,
+  { attempt, spec }: OnceRun,
   { store, runtime, giveUp, leaseTtlMs = 1 }: AttemptRunDeps,
 ): Promise<Attempt | undefined> {
   const state = { ...attempt.state, began: leaseTtlMs };
@@ -46,7 +59,7 @@ async function marked(
 }
 
 /** A failure in place of an outcome that would give back a task which has begun. */
-export function onlyOnce(run: AttemptRun, outcome: Outcome): Outcome {
+export function onlyOnce(run: OnceRun, outcome: Outcome): Outcome {
   if (outcome.kind !== "released" || !run.isSpent) return outcome;
   // A replay of a workflow repeats none of its steps, unless a function was cut off.
   if (run.workflow?.loop.rests) return outcome;
@@ -60,7 +73,7 @@ export function onlyOnce(run: AttemptRun, outcome: Outcome): Outcome {
  * @throws the store's error when that is final, or when `giveUp` has aborted.
  */
 export async function keepLateResult(
-  run: AttemptRun,
+  run: OnceRun,
   result: unknown,
   { store, runtime, giveUp }: AttemptRunDeps,
 ): Promise<void> {

@@ -7,10 +7,11 @@
  * - While its method runs, or its node is down, the permits of the attempt pass to the node.
  * - Its record is deleted with the outcome that has used it.
  */
+
 import { pause } from "../../base/async/loop.ts";
 import { remember } from "../../base/collections/remember.ts";
 import type { PermitOwner } from "../../broker/limits/held-permits.ts";
-import type { Outcome } from "../../broker/moves/finish.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelForForgottenNode } from "../../broker/nodes/forget.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, type Part } from "../../store/part.ts";
@@ -31,9 +32,11 @@ import {
 } from "../../task/nodes/acceptances.ts";
 import { isFirstTry } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";
-import { markBegun } from "./at-most-once.ts";
-import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
-import { waitForKey } from "./missing-key.ts";
+import type { StepsRun } from "../steps/steps-run.ts";
+import { markBegun, type OnceRun } from "./at-most-once.ts";
+import type { HandlerOutput } from "./handler-output.ts";
+import { type DecodingRun, waitForKey } from "./missing-key.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** How often the record of a call that outlives its attempt is read. */
 const POLL_MS = 500;
@@ -51,12 +54,19 @@ export class RecordChanged extends Error {
   }
 }
 
+/** The attempt that makes the calls. */
+interface CallsRun extends OnceRun, DecodingRun, Pick<StepsRun, "slot" | "runs"> {
+  readonly output: HandlerOutput;
+  readonly isAtMostOnce: boolean;
+  isAtRest: boolean;
+}
+
 /** The calls of one attempt, by agent. */
 export class AttemptCalls implements AgentCalls {
   /** What the task's state says of its calls; `undefined` if no agent has accepted one. */
   facts: Required<Pick<StateRecord, "agent" | "accepted">> | undefined;
   forgottenSeen: Revision | undefined;
-  readonly #run: AttemptRun;
+  readonly #run: CallsRun;
   readonly #deps: AttemptRunDeps;
   readonly #calls = new Map<string, CallStatus>();
   readonly #counts = new Map<string, number>();
@@ -64,7 +74,7 @@ export class AttemptCalls implements AgentCalls {
   #hasRested = false;
   #isDecided = false;
 
-  constructor(run: AttemptRun, deps: AttemptRunDeps) {
+  constructor(run: CallsRun, deps: AttemptRunDeps) {
     this.#run = run;
     this.#deps = deps;
     for (const each of run.attempt.accepted ?? []) {

@@ -3,7 +3,8 @@ import { holdingPermits, releaseHolds } from "../../broker/limits/held-permits.t
 import type { EndingCommit } from "../../broker/moves/finish.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Revision } from "../../store/store.ts";
-import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import type { AttemptRun } from "./attempt-run.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** False for an attempt that has no permits, or nothing that could need them after it. */
 export function mayHoldPermits({ attempt, spec, agentCalls, workflow }: AttemptRun): boolean {

@@ -1,12 +1,10 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
-import type { Outcome } from "../../broker/moves/finish.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Write } from "../../store/part.ts";
-import type { Store } from "../../store/store.ts";
 import { type Attempt, type HeldAttempt, withSteps } from "../../task/attempts/attempt.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
-import type { Coder } from "../../task/codec/coder.ts";
 import { stepInBatch } from "../../task/define/batch.ts";
 import type { AttemptReport } from "../../task/define/middleware.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
@@ -24,20 +22,8 @@ import type { SlotHandle } from "../take/slot-handle.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
 import { AttemptCalls } from "./attempt-calls.ts";
 import { HandlerOutput } from "./handler-output.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 import type { Suspicion } from "./strays.ts";
-
-/** Dependencies of an {@link AttemptRun}. */
-export interface AttemptRunDeps {
-  /** Encodes what is written. Reads return what is stored. */
-  readonly store: Store;
-  readonly coder: Coder;
-  readonly runtime: Runtime;
-  readonly giveUp: AbortSignal;
-  /** The lease time of the worker. */
-  readonly leaseTtlMs?: number;
-  readonly streamBytesMax?: number | undefined;
-  hasOlderPeers(): boolean;
-}
 
 /** Callbacks of an {@link AttemptRun}. */
 export interface AttemptRunEvents {

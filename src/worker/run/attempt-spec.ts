@@ -8,8 +8,9 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import type { AttemptRun } from "./attempt-run.ts";
 import { waitForKey } from "./missing-key.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** The spec of an attempt, if it needs no {@link readSpec}. */
 export function specAtHand({ spec, attempt }: AttemptRun): SpecRecord | undefined {

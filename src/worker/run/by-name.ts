@@ -17,8 +17,9 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { SpecRecord, TaskSettings } from "../../task/records/records.ts";
 import { tagsFollowInput, tagsOfDefinition, withTags } from "../../task/tags.ts";
-import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import type { AttemptRun } from "./attempt-run.ts";
 import { checkedInput } from "./call-handler.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** Whether {@link definedSpec} may change the task. A large spec has not been read yet. */
 export function mayLackDefinition({ spec, task, attempt }: AttemptRun): boolean {

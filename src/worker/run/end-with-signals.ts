@@ -2,12 +2,8 @@
 
 import { hasListeners, publish } from "../../base/events/events.ts";
 import { restartFor } from "../../broker/enqueue/signal-or-start.ts";
-import {
-  type Ended,
-  type EndingCommit,
-  endAttempt,
-  type Outcome,
-} from "../../broker/moves/finish.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
+import { type Ended, type EndingCommit, endAttempt } from "../../broker/moves/finish.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import { startKey, unreadKey } from "../../task/keys/signal-keys.ts";
@@ -15,7 +11,8 @@ import { readTask } from "../../task/read/task-reader.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { readStartSignals, readUnread, startsAgain } from "../../task/steps/unread-signals.ts";
-import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import type { AttemptRun } from "./attempt-run.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 import type { EndingAttempt, StartOverDeps } from "./start-over.ts";
 import { endWithNextRun } from "./start-over.ts";
 

@@ -1,8 +1,8 @@
 /** A child workflow with undos that returns after a cancel is cancelled all the same (rule 8). */
 import { inLanes } from "../../base/async/lanes.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { orphaned } from "../../broker/moves/cancel.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
-import type { Outcome } from "../../broker/moves/finish.ts";
 import { getSince } from "../../store/read-since.ts";
 import { isDirective } from "../../task/define/outcome.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";

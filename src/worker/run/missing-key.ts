@@ -5,18 +5,27 @@
  * can decode. So the task is tried again, by another worker if there is one, for as long as it
  * takes.
  */
+
 import { pause } from "../../base/async/loop.ts";
 import type { Store } from "../../store/store.ts";
 import type { DecodeFailedError } from "../../task/codec/codec.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { MISSING_KEY, pauseDelayMs } from "../../task/steps/paused.ts";
-import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import type { Workflow } from "../steps/engine/workflow.ts";
+import type { StepsRun } from "../steps/steps-run.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 
 const BACKOFF_MS_MAX = 30_000;
 const DECODE_AGAIN_MS = 500;
 
+/** The members of an attempt that pausing it needs. */
+export interface DecodingRun extends Pick<StepsRun, "attempt" | "signal" | "aborted" | "leave"> {
+  readonly workflow: Workflow | undefined;
+  readonly isSpent: boolean;
+}
+
 /** Ends the attempt and then throws the error, so that no handler can catch it and carry on. */
-export function waitForKey(run: AttemptRun, { runtime }: AttemptRunDeps, error: unknown): never {
+export function waitForKey(run: DecodingRun, { runtime }: AttemptRunDeps, error: unknown): never {
   const { name, code, message } = error as DecodeFailedError;
   const delayMs = pauseDelayMs(run.attempt.state, runtime, BACKOFF_MS_MAX);
   run.workflow?.close(true);
@@ -25,7 +34,7 @@ export function waitForKey(run: AttemptRun, { runtime }: AttemptRunDeps, error: 
 }
 
 /** The store of a workflow, whose reads never return an envelope. */
-export function storeForSteps(run: AttemptRun, deps: AttemptRunDeps): Store {
+export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps): Store {
   return decodingStore(deps.store, deps.coder, async (error) => {
     if (run.aborted || !wouldRepeatStep(run)) waitForKey(run, deps, error);
     await pause(deps.runtime, DECODE_AGAIN_MS, run.signal);
@@ -36,7 +45,7 @@ export function storeForSteps(run: AttemptRun, deps: AttemptRunDeps): Store {
  * Whether a step still runs, and would run twice if the attempt ended now. A step that itself waits
  * for the read has to be cut off, unless its task has `atMostOnce`.
  */
-function wouldRepeatStep({ workflow, isSpent }: AttemptRun): boolean {
+function wouldRepeatStep({ workflow, isSpent }: DecodingRun): boolean {
   if (!workflow || workflow.isClosed) return false;
   if (workflow.call) return isSpent;
   return [...workflow.open].some(

@@ -9,14 +9,13 @@
 
 import { hasListeners, publish } from "../../base/events/events.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
+import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { type Ending, withOwnExpiry } from "../../broker/moves/expiry.ts";
 import {
   acknowledgeWrites,
   type Ended,
   type EndingCommit,
   endAttempt,
-  type FinishFacts,
-  type Outcome,
 } from "../../broker/moves/finish.ts";
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
@@ -61,11 +60,12 @@ import type { TakenBatches } from "../take/taken-batches.ts";
 import { onlyOnce } from "./at-most-once.ts";
 import { RecordChanged } from "./attempt-calls.ts";
 import { holdingCommit, mayHoldPermits, releaseAfterCalls } from "./attempt-permits.ts";
-import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import type { AttemptRun } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
 import { endsWithSignals, endWithSignals, reportUnread } from "./end-with-signals.ts";
 import type { MinuteStatistics } from "./minute-statistics.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 import type { StartOverDeps } from "./start-over.ts";
 import { endWithNextRun } from "./start-over.ts";
 import { StepsEnded } from "./steps-ended.ts";

@@ -1,5 +1,6 @@
 import { nextTurn } from "../../base/time/clock.ts";
-import type { Ended, EndingCommit, FinishFacts, Outcome } from "../../broker/moves/finish.ts";
+import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
+import type { Ended, EndingCommit } from "../../broker/moves/finish.ts";
 import { endAttempt } from "../../broker/moves/finish.ts";
 import { placeAgain } from "../../broker/moves/wait-again.ts";
 import { openSteps } from "../../broker/retry/deferral.ts";
@@ -13,7 +14,8 @@ import { takeInput } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { refuseAsks } from "../../task/steps/open-asks.ts";
-import type { AttemptRun, AttemptRunDeps } from "./attempt-run.ts";
+import type { AttemptRun } from "./attempt-run.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** A loop looks for callers that hold it in every n-th round: well within their 200 tries. */
 const HOLD_ROUNDS = 16;

@@ -1,8 +1,8 @@
 /** An attempt of a workflow that only undoes its steps; see `broker/moves/begin-undo.ts`. */
 
 import { inLanes } from "../../base/async/lanes.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { undoesFirst } from "../../broker/moves/begin-undo.ts";
-import type { Outcome } from "../../broker/moves/finish.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Revision } from "../../store/store.ts";
 import { failureOf, type TaskFailure } from "../../task/failure.ts";

@@ -1,6 +1,7 @@
 /** The outcomes of code that has thrown, given why its attempt was told to stop. */
+
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
-import type { Outcome } from "../../broker/moves/finish.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { type Judged, judgedNow, stepVerdict, totalTimeoutVerdict, verdictOf } from "./verdict.ts";

@@ -2,7 +2,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { durationMs } from "../../base/time/duration.ts";
-import type { Outcome } from "../../broker/moves/finish.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { totalTimeout } from "../../broker/moves/overdue.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { failureWithFields } from "../../task/attempts/error-fields.ts";
@@ -24,10 +24,10 @@ import {
   TimeoutError,
   warnOfInvalidRetryAfter,
 } from "../../task/failure.ts";
+import type { FailReason } from "../../task/records/entry-records.ts";
 import type { QueueRecord } from "../../task/records/queue-record.ts";
 import type {
   AttemptOutcome,
-  FailReason,
   RetryRecord,
   SpecRecord,
   TimeoutRecord,

@@ -1,4 +1,4 @@
-import type { Outcome } from "../../broker/moves/finish.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { RetryRecord } from "../../task/records/records.ts";
 import { pauseLimit } from "../take/limits/pause-limit.ts";
 import type { HostPolicy } from "./engine/host.ts";

@@ -1,7 +1,7 @@
 /** The steps of one attempt: connects the engine to the worker that runs it. */
 
 import { onAbort } from "../../base/async/aborted.ts";
-import type { Outcome } from "../../broker/moves/finish.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import type { SpecRecord } from "../../task/records/records.ts";

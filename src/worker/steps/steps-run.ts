@@ -1,5 +1,5 @@
 /** What `attempt-steps.ts` needs of an attempt and of its worker. */
-import type { Outcome } from "../../broker/moves/finish.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { Coder } from "../../task/codec/coder.ts";
 import type { AbortReason } from "../../task/failure.ts";

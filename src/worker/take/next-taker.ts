@@ -11,16 +11,19 @@
  * If an answer was lost, a copy of the commit may have been applied, or may be yet. Nobody would
  * run that task. So all copies are made void, and then its state tells whether it was taken.
  */
+
+import type { Runtime } from "../../base/async/loop.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { voidTakes } from "../../broker/moves/refused-takes.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { ReadyEntry, TakerFacts } from "../../broker/moves/take.ts";
 import { type EndWithNext, endWithNext, readiedBy } from "../../broker/moves/take-next.ts";
+import type { Session } from "../../coordination/session.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
-import type { PartResult, Revision } from "../../store/store.ts";
+import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -28,12 +31,18 @@ import { isStrict, obstacleTo } from "./may-start.ts";
 import type { Picker, PickerDeps } from "./picker.ts";
 import { readReady } from "./read-ready.ts";
 import type { SlotCallbacks } from "./slots.ts";
-import type { TakerDeps } from "./taker.ts";
+import type { TakenBatches } from "./taken-batches.ts";
 
-/** Context of a {@link NextTaker}, besides that of every taker. */
+/** Context of a {@link NextTaker}. */
 interface NextTakerDeps extends PickerDeps {
+  readonly store: Store;
+  readonly runtime: Runtime;
+  readonly session: Session;
+  readonly takenBatches: TakenBatches;
   readonly picker: Picker;
   readonly slotCallbacks: SlotCallbacks;
+  isAlone(): boolean;
+  enqueuedAt(): Revision;
   /** Whether the worker takes tasks now. */
   isOpen(): boolean;
   /** The worker and the guards of its next take. */
@@ -55,11 +64,11 @@ interface Take {
 
 /** Commits the parts that make tasks ready, and takes those tasks. */
 export class NextTaker {
-  readonly #deps: TakerDeps & NextTakerDeps;
+  readonly #deps: NextTakerDeps;
   /** Takes for which a worker that stops has to wait. */
   readonly #pending = new Set<Promise<unknown>>();
 
-  constructor(deps: TakerDeps & NextTakerDeps) {
+  constructor(deps: NextTakerDeps) {
     this.#deps = deps;
   }
 

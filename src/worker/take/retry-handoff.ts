@@ -14,7 +14,7 @@
 
 import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import type { Outcome } from "../../broker/moves/finish.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { lacksKey } from "../../broker/moves/wait-again.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";

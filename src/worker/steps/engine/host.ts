@@ -4,7 +4,7 @@ import type { Runtime } from "../../../base/async/loop.ts";
 import type { Wakeup } from "../../../base/async/wakeup.ts";
 import type { IdSource } from "../../../base/time/ids.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
-import type { Outcome } from "../../../broker/moves/finish.ts";
+import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { Part } from "../../../store/part.ts";
 import type { Revision, Store } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempts/attempt.ts";

@@ -8,7 +8,7 @@ import { createDeferred } from "../../../base/async/deferred.ts";
 import { inLanes } from "../../../base/async/lanes.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
-import type { Outcome } from "../../../broker/moves/finish.ts";
+import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { Revision } from "../../../store/store.ts";
 import { following, latest } from "../../../task/steps/history-position.ts";
 import type { LateBranches } from "../heuristics/late-branches.ts";

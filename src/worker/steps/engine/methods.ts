@@ -10,10 +10,10 @@ import { optionsFor } from "../../../task/define/enqueue-options.ts";
 import { requireSchema } from "../../../task/define/input.ts";
 import { isSource } from "../../../task/define/inputs.ts";
 import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
+import type { Signal } from "../../../task/define/signal.ts";
 import type {
   MapOptions,
   RunOptions,
-  Signal,
   SignalOptions,
   StepContext,
   StepOptions,

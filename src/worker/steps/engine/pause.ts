@@ -3,7 +3,7 @@
  * The same code would have thrown there before, so the error comes from a deploy.
  */
 import { nextTurn } from "../../../base/time/clock.ts";
-import type { Outcome } from "../../../broker/moves/finish.ts";
+import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import { failureOf, hintsOf } from "../../../task/failure.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
 import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";

@@ -19,7 +19,7 @@
 
 import { inLanes } from "../../../base/async/lanes.ts";
 import { encodeJson } from "../../../base/values/json.ts";
-import type { Outcome } from "../../../broker/moves/finish.ts";
+import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { Write } from "../../../store/part.ts";
 import { isAgain, isDirective } from "../../../task/define/outcome.ts";
 import { AttemptStaleError } from "../../../task/failure.ts";

@@ -1,0 +1,303 @@
+/**
+ * Every event that etask publishes, by the name of its `node:diagnostics_channel`.
+ *
+ * The core keeps no metrics: whoever wants some subscribes, as the log does (`event-log.ts`).
+ * Payloads never hold inputs, results, credentials or URLs with credentials.
+ */
+export interface Events {
+  /** The server runs a version with known hazards, or lacks a safety setting. */
+  "etask:store:hazard": {
+    endpoint: string;
+    version: string;
+    hazard: string;
+    advice: string;
+    /** The store was restored in a way that repeats its revisions. */
+    restored?: true;
+  };
+  /** The store works, but the way it is set up puts tasks at risk. */
+  "etask:store:misconfigured": { problem: string; advice: string };
+  /** A newer etask has raised the store's layout, so this process stops using the store. */
+  "etask:store:newer-layout": { error: unknown };
+  /** No server of the store has answered for a moment. */
+  "etask:store:away": { endpoints: readonly string[]; reason: string };
+  /** PostgreSQL refuses writes. Published at most once a minute. */
+  "etask:store:read-only": { address: string; advice: string };
+  /** A server of the store answers again. */
+  "etask:store:back": { awayMs: number };
+  /**
+   * A connection to the store was lost and is being re-established. `alone`: no other server
+   * answers either.
+   */
+  "etask:store:reconnecting": {
+    endpoint: string;
+    purpose: string;
+    reason: string;
+    alone: boolean;
+  };
+  /** The answer to a write was lost, so it is sent again and recognized if it had landed. */
+  "etask:store:resolving": { parts: number; reason: string };
+  /** A record is damaged or not ours; it is left where it is. */
+  "etask:record:malformed": { key: string; reason: string };
+  /** A watch lost its history, so its range is listed again. */
+  "etask:watch:relisted": { range: string; reason: string };
+  /** A worker registered and takes tasks. */
+  "etask:worker:started": {
+    worker: string;
+    queues: readonly string[];
+    kinds: readonly string[];
+    /** Its URL, without user and password. */
+    store: string | undefined;
+  };
+  /**
+   * A worker runs as process 1, as in a container without an init process. The system hands what
+   * programs leave behind to process 1, and Node does not clear it away.
+   */
+  "etask:worker:no-init": { pid: number };
+  /** A worker's lease is gone; it aborts its tasks without `atMostOnce`, and registers again. */
+  "etask:worker:lease-lost": { worker: string; running: number };
+  /** A worker ended because its store refuses it for good; trying again would not help. */
+  "etask:worker:refused": { error: unknown };
+  /**
+   * No living worker takes from a queue whose tasks this worker knows; `queues` are the ones to
+   * configure instead.
+   */
+  "etask:worker:queue-left": {
+    worker: string;
+    queue: string;
+    kinds: readonly string[];
+    queues: readonly string[];
+  };
+  /** A signal told a worker to stop while `running` tasks were under way. */
+  "etask:worker:stopping": { worker: string; signal: string; running: number };
+  /** A worker stopped. `released` tasks went back to their queues. */
+  "etask:worker:stopped": { worker: string; released: number };
+  /**
+   * Whether a worker's host has room for idle tasks changed; `why` says what is short, and may
+   * change while there is no room.
+   */
+  "etask:worker:room": {
+    worker: string;
+    idle: boolean;
+    why: readonly string[];
+    cpu: number;
+    memoryFree: number;
+    diskWait?: number;
+    eventLoopDelayMs: number;
+    at: number;
+  };
+  /** A worker that chooses its own concurrency now runs up to `to` tasks at once. */
+  "etask:worker:resized": { worker: string; from: number; to: number; why: string };
+  /**
+   * This process enqueued `count` tasks. `how`: they were `created`, or the call `joined` existing
+   * ones.
+   */
+  "etask:task:enqueued": {
+    name: string;
+    queue: string;
+    how: "created" | "joined";
+    count: number;
+  };
+  /** A call to the store was answered after `ms`, or failed for good. */
+  "etask:store:called": { call: "get" | "range" | "commit"; ms: number; ok: boolean };
+  /** A task was taken by this worker. */
+  "etask:task:taken": { id: string; name: string; attempt: number; worker: string };
+  /**
+   * An attempt ended and its outcome was recorded. `failure`: what its handler threw. `waitedMs`:
+   * time since the task could have started, for first attempts only.
+   */
+  "etask:task:finished": {
+    id: string;
+    name: string;
+    queue: string;
+    ranMs: number;
+    waitedMs?: number | undefined;
+    attempt: number;
+    state: string;
+    /** It timed out and will be tried again. */
+    timedOut?: true;
+    worker: string;
+    failure?: Failure;
+  };
+  /**
+   * Somebody in this process waits for a task that no living worker will take; `why` says what is
+   * missing and how to mend it.
+   */
+  "etask:task:unattended": { id: string; name: string; queue: string; why: string };
+  /**
+   * An unhandled error came from the handler of this task, or from something that it shares with
+   * others; where that is not known, from one of `tasks`. It ends the process, unless the program
+   * or Node's options decide otherwise.
+   */
+  "etask:task:stray": {
+    tasks: readonly { readonly id: string; readonly name: string }[];
+    error: unknown;
+  };
+  /** The store refused the outcome or progress of an attempt that no longer holds its task. */
+  "etask:task:stale": { id: string; attempt: number; worker: string; what: string };
+  /** The task of a vanished worker was put back, or failed after too many lost workers. */
+  "etask:task:rescued": { id: string; from: string; by: string; state: string };
+  /** A ready task has a kind that this worker does not know; it is left for another. */
+  "etask:task:kind-unknown": { id: string; name: string; worker: string };
+  /** A task is listed by open apps of different stores; `delay()` goes to the app opened last. */
+  "etask:task:several-apps": { name: string };
+  /** An open app took over a task that no app lists, in place of its own one with this name. */
+  "etask:task:defined-again": { name: string };
+  /** A task has a retry policy without a number of attempts, so it is never retried. */
+  "etask:task:never-retried": { name: string };
+  /** A call by name lacks options of the task's definition. Once for each app and type. */
+  "etask:task:options-missing": { name: string; missing: object; message: string };
+  /** An error's `retryAfterMs` is not a duration. Agents publish this without `id`. */
+  "etask:task:retry-after-invalid": { id?: string; given: string };
+  /** The leading Beat has found something that needs attention, or that it is `resolved`. */
+  "etask:beat:finding": {
+    severity: string;
+    check: string;
+    code: string | undefined;
+    finding: string;
+    advice: string | undefined;
+    resolved: boolean;
+  };
+  /** The webhook did not confirm a post, which will be repeated. */
+  "etask:alert:failed": { reason: string };
+  /** This process was elected: its Beat promotes, ticks, sweeps and compacts. */
+  "etask:beat:elected": { leader: string };
+  /** This process no longer leads. `lost`: its lease or its key was gone. */
+  "etask:beat:resigned": { leader: string; lost: boolean };
+  /**
+   * The clock of this process seems to be ahead by `aheadMs`, so its Beat steps down for a minute
+   * and lets another one lead.
+   */
+  "etask:beat:clock-ahead": { leader: string; aheadMs: number };
+  /** The store's history up to this revision was compacted. */
+  "etask:beat:compacted": { revision: number };
+  /**
+   * The store does not let the Beat's user compact. `overdue`: nobody else has compacted since, so
+   * the store fills up.
+   */
+  "etask:beat:compaction-denied": { since: number; overdue: boolean };
+  /** The store is nearly full and refuses new tasks, or has space again (`accepting`). */
+  "etask:store:space": { accepting: boolean; usedBytes: number; quotaBytes: number };
+  /** A queue's settings changed, as this worker sees it. */
+  "etask:queue:changed": { queue: string; paused: boolean };
+  /** A handler still runs although its attempt is over. `origin`: where its task was defined. */
+  "etask:task:zombie": {
+    id: string;
+    name: string;
+    attempt: number;
+    worker: string;
+    why: string;
+    origin: string;
+  };
+  /**
+   * A task still slept although what it waited for had come: an entry was lost, as by a restored
+   * backup. It goes on now.
+   */
+  "etask:task:woken-late": { id: string; waitsFor: string };
+  /** A workflow has ended with `count` unread signals, which have these names. */
+  "etask:task:signals-unread": { id: string; count: number; signals: readonly string[] };
+  /**
+   * The handler of task `id` no longer asks for its finished `step` but for `instead`: if that is
+   * the same step under another name, its work is done twice.
+   */
+  "etask:task:step-passed-by": { id: string; name: string; step: string; instead: string };
+  /** A try of a function step has failed; the next one starts after `delayMs`. */
+  "etask:task:step-retry": {
+    id: string;
+    name: string;
+    step: string;
+    attempt: number;
+    delayMs: number;
+    failure: Failure;
+  };
+  /** A transactional step waits for its database. Once a minute for each type of task. */
+  "etask:task:step-blocked": { id: string; name: string; step: string; failure: Failure };
+  /** A step was undone; or it was `cut-off` without a result, and so cannot be undone. */
+  "etask:task:undo": { id: string; name: string; step: string; result: "undone" | "cut-off" };
+  /** The undo of a step has failed for good. */
+  "etask:task:undo-failed": { id: string; name: string; step: string; failure: Failure };
+  /** A task was retried manually although its plan has this warning. */
+  "etask:task:retry-warning": { id: string; name: string; warning: string };
+  /** An option of a definition does not apply to a step or a new input. Once for each type. */
+  "etask:task:option-ignored": { name: string; option: string; warning: string };
+  /** A replay threw at a point that the workflow had passed. The next one is in `delayMs`. */
+  "etask:task:paused": { id: string; name: string; delayMs: number; failure: Failure };
+  /** Data could not be encoded or decoded. Reported at most every 10 s for each app. */
+  "etask:codec:failed": { error: unknown };
+  /** Old rows of transactional steps could not be removed. A later step tries again. */
+  "etask:task:step-rows-kept": { error: unknown };
+  /** A loser of a `ctx.race` in list form continues. Reported once for each task. */
+  "etask:task:loser-continues": { id: string; name: string };
+  /** This Beat ended a task: it expired, exceeded its total time, or ignored a cancel. */
+  "etask:task:overdue": { id: string; state: string; why: string };
+  /** A thread or process for isolated tasks was started; `runner` is its id. */
+  "etask:runner:started": { kind: "thread" | "process"; runner: number };
+  /**
+   * A runner of isolated tasks has ended after `runs` attempts. `why`: worn (`recycled`), `idle`,
+   * `stopped` with its worker, ended with its attempt (`over`), code that threw where nothing could
+   * catch it (`crashed`), not ready in time (`late`), out of `memory`, or `died` by itself.
+   */
+  "etask:runner:ended": {
+    kind: "thread" | "process";
+    runner: number;
+    why: "recycled" | "idle" | "stopped" | "over" | "crashed" | "late" | "memory" | "died";
+    runs: number;
+  };
+  /** A schedule came due and its task was enqueued, `lateMs` late. */
+  "etask:schedule:ticked": { schedule: string; tick: number; id: string; lateMs: number };
+  /** A schedule came due, but no task was made. */
+  "etask:schedule:skipped": { schedule: string; tick: number; why: string };
+  /** Code declares a number that was replaced later by hand, so the later one stays in force. */
+  "etask:limit:superseded": {
+    limit: string;
+    kind: string;
+    declared: string;
+    inForce: string;
+    kindInForce: string;
+  };
+  /** Code changed what a limit counts by; see `broker/limits/declare-limits.ts`. */
+  "etask:limit:kind-changed": { limit: string; kind: string; before: string };
+  /** A handler named a limit that its task does not have, which had no effect. */
+  "etask:limit:unknown": { id: string; limit: string; option: "pausesLimit" | "setCost" };
+  /** The app's code no longer declares a schedule, but the schedule goes on. */
+  "etask:schedule:dropped": { schedule: string; app: string };
+  /** An app that nobody awaits could not be opened, so its schedules may not be stored. */
+  "etask:schedule:not-stored": { schedules: readonly string[]; retrying: boolean; error: unknown };
+  /** A declared schedule has a lower `version` than the stored one and was ignored. */
+  "etask:schedule:superseded": { schedule: string; version: number; storedVersion: number };
+  /** The time zone of a schedule is an ambiguous abbreviation, read as `taken`. */
+  "etask:schedule:zone-unclear": {
+    schedule: string;
+    timeZone: string;
+    taken: string;
+    meant: readonly string[];
+  };
+  /** An agent registered under its name and accepts calls. */
+  "etask:agent:registered": { agent: string; incarnation: string; address: string };
+  /** An agent's lease is gone; it keeps running and registers again. */
+  "etask:agent:lease-lost": { agent: string; running: number };
+  /**
+   * Another agent took the name of one that had lost its lease, which now aborts its running calls.
+   */
+  "etask:agent:replaced": { agent: string; running: number; message: string };
+  /** An agent stopped. `aborted`: calls that it had to abort. */
+  "etask:agent:stopped": { agent: string; aborted: number };
+  /** Somebody acted through the dashboard; `ids` are the first 20 affected. */
+  "etask:dashboard:acted": {
+    user: string | undefined;
+    action: string;
+    count: number;
+    ids: readonly string[];
+  };
+  /** A background loop failed; it starts again after a pause. */
+  "etask:loop:failed": { loop: string; error: unknown };
+}
+
+/** An error as plain data, as stored. */
+export interface Failure {
+  readonly name: string;
+  readonly message: string;
+  readonly code?: string;
+  readonly stack?: string;
+  readonly cause?: Failure;
+  readonly errors?: readonly Failure[];
+}

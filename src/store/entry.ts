@@ -1,0 +1,16 @@
+/** A position in the store's total order of changes. A safe integer; 0 is before everything. */
+export type Revision = number;
+
+/** A lease's id. Text, because etcd's ids exceed the safe integers. */
+export type LeaseId = string;
+
+/** One key with its value and history. */
+export interface Entry {
+  readonly key: string;
+  readonly value: Uint8Array;
+  readonly createRevision: Revision;
+  readonly modRevision: Revision;
+  readonly version: number;
+  /** The lease that the key is attached to, if any. */
+  readonly lease?: LeaseId;
+}
