@@ -1,84 +1,92 @@
-// Builds the API reference, with the guides, as a static site: `npm run docs`. Another folder than
+// Builds the manual and the API reference as a static site: `npm run docs`. Another folder than
 // site/ can be given.
 //
-// Everything comes from the comments of the sources, without what is marked `@internal` or
-// `@deprecated`, and from docs/. A link that leads nowhere ends the run with an error.
+// The pages and the sidebar come from docs/README.md, the API reference from the comments of the
+// sources, without what is marked `@internal`. A broken link ends the run with an error.
 
-import { cp, readFile, rm, writeFile } from "node:fs/promises";
+import { cp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { sourceOf } from "../build.mjs";
 import { ensureInstalled, installIn, Refusal, ROOT, runMain, runModule, say } from "../setup.mjs";
+import { CONTENTS, chaptersOf } from "./contents.mjs";
+import { tuneSearch } from "./search.mjs";
 
 /** The types as users get them. */
 const DECLARATIONS = ".cache/reference";
 /** For agents, which read text rather than pages. */
 const INDEX = "llms.txt";
-/** The section of the index that is for nobody in a hurry. */
-const OPTIONAL = "Optional";
-const MORE_PAGES = ["CHANGELOG.md", "CONTRIBUTING.md"];
+const PROJECT_PAGES = ["CHANGELOG.md", "CONTRIBUTING.md"];
+/** Its pages are reached from CONTRIBUTING.md, and are in neither the sidebar nor the search. */
+const CONTRIBUTING = "docs/contributing";
 const LANGUAGES = ["console", "html", "http", "ini", "json", "mermaid", "nginx", "sh", "yaml"];
 
 async function build(site) {
   await ensureInstalled();
   await installIn("scripts/reference", "what builds the reference");
+  // Both need the packages that were just installed.
   const { Application, ReflectionGroup } = await import("typedoc");
-  const entryPoints = await declareModules();
-  const index = await readFile(join(ROOT, INDEX), "utf8");
-  const sections = sectionsOf(index);
-  const app = await Application.bootstrapWithPlugins({
+  const { groupApi } = await import("./api-groups.mjs");
+  const chapters = chaptersOf(await readFile(join(ROOT, CONTENTS), "utf8"));
+  const pages = chapters.flatMap((chapter) => chapter.pages);
+  const unlisted = (await readdir(join(ROOT, CONTRIBUTING))).map((name) =>
+    join(CONTRIBUTING, name),
+  );
+  const paths = [CONTENTS, ...pages.map(({ path }) => path), ...PROJECT_PAGES, ...unlisted];
+  const app = await Application.bootstrapWithPlugins(optionsFor(paths, await declareModules()));
+  const project = await app.convert();
+  if (project === undefined) throw new Refusal("The sources have errors; they are above.");
+  // The page has its name as a title already.
+  project.readme[0].text = project.readme[0].text.replace(/^# .+/, "");
+  // TypeDoc numbers the documents in the order in which they were given.
+  const inOrder = project.documents.toSorted((a, b) => a.id - b.id);
+  const documents = new Map(paths.map((path, index) => [path, prepare(inOrder[index])]));
+  const documentOf = ({ path }) => documents.get(path);
+  for (const page of pages) documentOf(page).name = page.title;
+
+  const group = (title, children) =>
+    Object.assign(new ReflectionGroup(title, project), { children });
+  project.groups = [
+    // TypeDoc shows the members of the group "none" without a heading.
+    group("none", [documents.get(CONTENTS)]),
+    ...chapters.map((chapter) => group(chapter.title, chapter.pages.map(documentOf))),
+    group("API reference", project.children),
+    group(
+      "The project",
+      PROJECT_PAGES.map((path) => documents.get(path)),
+    ),
+  ];
+  const apart = groupApi(project, group);
+  tuneSearch(app, new Map(pages.map((page) => [documentOf(page), page.topics])), apart);
+  app.validate(project);
+  await rm(site, { recursive: true, force: true });
+  await app.generateDocs(project, site);
+  if (app.logger.hasWarnings()) {
+    throw new Refusal("The site is incomplete: fix the warnings above.");
+  }
+  await writeTexts(site, pages);
+  say(`Open ${join(site, "index.html")}`);
+}
+
+function optionsFor(paths, entryPoints) {
+  return {
     // Types that others mention are part of the reference, though they are not exported.
     plugin: ["typedoc-plugin-missing-exports"],
     internalModule: "mentioned types",
     name: "etask",
     entryPoints,
+    sortEntryPoints: false,
     tsconfig: join(ROOT, DECLARATIONS, "tsconfig.json"),
     readme: join(ROOT, "README.md"),
-    projectDocuments: sections.flatMap(({ pages }) => pages.map((path) => join(ROOT, path))),
+    projectDocuments: paths.map((path) => join(ROOT, path)),
     navigation: { includeGroups: true },
+    searchInDocuments: true,
+    customCss: join(ROOT, "scripts/reference/site.css"),
     highlightLanguages: ["js", "ts", "tsx", "python", "prisma", "sql", ...LANGUAGES],
     excludePrivate: true,
     excludeExternals: true,
     disableSources: true,
     includeHierarchySummary: false,
-  });
-  app.converter.on("resolveBegin", ({ project }) => removeDeprecated(project));
-  const project = await app.convert();
-  if (project === undefined) throw new Refusal("The sources have errors; they are above.");
-  // The page has its name as a title already.
-  project.readme[0].text = project.readme[0].text.replace(/^# .+/, "");
-  const documents = [...project.documents];
-  documents.forEach(prepare);
-  const groups = sections.map(({ title, pages }) =>
-    Object.assign(new ReflectionGroup(title === OPTIONAL ? "Background" : title, project), {
-      children: documents.splice(0, pages.length),
-    }),
-  );
-  project.groups = [...groups, ...project.groups.filter(({ title }) => title !== "Documents")];
-  app.validate(project);
-  await rm(site, { recursive: true, force: true });
-  await app.generateDocs(project, site);
-  if (app.logger.hasWarnings()) {
-    throw new Refusal("The reference is incomplete: mend what the warnings above are about.");
-  }
-  await writeTexts(site, index, sections);
-  say(`The reference begins at ${join(site, "index.html")}`);
-}
-
-function removeDeprecated(project) {
-  for (const each of Object.values(project.reflections)) {
-    const comments = [each.comment, each.signatures?.[0]?.comment];
-    if (comments.some((comment) => comment?.getTag("@deprecated"))) project.removeReflection(each);
-  }
-}
-
-/** The sections of the index, with the paths of their pages. */
-function sectionsOf(index) {
-  const sections = index.split(/^## /m).slice(1);
-  const found = sections.map((text) => ({
-    title: text.slice(0, text.indexOf("\n")),
-    pages: [...text.matchAll(/^- \[[^\]]+\]\((.+?)\)/gm)].map(([, path]) => path),
-  }));
-  return [...found, { title: "The project", pages: MORE_PAGES }];
+  };
 }
 
 /**
@@ -98,7 +106,7 @@ async function declareModules() {
   return Promise.all(
     modules.map(async ([subpath, { types }]) => {
       const path = join(ROOT, DECLARATIONS, sourceOf(types.default.slice("./dist/".length)));
-      const text = await readFile(path, "utf8");
+      const text = (await readFile(path, "utf8")).replace(/^ \* @module\n/m, "");
       const tag = `@module ${join(name, subpath)}`;
       const named = text.startsWith("/**")
         ? text.replace(/\s*\*\//, `\n * ${tag}\n */`)
@@ -117,22 +125,16 @@ function prepare(document) {
     // GitHub keeps each hyphen of a heading, the builder only one of several.
     if (part.targetAnchor) part.targetAnchor = part.targetAnchor.replace(/-+/g, "-");
   }
+  return document;
 }
 
-/**
- * The pages as text: separately, as the index links them, and in one file without those that the
- * index calls optional.
- */
-async function writeTexts(site, index, sections) {
+/** The pages as text: separately, as the index links them, and all in one file. */
+async function writeTexts(site, pages) {
   await cp(join(ROOT, INDEX), join(site, INDEX));
   await cp(join(ROOT, "docs"), join(site, "docs"), { recursive: true });
-  const needed = sections.slice(
-    0,
-    sections.findIndex(({ title }) => title === OPTIONAL),
-  );
-  const paths = needed.flatMap(({ pages }) => pages);
+  const paths = [INDEX, ...pages.map(({ path }) => path)];
   const texts = await Promise.all(paths.map((path) => readFile(join(ROOT, path), "utf8")));
-  await writeFile(join(site, "llms-full.txt"), [index, ...texts].join("\n"));
+  await writeFile(join(site, "llms-full.txt"), texts.join("\n"));
 }
 
 await runMain(() => build(resolve(process.argv[2] ?? join(ROOT, "site"))));
