@@ -9,7 +9,7 @@ import { join, resolve } from "node:path";
 import { sourceOf } from "../build.mjs";
 import { ensureInstalled, installIn, Refusal, ROOT, runMain, runModule, say } from "../setup.mjs";
 import { CONTENTS, chaptersOf } from "./contents.mjs";
-import { tuneSearch } from "./search.mjs";
+import { replaceQuery, tuneSearch } from "./search.mjs";
 
 /** The types as users get them. */
 const DECLARATIONS = ".cache/reference";
@@ -63,6 +63,7 @@ async function build(site) {
   if (app.logger.hasWarnings()) {
     throw new Refusal("The site is incomplete: fix the warnings above.");
   }
+  await replaceQuery(site);
   await writeTexts(site, pages);
   say(`Open ${join(site, "index.html")}`);
 }
@@ -80,6 +81,7 @@ function optionsFor(paths, entryPoints) {
     projectDocuments: paths.map((path) => join(ROOT, path)),
     navigation: { includeGroups: true },
     searchInDocuments: true,
+    useFirstParagraphOfCommentAsSummary: true,
     customCss: join(ROOT, "scripts/reference/site.css"),
     highlightLanguages: ["js", "ts", "tsx", "python", "prisma", "sql", ...LANGUAGES],
     excludePrivate: true,

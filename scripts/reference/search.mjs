@@ -1,5 +1,11 @@
 // Decides what the site's search finds, and in which order.
 
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { Refusal } from "../setup.mjs";
+
+/** Where TypeDoc's script turns what was typed into a query. It has no option for that. */
+const TYPEDOC_QUERY = /(\w+)\.split\(" "\)\.map\(\w+=>\w+\.length\?`\*[^`]+`:""\)\.join\(" "\)/;
 /** How much a word counts in a page's entry on the contents page, and in its headings. */
 const WEIGHTS = { topics: 10, headings: 5 };
 /** A page answers more questions than an export, and an export more than one of its members. */
@@ -26,6 +32,30 @@ export function tuneSearch(app, topics, apart) {
       }
     });
   });
+}
+
+/** TypeDoc's own query matches any one of the words, even "a", and throws on a colon. */
+export async function replaceQuery(site) {
+  const path = join(site, "assets/main.js");
+  const script = await readFile(path, "utf8");
+  if (!TYPEDOC_QUERY.test(script)) {
+    throw new Refusal("TypeDoc's search has changed. Fix scripts/reference/search.mjs.");
+  }
+  await writeFile(
+    path,
+    script.replace(TYPEDOC_QUERY, (_, typed) => `(${queryOf})(${typed})`),
+  );
+}
+
+/** Runs in the browser: a query for lunr that requires each word, and prefers whole words. */
+function queryOf(typed) {
+  const filler = /^(an?|the|i|my|to|of|in|on|for|with|is|are|do|does|can|how|what|why|when)$/i;
+  const words = typed.match(/\w+(?:[.:]\w+)*/g) ?? [];
+  const telling = words.filter((word) => !filler.test(word));
+  return (telling.length > 0 ? telling : words)
+    .map((word) => word.replaceAll(":", "\\:"))
+    .map((word) => `+*${word}* ${word}^3`)
+    .join(" ");
 }
 
 function isWithin({ parent }, owners) {

@@ -5,7 +5,6 @@ import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { findBrowser } from "../../scripts/browser.mjs";
 import { CONTENTS, chaptersOf } from "../../scripts/reference/contents.mjs";
 import { startBrowser } from "../dashboard/support.ts";
 import { ROOT, runIn } from "../package/installed.ts";
@@ -62,7 +61,7 @@ test("site: it has every module, and no link that leads nowhere", async () => {
   expect(await readFile(join(site, "llms-full.txt"), "utf8")).toContain("# Workflows");
 });
 
-describe.skipIf(!findBrowser())("site, in a browser", () => {
+describe("site, in a browser", () => {
   async function open(path: string, width = 1280): Promise<Page> {
     const browser = await startBrowser();
     onTestFinished(() => browser.close());
@@ -92,6 +91,8 @@ describe.skipIf(!findBrowser())("site, in a browser", () => {
       ["graceful shutdown", "Stopping workers"],
       // Only in the page's text.
       ["NTP", "Guarantees"],
+      ["how do I set a time zone?", "Delays and cron"],
+      ["etask:task:failed", "Telemetry"],
       ["defineTask", "etask.defineTask"],
     ] as const) {
       await page.fill("#tsd-search-input", words);
