@@ -1,8 +1,8 @@
 /** What follows in a task's spec from another input or time, for an edit and for every new run. */
 
 import { isDeepStrictEqual } from "node:util";
+import { kindOf } from "../../task/keys/canvas-names.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { storedInput } from "../../task/records/canvas-input.ts";
 import { hasBegun } from "../../task/records/current.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
@@ -113,4 +113,30 @@ export function specWith(spec: SpecRecord, input: unknown): SpecRecord {
 export function withOwnLimits(spec: SpecRecord): SpecRecord {
   const { inherited, ...own } = spec;
   return inherited ? { ...own, limits: inherited } : spec;
+}
+
+const PLANS = ["task", "chain", "group", "each"];
+
+/**
+ * The value to store when a task gets another input. A canvas keeps its plan beside its input; a
+ * value that contains a plan, as read from the store, replaces both. A task gets the input that a
+ * canvas in its place would have got.
+ */
+function storedInput({ name, input }: SpecRecord, given: unknown): unknown {
+  const isCanvas = kindOf(name) !== name;
+  if (isPlayable(given)) return isCanvas || given.plan.task !== name ? given : given.input;
+  if (!isCanvas) return given;
+  const { plan } = Object(input) as { readonly plan?: unknown };
+  return { plan, ...(given !== undefined && { input: given }) };
+}
+
+interface Playable {
+  readonly plan: { readonly task?: unknown };
+  readonly input?: unknown;
+}
+
+function isPlayable(given: unknown): given is Playable {
+  const { plan, input: _its, ...rest } = Object(given) as Record<string, unknown>;
+  const parts = Object.keys(Object(plan));
+  return PLANS.some((kind) => parts.includes(kind)) && Object.keys(rest).length === 0;
 }
