@@ -9,7 +9,7 @@ const TYPEDOC_QUERY = /(\w+)\.split\(" "\)\.map\(\w+=>\w+\.length\?`\*[^`]+`:""\
 /** How much a word counts in a page's entry on the contents page, and in its headings. */
 const WEIGHTS = { topics: 10, headings: 5 };
 /** A page answers more questions than an export, and an export more than one of its members. */
-const BOOSTS = { page: 10, apart: 0.2, member: 0.3 };
+const BOOSTS = { page: 10, apart: 0.1, member: 0.03 };
 
 /**
  * `topics` has the pages of the manual, each with its words from the contents page. `apart` has

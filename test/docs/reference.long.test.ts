@@ -3,7 +3,7 @@ import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { Page } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { CONTENTS, chaptersOf } from "../../scripts/reference/contents.mjs";
 import { startBrowser } from "../dashboard/support.ts";
@@ -62,10 +62,15 @@ test("site: it has every module, and no link that leads nowhere", async () => {
 });
 
 describe("site, in a browser", () => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await startBrowser();
+    return () => browser.close();
+  }, BUILD_MS_MAX);
+
   async function open(path: string, width = 1280): Promise<Page> {
-    const browser = await startBrowser();
-    onTestFinished(() => browser.close());
     const page = await browser.newPage({ viewport: { width, height: 800 } });
+    onTestFinished(() => page.close());
     await page.goto(pathToFileURL(join(site, path)).href);
     return page;
   }
@@ -92,8 +97,10 @@ describe("site, in a browser", () => {
       // Only in the page's text.
       ["NTP", "Guarantees"],
       ["how do I set a time zone?", "Delays and cron"],
-      ["etask:task:failed", "Telemetry"],
+      ["etask:task:finished", "Telemetry"],
       ["defineTask", "etask.defineTask"],
+      // The guide comes before the many options of this name.
+      ["timeout", "Retries, timeouts and cancellation"],
     ] as const) {
       await page.fill("#tsd-search-input", words);
       await expect.poll(first, SOON).toContain(found);
