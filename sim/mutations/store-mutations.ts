@@ -98,9 +98,9 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     source: "BullMQ #383, #161 (wait races with the event)",
     edits: [
       {
-        file: "src/backend/waiters.ts",
-        find: "      const options = { after: watch.position, ",
-        replace: "      const options = { after: await currentRevision(this.#store), ",
+        file: "src/coordination/shared-watch.ts",
+        find: "      const options = { after: run.position, ",
+        replace: "      const options = { after: await owner.currentRevision(), ",
       },
     ],
     caughtBy: ["I15"],
@@ -186,7 +186,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/backend/waiters.ts",
-        find: "    const since = Math.max(position, openedAt, ...knownOpen(waiters));",
+        find: "    const since = Math.max(this.#watch.position, this.#openedAt, ...knownOpen(waiters));",
         replace: "    const since = 0;",
       },
     ],

@@ -1,4 +1,5 @@
 /** `app.callbacks`: sends a value to a callback, and waits until it is accepted or refused. */
+
 import type { Runtime } from "../base/async/loop.ts";
 import { limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { within } from "../base/async/within.ts";
@@ -6,11 +7,11 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { type SentValue, sendToCallback, withdrawIfClosed } from "../broker/moves/callback.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
+import { firstChange, ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
 import { del } from "../store/part.ts";
 import { type KeyRange, keyRange } from "../store/range.ts";
 import { getSince, StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
-import { HistoryLostError } from "../store/store-errors.ts";
 import { CallbackClosedError } from "../task/define/callback.ts";
 import type { WaitOptions } from "../task/define/handle.ts";
 import { SignalRefusedError } from "../task/define/signal.ts";
@@ -86,38 +87,23 @@ async function answerTo(
   signal: AbortSignal,
 ): Promise<Entry | undefined> {
   const { id, wait, sentKey, revision } = sent;
-  const keys = [sentKey, stepKey(id, wait), taskKey(id, "state")];
-  const ranges = [...keys.map(keyRange), racesRange(id)];
+  const others = [keyRange(stepKey(id, wait)), keyRange(taskKey(id, "state")), racesRange(id)];
+  const nextChange = (after: Revision, also: readonly KeyRange[] = []) =>
+    untilKeys(store, [keyRange(sentKey), ...also], { after, signal }, firstChange);
   for (let since = revision; !signal.aborted; ) {
     const read = await readRecords(new StoreSince(store, since), id);
     const entry = await getSince(store, sentKey, read.readRevision);
     if (!entry) {
       // The task was removed, perhaps after it had accepted the value.
-      const next = await nextChange(store, [keyRange(sentKey)], revision, signal);
+      const next = await nextChange(revision);
       if (next?.type === "delete") throw new CallbackClosedError("unknown");
       return next?.entry;
     }
     if (entry.modRevision > revision) return entry;
     const reason = await withdrawIfClosed(store, read, sent);
     if (reason) throw new CallbackClosedError(reason);
-    try {
-      since = (await nextChange(store, ranges, read.readRevision, signal))?.modRevision ?? since;
-    } catch (error) {
-      if (!(error instanceof HistoryLostError)) throw error;
-    }
+    const next = await nextChange(read.readRevision, others).catch(ignoreLostHistory);
+    since = next?.modRevision ?? since;
   }
   return undefined;
-}
-
-/** The first change that any of the ranges reports; `undefined` once `until` has aborted. */
-async function nextChange(store: Store, ranges: KeyRange[], after: Revision, until: AbortSignal) {
-  const over = new AbortController();
-  const signal = AbortSignal.any([until, over.signal]);
-  const first = async (range: KeyRange) => {
-    for await (const { events } of store.watch(range, { after, signal })) {
-      if (events.length > 0) return events[0];
-    }
-    return undefined;
-  };
-  return Promise.race(ranges.map(first)).finally(() => over.abort());
 }

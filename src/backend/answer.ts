@@ -1,5 +1,7 @@
 /** Waits for the answer to a signal, which the workflow writes into the signal's own record. */
+
 import type { Clock } from "../base/time/clock.ts";
+import { untilKeys } from "../coordination/until-keys.ts";
 import { keyRange } from "../store/range.ts";
 import { requireSince } from "../store/read-since.ts";
 import { replay } from "../store/replay.ts";
@@ -32,11 +34,8 @@ export async function answerUnder(
   }
   if (answerIn(entries[0]) || !until) return answerIn(entries[0]);
   try {
-    for await (const { events } of store.watch(keyRange(key), { after, signal: until })) {
-      const answer = answerAmong(events);
-      if (answer) return answer;
-    }
-    return undefined;
+    const wait = { after, signal: until };
+    return await untilKeys(store, [keyRange(key)], wait, ({ events }) => answerAmong(events));
   } catch (error) {
     if (!(error instanceof HistoryLostError)) throw error;
     return answerUnder(deps, { key, at: sentAt }, after, until);

@@ -3,6 +3,7 @@ import { within } from "../base/async/within.ts";
 import { type Clock, holdProcess, releaseProcess } from "../base/time/clock.ts";
 import { isEnvelope } from "../base/values/envelope.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
+import { watchChanges } from "../coordination/live-watch.ts";
 import { REQUEST_PREFIX } from "../store/inbox.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError, isUnavailable, StoreClosedError } from "../store/store-errors.ts";
@@ -476,7 +477,8 @@ async function* watchOnce(
     return task;
   };
   yield current();
-  for await (const { events } of store.watch(range, signal ? { after, signal } : { after })) {
+  const options = signal ? { after, signal } : { after };
+  for await (const { events } of watchChanges(store, range, options)) {
     for (const [index, event] of events.entries()) {
       if (event.type === "put") known.set(event.key, event.entry);
       else known.delete(event.key);

@@ -1,4 +1,5 @@
 import { onAbort } from "../base/async/aborted.ts";
+import { watchChanges } from "../coordination/live-watch.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { type LogLine, type LogPage, readLog } from "../task/attempts/log.ts";
@@ -66,7 +67,7 @@ async function* changesOf(
 ): AsyncGenerator<void> {
   yield;
   try {
-    for await (const _batch of store.watch(logRange(id), { after, signal })) yield;
+    for await (const _batch of watchChanges(store, logRange(id), { after, signal })) yield;
   } catch (error) {
     if (!(error instanceof HistoryLostError)) throw error;
   }

@@ -15,19 +15,17 @@
  * last change of the task. The watch starts with the first waiter and ends once there has been
  * none for a while. Only the waiters keep the process alive.
  *
- * If history is lost, the watch starts again from now, and the tasks of all waiters are read until
- * that succeeds. While the store is away, the watch reconnects and reads are repeated; waiters keep
- * waiting until their own time is over. The heartbeat among the tasks reveals a watch that has died
- * unnoticed, and a new one resumes from its position.
+ * If history is lost, the tasks of all waiters are read until that succeeds. While the store is
+ * away, reads are repeated; waiters keep waiting until their own time is over.
  */
 
 import { onAbort } from "../base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
-import { type Runtime, runLoop } from "../base/async/loop.ts";
+import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
-import { type CancelTimer, holdProcess, releaseProcess } from "../base/time/clock.ts";
+import { holdProcess, releaseProcess } from "../base/time/clock.ts";
 import { copyJson } from "../base/values/json.ts";
-import { watchLive } from "../coordination/live-watch.ts";
+import { SharedWatch } from "../coordination/shared-watch.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
 import { getSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
@@ -68,44 +66,56 @@ interface Waiter extends Deferred<LastState> {
   reading?: AbortController;
 }
 
-interface SharedWatch {
-  /** Everything after this revision is still to be delivered. */
-  position: Revision;
-  /** A task that ended up to this revision may have been reopened, so it has to be read. */
-  openedAt: Revision;
-  recent: RecentStates;
-  /** History was lost: the tasks of all waiters must be read before the watch continues. */
-  readAgain: boolean;
-  readonly stop: AbortController;
-}
-
 /** All waits of a process. */
 export class Waiters {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #writes: OwnWrites | undefined;
-  readonly #waiting = new Map<string, Set<Waiter>>();
   readonly #closing = new AbortController();
-  readonly #loops = new Set<Promise<void>>();
-  #watch: SharedWatch | undefined;
-  #starting: Promise<void> | undefined;
-  #cancelIdleTimer: CancelTimer = () => {};
+  readonly #watch: SharedWatch<Waiter>;
+  /** A task that ended up to this revision may have been reopened, so it has to be read. */
+  #openedAt: Revision = 0;
+  #recent = new RecentStates(0);
 
   constructor(store: Store, runtime: Runtime, writes?: OwnWrites) {
     this.#writes = writes;
     this.#store = store;
     this.#runtime = runtime;
+    this.#watch = new SharedWatch(store, runtime, {
+      name: "waiters",
+      range: tasksRange(""),
+      hasHeartbeat: true,
+      background: this.#isShared,
+      idleMs: KEEP_IDLE_MS,
+      currentRevision: () => currentRevision(store),
+      apply: (events) => this.#readEach(this.#apply(events)),
+      skipped: (revision) => {
+        // From now on new waiters make their own read, unless they know of a later revision.
+        this.#openedAt = revision;
+        this.#recent = new RecentStates(revision);
+        return this.#readEach(this.#watch.topics);
+      },
+      failed: (error) => {
+        if (error instanceof HistoryLostError) {
+          publish("etask:watch:relisted", { range: "task/", reason: error.message });
+        }
+        // The store stays unusable, so waiters would wait for ever.
+        if (error instanceof StoreRefusedError) this.#rejectAll(error);
+        // The pause keeps all processes from reading their tasks at the same moment.
+        throw error;
+      },
+    });
   }
 
   /** The awaited tasks, longest wait first. */
   get ids(): Iterable<string> {
-    return this.#waiting.keys();
+    return this.#watch.topics.keys();
   }
 
   /** Number of current waiters. */
   get size(): number {
     let size = 0;
-    for (const waiters of this.#waiting.values()) size += waiters.size;
+    for (const waiters of this.#watch.topics.values()) size += waiters.size;
     return size;
   }
 
@@ -125,7 +135,7 @@ export class Waiters {
     const waiter = waiterOf(openAt ?? 0, Math.max(seenAt, this.#writes?.changedAt(id) ?? 0));
     const forget = signal && onAbort(signal, waiter.reject);
     if (this.#holdsProcess(signal)) holdProcess();
-    this.#enter(id, waiter);
+    this.#watch.add(id, waiter);
     try {
       this.#cover(id, waiter, openAt).catch(waiter.reject);
       return await waiter.promise;
@@ -134,17 +144,15 @@ export class Waiters {
       if (this.#holdsProcess(signal)) releaseProcess();
       waiter.left = true;
       waiter.reading?.abort();
-      this.#leave(id, waiter);
+      this.#watch.delete(id, waiter);
     }
   }
 
   /** Ends the watch and fails every wait with `STORE_CLOSED`. */
   async close(): Promise<void> {
     this.#closing.abort();
-    this.#cancelIdleTimer();
     this.#rejectAll(new StoreClosedError());
-    this.#watch?.stop.abort();
-    await Promise.all(this.#loops);
+    await this.#watch.close();
   }
 
   /** In memory an endless wait is in vain once the process has nothing else to do. */
@@ -158,39 +166,16 @@ export class Waiters {
   }
 
   #rejectAll(error: StoreError): void {
-    for (const waiters of this.#waiting.values()) {
+    for (const waiters of this.#watch.topics.values()) {
       for (const waiter of waiters) waiter.reject(error);
     }
   }
 
-  #enter(id: string, waiter: Waiter): void {
-    this.#cancelIdleTimer();
-    const waiters = this.#waiting.get(id) ?? new Set();
-    waiters.add(waiter);
-    this.#waiting.set(id, waiters);
-  }
-
-  #leave(id: string, waiter: Waiter): void {
-    const waiters = this.#waiting.get(id);
-    waiters?.delete(waiter);
-    if (waiters?.size === 0) this.#waiting.delete(id);
-    if (this.#waiting.size > 0 || this.#closing.signal.aborted) return;
-    this.#cancelIdleTimer = this.#runtime.clock.after(KEEP_IDLE_MS, () => {
-      this.#watch?.stop.abort();
-      this.#watch = undefined;
-    });
-  }
-
   /** Makes sure that the task's end is delivered, now or later. */
   async #cover(id: string, waiter: Waiter, openAt: Revision | undefined): Promise<void> {
-    while (!this.#watch && !waiter.left) {
-      this.#starting ??= this.#start().finally(() => {
-        this.#starting = undefined;
-      });
-      await this.#starting;
-    }
-    if (waiter.left) return;
-    if (openAt !== undefined && this.#watch && isNotified(this.#watch, id, waiter)) return;
+    if (!this.#watch.isRunning) await this.#watch.open(() => this.#findStart());
+    if (waiter.left || !this.#watch.isRunning) return;
+    if (openAt !== undefined && isNotified(this.#recent, this.#openedAt, id, waiter)) return;
     waiter.reading = new AbortController();
     await untilAnswered(() => this.#read(id, [waiter]), this.#runtime, waiter.reading.signal);
   }
@@ -199,8 +184,7 @@ export class Waiters {
   async #read(id: string, all: Iterable<Waiter>): Promise<void> {
     // Waiters that arrive during the read may know of a later revision and make their own.
     const waiters = [...all];
-    const { position = 0, openedAt = 0 } = this.#watch ?? {};
-    const since = Math.max(position, openedAt, ...knownOpen(waiters));
+    const since = Math.max(this.#watch.position, this.#openedAt, ...knownOpen(waiters));
     const entry = await getSince(this.#store, taskKey(id, "state"), since);
     const state = entry && finalIn(entry);
     if (entry && state) deliver(waiters, state, entry.modRevision);
@@ -212,80 +196,45 @@ export class Waiters {
     }
   }
 
-  /**
-   * Starts the shared watch, if possible at a revision where the waiters know their tasks to be
-   * open.
-   */
-  async #start(): Promise<void> {
+  /** Where the watch starts: if possible, where the waiters know their tasks to be open. */
+  async #findStart(): Promise<Revision> {
     const { signal } = this.#closing;
     const openedAt = await untilAnswered(() => currentRevision(this.#store), this.#runtime, signal);
-    if (signal.aborted || this.#waiting.size === 0) return;
     const replayed = Math.min(REPLAYED_MAX, REPLAYED_PER_WAITER * this.size);
-    const known = Array.from(this.#waiting.values(), knownOpen).flat();
+    const known = Array.from(this.#watch.topics.values(), knownOpen).flat();
     const position = known
       .filter((openAt) => openAt > 0 && openAt >= openedAt - replayed)
       .reduce((first, openAt) => Math.min(first, openAt), openedAt);
-    const recent = new RecentStates(position);
-    const watch = { position, openedAt, recent, readAgain: false, stop: new AbortController() };
-    this.#watch = watch;
-    const loop = runLoop("waiters", this.#runtime, watch.stop.signal, (ends) =>
-      this.#follow(watch, ends),
-    ).finally(() => this.#loops.delete(loop));
-    this.#loops.add(loop);
-  }
-
-  async #follow(watch: SharedWatch, signal: AbortSignal): Promise<void> {
-    if (watch.readAgain) {
-      // From now on new waiters make their own read, unless they know of a later revision.
-      watch.position = await currentRevision(this.#store);
-      watch.openedAt = watch.position;
-      watch.recent = new RecentStates(watch.position);
-      await this.#readEach(this.#waiting);
-      watch.readAgain = false;
-    }
-    try {
-      const { clock } = this.#runtime;
-      const options = { after: watch.position, signal, clock, background: this.#isShared };
-      for await (const batch of watchLive(this.#store, tasksRange(""), options)) {
-        await this.#readEach(this.#apply(watch, batch.events));
-        watch.position = batch.revision;
-      }
-    } catch (error) {
-      if (error instanceof HistoryLostError) {
-        watch.readAgain = true;
-        publish("etask:watch:relisted", { range: "task/", reason: error.message });
-      }
-      // The store stays unusable, so waiters would wait for ever.
-      if (error instanceof StoreRefusedError) this.#rejectAll(error);
-      throw error;
-    }
+    this.#openedAt = openedAt;
+    this.#recent = new RecentStates(position);
+    return position;
   }
 
   /**
    * Delivers the ends among the events. Returns the waiters whose tasks have to be read instead.
    */
-  #apply(watch: SharedWatch, events: readonly WatchEvent[]): Map<string, Set<Waiter>> {
-    const unsure = new Map<string, Set<Waiter>>();
+  #apply(events: readonly WatchEvent[]): Map<string, ReadonlySet<Waiter>> {
+    const unsure = new Map<string, ReadonlySet<Waiter>>();
     for (const event of events) {
-      watch.recent.note(event);
+      this.#recent.note(event);
       const key = parseTaskKey(event.key);
-      const waiters = key && this.#waiting.get(key.id);
+      const waiters = key && this.#watch.topics.get(key.id);
       if (!key || !waiters) continue;
       const state = event.type === "put" && key.part === "state" ? finalIn(event.entry) : undefined;
       if (!state && !(event.type === "delete" && key.part === "spec")) continue;
       const at = event.modRevision;
-      if (at <= watch.openedAt || !deliver(waiters, state, at, at)) unsure.set(key.id, waiters);
+      if (at <= this.#openedAt || !deliver(waiters, state, at, at)) unsure.set(key.id, waiters);
     }
     return unsure;
   }
 
-  async #readEach(tasks: ReadonlyMap<string, Set<Waiter>>): Promise<void> {
-    if (tasks.size === 0) return;
+  #readEach(tasks: ReadonlyMap<string, ReadonlySet<Waiter>>): Promise<unknown> | undefined {
+    if (tasks.size === 0) return undefined;
     const all = tasks.entries();
     const lane = async () => {
       for (const [id, waiters] of all) await this.#read(id, waiters);
     };
-    await Promise.all(Array.from({ length: READS_AT_ONCE }, lane));
+    return Promise.all(Array.from({ length: READS_AT_ONCE }, lane));
   }
 }
 
@@ -293,7 +242,7 @@ export class Waiters {
  * Whether the watch covers the end of the waiter's task. If it was delivered recently, the waiter
  * gets it here.
  */
-function isNotified({ recent, openedAt }: SharedWatch, id: string, waiter: Waiter): boolean {
+function isNotified(recent: RecentStates, openedAt: Revision, id: string, waiter: Waiter): boolean {
   if (waiter.openAt < recent.since) return false;
   const last = recent.of(id);
   if (!last || last.revision <= waiter.openAt) return true;

@@ -15,6 +15,8 @@ import { limitWait } from "../base/async/wait-limit.ts";
 import { remember } from "../base/collections/remember.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
+import { watchChanges } from "../coordination/live-watch.ts";
+import { untilKeys } from "../coordination/until-keys.ts";
 import { inRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
@@ -76,7 +78,7 @@ export async function* watchTasks(
 ): AsyncGenerator<TaskChange, void> {
   const known = new Map<string, Records>();
   const options = signal ? { after, signal } : { after };
-  for await (const { events } of store.watch(tasksRange(prefix), options)) {
+  for await (const { events } of watchChanges(store, tasksRange(prefix), options)) {
     yield* taskChanges(store, known, events, wanted);
   }
 }
@@ -114,15 +116,17 @@ export async function pollChanges(
   }
   using limit = limitWait({ clock, ms, signal, late: () => "" });
   const changes: TaskChange[] = [];
-  for await (const batch of store.watch(tasksRange(""), { after, signal: limit.signal })) {
+  await untilKeys(store, [tasksRange("")], { after, signal: limit.signal }, async (batch) => {
     const events = batch.events.filter(({ key }) => inRange(range, key));
     for await (const change of taskChanges(store, new Map(), events, wanted)) {
       const isFull = changes.push(change) >= POLLED_MAX && change.resumeAfter === change.revision;
-      if (isFull) return { changes, after: change.revision };
+      if (!isFull) continue;
+      after = change.revision;
+      return true;
     }
     after = Math.max(after, batch.revision);
-    if (changes.length > 0) break;
-  }
+    return changes.length > 0 || undefined;
+  });
   return { changes, after };
 }
 

@@ -3,8 +3,10 @@
  * was taken; see `broker/enqueue/enqueue-in-transaction.ts`. Each step is guarded by the entry that
  * it settles, so two leaders do no harm.
  */
+
 import { createIdSource } from "../base/time/ids.ts";
 import { settleDeposit } from "../broker/enqueue/enqueue-in-transaction.ts";
+import { firstChange, untilKeys } from "../coordination/until-keys.ts";
 import { pagesOf } from "../store/range.ts";
 import { REFUSED_RANGE } from "../task/keys/keyspace.ts";
 import type { BeatDeps } from "./leadership.ts";
@@ -25,8 +27,6 @@ export async function runRefusedDeposits(
       revision ||= page.revision;
       await Promise.all(page.entries.map((entry) => settleDeposit(store, entry, facts())));
     }
-    for await (const { events } of store.watch(REFUSED_RANGE, { after: revision, signal })) {
-      if (events.length > 0) break;
-    }
+    await untilKeys(store, [REFUSED_RANGE], { after: revision, signal }, firstChange);
   }
 }

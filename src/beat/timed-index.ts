@@ -18,8 +18,8 @@
 import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import type { Clock } from "../base/time/clock.ts";
+import { ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
 import type { Entry, Store } from "../store/store.ts";
-import { HistoryLostError } from "../store/store-errors.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { Backlog, type IndexOrder } from "./backlog.ts";
 
@@ -160,20 +160,12 @@ async function watchNear(
   while (!signal.aborted) {
     const after = await currentRevision(store);
     outlook.note(0);
-    const round = new AbortController();
-    const cancel = clock.after(WATCH_MS, () => round.abort());
-    const options = { after, signal: AbortSignal.any([signal, round.signal]) };
-    try {
-      for await (const { events } of store.watch(index.range(clock.now() + NEAR_MS), options)) {
-        for (const event of events) {
-          const time = event.type === "put" ? index.timeOf(event.key) : undefined;
-          if (time !== undefined) outlook.note(time);
-        }
+    const wait = { after, signal, limit: { clock, ms: WATCH_MS } };
+    await untilKeys(store, [index.range(clock.now() + NEAR_MS)], wait, ({ events }) => {
+      for (const event of events) {
+        const time = event.type === "put" ? index.timeOf(event.key) : undefined;
+        if (time !== undefined) outlook.note(time);
       }
-    } catch (error) {
-      if (!(error instanceof HistoryLostError)) throw error;
-    } finally {
-      cancel();
-    }
+    }).catch(ignoreLostHistory);
   }
 }

@@ -20,7 +20,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import type { Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
 import { openSession, type Session } from "./session.ts";
-import { untilGone } from "./until-gone.ts";
+import { untilGone } from "./until-keys.ts";
 
 /** What an election is about. */
 export interface ElectionOptions {

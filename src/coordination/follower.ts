@@ -3,7 +3,7 @@ import type { Clock } from "../base/time/clock.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { heartbeatOf, type LiveWatchOptions, watchLive } from "./live-watch.ts";
+import { heartbeatOf, watchChanges, watchLive } from "./live-watch.ts";
 
 /**
  * Receives a consistent view of a range: everything at one revision, then every change after it.
@@ -38,27 +38,14 @@ export async function follow(
       if (sink.prepare) await sink.prepare(revision);
       sink.reset(entries, revision);
       const options = { after: revision, signal, background };
-      for await (const batch of changes(store, range, options, clock)) sink.apply(batch);
+      const batches = clock
+        ? watchLive(store, range, { ...options, clock })
+        : watchChanges(store, range, options);
+      for await (const batch of batches) sink.apply(batch);
     } catch (error) {
       if (!(error instanceof HistoryLostError)) throw error;
       publish("etask:watch:relisted", { range: range.start, reason: error.message });
     }
-  }
-}
-
-async function* changes(
-  store: Store,
-  range: KeyRange,
-  options: Omit<LiveWatchOptions, "clock">,
-  clock: Clock | undefined,
-): AsyncGenerator<WatchBatch, void> {
-  if (clock) {
-    yield* watchLive(store, range, { ...options, clock });
-    return;
-  }
-  const heartbeat = heartbeatOf(range);
-  for await (const batch of store.watch(range, options)) {
-    yield { ...batch, events: batch.events.filter(({ key }) => key !== heartbeat) };
   }
 }
 

@@ -35,9 +35,19 @@ export function heartbeatOf({ start }: KeyRange): string {
 
 /**
  * The changes of a range as from `Store.watch`, without its heartbeat, so some batches are empty.
+ * It does not notice that it is dead: where the range has a heartbeat, prefer {@link watchLive}.
  *
  * @throws HistoryLostError (`HISTORY_LOST`), StoreClosedError (`STORE_CLOSED`)
  */
+export async function* watchChanges(
+  store: Store,
+  range: KeyRange,
+  options: WatchOptions,
+): AsyncGenerator<WatchBatch, void> {
+  for await (const batch of store.watch(range, options)) yield without(heartbeatOf(range), batch);
+}
+
+/** As {@link watchChanges}, but replaces a watch that has died. */
 export async function* watchLive(
   store: Store,
   range: KeyRange,
@@ -64,7 +74,7 @@ export async function* watchLive(
         cancel();
         cancel = () => {};
         position = batch.revision;
-        yield { ...batch, events: batch.events.filter(({ key }) => key !== heartbeat) };
+        yield without(heartbeat, batch);
         listen();
       }
     } finally {
@@ -74,4 +84,8 @@ export async function* watchLive(
     if (!dead.signal.aborted) return;
     publish("etask:watch:relisted", { range: range.start, reason: "The watch had gone silent." });
   }
+}
+
+function without(heartbeat: string, batch: WatchBatch): WatchBatch {
+  return { ...batch, events: batch.events.filter(({ key }) => key !== heartbeat) };
 }

@@ -29,7 +29,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "store-errors",
     "store-url",
   ],
-  coordination: ["session", "until-answered", "until-gone"],
+  coordination: ["session", "shared-watch", "until-answered", "until-keys"],
   task: [
     "attempts/error-fields",
     "attempts/log",

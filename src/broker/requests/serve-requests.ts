@@ -7,9 +7,10 @@
  *
  * While it works through a backlog, it also looks for transactions that wait behind a large one.
  */
-import { onAbort } from "../../base/async/aborted.ts";
+
 import { pause, runLoop } from "../../base/async/loop.ts";
 import { standForElection } from "../../coordination/election.ts";
+import { untilKeys } from "../../coordination/until-keys.ts";
 import type { Revision } from "../../store/store.ts";
 import { REQUEST_LEADER_KEY, REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
@@ -78,19 +79,10 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   await Promise.all([carryOut, poll, pass].map((loop) => runLoop("requests", deps, signal, loop)));
 }
 
-/** Returns false if no request has come within {@link REREAD_MS}. */
-async function untilRequest(deps: RequestDeps, after: Revision, ends: AbortSignal) {
-  const round = new AbortController();
-  const cancel = deps.clock.after(REREAD_MS, () => round.abort());
-  const forget = onAbort(ends, () => round.abort());
-  try {
-    const { signal } = round;
-    for await (const { events } of deps.stored.watch(REQUESTS_RANGE, { after, signal })) {
-      if (events.some(({ type }) => type === "put")) return true;
-    }
-    return false;
-  } finally {
-    cancel();
-    forget();
-  }
+/** Returns `undefined` if no request has come within {@link REREAD_MS}. */
+function untilRequest({ stored, clock }: RequestDeps, after: Revision, signal: AbortSignal) {
+  const wait = { after, signal, limit: { clock, ms: REREAD_MS } };
+  return untilKeys(stored, [REQUESTS_RANGE], wait, ({ events }) =>
+    events.find(({ type }) => type === "put"),
+  );
 }

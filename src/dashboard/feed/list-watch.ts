@@ -1,6 +1,9 @@
 /** One watch for all lists of a feed, which runs only while a list is open. It reads no tasks. */
 
-import type { Store, WatchEvent } from "../../store/store.ts";
+import type { App } from "../../app/app.ts";
+import { systemRandom } from "../../base/values/random.ts";
+import { SharedWatch } from "../../coordination/shared-watch.ts";
+import type { WatchEvent } from "../../store/store.ts";
 import { parseTaskKey, tasksRange } from "../../task/keys/keyspace.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { joinTask } from "../../task/read/task-reader.ts";
@@ -16,73 +19,61 @@ export interface ListListener {
 
 /** Tells each list about the tasks that it shows, and about new ones with its tag. */
 export class ListWatch {
-  readonly #topics = new Map<ListListener, readonly string[]>();
-  readonly #listeners = new Map<string, Set<ListListener>>();
-  #run: { readonly stop: AbortController; readonly started: Promise<unknown> } | undefined;
+  readonly #topics = new Map<ListListener, ReadonlySet<string>>();
+  #watch: SharedWatch<ListListener> | undefined;
 
   /** Replaces what a listener hears of. Once this resolves, it misses no change. */
-  async listen(
-    store: Store,
-    listener: ListListener,
-    tag: string,
-    ids: readonly string[],
-  ): Promise<void> {
-    this.#forget(listener);
-    const topics = [`tag ${tag}`, ...ids.map((id) => `id ${id}`)];
-    this.#topics.set(listener, topics);
-    for (const topic of topics) {
-      this.#listeners.set(topic, (this.#listeners.get(topic) ?? new Set()).add(listener));
-    }
-    if (!this.#run) {
-      const [stop, started] = [new AbortController(), currentRevision(store)];
-      this.#run = { stop, started };
-      void this.#watch(store, started, stop.signal);
-    }
-    await this.#run.started;
+  listen(app: App, listener: ListListener, tag: string, ids: readonly string[]): Promise<void> {
+    this.#watch ??= this.#watchOf(app);
+    this.#setTopics(listener, new Set([`tag ${tag}`, ...ids.map((id) => `id ${id}`)]));
+    return this.#watch.open(() => currentRevision(app.store));
   }
 
   /** The last listener to leave stops the watch. */
   leave(listener: ListListener): void {
-    this.#forget(listener);
-    if (this.#topics.size > 0) return;
-    this.#run?.stop.abort();
-    this.#run = undefined;
-  }
-
-  #forget(listener: ListListener): void {
-    for (const topic of this.#topics.get(listener) ?? []) {
-      const others = this.#listeners.get(topic);
-      others?.delete(listener);
-      if (others?.size === 0) this.#listeners.delete(topic);
-    }
+    this.#setTopics(listener, new Set());
     this.#topics.delete(listener);
+    if (this.#topics.size === 0) this.#watch = undefined;
   }
 
-  async #watch(store: Store, started: Promise<number>, signal: AbortSignal): Promise<void> {
-    try {
-      const after = await started;
-      for await (const { events } of store.watch(tasksRange(""), { after, signal })) {
-        for (const event of events) this.#report(event);
-      }
-      throw new Error("The watch of the task feed has ended.");
-    } catch (error) {
-      if (signal.aborted) return;
-      for (const listener of [...this.#topics.keys()]) {
-        this.leave(listener);
-        listener.failed(error);
-      }
+  /** Adds before it deletes, so that the watch of a single list keeps running. */
+  #setTopics(listener: ListListener, topics: ReadonlySet<string>): void {
+    for (const topic of topics) this.#watch?.add(topic, listener);
+    for (const topic of this.#topics.get(listener) ?? []) {
+      if (!topics.has(topic)) this.#watch?.delete(topic, listener);
     }
+    this.#topics.set(listener, topics);
+  }
+
+  #watchOf({ store, services }: App): SharedWatch<ListListener> {
+    const runtime = { clock: services.clock, random: systemRandom };
+    return new SharedWatch(store, runtime, {
+      name: "task feed",
+      range: tasksRange(""),
+      hasHeartbeat: true,
+      background: false,
+      currentRevision: () => currentRevision(store),
+      apply: (events) => {
+        for (const event of events) this.#report(event);
+      },
+      failed: (error) => {
+        for (const listener of [...this.#topics.keys()]) {
+          this.leave(listener);
+          listener.failed(error);
+        }
+      },
+    });
   }
 
   #report(event: WatchEvent): void {
     const key = parseTaskKey(event.key);
     if (!key) return;
-    for (const listener of this.#listeners.get(`id ${key.id}`) ?? []) listener.changed(key.id);
+    for (const listener of this.#watch?.topics.get(`id ${key.id}`) ?? []) listener.changed(key.id);
     if (key.part !== "spec" || event.type !== "put") return;
     const task = joinTask([event.entry], event.modRevision);
     if (!task || task.spec.parent) return;
     for (const tag of viewOf(task).tags) {
-      for (const listener of this.#listeners.get(`tag ${tag}`) ?? []) listener.changed();
+      for (const listener of this.#watch?.topics.get(`tag ${tag}`) ?? []) listener.changed();
     }
   }
 }

@@ -91,7 +91,7 @@ export class TagList implements ListListener {
 
   async #listen(): Promise<void> {
     if (this.#isPoll) return;
-    await this.#watch.listen(this.#app.store, this, this.#filter.tag, [...this.#rows.keys()]);
+    await this.#watch.listen(this.#app, this, this.#filter.tag, [...this.#rows.keys()]);
   }
 
   async #list(): Promise<void> {

@@ -17,7 +17,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { certifiedUntil } from "../../base/security/tls-files.ts";
 import { VERSION } from "../../base/version.ts";
 import { openSession, type Session } from "../../coordination/session.ts";
-import { untilGone } from "../../coordination/until-gone.ts";
+import { untilGone } from "../../coordination/until-keys.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreRefusedError } from "../../store/store-errors.ts";

@@ -6,7 +6,7 @@
  * a caller that dies holds the loop only until that expires.
  */
 import type { Clock } from "../../base/time/clock.ts";
-import { untilGone } from "../../coordination/until-gone.ts";
+import { untilGone } from "../../coordination/until-keys.ts";
 import { put } from "../../store/part.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import type { LeaseId, Store } from "../../store/store.ts";

@@ -6,7 +6,7 @@
  */
 import { limitWait } from "../../base/async/wait-limit.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { untilGone } from "../../coordination/until-gone.ts";
+import { untilGone } from "../../coordination/until-keys.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotFoundError } from "../failure.ts";
 import { requireId } from "../keys/names.ts";

@@ -6,8 +6,10 @@
  * is only a hint to read again: nothing is lost if it never comes, because a task falls asleep only
  * if its steps are as it read them.
  */
+
 import type { Runtime } from "../../base/async/loop.ts";
 import { remember } from "../../base/collections/remember.ts";
+import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
 
@@ -67,13 +69,8 @@ export class StepNews {
     onNews: () => void,
     signal: AbortSignal,
   ): Promise<void> {
-    try {
-      for await (const { events } of this.#store.watch(keyRange(key), { after, signal })) {
-        if (events.length > 0) break;
-      }
-    } catch {
-      // The history since then is gone, so the key is read again.
-    }
+    // After a failure, such as lost history, the key is read again too.
+    await untilKeys(this.#store, [keyRange(key)], { after, signal }, firstChange).catch(() => {});
     if (!signal.aborted) onNews();
   }
 }
