@@ -357,7 +357,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     name: "deaf to free places",
     bug: "A worker's watch stops silently, and it never learns that a permit is free.",
     source: "found by this simulation; etcd 3.4 (watches that starve)",
-    edits: [{ file: "src/beat/heartbeat.ts", find: '  "permit/",\n]', replace: "]" }],
+    edits: [{ file: "src/beat/heartbeat.ts", find: "  PREFIX.permit,\n]", replace: "]" }],
     caughtBy: ["I15"],
     when: "A task waits for another one, and its worker's watch of permits is dead.",
     plan: definePlan({

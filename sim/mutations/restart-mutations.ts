@@ -73,12 +73,13 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
       {
         file: BEGIN_RUN,
         find: "import { taskAsRead }",
-        replace: 'import { removeSteps } from "../../task/remove-steps.ts";\nimport { taskAsRead }',
+        replace:
+          'import { removeTree } from "../../task/removal/remove-tree.ts";\nimport { taskAsRead }',
       },
       {
         file: BEGIN_RUN,
         find: "  const kept = hasSteps",
-        replace: `  if (isAnew) await removeSteps(store, { id, since, guards: taskAsRead(task) });
+        replace: `  if (isAnew) await removeTree(store, { id, since, guards: taskAsRead(task) });
   const kept = hasSteps`,
       },
     ],
@@ -113,7 +114,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     source: "an earlier etask",
     edits: [
       {
-        file: "src/task/removal/remove-steps.ts",
+        file: "src/task/removal/remove-tree.ts",
         find: "[...hiding, overWrite(id, task.state?.at ?? 0)]",
         replace: "hiding",
       },
@@ -130,7 +131,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     source: "an earlier etask",
     edits: [
       {
-        file: "src/task/removal/remove-steps.ts",
+        file: "src/task/removal/remove-tree.ts",
         find: "[mark, del(failedEntry(task.spec, state).key)]",
         replace: "[mark]",
       },

@@ -292,7 +292,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation",
     edits: [
       {
-        file: "src/task/removal/remove-steps.ts",
+        file: "src/task/removal/remove-tree.ts",
         find: `    if (below.task.state?.steps === 1) parents.push({ id: below.task.id, keys });
     else yield keys;`,
         replace: `    if (below.task.state?.steps === 1) yield* storedSteps(source, below.task.id);

@@ -22,6 +22,7 @@ import {
 } from "../../src/store/store-errors.ts";
 import type { StoreUpkeep } from "../../src/store/upkeep.ts";
 import { cleanupRange } from "../../src/task/keys/cleanup-keys.ts";
+import { undeclaredIn } from "../../test/support/declared-keys.ts";
 import { type Ask, SimInbox } from "../requests/sim-inbox.ts";
 import { ANSWER, CALL_MS_MAX, LATE_MS_MAX, type Network, type Process } from "./network.ts";
 import { SimWatch } from "./sim-watch.ts";
@@ -107,6 +108,9 @@ export class SimStore implements Store {
   }
 
   commit(parts: readonly Part[]): Promise<PartResult[]> {
+    const refusal = undeclaredIn(parts);
+    // A process would survive the error, so it ends the whole run.
+    if (refusal) return new Promise(() => this.#network.scheduler.after(0, () => raise(refusal)));
     let wasUsed = false;
     const act = (late: boolean) => {
       const results = this.#network.commit(this.#process, parts, late);
@@ -256,6 +260,10 @@ type Answered<Answer> = { readonly value: Answer } | { readonly error: unknown }
 
 /** etcd's answer after its alarm was raised, whether or not it has applied the request. */
 const FULL = { error: new StoreFullError("The store is out of space.", "unknown") };
+
+function raise(error: Error): never {
+  throw error;
+}
 
 function attempt<Answer>(act: () => Answer): Answered<Answer> {
   try {

@@ -31,6 +31,7 @@ import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { calleeOf, callRange, parseCallKey } from "../task/keys/call-keys.ts";
+import { PREFIX } from "../task/keys/families.ts";
 import { AGENTS_RANGE, nameOfKey } from "../task/keys/keyspace.ts";
 import { UNREACHABLE_RANGE } from "../task/keys/node-keys.ts";
 import {
@@ -244,7 +245,7 @@ function linesOf({ name, record, drained }: Seen, lines: readonly LabelLine[]): 
 
 /** Compares the parts of two keys that follow the callee. */
 function byOrder(one: Entry, other: Entry): number {
-  const orderOf = ({ key }: Entry) => key.slice(key.indexOf("/", "call/".length));
+  const orderOf = ({ key }: Entry) => key.slice(key.indexOf("/", PREFIX.call.length));
   return orderOf(one) < orderOf(other) ? -1 : 1;
 }
 

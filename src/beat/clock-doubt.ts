@@ -21,6 +21,7 @@ import { readKernelFile } from "../host/meter/read-text.ts";
 import { put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
+import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey } from "../task/keys/keyspace.ts";
 import { askAhead } from "../task/processes/time-question.ts";
 import { readWorkers } from "../task/read/live-workers.ts";
@@ -52,7 +53,7 @@ export async function aheadOfOthers(
   rested: boolean,
 ): Promise<number> {
   const { clock, random } = runtime;
-  const last = await store.get(heartbeatKey("task/"));
+  const last = await store.get(heartbeatKey(PREFIX.task));
   const { at, boot, upMs = 0 }: BootTime & { at?: number } = fieldsIn(last?.value);
   const gapMs = at === undefined ? 0 : clock.now() - at;
   if (gapMs <= LEAP_MS) return 0;

@@ -13,6 +13,7 @@
  */
 import { pause } from "../base/async/loop.ts";
 import { put } from "../store/part.ts";
+import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey } from "../task/keys/keyspace.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { type BootTime, bootTime } from "./clock-doubt.ts";
@@ -22,17 +23,17 @@ import type { Leadership } from "./leadership.ts";
 export const HEARTBEAT_MS = 10_000;
 
 /** The watched ranges. Those of single shards are listed again every few seconds anyway. */
-export const HEARTBEAT_PREFIXES = [
-  "task/",
-  "worker/",
-  "agent/",
-  "queue/",
-  "schedule/",
-  "expire/",
-  "limit/",
-  "over/",
-  "permit/",
-] as const;
+export const HEARTBEAT_PREFIXES: readonly string[] = [
+  PREFIX.task,
+  PREFIX.worker,
+  PREFIX.agent,
+  PREFIX.queue,
+  PREFIX.schedule,
+  PREFIX.expire,
+  PREFIX.limit,
+  PREFIX.over,
+  PREFIX.permit,
+];
 
 /** `{prefix}~`: the leader and its time. */
 export interface HeartbeatRecord extends BootTime {

@@ -27,6 +27,7 @@ import { type FollowerSink, follow } from "../coordination/follower.ts";
 import { watchLive } from "../coordination/live-watch.ts";
 import { prefixRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
+import { PREFIX } from "../task/keys/families.ts";
 import { nameOfKey, QUEUES_RANGE } from "../task/keys/keyspace.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { readOr } from "../task/read/task-reader.ts";
@@ -131,7 +132,7 @@ async function listen(
   after: Revision,
   signal: AbortSignal,
 ): Promise<void> {
-  const range = prefixRange("expire/");
+  const range = prefixRange(PREFIX.expire);
   for await (const { events } of watchLive(store, range, { after, signal, clock })) {
     for (const event of events) {
       if (event.type === "put") ledger.added(event.entry);

@@ -8,7 +8,7 @@
  *
  * The key also stands for two other intents. A deferred run starts in the commit that removes it
  * (`broker/retry/deferral.ts`). And the removal of a workflow is finished here if its caller has
- * not done so in time (`task/removal/remove-steps.ts`).
+ * not done so in time (`task/removal/remove-tree.ts`).
  *
  * If the process dies, the next leader starts with all existing keys. Every write is guarded by the
  * state of the ended task, so any number of these loops is harmless.
@@ -26,8 +26,7 @@ import { idOfOverKey, OVER_RANGE } from "../task/keys/step-keys.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { isBeingRemoved, mustKeepEntries, readOr } from "../task/read/task-reader.ts";
 import { isDeferred } from "../task/records/current.ts";
-import { removalOf, removingSteps } from "../task/removal/remove-steps.ts";
-import { removePart } from "../task/removal/remove-task.ts";
+import { type RemovedTree, removalOf, removingTree } from "../task/removal/remove-tree.ts";
 import { decodeOver, overDeletes } from "../task/steps/over.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { BeatDeps } from "./leadership.ts";
@@ -58,7 +57,7 @@ interface Tree {
   left?: readonly string[] | undefined;
   pollMs?: number;
   /** Removes them in the same way. */
-  removal?: AsyncGenerator<void, boolean> | undefined;
+  removal?: AsyncGenerator<void, RemovedTree> | undefined;
   /** Time of its next turn, on the monotonic clock. */
   dueAt: number;
 }
@@ -151,15 +150,16 @@ class Leftovers implements ActingSink {
   async #remove(tree: Tree, task: StoredTask): Promise<void> {
     const { store, clock } = this.#beat;
     if (!tree.removal) {
-      tree.removal = removingSteps(store, removalOf(task));
+      tree.removal = removingTree(store, removalOf(task));
       tree.dueAt = clock.monotonic() + REMOVAL_MS;
       return;
     }
-    const { done, value: isEmpty } = await tree.removal.next();
-    if (!done) return;
+    const { removal } = tree;
+    // A removal that has thrown starts over.
     tree.removal = undefined;
-    const [result] = isEmpty ? await store.commit([removePart(task)]) : [];
-    if (result?.applied) this.#forget(tree);
+    const { done, value } = await removal.next();
+    if (!done) tree.removal = removal;
+    else if (value.result?.applied) this.#forget(tree);
   }
 
   /** Keeps a newer entry, in case the task was retried and has ended again. */

@@ -16,6 +16,7 @@ import { getSince, readingSince } from "../store/read-since.ts";
 import type { Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
+import { PREFIX } from "../task/keys/families.ts";
 import { dueKey, dueRange, idOfDueKey, tasksRange } from "../task/keys/keyspace.ts";
 import { readyRange } from "../task/keys/ready-keys.ts";
 import { readTasks, type TasksRead } from "../task/read/read-tasks.ts";
@@ -118,7 +119,7 @@ async function withoutIndexEntry(
   for (const index of [dueRange(INSTANT_MS_MAX), readyRange()]) {
     for await (const { entries } of pagesOf(readingSince(new PageReader(store), since), index)) {
       for (const entry of entries) {
-        const isDue = entry.key.startsWith("due/");
+        const isDue = entry.key.startsWith(PREFIX.due);
         unlisted.delete((isDue ? idOfDueKey(entry.key) : readOr(entry, decodeReady)?.id) ?? "");
       }
       keys += entries.length;

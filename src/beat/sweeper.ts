@@ -9,7 +9,7 @@
  *
  * Tasks with steps have a sweeper of their own, because everything that belongs to them has to be
  * read, which may be a lot: no other task waits for that. A small workflow is removed in one part
- * as well; the steps of a large one are removed first (`task/removal/remove-steps.ts`).
+ * as well; the steps of a large one are removed first (`task/removal/remove-tree.ts`).
  *
  * An entry can appear in a minute that was swept already: a worker's clock is behind, or a task
  * with no retention at all was not removed because its worker died. So every {@link FULL_MS} a

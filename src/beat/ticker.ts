@@ -54,6 +54,7 @@ import type { Part } from "../store/part.ts";
 import type { Entry, PartResult, Revision, Store, WatchBatch } from "../store/store.ts";
 import { type Additions, aroundEnqueue } from "../task/define/middleware.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
+import { PREFIX } from "../task/keys/families.ts";
 import { nameOfKey, SCHEDULES_RANGE } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
@@ -182,7 +183,10 @@ class Ticker implements ActingSink {
     } catch (error) {
       if (!(error instanceof InvalidScheduleError)) throw error;
       const { name } = first.stored;
-      publish("etask:record:malformed", { key: `schedule/${name}`, reason: error.message });
+      publish("etask:record:malformed", {
+        key: `${PREFIX.schedule}${name}`,
+        reason: error.message,
+      });
       this.#remember(followed?.stored ?? first.stored, { notBefore: Number.POSITIVE_INFINITY });
     }
   }

@@ -1,6 +1,7 @@
 import type { Part, Write } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
+import { PREFIX } from "../task/keys/families.ts";
 import { isLineKey } from "../task/keys/limit-keys.ts";
 
 /**
@@ -30,5 +31,5 @@ export class ReadyWrites extends PassingStore {
 }
 
 function isReady({ op, key }: Write): boolean {
-  return op === "put" && (key.startsWith("ready/") || isLineKey(key));
+  return op === "put" && (key.startsWith(PREFIX.ready) || isLineKey(key));
 }

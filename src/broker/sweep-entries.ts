@@ -12,7 +12,7 @@ import { decodeState } from "../task/records/decode.ts";
 import { formOf } from "../task/records/form.ts";
 import { isFinal } from "../task/records/state.ts";
 import { readBelongings } from "../task/removal/belongings.ts";
-import { DELETIONS_MAX, hidingWrites, removeSteps } from "../task/removal/remove-steps.ts";
+import { DELETIONS_MAX, hidingWrites, removeTree } from "../task/removal/remove-tree.ts";
 import { readStartSignals, startsAgain } from "../task/steps/unread-signals.ts";
 import { sweepParts } from "./moves/sweep.ts";
 
@@ -142,7 +142,7 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
   const task = await readTask(store, id);
   const intent = task && task.stateRevision === found?.modRevision ? hidingWrites(task) : [];
   const since = Math.max(modRevision, task?.readRevision ?? 0);
-  if (!(await removeSteps(store, { id, since, guards, intent }))) return null;
+  if (!(await removeTree(store, { id, since, guards, intent })).isEmpty) return null;
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }
 

@@ -3,6 +3,7 @@ import { fieldsIn } from "../base/values/json.ts";
 import { HEARTBEAT_MS } from "../beat/heartbeat.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
+import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey, LEADER_KEY } from "../task/keys/keyspace.ts";
 import { seconds } from "./clocks.ts";
 import { type Finding, ok, warning } from "./finding.ts";
@@ -16,7 +17,7 @@ const LATE_MS_MAX = 10_000;
  */
 export async function checkBeat(store: Store, now: () => number): Promise<readonly Finding[]> {
   const leader = await store.get(LEADER_KEY);
-  const { at, leader: of } = fieldsIn((await store.get(heartbeatKey("task/")))?.value);
+  const { at, leader: of } = fieldsIn((await store.get(heartbeatKey(PREFIX.task)))?.value);
   // What an earlier leader wrote says nothing of this one.
   const isOwn = typeof at === "number" && of === fieldsIn(leader?.value).id;
   const leads = leaderFinding(leader, isOwn ? now() - at : 0);

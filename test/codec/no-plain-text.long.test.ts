@@ -6,6 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { type AppOptions, createApp, type Store } from "../../src/index.ts";
 import { serveAgent } from "../../src/kinds/rpc/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
+import { FAMILIES, familyOfKey } from "../../src/task/keys/families.ts";
 import { currentRevision } from "../../src/task/read/current-revision.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 import { startPostgres } from "../support/postgres-server.ts";
@@ -21,20 +22,24 @@ async function plantAt(store: string, options: Options, tx?: () => Promise<unkno
   await app.createWorker({ awake: 0 }).start();
   const after = await currentRevision(app.store);
   const planted = await plantSecrets(app, tx);
-  return { planted, history: await historyOf(app.store, after) };
+  return { planted, ...(await historyOf(app.store, after)) };
 }
 
 /** Every key and value that was written. The files may have them compressed, or overwritten. */
-async function historyOf(store: Store, after: number): Promise<Buffer> {
+async function historyOf(store: Store, after: number) {
   const written: Uint8Array[] = [];
+  const withSecrets = new Set<string | undefined>();
   const until = await currentRevision(store);
   for await (const { events, revision } of store.watch(prefixRange(""), { after })) {
     for (const event of events) {
-      if (event.type === "put") written.push(Buffer.from(event.key), event.entry.value);
+      if (event.type !== "put") continue;
+      written.push(Buffer.from(event.key), event.entry.value);
+      expect(familyOfKey(event.key), event.key).toBeDefined();
+      if (secretsIn(event.entry.value).length > 0) withSecrets.add(familyOfKey(event.key));
     }
     if (revision >= until) break;
   }
-  return Buffer.concat(written);
+  return { history: Buffer.concat(written), withSecrets };
 }
 
 /** All files of a store, with its history and its write-ahead log. */
@@ -57,9 +62,13 @@ function expectOnlyPlainFields(bytes: Buffer): void {
   expect(["E_PLAIN", "tenant:acme"].filter((plain) => !bytes.includes(plain))).toEqual([]);
 }
 
-test("without a codec, the search finds every marker", async () => {
-  const { planted, history } = await onEmbedded({});
+test("without a codec, the search finds every marker, in the families with user data", async () => {
+  const { planted, history, withSecrets } = await onEmbedded({});
   expect(secretsIn(history)).toEqual(planted);
+  const declared = Object.entries(FAMILIES).filter(([, { userData }]) => userData !== "none");
+  // These need PostgreSQL or a reboot; `families.test.ts` has their fields.
+  const others = ["request", "refused", "restart"];
+  expect([...withSecrets, ...others].sort()).toEqual(declared.map(([name]) => name).sort());
 });
 
 test("the embedded store has no user data as plain text", async () => {

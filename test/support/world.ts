@@ -5,6 +5,7 @@ import type { Store } from "../../src/store/store.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import { createVirtualClock, type VirtualClock } from "../../src/testing/virtual-clock.ts";
+import { undeclaredIn } from "./declared-keys.ts";
 
 const DRIVE_MS_MAX = 3_600_000;
 
@@ -13,7 +14,7 @@ export interface World extends AsyncDisposable {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly storage: MemoryStorage;
-  /** A client that belongs to no app. */
+  /** A client that belongs to no app. Unlike theirs, it accepts keys of any family. */
   readonly store: Store;
   /** One more app, closed with the world. `decorate` goes between it and the storage. */
   app(
@@ -26,12 +27,26 @@ export interface World extends AsyncDisposable {
   until(holds: () => boolean | Promise<boolean>): Promise<void>;
 }
 
+/** Opens a client that refuses keys which the table of key families lacks. */
+function openStrictly(storage: MemoryStorage, refusals: Error[]): Store {
+  const store = storage.open();
+  const commit = store.commit.bind(store);
+  store.commit = (parts) => {
+    const refusal = undeclaredIn(parts);
+    if (!refusal) return commit(parts);
+    refusals.push(refusal);
+    return Promise.reject(refusal);
+  };
+  return store;
+}
+
 /** Creates a {@link World}; what is left to chance follows from `seed`. */
 export function createWorld(seed = 1): World {
   const clock = createVirtualClock();
   const random = createSeededRandom(seed);
   const storage = createMemoryStorage({ clock });
   const apps: App[] = [];
+  const refusals: Error[] = [];
   const until = async (holds: () => boolean | Promise<boolean>) => {
     await clock.settle();
     for (let ms = 0; !(await holds()); ) {
@@ -56,7 +71,7 @@ export function createWorld(seed = 1): World {
     storage,
     store: storage.open(),
     app: async (tasks = [], { decorate = (store: Store) => store, ...options } = {}) => {
-      const store = decorate(storage.open());
+      const store = decorate(openStrictly(storage, refusals));
       const app = await drive(
         createApp({ store, tasks, clock, random, logger: false, ...options }),
       );
@@ -67,6 +82,8 @@ export function createWorld(seed = 1): World {
     until,
     [Symbol.asyncDispose]: async () => {
       await drive(Promise.all(apps.map((app) => app.close())));
+      // The loops of an app survive the errors of their store.
+      if (refusals[0]) throw refusals[0];
     },
   };
 }

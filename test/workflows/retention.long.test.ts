@@ -4,7 +4,7 @@ import { put } from "../../src/store/part.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { taskKey } from "../../src/task/keys/keyspace.ts";
-import { DELETIONS_MAX } from "../../src/task/removal/remove-steps.ts";
+import { DELETIONS_MAX } from "../../src/task/removal/remove-tree.ts";
 import { TroubledStore, writtenKeys } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 

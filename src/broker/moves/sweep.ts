@@ -2,19 +2,17 @@ import { del, keyPresent, keyUnchanged, type Part, type Write } from "../../stor
 import type { Entry } from "../../store/store.ts";
 import {
   ATTEMPTS_KEPT,
-  attemptKeys,
   failedKey,
   idOfExpireKey,
   mayHaveSteps,
   taskKey,
 } from "../../task/keys/keyspace.ts";
-import { logKeys } from "../../task/keys/log-keys.ts";
 import { isId } from "../../task/keys/names.ts";
-import { overKey, removingKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeExpire } from "../../task/records/decode.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { ExpireRecord } from "../../task/records/records.ts";
+import { intentDeletes, recordDeletes } from "../../task/removal/remove-part.ts";
 
 /**
  * Removes a task that has just ended, with its own expire entry. It applies if that entry exists:
@@ -46,7 +44,7 @@ export function sweepParts(entry: Entry): Part[] {
     if (!isId(id)) return [];
     const own = readExpire(value);
     if (!own && isNewerRecord(value)) return [];
-    const note = mayHaveSteps(key) ? [del(removingKey(id)), del(overKey(id))] : [];
+    const note = mayHaveSteps(key) ? intentDeletes(id) : [];
     return [{ guards, writes: [del(key), ...note, ...taskDeletes(id, own)] }];
   }
   // Only this entry lists its tasks, so a damaged one is left for an operator.
@@ -66,16 +64,9 @@ export function sweepParts(entry: Entry): Part[] {
  */
 function taskDeletes(id: string, record: ExpireRecord | undefined): Write[] {
   const { attempts = 0, logged } = record ?? { attempts: ATTEMPTS_KEPT, logged: true };
-  const keys = [
-    taskKey(id, "spec"),
-    taskKey(id, "state"),
-    taskKey(id, "progress"),
-    taskKey(id, "cancel"),
-    ...attemptKeys(id, attempts),
-    ...(logged ? logKeys(id) : []),
-  ];
-  if (record?.failedAt !== undefined) keys.push(failedKey(record.queue, record.failedAt, id));
-  return keys.map(del);
+  const deletes = recordDeletes(id, attempts, Boolean(logged));
+  if (record?.failedAt === undefined) return deletes;
+  return [...deletes, del(failedKey(record.queue, record.failedAt, id))];
 }
 
 /** Reads an expire entry; `undefined` if it is empty or damaged, which needs no report. */

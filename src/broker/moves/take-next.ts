@@ -11,6 +11,7 @@
 import { keyUnchanged, type Part } from "../../store/part.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
+import { PREFIX } from "../../task/keys/families.ts";
 import { refusedKey } from "../../task/processes/stopping-key.ts";
 import { type ReadyEntry, type TakerFacts, takeBatch } from "./take.ts";
 
@@ -26,7 +27,7 @@ export interface EndWithNext {
 /** The ready entry that a part writes, as if it were new in the store. */
 export function readiedBy({ writes }: Part): Entry | undefined {
   for (const write of writes) {
-    if (write.op !== "put" || !write.key.startsWith("ready/")) continue;
+    if (write.op !== "put" || !write.key.startsWith(PREFIX.ready)) continue;
     return { key: write.key, value: write.value, createRevision: 0, modRevision: 0, version: 1 };
   }
   return undefined;

@@ -31,7 +31,7 @@ import { decodeDue, decodeReady } from "../../task/records/decode.ts";
 import { expectedEntry } from "../../task/records/index-entries.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { removePart } from "../../task/removal/remove-task.ts";
+import { removePart } from "../../task/removal/remove-part.ts";
 
 /** Tasks per page: as many as a few commits hold. */
 const PAGE = 960;

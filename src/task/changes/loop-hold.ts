@@ -10,6 +10,7 @@ import { untilGone } from "../../coordination/until-keys.ts";
 import { put } from "../../store/part.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import type { LeaseId, Store } from "../../store/store.ts";
+import { PREFIX } from "../keys/families.ts";
 import type { SpecRecord } from "../records/records.ts";
 
 const LEASE_MS = 10_000;
@@ -20,7 +21,7 @@ const LOSSES_MAX = 4;
 const HOLDS_MAX = 100;
 
 function holdRange(id: string): KeyRange {
-  return prefixRange(`hold/${id}#`);
+  return prefixRange(`${PREFIX.hold}${id}#`);
 }
 
 /** The hold of one caller. It writes nothing unless the caller keeps losing to a loop. */

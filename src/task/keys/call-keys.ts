@@ -5,6 +5,7 @@
 
 import { createHash } from "node:crypto";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 import type { AgentChoice } from "./names.ts";
 import { levelOf, type ReadyPosition } from "./ready-keys.ts";
 
@@ -22,7 +23,7 @@ export function calleeOf(choice: AgentChoice): string {
 
 /** `call/{callee}/{order}{mark}/{id}`; see `Form.callKey`. */
 export function callKey(choice: AgentChoice, at: ReadyPosition, id: string, mark: string): string {
-  return `call/${calleeOf(choice)}/${callOrder(at)}${mark}/${id}`;
+  return `${PREFIX.call}${calleeOf(choice)}/${callOrder(at)}${mark}/${id}`;
 }
 
 /** The place of a task in the line of its agent, as text that sorts. */
@@ -32,7 +33,7 @@ export function callOrder(at: ReadyPosition): string {
 
 /** Tasks that wait for a callee, in the order in which they resume, with or without idle ones. */
 export function callRange(callee: string, idle: boolean): KeyRange {
-  const { start, end } = prefixRange(`call/${callee}/`);
+  const { start, end } = prefixRange(`${PREFIX.call}${callee}/`);
   return { start, end: idle ? end : `${start}x` };
 }
 
@@ -41,23 +42,23 @@ export function callRange(callee: string, idle: boolean): KeyRange {
  * it.
  */
 export function expectedKey({ callee, order, id }: WaitingCall): string {
-  return `expected/${callee}/${order}/${id}`;
+  return `${PREFIX.expected}${callee}/${order}/${id}`;
 }
 
 /** The tasks that are on their way to an agent, in their order. */
 export function expectedRange(agent: string): KeyRange {
-  return prefixRange(`expected/${agent}/`);
+  return prefixRange(`${PREFIX.expected}${agent}/`);
 }
 
 /** All tasks that wait for an agent. */
-export const CALLS_RANGE: KeyRange = prefixRange("call/");
+export const CALLS_RANGE: KeyRange = prefixRange(PREFIX.call);
 
 /** All tasks that wait for an agent by its labels. */
-export const LABEL_CALLS_RANGE: KeyRange = prefixRange(`call/${LABELS_MARK}`);
+export const LABEL_CALLS_RANGE: KeyRange = prefixRange(`${PREFIX.call}${LABELS_MARK}`);
 
 /** `restart/{agent}/{id}`: the task has stopped its agent, and is done when the agent is back. */
 export function restartKey(agent: string, id: string): string {
-  return `restart/${agent}/${id}`;
+  return `${PREFIX.restart}${agent}/${id}`;
 }
 
 /** All tasks that stopped an agent. */
@@ -67,17 +68,17 @@ export function restartsRange(agent: string): KeyRange {
 
 /** The id in a key of {@link restartKey}. */
 export function taskOfRestart(key: string): string {
-  return key.slice(key.indexOf("/", "restart/".length) + 1);
+  return key.slice(key.indexOf("/", PREFIX.restart.length) + 1);
 }
 
 /** `accepted/{agent}/{id}`: the agent has accepted a call of the task; see `acceptances.ts`. */
 export function acceptanceKey(agent: string, id: string): string {
-  return `accepted/${agent}/${id}`;
+  return `${PREFIX.accepted}${agent}/${id}`;
 }
 
 /** The calls that one agent has accepted, or all agents. */
 export function acceptancesRange(agent?: string): KeyRange {
-  return prefixRange(agent === undefined ? "accepted/" : acceptanceKey(agent, ""));
+  return prefixRange(agent === undefined ? PREFIX.accepted : acceptanceKey(agent, ""));
 }
 
 /** The agent and the id in such a key; `undefined` for other keys. */

@@ -2,6 +2,8 @@
  * The keys of claims: `{kind}/{name}/{key}`, with the name of the task and the key that the caller
  * gave. Neither a kind nor a name contains a `/`, so a claim's key has one meaning.
  */
+
+import { PREFIX } from "./families.ts";
 import { deadlineKey, parseDeadlineKey } from "./keyspace.ts";
 import { isId, isTaskName } from "./names.ts";
 
@@ -13,7 +15,7 @@ export const CLAIM_KINDS: readonly ClaimKind[] = ["unique", "throttle", "debounc
 
 /** `unique/{name}/{key}`, `throttle/{name}/{key}` or `debounce/{name}/{key}` */
 export function claimKey(kind: ClaimKind, name: string, key: string): string {
-  return `${kind}/${name}/${key}`;
+  return `${PREFIX[kind]}${name}/${key}`;
 }
 
 /** Parses a claim's key; `undefined` for other keys. */

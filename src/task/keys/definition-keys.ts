@@ -1,9 +1,10 @@
 /** The keys of what workers publish of their definitions. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 
 /** `definition/{name}`: what a producer must know of a task type. */
 export function definitionKey(name: string): string {
-  return `definition/${name}`;
+  return `${PREFIX.definition}${name}`;
 }
 
 /** The published definitions of all task types. */
@@ -11,7 +12,7 @@ export const DEFINITIONS_RANGE: KeyRange = prefixRange(definitionKey(""));
 
 /** `sql-call/{name}`: what a recent call from SQL lacked of that definition. */
 export function sqlCallKey(name: string): string {
-  return `sql-call/${name}`;
+  return `${PREFIX["sql-call"]}${name}`;
 }
 
 /** The same for all task types. */

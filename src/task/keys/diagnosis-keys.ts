@@ -1,9 +1,10 @@
 /** Keys for diagnosis, which no queue or task depends on. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 
 /** `probe/{nonce}`: a test write of `etask doctor`, on a lease. */
 export function probeKey(nonce: string): string {
-  return `probe/${nonce}`;
+  return `${PREFIX.probe}${nonce}`;
 }
 
 /**
@@ -11,36 +12,36 @@ export function probeKey(nonce: string): string {
  * `selftest/{nonce}/`.
  */
 export function selftestKey(nonce: string): string {
-  return `selftest/${nonce}`;
+  return `${PREFIX.selftest}${nonce}`;
 }
 
 /** The keys of all selftests. */
-export const SELFTEST_RANGE: KeyRange = prefixRange("selftest/");
+export const SELFTEST_RANGE: KeyRange = prefixRange(PREFIX.selftest);
 
 /** `beat/alerts/{digest}/{role}`: who posts to a webhook, and what was posted. */
 export function alertsKey(digest: string, role: "poster" | "deputy"): string {
-  return `beat/alerts/${digest}/${role}`;
+  return `${PREFIX.beat}alerts/${digest}/${role}`;
 }
 
 /** Exists while the store does not let the leading Beat compact its history. */
-export const COMPACTION_KEY = "beat/compaction";
+export const COMPACTION_KEY: string = `${PREFIX.beat}compaction`;
 
 /** On a lease: a Beat that recently did not lead, because its clock seems to be ahead. */
-export const DOUBT_KEY = "beat/doubt";
+export const DOUBT_KEY: string = `${PREFIX.beat}doubt`;
 
 /** `finding/{id}#{millis}`: the task failed at that time, in a way that needs a person. */
 export function findingKey(id: string, at: number): string {
-  return `finding/${id}#${Math.floor(at)}`;
+  return `${PREFIX.finding}${id}#${Math.floor(at)}`;
 }
 
 /** The findings whose keys continue with `prefix`. */
 export function findingRange(prefix = ""): KeyRange {
-  return prefixRange(`finding/${prefix}`);
+  return prefixRange(`${PREFIX.finding}${prefix}`);
 }
 
 /** `blocked/{worker}`: on the worker's lease, while its event loop is blocked. */
 export function blockedKey(worker: string): string {
-  return `blocked/${worker}`;
+  return `${PREFIX.blocked}${worker}`;
 }
 
 /** The keys of all blocked workers. */

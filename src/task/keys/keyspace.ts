@@ -1,10 +1,11 @@
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { MARKS } from "../apart.ts";
+import { type FamilyName, PREFIX } from "./families.ts";
 
 /**
  * The keys that etask writes, under the namespace of its store. `docs/contributing/keyspace.md`
- * describes them for users of `etcdctl` and for clients in other languages. Only this file and
- * those in this folder whose names end in `-key` or `-keys` build and parse keys.
+ * describes them, and `families.ts` declares their prefixes. This file and those beside it whose
+ * names end in `-keys` build and parse keys.
  *
  * A task's keys end in `#spec`, `#state`, `#progress`, `#cancel` or `#attempt-{slot}`. No id
  * contains `#`, so the keys of one task are adjacent, even if other ids begin with its id.
@@ -21,17 +22,17 @@ export const OPEN_RUNS_MAX = 100;
 export const TASK_KEYS_MAX: number = ATTEMPTS_KEPT + 10;
 
 /** Holds the version of the layout. */
-export const META_KEY = "meta";
+export const META_KEY: string = PREFIX.meta;
 
 /** The random name of the store in the rows of transactional steps. */
-export const IDENTITY_KEY = "identity";
+export const IDENTITY_KEY: string = PREFIX.identity;
 
 /** The result in the row of an erased step. It is no JSON, so no release reads a value from it. */
 export const ERASED_RESULT = "erased";
 
 /** `task/{id}#{part}` */
 export function taskKey(id: string, part: TaskPart): string {
-  return `task/${id}#${part}`;
+  return `${PREFIX.task}${id}#${part}`;
 }
 
 /**
@@ -39,7 +40,7 @@ export function taskKey(id: string, part: TaskPart): string {
  * are used in turn, so the last attempts are kept.
  */
 export function attemptKey(id: string, attempt: number): string {
-  return `task/${id}#attempt-${String((attempt - 1) % ATTEMPTS_KEPT).padStart(2, "0")}`;
+  return `${PREFIX.task}${id}#attempt-${String((attempt - 1) % ATTEMPTS_KEPT).padStart(2, "0")}`;
 }
 
 /** The keys of all recorded attempts of a task, after `attempts` have begun. */
@@ -50,12 +51,12 @@ export function attemptKeys(id: string, attempts: number): string[] {
 
 /** All keys of all tasks whose id begins with `idPrefix`. */
 export function tasksRange(idPrefix: string): KeyRange {
-  return prefixRange(`task/${idPrefix}`);
+  return prefixRange(`${PREFIX.task}${idPrefix}`);
 }
 
 /** The keys of one task. */
 export function taskRange(id: string): KeyRange {
-  return prefixRange(`task/${id}#`);
+  return prefixRange(`${PREFIX.task}${id}#`);
 }
 
 /** The first key after all keys of a task, where a listing continues. */
@@ -66,9 +67,9 @@ export function afterTask(id: string): string {
 /** Parses a task's key; `undefined` for other keys. */
 export function parseTaskKey(key: string): { id: string; part: TaskPart | "attempt" } | undefined {
   const mark = key.lastIndexOf("#");
-  if (mark < 0 || !key.startsWith("task/")) return undefined;
+  if (mark < 0 || !key.startsWith(PREFIX.task)) return undefined;
   const part = partNamed(key.slice(mark + 1));
-  return part && { id: key.slice(5, mark), part };
+  return part && { id: key.slice(PREFIX.task.length, mark), part };
 }
 
 function partNamed(text: string): TaskPart | "attempt" | undefined {
@@ -149,7 +150,7 @@ export function troubleRange(index: TroubleIndex, from: number, until: number): 
 }
 
 /** All retries. A `PageReader` that begins at the year 1970 would need 18 reads to find none. */
-export const RETRY_RANGE: KeyRange = prefixRange("retry/");
+export const RETRY_RANGE: KeyRange = prefixRange(PREFIX.retry);
 
 /** The time and the id in such a key; `undefined` for other keys. */
 export function parseTroubleKey(key: string): { at: number; id: string } | undefined {
@@ -165,16 +166,17 @@ export function mayHaveSteps(key: string): boolean {
 const MARK = `[${MARKS.replace("-", "\\-")}]`;
 const MARKED = new RegExp(`/${MARK}`);
 
-function timedKey(prefix: string, at: number, id: string): string {
-  return `${prefix}/${minuteOf(at)}/${millis(at)}/${id}`;
+function timedKey(family: FamilyName, at: number, id: string): string {
+  return `${PREFIX[family]}${minuteOf(at)}/${millis(at)}/${id}`;
 }
 
-function timedRange(prefix: string, now: number): KeyRange {
-  return { start: `${prefix}/`, end: `${prefix}/${minuteOf(now)}/${millis(now + 1)}/` };
+function timedRange(family: FamilyName, now: number): KeyRange {
+  return { start: PREFIX[family], end: `${PREFIX[family]}${minuteOf(now)}/${millis(now + 1)}/` };
 }
 
-function parseTimedKey(prefix: string, key: string): { at: number; id: string } | undefined {
-  const match = key.startsWith(`${prefix}/`) && TIMED_REST.exec(key.slice(prefix.length + 1));
+function parseTimedKey(family: FamilyName, key: string): { at: number; id: string } | undefined {
+  const prefix = PREFIX[family];
+  const match = key.startsWith(prefix) && TIMED_REST.exec(key.slice(prefix.length));
   return match ? { at: Number(match[1]), id: match[2] as string } : undefined;
 }
 
@@ -182,12 +184,12 @@ const TIMED_REST = new RegExp(`^\\d{12}/(\\d{13})/${MARK}?(.+)$`);
 
 /** `hand/{worker}/{batch}`: what a worker took in one commit. */
 export function handKey(worker: string, batch: number): string {
-  return `hand/${worker}/${String(batch).padStart(8, "0")}`;
+  return `${PREFIX.hand}${worker}/${String(batch).padStart(8, "0")}`;
 }
 
 /** All hand entries of one worker, or of all workers. */
 export function handRange(worker?: string): KeyRange {
-  return prefixRange(worker === undefined ? "hand/" : `hand/${worker}/`);
+  return prefixRange(worker === undefined ? PREFIX.hand : `${PREFIX.hand}${worker}/`);
 }
 
 /** The worker in a hand key; `undefined` for other keys. */
@@ -209,55 +211,55 @@ export function nameOfKey(key: string): string {
 
 /** `worker/{worker}`: exists while the worker's lease lives. */
 export function workerKey(worker: string): string {
-  return `worker/${worker}`;
+  return `${PREFIX.worker}${worker}`;
 }
 
 /** All live workers. */
-export const WORKERS_RANGE: KeyRange = prefixRange("worker/");
+export const WORKERS_RANGE: KeyRange = prefixRange(PREFIX.worker);
 
 /** `reclaimed/{worker}`: this worker has lost its lease, but still runs tasks with `atMostOnce`. */
 export function reclaimedKey(worker: string): string {
-  return `reclaimed/${worker}`;
+  return `${PREFIX.reclaimed}${worker}`;
 }
 
 /** The keys of {@link reclaimedKey}. */
-export const RECLAIMED_RANGE: KeyRange = prefixRange("reclaimed/");
+export const RECLAIMED_RANGE: KeyRange = prefixRange(PREFIX.reclaimed);
 
 /** `lost/{worker}`: this worker died while it ran tasks. */
 export function lostKey(worker: string): string {
-  return `lost/${worker}`;
+  return `${PREFIX.lost}${worker}`;
 }
 
 /** All workers that were lost in the last days. */
-export const LOST_RANGE: KeyRange = prefixRange("lost/");
+export const LOST_RANGE: KeyRange = prefixRange(PREFIX.lost);
 
 /** `agent/{name}`: exists while the agent's lease lives. */
 export function agentKey(name: string): string {
-  return `agent/${name}`;
+  return `${PREFIX.agent}${name}`;
 }
 
 /** `away/{name}`: an agent of this name was alive, and is not any more. */
 export function awayKey(name: string): string {
-  return `away/${name}`;
+  return `${PREFIX.away}${name}`;
 }
 
 /** All agents that are away. */
-export const AWAY_RANGE: KeyRange = prefixRange("away/");
+export const AWAY_RANGE: KeyRange = prefixRange(PREFIX.away);
 
 /** All live agents. */
-export const AGENTS_RANGE: KeyRange = prefixRange("agent/");
+export const AGENTS_RANGE: KeyRange = prefixRange(PREFIX.agent);
 
 /**
  * `expire/{minute}/{id}`: an ended task to sweep from that minute on. With `#` and a name instead
  * of an id, it stands for several tasks, which its value lists.
  */
 export function expireKey(expireAt: number, id: string): string {
-  return `expire/${minuteOf(expireAt)}/${id}`;
+  return `${PREFIX.expire}${minuteOf(expireAt)}/${id}`;
 }
 
 /** All ended tasks whose minute has passed at `now`. */
 export function expireRange(now: number): KeyRange {
-  return { start: "expire/", end: `expire/${minuteOf(now)}/` };
+  return { start: PREFIX.expire, end: `${PREFIX.expire}${minuteOf(now)}/` };
 }
 
 /** All ended tasks whose minute begins in [`fromMs`, `toMs`). Both are whole minutes. */
@@ -295,12 +297,12 @@ const EXPIRE_ID = new RegExp(`^expire/\\d{12}/${MARK}?(.+)$`);
 
 /** `failed/{queue}/{milliseconds}/{id}`: a dead letter, by the time of its failure. */
 export function failedKey(queue: string, at: number, id: string): string {
-  return `failed/${queue}/${millis(at)}/${id}`;
+  return `${PREFIX.failed}${queue}/${millis(at)}/${id}`;
 }
 
 /** All dead letters of a queue, or of all queues. */
 export function failedRange(queue?: string): KeyRange {
-  return prefixRange(queue === undefined ? "failed/" : `failed/${queue}/`);
+  return prefixRange(queue === undefined ? PREFIX.failed : `${PREFIX.failed}${queue}/`);
 }
 
 /** Parses a dead letter's key; `undefined` for other keys. */
@@ -314,12 +316,12 @@ const FAILED_KEY = /^failed\/([^/]+)\/(\d{13})\/(.+)$/;
 
 /** `signal/{worker}/{id}`: news for the worker about a task that it runs. */
 export function signalKey(worker: string, id: string): string {
-  return `signal/${worker}/${id}`;
+  return `${PREFIX.signal}${worker}/${id}`;
 }
 
 /** The inbox of one worker, or of all workers. */
 export function signalRange(worker?: string): KeyRange {
-  return prefixRange(worker === undefined ? "signal/" : `signal/${worker}/`);
+  return prefixRange(worker === undefined ? PREFIX.signal : `${PREFIX.signal}${worker}/`);
 }
 
 /** The worker in a signal key; `undefined` for other keys. */
@@ -334,36 +336,36 @@ export function idOfSignalKey(key: string): string | undefined {
 
 /** `queue/{queue}`: the settings of a queue; absent while all are at their defaults. */
 export function queueKey(queue: string): string {
-  return `queue/${queue}`;
+  return `${PREFIX.queue}${queue}`;
 }
 
 /** The settings of all queues. */
-export const QUEUES_RANGE: KeyRange = prefixRange("queue/");
+export const QUEUES_RANGE: KeyRange = prefixRange(PREFIX.queue);
 
 /** `schedule/{name}`: a schedule with its last and next run. */
 export function scheduleKey(name: string): string {
-  return `schedule/${name}`;
+  return `${PREFIX.schedule}${name}`;
 }
 
 /** All schedules. */
-export const SCHEDULES_RANGE: KeyRange = prefixRange("schedule/");
+export const SCHEDULES_RANGE: KeyRange = prefixRange(PREFIX.schedule);
 
 /** Exists while a Beat leads; on its lease. */
-export const LEADER_KEY = "beat/leader";
+export const LEADER_KEY: string = `${PREFIX.beat}leader`;
 
 /** When a worker before 0.5.0 was last seen; see `older-workers.ts`. */
-export const OLDER_WORKER_KEY = "deploy/older";
+export const OLDER_WORKER_KEY: string = `${PREFIX.deploy}older`;
 
 /** Exists while no new task is accepted, because the store is nearly full. */
-export const ADMISSION_KEY = "beat/admission";
+export const ADMISSION_KEY: string = `${PREFIX.beat}admission`;
 
 /** `refused/{sequence}`: the spec of a task from a committed transaction whose id was taken. */
 export function refusedDepositKey(sequence: string): string {
-  return `refused/${sequence}`;
+  return `${PREFIX.refused}${sequence}`;
 }
 
 /** All such specs. */
-export const REFUSED_RANGE: KeyRange = prefixRange("refused/");
+export const REFUSED_RANGE: KeyRange = prefixRange(PREFIX.refused);
 
 /**
  * `{prefix}~`: written by the leading Beat at regular intervals, so that watchers of the prefix can

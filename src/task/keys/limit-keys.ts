@@ -8,6 +8,7 @@
  */
 import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 import { levelOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
 
 /**
@@ -17,18 +18,18 @@ import { levelOf, type ReadyPosition, readyOrder } from "./ready-keys.ts";
 export const LINE_BUCKETS = 64;
 
 /** The settings of all limits. */
-export const LIMITS_RANGE: KeyRange = prefixRange("limit/");
+export const LIMITS_RANGE: KeyRange = prefixRange(PREFIX.limit);
 
-const PERMITS = "permit/";
-const WANTS = "permit//";
-const BUDGETS = "permit/$/";
+const PERMITS = PREFIX.permit;
+const WANTS = `${PREFIX.permit}/`;
+const BUDGETS = `${PREFIX.permit}$/`;
 
 /** All permits that are taken. */
-export const PERMITS_RANGE: KeyRange = prefixRange("permit/");
+export const PERMITS_RANGE: KeyRange = prefixRange(PREFIX.permit);
 
 /** `limit/{name}`: the settings of a limit; absent if no app has declared it. */
 export function limitKey(name: string): string {
-  return `limit/${name}`;
+  return `${PREFIX.limit}${name}`;
 }
 
 /** The fields of a limit that appear in keys. */
@@ -46,7 +47,7 @@ export function poolOf({ name, key = "" }: Pick<KeyedLimit, "name" | "key">): st
 
 /** `permit/{name}/{key}#{number}`: exists while this permit is taken. */
 export function permitKey(pool: string, number: number): string {
-  return `permit/${pool}#${number}`;
+  return `${PREFIX.permit}${pool}#${number}`;
 }
 
 /**
@@ -79,17 +80,19 @@ export function budgetRange(name: string): KeyRange {
 
 /** `held/{id}#{permit}`: the permit outlasts this task; see `broker/limits/held-permits.ts`. */
 export function heldKey({ id, permit }: { readonly id: string; readonly permit: string }): string {
-  return `held/${id}#${permit}`;
+  return `${PREFIX.held}${id}#${permit}`;
 }
 
 /** The held permits of the tasks whose ids begin with `prefix`. */
 export function heldRange(prefix: string): KeyRange {
-  return prefixRange(`held/${prefix}`);
+  return prefixRange(`${PREFIX.held}${prefix}`);
 }
 
 /** The permits of one pool, or of all pools of a limit. */
 export function permitRange({ name, key }: { name: string; key?: string | undefined }): KeyRange {
-  return prefixRange(key === undefined ? `permit/${name}/` : `permit/${name}/${key}#`);
+  return prefixRange(
+    key === undefined ? `${PREFIX.permit}${name}/` : `${PREFIX.permit}${name}/${key}#`,
+  );
 }
 
 /** Parses a permit's key; `undefined` for other keys. */
@@ -144,7 +147,7 @@ export function linesOf(queue: string, names: string, bucket?: number): KeyRange
 
 /** Whether a waiting task's key is in a line. */
 export function isLineKey(key: string): boolean {
-  return key.startsWith("9/", key.indexOf("/", "ready/".length) + 1);
+  return key.startsWith("9/", key.indexOf("/", PREFIX.ready.length) + 1);
 }
 
 /** The names of the limits, joined, in a key or prefix of a line; `undefined` for other keys. */
@@ -153,5 +156,5 @@ export function namesOfLine(key: string): string | undefined {
 }
 
 function linesPrefix(queue: string): string {
-  return `ready/${queue}/9/`;
+  return `${PREFIX.ready}${queue}/9/`;
 }

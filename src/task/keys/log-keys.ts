@@ -3,13 +3,14 @@
  * log.
  */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 
 /** Number of entries in the log of a task; they are used in turn, so the newest lines are kept. */
 export const LOG_SLOTS = 4;
 
 /** `log/{id}#{slot}`: some lines of a task's log. */
 export function logKey(id: string, chunk: number): string {
-  return `log/${id}#${chunk % LOG_SLOTS}`;
+  return `${PREFIX.log}${id}#${chunk % LOG_SLOTS}`;
 }
 
 /** The keys of all entries that the log of a task may have. */
@@ -19,5 +20,5 @@ export function logKeys(id: string): string[] {
 
 /** The log of one task. */
 export function logRange(id: string): KeyRange {
-  return prefixRange(`log/${id}#`);
+  return prefixRange(`${PREFIX.log}${id}#`);
 }

@@ -1,9 +1,10 @@
 /** Keys about nodes, which outlast the lives of their agents. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 
 /** `node/{name}`: an agent of this name has registered. */
 export function nodeKey(name: string): string {
-  return `node/${name}`;
+  return `${PREFIX.node}${name}`;
 }
 
 /** All nodes that are known. */
@@ -11,7 +12,7 @@ export const NODES_RANGE: KeyRange = prefixRange(nodeKey(""));
 
 /** `drain/{name}`: the node gets no new calls. */
 export function drainKey(name: string): string {
-  return `drain/${name}`;
+  return `${PREFIX.drain}${name}`;
 }
 
 /** All nodes that are drained. */
@@ -19,7 +20,7 @@ export const DRAINS_RANGE: KeyRange = prefixRange(drainKey(""));
 
 /** `unreachable/{name}`: the agent is registered, but a worker could not reach it. */
 export function unreachableKey(name: string): string {
-  return `unreachable/${name}`;
+  return `${PREFIX.unreachable}${name}`;
 }
 
 /** All agents that are unreachable. */
@@ -27,7 +28,7 @@ export const UNREACHABLE_RANGE: KeyRange = prefixRange(unreachableKey(""));
 
 /** `forgotten/{name}`: tasks that are older than this key were meant for a node that is gone. */
 export function forgottenNodeKey(name: string): string {
-  return `forgotten/${name}`;
+  return `${PREFIX.forgotten}${name}`;
 }
 
 /** All nodes that were forgotten with their tasks. */

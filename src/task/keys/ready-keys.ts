@@ -6,6 +6,7 @@ import { decodeTime, encodeTime } from "ulid";
 import { hash } from "../../base/values/hash.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { LEVELS } from "../apart.ts";
+import { PREFIX } from "./families.ts";
 import { PRIORITY_MAX } from "./names.ts";
 
 /** Shards of a queue's ready index; a task's shard follows from its id. */
@@ -67,7 +68,7 @@ export function idlePrefix(shard: string): string {
 
 /** `ready/{queue}/{shard}/` */
 export function shardPrefix(queue: string, shard: number): string {
-  return `ready/${queue}/${shard}/`;
+  return `${PREFIX.ready}${queue}/${shard}/`;
 }
 
 /** All tasks that wait in a shard. */
@@ -100,7 +101,7 @@ export function rareRange(queue: string): KeyRange {
 
 /** All waiting tasks of a queue, or of all queues. */
 export function readyRange(queue?: string): KeyRange {
-  return prefixRange(queue === undefined ? "ready/" : `ready/${queue}/`);
+  return prefixRange(queue === undefined ? PREFIX.ready : `${PREFIX.ready}${queue}/`);
 }
 
 /** The part of a ready key that orders tasks across shards: idle or not, priority, sequence. */

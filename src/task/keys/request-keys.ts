@@ -1,15 +1,16 @@
 /** The keys of requests from transactions; see `StoreRequests` in `store/inbox.ts`. */
 import { REQUEST_PREFIX, REQUESTED_PREFIX } from "../../store/inbox.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 
 /** All waiting requests, in order. */
 export const REQUESTS_RANGE: KeyRange = prefixRange(REQUEST_PREFIX);
 
 /** Held by the process that carries out requests. */
-export const REQUEST_LEADER_KEY = "beat/requests";
+export const REQUEST_LEADER_KEY: string = `${PREFIX.beat}requests`;
 
 /** Where the work on old requests was last; see `broker/requests/progress.ts`. */
-export const REQUEST_PROGRESS_KEY = "beat/requests-progress";
+export const REQUEST_PROGRESS_KEY: string = `${PREFIX.beat}requests-progress`;
 
 /** One key for each waiting request that would create the task with this id. */
 export function requestedRange(id: string): KeyRange {
@@ -28,5 +29,5 @@ export function parseRequestKey(key: string): Record<"place" | "transaction" | "
 
 /** `joined/{id}`: the id of the task that the request with this id has joined. */
 export function joinedKey(id: string): string {
-  return `joined/${id}`;
+  return `${PREFIX.joined}${id}`;
 }

@@ -1,5 +1,6 @@
 /** The keys that `signalOrStart` adds to those of other signals (`step-keys.ts`). */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 import { deadlineKey, parseDeadlineKey } from "./keyspace.ts";
 import { isId } from "./names.ts";
 import { inputsRange } from "./step-keys.ts";
@@ -17,7 +18,7 @@ export function unreadKey(id: string): string {
 }
 
 /** All such tasks. */
-export const UNREAD_RANGE: KeyRange = prefixRange("unread/");
+export const UNREAD_RANGE: KeyRange = prefixRange(PREFIX.unread);
 
 /**
  * `deadline/{minute}/{milliseconds}/#signals/{id}`: the Beat checks the task's signals at the next

@@ -1,6 +1,7 @@
 /** The keys of statistics, per worker and minute, and per hour for all workers. */
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 
 /** The period that the Beat adds minutes up to. */
 export const HOUR_MS: number = 60 * MINUTE_MS;
@@ -11,7 +12,7 @@ export const HOURS_KEPT_MS: number = 30 * 24 * HOUR_MS;
 
 /** `stat/{minute}/{worker}`: the statistics of a worker in that minute of UTC. */
 export function minuteStatKey(at: number, worker: string): string {
-  return `stat/${digits(at, 12)}/${worker}`;
+  return `${PREFIX.stat}${digits(at, 12)}/${worker}`;
 }
 
 /** The minute in a key of {@link minuteStatKey}, as text. */
@@ -36,8 +37,8 @@ export function minuteStatRange(fromMs: number, toMs: number): KeyRange {
   // A minute that began before `fromMs` is left out, because it is not whole.
   const [start, end] = [fromMs, toMs].map((ms) => Math.ceil(ms / MINUTE_MS) * MINUTE_MS);
   return {
-    start: `stat/${digits(start as number, 12)}/`,
-    end: `stat/${digits(end as number, 12)}/`,
+    start: `${PREFIX.stat}${digits(start as number, 12)}/`,
+    end: `${PREFIX.stat}${digits(end as number, 12)}/`,
   };
 }
 
@@ -63,7 +64,7 @@ export function timeOfStatKey(key: string): number {
   );
 }
 
-const HOURS = "stat/hour/";
+const HOURS = `${PREFIX.stat}hour/`;
 
 /** The first `length` digits of the time in UTC as `YYYYMMDDHHMM`. */
 function digits(ms: number, length: number): string {
@@ -74,7 +75,7 @@ const MILLIS_MAX = 9_999_999_999_999;
 
 /** `stat/release/{inverted millis}/{worker}`: a change of the release; the newest comes first. */
 export function releaseKey(at: number, worker: string): string {
-  return `stat/release/${String(MILLIS_MAX - Math.max(0, Math.floor(at))).padStart(13, "0")}/${worker}`;
+  return `${PREFIX.stat}release/${String(MILLIS_MAX - Math.max(0, Math.floor(at))).padStart(13, "0")}/${worker}`;
 }
 
 /** The changes of the release in [`fromMs`, `toMs`]. */

@@ -1,14 +1,15 @@
 /** The keys of a task's step records, signals and inputs. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { PREFIX } from "./families.ts";
 
 /** `step/{id}#{name}`: the record of a step. */
 export function stepKey(id: string, name: string): string {
-  return `step/${id}#${name}`;
+  return `${PREFIX.step}${id}#${name}`;
 }
 
 /** The records of all steps of a task. */
 export function stepRange(id: string): KeyRange {
-  return prefixRange(`step/${id}#`);
+  return prefixRange(`${PREFIX.step}${id}#`);
 }
 
 /**
@@ -16,12 +17,12 @@ export function stepRange(id: string): KeyRange {
  * same way may be among them.
  */
 export function stepsBelowRange(id: string): KeyRange {
-  return { start: `step/${id}#`, end: prefixRange(`step/${id}/`).end };
+  return { start: `${PREFIX.step}${id}#`, end: prefixRange(`${PREFIX.step}${id}/`).end };
 }
 
 /** `mail/{id}#{signal}/{sequence}`: a signal that its task has not received yet. */
 export function mailKey(id: string, signal: string, sequence: string): string {
-  return `mail/${id}#${signal}/${sequence}`;
+  return `${PREFIX.mail}${id}#${signal}/${sequence}`;
 }
 
 /** The signal in a key of {@link mailKey}. */
@@ -31,22 +32,24 @@ export function signalInKey(key: string): string {
 
 /** The mail of a task: the signals of one name, or everything. */
 export function mailRange(id: string, signal?: string): KeyRange {
-  return prefixRange(signal === undefined ? `mail/${id}#` : `mail/${id}#${signal}/`);
+  return prefixRange(
+    signal === undefined ? `${PREFIX.mail}${id}#` : `${PREFIX.mail}${id}#${signal}/`,
+  );
 }
 
 /** The signals of a task, without the inputs that are stored beside them, see {@link inputsKey}. */
 export function signalsRange(id: string): KeyRange {
-  return { start: `mail/${id}#0`, end: mailRange(id).end };
+  return { start: `${PREFIX.mail}${id}#0`, end: mailRange(id).end };
 }
 
 /** The mail of a task and all tasks below it, as {@link stepsBelowRange}. */
 export function mailBelowRange(id: string): KeyRange {
-  return { start: `mail/${id}#`, end: prefixRange(`mail/${id}/`).end };
+  return { start: `${PREFIX.mail}${id}#`, end: prefixRange(`${PREFIX.mail}${id}/`).end };
 }
 
 /** The id of the task in a key that begins with `step/` or `mail/`. */
 export function ownerInKey(key: string): string {
-  return key.slice("step/".length, key.indexOf("#"));
+  return key.slice(key.indexOf("/") + 1, key.indexOf("#"));
 }
 
 /**
@@ -60,7 +63,7 @@ export function inputsKey(id: string, step: string, first: number): string {
 
 /** All inputs of such a step that have no task yet. */
 export function inputsRange(id: string, step: string): KeyRange {
-  return prefixRange(`mail/${id}#/${step}/`);
+  return prefixRange(`${PREFIX.mail}${id}#/${step}/`);
 }
 
 /**
@@ -125,7 +128,7 @@ export function placeInKey(key: string): number {
  * task cannot be retried, because it would find only some of its results.
  */
 export function removingKey(id: string): string {
-  return `removing/${id}`;
+  return `${PREFIX.removing}${id}`;
 }
 
 /**
@@ -133,20 +136,20 @@ export function removingKey(id: string): string {
  * exists, no task below that one is taken, at any depth. The Beat cancels them and then removes it.
  */
 export function overKey(id: string): string {
-  return `over/${id}`;
+  return `${PREFIX.over}${id}`;
 }
 
 /** All ended tasks with steps that may have to be cancelled. */
-export const OVER_RANGE: KeyRange = prefixRange("over/");
+export const OVER_RANGE: KeyRange = prefixRange(PREFIX.over);
 
 /** The id in such a key. */
 export function idOfOverKey(key: string): string {
-  return key.slice("over/".length);
+  return key.slice(PREFIX.over.length);
 }
 
 /**
  * `bell/{id}`: written when there is news for a running task, which it must read before it sleeps.
  */
 export function bellKey(id: string): string {
-  return `bell/${id}`;
+  return `${PREFIX.bell}${id}`;
 }

@@ -1,15 +1,16 @@
 /** The keys of streams; see `task/steps/stream-records.ts`. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
+import { PREFIX } from "./families.ts";
 
 /** The streams of all tasks that have had an id, or of all tasks. */
 export function streamsRange(id?: string): KeyRange {
-  return prefixRange(id === undefined ? "stream/" : `stream/${id}#`);
+  return prefixRange(id === undefined ? PREFIX.stream : `${PREFIX.stream}${id}#`);
 }
 
 /** `stream/{id}#{created}/`: the streams of the task that was created at that revision. */
 export function streamsPrefix(id: string, created: Revision): string {
-  return `stream/${id}#${created}/`;
+  return `${PREFIX.stream}${id}#${created}/`;
 }
 
 /** `…/!`: the head. The key of a part's record is this, followed by the part's id. */

@@ -1,4 +1,6 @@
 /** The keys of the tag index. No stored tag contains `#`, so no tag's keys begin with another's. */
+
+import { PREFIX } from "./families.ts";
 import { storedKey } from "./key-text.ts";
 
 const STORED_LENGTH_MAX = 128;
@@ -11,12 +13,12 @@ for (let at = 0; at < 32; at += 1) INVERTED[DIGITS.charCodeAt(at)] = DIGITS.char
 
 /** `tag/{tag}#`, followed by a {@link tagPlace}: the top-level tasks with a tag. */
 export function tagPrefix(tag: string): string {
-  return `tag/${storedKey("tag", tag, STORED_LENGTH_MAX)}#`;
+  return `${PREFIX.tag}${storedKey("tag", tag, STORED_LENGTH_MAX)}#`;
 }
 
 /** `step-tag/{tag}#`, followed by `{id}#{sequence}`: steps with a tag that their parent lacks. */
 export function stepTagPrefix(tag: string): string {
-  return `step-${tagPrefix(tag)}`;
+  return `${PREFIX["step-tag"]}${storedKey("tag", tag, STORED_LENGTH_MAX)}#`;
 }
 
 /** `{milliseconds}/{sequence}`, both inverted, because stores only read in ascending order. */

@@ -1,3 +1,4 @@
+import { PREFIX } from "../keys/families.ts";
 import type { HandRecord } from "../records/records.ts";
 
 /**
@@ -5,7 +6,7 @@ import type { HandRecord } from "../records/records.ts";
  * of the worker and reads like one without tasks, so code that removes those removes it last.
  */
 export function stoppingKey(worker: string): string {
-  return `hand/${worker}/stopping`;
+  return `${PREFIX.hand}${worker}/stopping`;
 }
 
 /**
@@ -14,12 +15,12 @@ export function stoppingKey(worker: string): string {
  * gone a moment later, when a copy of the take whose answer was lost might still arrive.
  */
 export function refusedKey(worker: string): string {
-  return `hand/${worker}/refused`;
+  return `${PREFIX.hand}${worker}/refused`;
 }
 
 /** `hand/{worker}/permits`: the worker may hold permits that belong to no task. */
 export function lentKey(worker: string): string {
-  return `hand/${worker}/permits`;
+  return `${PREFIX.hand}${worker}/permits`;
 }
 
 /**
@@ -28,7 +29,7 @@ export function lentKey(worker: string): string {
  * hand, so versions that do not know it take that task for the one that was started last.
  */
 export function strayKey(worker: string): string {
-  return `hand/${worker}/stray`;
+  return `${PREFIX.hand}${worker}/stray`;
 }
 
 /** The value of the other keys: a hand without tasks. */

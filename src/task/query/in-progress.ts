@@ -8,6 +8,7 @@ import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, inRange, type KeyRange, overlap, pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
+import { PREFIX } from "../keys/families.ts";
 import { dueRange, idOfDueKey, mayHaveSteps } from "../keys/keyspace.ts";
 import { rareRange, readyRange } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
@@ -18,7 +19,7 @@ import { decodeDue, decodeReady } from "../records/decode.ts";
 import { isFinal } from "../records/state.ts";
 import { type IndexPart, inTimeOrder, type Listed, type Listing, placeIn } from "./listing.ts";
 
-const HELD = "held/";
+const HELD = PREFIX.held;
 const DUE = dueRange(INSTANT_MS_MAX);
 const PAGE = 500;
 /** What a read counts for, so that a call reads up to 2,000 tasks. */

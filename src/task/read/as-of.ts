@@ -13,6 +13,7 @@ import { PastStore } from "../../store/past-store.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Entry, RangePage, Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
+import { PREFIX } from "../keys/families.ts";
 import { heartbeatKey } from "../keys/keyspace.ts";
 import { currentRevision } from "./current-revision.ts";
 
@@ -28,7 +29,7 @@ export interface AtOption {
   readonly at?: PastMoment;
 }
 
-const HEARTBEAT = heartbeatKey("task/");
+const HEARTBEAT = heartbeatKey(PREFIX.task);
 
 /**
  * The store as it was at that moment; the store itself without `at`. Reads throw a HistoryLostError

@@ -1,20 +1,14 @@
 /**
  * Everything that belongs to an ended task besides its own records: all tasks below it, and the
  * step records of each. Most workflows are small, so three reads return all of it, and one commit
- * can remove it; `remove-steps.ts` handles larger ones.
+ * can remove it; `remove-tree.ts` handles larger ones.
  */
 import { requireSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { RangePage, Revision, Store } from "../../store/store.ts";
+import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
 import { tasksRange } from "../keys/keyspace.ts";
 import { logKeys } from "../keys/log-keys.ts";
-import {
-  bellKey,
-  mailBelowRange,
-  overKey,
-  ownerInKey,
-  removingKey,
-  stepsBelowRange,
-} from "../keys/step-keys.ts";
+import { bellKey, mailBelowRange, ownerInKey, stepsBelowRange } from "../keys/step-keys.ts";
 import { groupsOf } from "../read/read-tasks.ts";
 import { amongThese, type TaskBelow } from "../read/steps-of.ts";
 import { currentState, isUndoing } from "../records/current.ts";
@@ -23,6 +17,8 @@ import { isFinal } from "../records/state.ts";
 
 /** Most mail entries to read: they may hold inputs of a `ctx.map`, 150 kB each. */
 const MAIL_MAX = 20;
+
+const MARKS = familiesRemovedBy("mark");
 
 /** Everything that belongs to a task besides its own records. */
 export interface Belongings {
@@ -43,17 +39,18 @@ export async function readBelongings(
   since: Revision,
   most: number,
 ): Promise<Belongings | undefined> {
-  const [below, steps, mail] = await Promise.all([
-    store.range(tasksRange(`${id}/`), { limit: most }),
-    store.range(stepsBelowRange(id), { limit: most }),
-    store.range(mailBelowRange(id), { limit: MAIL_MAX }),
-  ]);
-  for (const { revision } of [below, steps, mail]) requireSince(since, revision);
-  if (below.more || steps.more || mail.more) return undefined;
+  const reading = store.range(tasksRange(`${id}/`), { limit: most });
+  const records: Record<RemovedBy<"tree">, Promise<RangePage>> = {
+    step: store.range(stepsBelowRange(id), { limit: most }),
+    mail: store.range(mailBelowRange(id), { limit: MAIL_MAX }),
+  };
+  const [below, ...pages] = await Promise.all([reading, ...Object.values(records)]);
+  for (const { revision } of [below, ...pages]) requireSince(since, revision);
+  if (below.more || pages.some(({ more }) => more)) return undefined;
   const owners = new Set([id]);
   const read = { groups: groupsOf(below.entries), revision: below.revision };
   const tasks = [...amongThese(read, owners)];
-  const storedSteps = [...steps.entries, ...mail.entries].map(({ key }) => key);
+  const storedSteps = pages.flatMap(({ entries }) => entries.map(({ key }) => key));
   const keys = [
     ...tasks.flatMap(keysOf),
     ...storedSteps.filter((key) => owners.has(ownerInKey(key))),
@@ -67,7 +64,7 @@ export async function readBelongings(
 
 /** The marks that a child workflow may have. The removal of a forgotten one may have begun. */
 export function marksOf(id: string): string[] {
-  return [bellKey(id), overKey(id), removingKey(id)];
+  return MARKS.map((family) => `${PREFIX[family]}${id}`);
 }
 
 /** Whether a step has ended. */

@@ -3,10 +3,11 @@ import { createHash } from "node:crypto";
 import { del, put } from "../../store/part.ts";
 import type { Revision, Store, WatchEvent } from "../../store/store.ts";
 import { StoreFullError } from "../../store/store-errors.ts";
+import { PREFIX } from "../keys/families.ts";
 import { encodeRecord } from "../records/records.ts";
 
 /** `erased`: written and deleted at once, so that it lasts as long as the history. */
-export const ERASED_KEY = "erased";
+export const ERASED_KEY: string = PREFIX.erased;
 
 /** Marks all tasks with the tag that have been removed so far as erased. */
 export async function markErasure(store: Store, tag: string): Promise<void> {

@@ -2,25 +2,20 @@
 
 import { requireKnownKeys } from "../../base/values/options.ts";
 import type { Write } from "../../store/part.ts";
-import { del, type Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { Decision } from "../changes/change.ts";
-import { changeTask, taskAsRead } from "../changes/change.ts";
+import { changeTask } from "../changes/change.ts";
 import type { IfRevision } from "../changes/if-revision.ts";
 import { TaskHasParentError, TaskNotFoundError, TaskRunningError } from "../failure.ts";
 import { cleanUpTrees } from "../indexes/cleanup.ts";
-import { deadlineDeletes } from "../indexes/deadline-entries.ts";
 import { dismissFindings, mayHaveFinding } from "../indexes/lasting-findings.ts";
-import { attemptKeys, taskKey } from "../keys/keyspace.ts";
-import { logKeys } from "../keys/log-keys.ts";
-import { overKey, removingKey } from "../keys/step-keys.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import { readRecords } from "../read/task-reader.ts";
 import { currentState } from "../records/current.ts";
-import { entriesOf } from "../records/index-entries.ts";
 import { isFinal } from "../records/state.ts";
-import { removalOf, removeSteps } from "./remove-steps.ts";
+import { removePart } from "./remove-part.ts";
+import { removalOf, removeTree } from "./remove-tree.ts";
 
 /**
  * Removes a task that waits or has ended, with all its records and steps. Returns whether the task
@@ -78,9 +73,7 @@ export async function removeWorkflow(
   task: StoredTask,
   also: readonly Write[] = [],
 ): Promise<Revision | undefined> {
-  const { intent = [], ...removal } = removalOf(task);
-  const isEmpty = await removeSteps(store, { ...removal, intent: [...intent, ...also] });
-  const [result] = isEmpty ? await store.commit([removePart(task)]) : [];
+  const { result } = await removeTree(store, removalOf(task, also));
   if (result?.applied) return result.revision;
   const now = await readRecords(store, task.id);
   requireSince(result?.revision ?? task.readRevision, now.readRevision);
@@ -88,25 +81,4 @@ export async function removeWorkflow(
   // The id was free just before its next task was created.
   const { createRevision = 0 } = now.task ?? {};
   return createRevision > task.createRevision ? createRevision - 1 : undefined;
-}
-
-/** Removes a task that waits or has ended, with all its keys, if it is still as it was read. */
-export function removePart(task: StoredTask): Part {
-  const { spec } = task;
-  const { id } = spec;
-  const state = currentState(spec, task.state);
-  return {
-    guards: taskAsRead(task),
-    writes: [
-      del(taskKey(id, "spec")),
-      del(taskKey(id, "state")),
-      del(taskKey(id, "progress")),
-      del(taskKey(id, "cancel")),
-      ...attemptKeys(id, state.attempt).map(del),
-      ...(state.logged ? logKeys(id).map(del) : []),
-      ...entriesOf(spec, state).map(({ key }) => del(key)),
-      ...deadlineDeletes(task),
-      ...(state.steps === 1 ? [del(removingKey(id)), del(overKey(id))] : []),
-    ],
-  };
 }

@@ -16,8 +16,8 @@ import { tasksBelow } from "../../../task/read/steps-of.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { isUndoing } from "../../../task/records/current.ts";
 import { stepEnded } from "../../../task/removal/belongings.ts";
-import { removeSteps } from "../../../task/removal/remove-steps.ts";
-import { removePart } from "../../../task/removal/remove-task.ts";
+import { removePart } from "../../../task/removal/remove-part.ts";
+import { removeTree } from "../../../task/removal/remove-tree.ts";
 import { tasksBetween } from "../../../task/steps/above.ts";
 import { isCallbackWait } from "../../../task/steps/callback-token.ts";
 import { stepOfTask } from "../../../task/steps/forgotten-steps.ts";
@@ -83,7 +83,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   for (const { key, task } of children) {
     const guards = [attemptHolds(attempt), ...taskAsRead(task)];
     const ended = { id: task.id, since: task.readRevision, guards };
-    const isEmpty = async () => task.state?.steps !== 1 || removeSteps(store, ended);
+    const isEmpty = async () => task.state?.steps !== 1 || (await removeTree(store, ended)).isEmpty;
     if (!staying.has(task.id) && (await isEmpty())) removals.push({ key, part: removePart(task) });
     else left.add(key);
   }

@@ -1,6 +1,6 @@
 /**
- * Removes what belongs to a task besides its own records: all tasks below it, and the records of
- * its steps. They exist exactly as long as the task does.
+ * Removes a tree: an ended task, all tasks below it, and the records of their steps. Retention,
+ * `remove`, `erase` and the Beat differ only in the {@link TreeRemoval} that they pass.
  *
  * Nothing is removed before all of them have ended. Then `removing/{id}` is written, after which
  * the task cannot be retried; it also guards all further deletions. If little belongs to the task,
@@ -15,12 +15,13 @@
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import { PageReader, type RangeSource } from "../../store/page-reader.ts";
 import { del, type Guard, keyPresent, type Part, put, type Write } from "../../store/part.ts";
-import { pagesOf } from "../../store/range.ts";
+import { pagesOf, prefixRange } from "../../store/range.ts";
 import { readingSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { progressWrite } from "../attempts/progress.ts";
 import { taskAsRead } from "../changes/change.ts";
-import { bellKey, mailRange, removingKey, stepRange } from "../keys/step-keys.ts";
+import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
+import { bellKey, removingKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "../read/steps-of.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import { isBeingRemoved } from "../read/task-reader.ts";
@@ -29,15 +30,16 @@ import { WITH_STEPS } from "../records/form.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { overWrite } from "../steps/over.ts";
 import { keysOf, marksOf, readBelongings, stepEnded } from "./belongings.ts";
+import { removePart } from "./remove-part.ts";
 
 /** Most deletions per commit, a small share of the store's time. */
 export const DELETIONS_MAX = 200;
 
-/** Mail entries per read: each may have 150 kB. */
-const MAIL_PAGE = 50;
+/** Entries per read. One of the mail may have 150 kB. */
+const PAGE: Record<RemovedBy<"tree">, number> = { step: DELETIONS_MAX, mail: 50 };
 
-/** An ended task as it was read. */
-export interface EndedTask {
+/** An ended task as it was read, and what its removal writes. */
+export interface TreeRemoval {
   readonly id: string;
   /** The revision at which it was read: earlier reads may miss a step, or the retry of an undo. */
   readonly since: Revision;
@@ -45,6 +47,16 @@ export interface EndedTask {
   readonly guards: readonly Guard[];
   /** Further writes of the first commit. */
   readonly intent?: readonly Write[];
+  /** Removes the task itself. A caller with many trees omits it, and commits these together. */
+  readonly last?: Part;
+}
+
+/** How far a removal has come. */
+export interface RemovedTree {
+  /** Whether everything that belongs to the task is gone. */
+  readonly isEmpty: boolean;
+  /** The result of `last`, if that was committed. */
+  readonly result?: PartResult | undefined;
 }
 
 /**
@@ -65,24 +77,39 @@ export function hidingWrites(task: StoredTask): Write[] {
   return state.state === "failed" ? [mark, del(failedEntry(task.spec, state).key)] : [mark];
 }
 
-/** The removal of an ended top-level workflow that a caller asks for. */
-export function removalOf(task: StoredTask): EndedTask {
+/** The removal of an ended top-level workflow that a caller asks for, with further writes. */
+export function removalOf(task: StoredTask, also: readonly Write[] = []): TreeRemoval {
   const { id, readRevision: since } = task;
   const hiding = hidingWrites(task);
   const intent = hiding.length > 0 ? [...hiding, overWrite(id, task.state?.at ?? 0)] : [];
-  return { id, since, guards: taskAsRead(task), intent };
+  return {
+    id,
+    since,
+    guards: taskAsRead(task),
+    intent: [...intent, ...also],
+    last: removePart(task),
+  };
 }
 
-/** Removes everything that belongs to an ended task. Returns whether all of it is gone. */
-export async function removeSteps(store: Store, task: EndedTask): Promise<boolean> {
-  for (const removal = removingSteps(store, task); ; ) {
+/** Removes a tree, unless one of its tasks is active or a guard fails. */
+export async function removeTree(store: Store, tree: TreeRemoval): Promise<RemovedTree> {
+  for (const removal = removingTree(store, tree); ; ) {
     const { done, value } = await removal.next();
     if (done) return value;
   }
 }
 
-/** Like {@link removeSteps}, and yields after each commit. */
-export async function* removingSteps(store: Store, task: EndedTask): AsyncGenerator<void, boolean> {
+/** Like {@link removeTree}, and yields between the commits of a large tree. */
+export async function* removingTree(
+  store: Store,
+  tree: TreeRemoval,
+): AsyncGenerator<void, RemovedTree> {
+  const isEmpty = yield* emptying(store, tree);
+  const [result] = isEmpty && tree.last ? await store.commit([tree.last]) : [];
+  return { isEmpty, result };
+}
+
+async function* emptying(store: Store, task: TreeRemoval): AsyncGenerator<void, boolean> {
   const { id, since, guards, intent = [] } = task;
   const first = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
   const few = await readBelongings(store, id, since, DELETIONS_MAX);
@@ -105,7 +132,7 @@ export async function* removingSteps(store: Store, task: EndedTask): AsyncGenera
 /** The keys of all that belongs to a task, children first, in groups that go in one commit. */
 async function* keysInOrder(
   store: Store,
-  { id, since }: EndedTask,
+  { id, since }: TreeRemoval,
 ): AsyncGenerator<readonly string[], void> {
   const source = readingSince(new PageReader(store), since);
   const parents: { readonly id: string; readonly keys: readonly string[] }[] = [];
@@ -124,8 +151,8 @@ async function* keysInOrder(
 
 /** The keys of a task's step records and mail, page by page. */
 async function* storedSteps(source: RangeSource, id: string): AsyncGenerator<string[], void> {
-  const steps = pagesOf(source, stepRange(id), { limit: DELETIONS_MAX });
-  for (const pages of [steps, pagesOf(source, mailRange(id), { limit: MAIL_PAGE })]) {
+  for (const family of familiesRemovedBy("tree")) {
+    const pages = pagesOf(source, prefixRange(`${PREFIX[family]}${id}#`), { limit: PAGE[family] });
     for await (const { entries } of pages) yield entries.map(({ key }) => key);
   }
 }
