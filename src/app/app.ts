@@ -9,7 +9,6 @@ import { type Random, systemRandom } from "../base/values/random.ts";
 import { Beat } from "../beat/beat.ts";
 import { runTicker } from "../beat/ticker.ts";
 import { publishDefinitions } from "../broker/definitions/publish-definitions.ts";
-import { LayoutGuard } from "../broker/layout-guard.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
 import { Limits } from "../broker/limits.ts";
 import { Producer } from "../broker/producer.ts";
@@ -25,6 +24,7 @@ import { openSharedStore } from "../store/shared-store.ts";
 import type { Store } from "../store/store.ts";
 import { StoreClosedError } from "../store/store-errors.ts";
 import type { StoreConfig } from "../store/store-url.ts";
+import { type PlainStore, sameView } from "../store/views.ts";
 import { decodingStore } from "../task/codec/decoding-store.ts";
 import { encodingStore } from "../task/codec/encoding-store.ts";
 import { APP_OVERRIDE, appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
@@ -142,18 +142,18 @@ export class App implements AsyncDisposable {
     this.#release = release;
     this.#layout = layout;
     const decoded = withCodec(store, plan);
-    const guarded = new LayoutGuard(decoded, layout);
     this.queues = new Queues(store, this.#runtime);
     this.limits = new Limits(store, this.#runtime);
     const alerter = alerterFor(store, plan, () => this.#workforce.isWorking);
-    const workforce = new Workforce(alerter?.observing(guarded) ?? guarded, clock, alerter);
+    const workforce = new Workforce(alerter?.observing(decoded) ?? decoded, clock, alerter);
     this.#workforce = workforce;
     this.services = new TaskServices(decoded, this.#runtime, payloadBytesMax, {
       codec: { coder: plan.coder, stored: store },
       registry,
       middleware,
       begin: workforce.enqueue,
-      writer: workforce.store,
+      writer: sameView(decoded, workforce.store),
+      layout,
       order: new RequestOrder(() => ({
         ...this.#requestDeps(),
         // The workers of another app may allow larger payloads.
@@ -169,11 +169,12 @@ export class App implements AsyncDisposable {
     this.findings = new Findings(store);
     this.agents = new Agents(store, clock);
     this.callbacks = new Callbacks(this.services, this.#runtime);
-    this.schedules = new Schedules(guarded, this.#runtime, {
+    this.schedules = new Schedules(decoded, this.#runtime, {
       find: (name) => registry.find(name),
       checkByName: (name, options) => this.services.byName.warning(name, [options]),
       handle: (receipt) => this.services.handle(receipt),
       middleware,
+      extras: () => layout.extras(),
     });
     addMethods(this, OPERATIONS, clock);
     const host: AppHost = new AppHost(this, payloadBytesMax, (task, isOwn) => {
@@ -278,10 +279,10 @@ export class App implements AsyncDisposable {
     const { coder, payloadBytesMax } = this.#plan;
     const { nextSequence, byName } = this.services;
     // It does not wait for a failing codec, so that one tenant's key holds up no other tenant.
-    const coded = decodingStore(encodingStore(this.store, coder), coder);
-    const store = new LayoutGuard(coded, this.#layout);
-    const producer = new Producer(store, this.#runtime, payloadBytesMax, nextSequence);
-    const enqueue = producer.enqueueOn.bind(producer);
+    const store = decodingStore(encodingStore(this.store, coder), coder);
+    const options = { layout: this.#layout };
+    const producer = new Producer(store, this.#runtime, payloadBytesMax, nextSequence, options);
+    const enqueue = producer.enqueueRequested.bind(producer);
     const noteSqlCall = byName.noteSqlCall.bind(byName);
     const own = { store, stored: this.store, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
     const hasTags = (name: string) => {
@@ -468,7 +469,7 @@ function alerterFor(store: Store, plan: AppPlan, isWorking: () => boolean): Aler
   return new Alerter({ store, webhook, title, expectsWork, clock, random });
 }
 
-function withCodec(store: Store, { coder, clock, random }: AppPlan): Store {
+function withCodec(store: Store, { coder, clock, random }: AppPlan): PlainStore {
   const patience = { ms: CODEC_PATIENCE_MS, runtime: { clock, random } };
   return decodingStore(encodingStore(store, coder, { patience }), coder);
 }

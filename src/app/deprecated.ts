@@ -15,6 +15,7 @@ import { listQueues, type QueueView } from "../broker/queues/queue-view.ts";
 import { listWaitingTasks, type WaitingPage } from "../broker/queues/waiting-tasks.ts";
 import { listWorkers, type WorkerView } from "../broker/queues/worker-view.ts";
 import type { Revision, Store } from "../store/store.ts";
+import { withoutCodec } from "../store/views.ts";
 import type { Attempt } from "../task/attempts/attempt.ts";
 import type {
   EditOptions,
@@ -63,7 +64,7 @@ export class Broker implements TaskControl {
     this.#services =
       from instanceof TaskServices
         ? from
-        : new TaskServices(from, runtime, payloadBytesMax, options);
+        : new TaskServices(withoutCodec(from), runtime, payloadBytesMax, options);
     this.#tasks = tasksOn(this.#services);
   }
 
@@ -186,7 +187,7 @@ export class Backend {
     this.#services =
       from instanceof TaskServices
         ? from
-        : new TaskServices(from, runtime, 0, { control, workers });
+        : new TaskServices(withoutCodec(from), runtime, 0, { control, workers });
     this.#tasks = tasksOn(this.#services);
   }
 

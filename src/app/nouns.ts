@@ -42,6 +42,7 @@ import {
 import type { TaskWhy } from "../broker/why/reason.ts";
 import { findWhy } from "../broker/why/why.ts";
 import type { Revision, Store } from "../store/store.ts";
+import type { PlainStore } from "../store/views.ts";
 import { type LogLine, type LogOptions, type LogPage, readLog } from "../task/attempts/log.ts";
 import type { IfRevision } from "../task/changes/if-revision.ts";
 import type {
@@ -286,7 +287,7 @@ export class Tasks {
 
   /** The log of a task, as far as it is kept. */
   async log(id: string, options?: LogOptions): Promise<LogPage> {
-    const read = (store: Store, found: string) => readLog(store, found, options);
+    const read = (store: PlainStore, found: string) => readLog(store, found, options);
     return (await locateTask(this.#services, id, read)).value;
   }
 

@@ -13,10 +13,12 @@ import { Producer } from "../broker/producer.ts";
 import { RequestOrder } from "../broker/requests/request-order.ts";
 import { TaskEditor } from "../broker/task-editor.ts";
 import type { Store } from "../store/store.ts";
+import type { EncodedStore, PlainStore } from "../store/views.ts";
 import { Coder } from "../task/codec/coder.ts";
 import type { TaskControl } from "../task/define/control.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
+import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 
 /** Optional dependencies that an app passes to its {@link TaskServices}. */
@@ -24,10 +26,11 @@ interface ServiceOptions {
   readonly registry?: Registry | undefined;
   readonly middleware?: readonly Middleware[] | undefined;
   readonly begin?: BeginNew | undefined;
-  readonly writer?: Store;
+  readonly writer?: PlainStore;
+  readonly layout?: LayoutMonitor;
   readonly order?: RequestOrder;
   /** With a codec: its coder, and the store below it. */
-  readonly codec?: { readonly coder: Coder; readonly stored: Store };
+  readonly codec?: { readonly coder: Coder; readonly stored: EncodedStore };
   readonly workers?: (() => Iterable<OwnWorker>) | undefined;
   /** Performs the actions of handles. Default: the editor. */
   readonly control?: TaskControl;
@@ -36,9 +39,9 @@ interface ServiceOptions {
 /** The state that `app.tasks`, `task.delay` and the handles of one app share. */
 export class TaskServices {
   /** With a codec, it encodes what is written and decodes what is read. */
-  readonly store: Store;
+  readonly store: PlainStore;
   /** The same store, for writes that may put a task into a queue. It wakes the app's workers. */
-  readonly writer: Store;
+  readonly writer: PlainStore;
   readonly clock: Clock;
   readonly payloadBytesMax: number;
   readonly nextSequence: IdSource;
@@ -51,8 +54,8 @@ export class TaskServices {
   /** What was written through `store` and `writer`. Reads of tasks are never older. */
   readonly writes: OwnWrites = new OwnWrites();
 
-  constructor(given: Store, runtime: Runtime, bytesMax: number, options: ServiceOptions) {
-    const { registry = new Registry([]), middleware, begin } = options;
+  constructor(given: PlainStore, runtime: Runtime, bytesMax: number, options: ServiceOptions) {
+    const { registry = new Registry([]), middleware, begin, layout } = options;
     const store = this.writes.through(given);
     const writer = this.writes.through(options.writer ?? given);
     this.store = store;
@@ -62,20 +65,26 @@ export class TaskServices {
     this.nextSequence = createIdSource(runtime.clock, runtime.random);
     const { order = new RequestOrder() } = options;
     this.order = order;
-    this.producer = new Producer(
+    this.producer = new Producer(writer, runtime, bytesMax, this.nextSequence, {
+      middleware,
+      begin,
+      order,
+      layout,
+    });
+    this.editor = new TaskEditor(
       writer,
       runtime,
       bytesMax,
       this.nextSequence,
-      middleware,
-      begin,
+      registry,
       order,
+      layout,
     );
-    this.editor = new TaskEditor(writer, runtime, bytesMax, this.nextSequence, registry, order);
-    this.consumer = new Consumer(writer, runtime, bytesMax);
+    this.consumer = new Consumer(writer, runtime, bytesMax, layout);
     const { control = this.editor, workers = () => [] } = options;
     const { coder = new Coder(undefined, runtime.clock) } = options.codec ?? {};
-    const stored = this.writes.through(options.codec?.stored ?? given);
+    // Without a codec, both views are the same store.
+    const stored = this.writes.through<Store>(options.codec?.stored ?? given);
     const waiters = new Waiters(stored, runtime, this.writes);
     this.byName = new CallsByName(stored, runtime.clock, coder.encodes);
     const attendance = new Attendance(stored, runtime, () => this.#awaited(), workers);

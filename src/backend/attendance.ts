@@ -20,6 +20,7 @@ import { shellWord } from "../base/text/shell-word.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import type { Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
+import type { EncodedStore } from "../store/views.ts";
 import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
 import { type MissingWorker, workersFor } from "../task/read/missing-worker.ts";
 import { readTask } from "../task/read/task-reader.ts";
@@ -38,7 +39,7 @@ export interface OwnWorker {
 
 /** Checks the awaited tasks from time to time. */
 export class Attendance {
-  readonly #store: Store;
+  readonly #store: EncodedStore;
   readonly #runtime: Runtime;
   readonly #awaited: () => Iterable<string>;
   readonly #workers: () => Iterable<OwnWorker>;
@@ -53,7 +54,7 @@ export class Attendance {
 
   /** `awaited`: the tasks that somebody waits for now, longest wait first. */
   constructor(
-    store: Store,
+    store: EncodedStore,
     runtime: Runtime,
     awaited: () => Iterable<string>,
     workers: () => Iterable<OwnWorker>,

@@ -7,6 +7,7 @@ import { watchChanges } from "../coordination/live-watch.ts";
 import { REQUEST_PREFIX } from "../store/inbox.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError, isUnavailable, StoreClosedError } from "../store/store-errors.ts";
+import type { PlainStore } from "../store/views.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/attempts/log.ts";
 import type { Coder } from "../task/codec/coder.ts";
 import type {
@@ -62,7 +63,7 @@ const ROLLED_BACK = "Its transaction was rolled back, or its retention period ha
 
 /** The parts of a backend that its handles use. */
 export interface HandleParts {
-  readonly store: Store;
+  readonly store: PlainStore;
   readonly clock: Clock;
   readonly waiters: Waiters;
   readonly streams: StreamWatch;
@@ -215,7 +216,7 @@ export class BackendHandle implements TaskHandle {
   }
 
   log(options?: LogOptions): Promise<LogPage> {
-    const read = (store: Store, id: string) => readLog(store, id, options);
+    const read = (store: PlainStore, id: string) => readLog(store, id, options);
     return this.#read(read, () => read(this.#backend().store, this.id));
   }
 
@@ -416,7 +417,7 @@ export class BackendHandle implements TaskHandle {
   }
 }
 
-type Read<T> = (store: Store, id: string) => Promise<T>;
+type Read<T> = (store: PlainStore, id: string) => Promise<T>;
 
 async function stateRevision(store: Store, id: string): Promise<Revision> {
   return (await store.get(taskKey(id, "state")))?.modRevision ?? 0;

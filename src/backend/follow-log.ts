@@ -2,6 +2,7 @@ import { onAbort } from "../base/async/aborted.ts";
 import { watchChanges } from "../coordination/live-watch.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
+import type { PlainStore } from "../store/views.ts";
 import { type LogLine, type LogPage, readLog } from "../task/attempts/log.ts";
 import { logRange } from "../task/keys/log-keys.ts";
 import { type LocateDeps, locateTask } from "../task/read/locate-task.ts";
@@ -13,7 +14,7 @@ import type { Waiters } from "./waiters.ts";
  * the numbers.
  */
 export async function* followLog(
-  deps: LocateDeps & { readonly waiters: Waiters },
+  deps: LocateDeps<PlainStore> & { readonly waiters: Waiters },
   given: string,
   { after, signal }: { readonly after: number; readonly signal?: AbortSignal | undefined },
 ): AsyncGenerator<LogLine, void> {

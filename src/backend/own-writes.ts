@@ -1,8 +1,10 @@
 /** What an app has written, so that it never shows its callers something older. */
+
 import type { Part } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { PartResult, RangeOptions, RangePage, Revision, Store } from "../store/store.ts";
+import { sameView, type ViewOf } from "../store/views.ts";
 import { parseTaskKey } from "../task/keys/keyspace.ts";
 
 const TASKS_MAX = 4_096;
@@ -20,8 +22,8 @@ export class OwnWrites {
   }
 
   /** A view whose commits are remembered, and whose ranges show all that is remembered. */
-  through(store: Store): Store {
-    return new AfterOwnWrites(store, this);
+  through<S extends Store>(store: S): ViewOf<S> {
+    return sameView(store, new AfterOwnWrites(store, this));
   }
 
   /** Notes a part that was applied. */

@@ -18,12 +18,14 @@ import { openSession, type Session } from "../coordination/session.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
 import { del } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
+import type { PlainStore } from "../store/views.ts";
 import type { Attempt } from "../task/attempts/attempt.ts";
 import { clampPercent, detailOf, progressPart } from "../task/attempts/progress.ts";
 import { requireKey } from "../task/codec/codec.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { AttemptStaleError, failureOf, TaskNotFoundError } from "../task/failure.ts";
 import { handKey, workerKey } from "../task/keys/keyspace.ts";
+import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { refusedKey } from "../task/processes/stopping-key.ts";
 import { resultOf } from "../task/read/task-payloads.ts";
 import { readOr, readTask } from "../task/read/task-reader.ts";
@@ -35,8 +37,9 @@ import type { QueueRecord } from "../task/records/queue-record.ts";
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
 import { permitsFor } from "./limits/permits-of.ts";
 import type { FinishFacts, Outcome } from "./moves/attempt-outcome.ts";
-import { type Ending, withOwnExpiry } from "./moves/expiry.ts";
-import { endAttempt } from "./moves/finish.ts";
+import { withOwnExpiry } from "./moves/expiry.ts";
+import { type EndingCommit, endAttempt } from "./moves/finish.ts";
+import { createsSteps } from "./moves/next-steps.ts";
 import { endedBy } from "./moves/over.ts";
 import { Parents } from "./moves/parents.ts";
 import { freePermits, permitsIn } from "./moves/permits.ts";
@@ -79,7 +82,9 @@ export interface TakenTask {
 
 /** Takes tasks and holds them in a session, which it opens at the first take. */
 export class Consumer {
-  readonly #store: Store;
+  readonly #store: PlainStore;
+  /** Commits unless the layout is newer. It adds no guard, because parts are committed again. */
+  readonly #checked: Pick<Store, "commit">;
   readonly #runtime: Runtime;
   readonly #resultBytesMax: number;
   readonly #nextSequence: IdSource;
@@ -92,8 +97,9 @@ export class Consumer {
   /** Revision of `hand/{worker}/refused`, by worker; see `moves/refused-takes.ts`. */
   readonly #refusedAt = new Map<string, Revision>();
 
-  constructor(store: Store, runtime: Runtime, resultBytesMax: number) {
+  constructor(store: PlainStore, runtime: Runtime, resultBytesMax: number, layout?: LayoutMonitor) {
     this.#store = store;
+    this.#checked = layout ? { commit: (all) => layout.checked(() => store.commit(all)) } : store;
     this.#runtime = runtime;
     this.#resultBytesMax = resultBytesMax;
     this.#nextSequence = createIdSource(runtime.clock, runtime.random);
@@ -146,7 +152,7 @@ export class Consumer {
     const take = takeBatch(facts, batch, [{ ...waiting, ...limited }], this.#runtime.clock.now());
     // If a take was applied but its answer was lost, the task would stay held until this session
     // ends.
-    const results = await commitUntilKnown(this.#store, take.parts, this.#runtime, session.lost);
+    const results = await commitUntilKnown(this.#checked, take.parts, this.#runtime, session.lost);
     const held = take.heldBack(results).filter(mayPass);
     const refused = { take, held, lost: session.lost };
     const late = await settleRefused(this.#store, this.#runtime, facts, refused);
@@ -243,9 +249,11 @@ export class Consumer {
       also: [del(handKey(attempt.state.worker as string, attempt.state.hand as number))],
     });
     const finish = async (outcome: Outcome, signal = this.#closing.signal) => {
-      const commit = async (ending: Ending) => {
+      const commit: EndingCommit = async (ending, parent) => {
         const parts = [withOwnExpiry(ending)];
-        const [result] = await commitUntilKnown(this.#store, parts, this.#runtime, signal);
+        const creates = parent && createsSteps(ending.part, parent, attempt.id);
+        const store = creates ? this.#checked : this.#store;
+        const [result] = await commitUntilKnown(store, parts, this.#runtime, signal);
         return result as PartResult;
       };
       const ended = await endAttempt(commit, attempt, outcome, facts());

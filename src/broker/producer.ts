@@ -4,9 +4,11 @@ import { PendingCalls } from "../base/async/pending-calls.ts";
 import { TurnByKey } from "../base/async/turn-by-key.ts";
 import type { IdSource } from "../base/time/ids.ts";
 import { BoundedStore, boundedBy } from "../store/bounded-store.ts";
+import { commitWith, type ExtrasFor } from "../store/extras.ts";
 import { FOLLOWS_REQUEST, unwritten } from "../store/inbox.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
+import type { PlainStore } from "../store/views.ts";
 import { claimOf } from "../task/define/claim.ts";
 import type {
   Coming,
@@ -23,11 +25,13 @@ import {
   type Middleware,
 } from "../task/define/middleware.ts";
 import { TaskCancellingError } from "../task/enqueue/cancelling.ts";
+import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
 import { removeWorkflow } from "../task/removal/remove-task.ts";
 import {
   type BeginNew,
   EnqueuedTally,
+  type EnqueueExtras,
   type EnqueueReceipt,
   enqueuePart,
   joinById,
@@ -56,9 +60,18 @@ import { requestTasks } from "./requests/leave-request.ts";
 import { RequestOrder } from "./requests/request-order.ts";
 import { subjectsOfSpecs } from "./requests/subjects.ts";
 
+/** What an app adds to its {@link Producer}. */
+interface ProducerOptions {
+  readonly middleware?: readonly Middleware[] | undefined;
+  readonly begin?: BeginNew | undefined;
+  readonly order?: RequestOrder;
+  /** Refuses enqueues once the store has a newer layout. */
+  readonly layout?: LayoutMonitor | undefined;
+}
+
 /** Enqueues tasks. Any number of callers in any number of processes may do so at once. */
 export class Producer {
-  readonly #store: Store;
+  readonly #store: PlainStore;
   readonly #runtime: Runtime;
   readonly #payloadBytesMax: number;
   readonly #nextSequence: IdSource;
@@ -68,23 +81,25 @@ export class Producer {
   readonly #limits: UsedLimits;
   readonly #begin: BeginNew;
   readonly #order: RequestOrder;
+  readonly #layout: LayoutMonitor | undefined;
+  readonly #extras: EnqueueExtras;
   #pending = new PendingCalls();
 
   constructor(
-    store: Store,
+    store: PlainStore,
     runtime: Runtime,
     payloadBytesMax: number,
     nextSequence: IdSource,
-    middleware: readonly Middleware[] = [],
-    begin: BeginNew = (part, commit) => commit(part),
-    order: RequestOrder = new RequestOrder(),
+    { middleware, begin, order, layout }: ProducerOptions,
   ) {
-    this.#order = order;
+    this.#order = order ?? new RequestOrder();
+    this.#layout = layout;
+    this.#extras = { ofNew: () => layout?.extras() };
     this.#store = store;
     this.#runtime = runtime;
     this.#payloadBytesMax = payloadBytesMax;
-    this.#middleware = middleware;
-    this.#begin = begin;
+    this.#middleware = middleware ?? [];
+    this.#begin = begin ?? ((part, commit) => commit(part));
     this.#nextSequence = nextSequence;
     this.#limits = new UsedLimits(store);
   }
@@ -204,18 +219,17 @@ export class Producer {
     });
   }
 
-  /** Enqueues the task of a committed request on a view of the store. Runs no middleware. */
-  async enqueueOn(
-    on: Store,
+  /** Enqueues the task of a committed request. Runs no middleware. */
+  async enqueueRequested(
+    ofEffect: ExtrasFor,
     request: EnqueueRequest,
     facts: SpecFacts,
     signal?: SentSignal,
   ): Promise<EnqueueReceipt> {
     const { limits } = request.options.settings;
     if (limits) await this.#limits.use(limits);
-    return boundedBy(undefined, { store: on, clock: this.#runtime.clock }, (store) =>
-      this.#enqueue(encodeSpec(request, facts), store, signal),
-    );
+    const store = new BoundedStore(this.#store);
+    return this.#enqueue(encodeSpec(request, facts), store, signal, { ...this.#extras, ofEffect });
   }
 
   /**
@@ -241,6 +255,7 @@ export class Producer {
     boundedBy(wait, { store: this.#store, clock: this.#runtime.clock }, (store) =>
       act({
         store,
+        extras: this.#extras,
         one: (encoded, on) => this.#enqueue(encoded, on),
         afterRequests: (specs, send) => this.#afterRequests(store, specs, send),
       }),
@@ -265,34 +280,39 @@ export class Producer {
     encoded: EncodedSpec,
     store: BoundedStore,
     signal?: SentSignal,
+    extras = this.#extras,
   ): Promise<EnqueueReceipt> {
     try {
-      return await this.#enqueueOnce(encoded, store, signal);
+      return await this.#enqueueOnce(encoded, store, signal, extras);
     } catch (error) {
       const { id } = encoded.spec;
       if (!(error instanceof TaskCancellingError) || error.holder !== id) throw error;
       const task = await readTask(store, id);
       if (task && !(isBeingRemoved(task) && (await removeWorkflow(store, task)))) throw error;
-      return this.#enqueueOnce(encoded, store, signal);
+      return this.#enqueueOnce(encoded, store, signal, extras);
     }
   }
 
   async #enqueueOnce(
     encoded: EncodedSpec,
     store: BoundedStore,
-    signal?: SentSignal,
+    signal: SentSignal | undefined,
+    extras: EnqueueExtras,
   ): Promise<EnqueueReceipt> {
     const { spec, bytes, debounce } = encoded;
     const claim = claimOf(spec);
     let receipt: EnqueueReceipt;
     if (signal) {
-      receipt = await signalOrStart(store, this.#runtime, spec, signal);
+      receipt = await signalOrStart(store, this.#runtime, spec, signal, extras);
     } else if (claim === undefined) {
-      const commit = (part: Part) => store.commit([part]).then((all) => all[0] as PartResult);
+      const commit = (part: Part) =>
+        commitWith(store, [part], extras.ofEffect?.(spec.id), extras.ofNew()).then(
+          (all) => all[0] as PartResult,
+        );
       const result = await this.#begin(enqueuePart(spec, bytes), commit);
       receipt = result.applied ? receiptOf(spec, result) : await joinById(store, spec, result);
     } else {
-      const enqueue = () => enqueueClaimed(store, this.#runtime.clock, encoded);
+      const enqueue = () => enqueueClaimed(store, this.#runtime.clock, encoded, extras);
       // All calls of a debounce change the same task, so concurrent ones would only conflict.
       const inTurn = () => this.#turns.pass(claim, enqueue);
       receipt = await (debounce ? store.until(inTurn) : enqueue());
@@ -304,7 +324,7 @@ export class Producer {
 
   /** Enqueues in the transaction of the requests; see `enqueue/enqueue-in-transaction.ts`. */
   async #deposit(requests: readonly EnqueueRequest[], store: BoundedStore) {
-    const inbox = inboxFor(store, requests);
+    const inbox = inboxFor(store, this.#layout, requests);
     const [first] = requests as readonly [EnqueueRequest];
     const get = async (key: string) => (await inbox.read(first.tx, [key])).map(unwritten)[0];
     for (const { options } of requests) {

@@ -2,6 +2,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import type { IdSource } from "../base/time/ids.ts";
 import type { Revision, Store } from "../store/store.ts";
+import type { PlainStore } from "../store/views.ts";
 import { actOnTask } from "../task/changes/actions.ts";
 import { type Decision, requireWaiting } from "../task/changes/change.ts";
 import type {
@@ -19,6 +20,7 @@ import type {
 import type { Registry } from "../task/define/registry.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { requireId } from "../task/keys/names.ts";
+import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
@@ -37,22 +39,25 @@ import { planAndRetry, resolveManualRetry } from "./retry/retry.ts";
 
 /** The changes to one task that both `app.tasks` and handles offer. */
 export class TaskEditor implements TaskControl {
-  readonly #store: Store;
+  readonly #store: PlainStore;
   readonly #runtime: Runtime;
   readonly #payloadBytesMax: number;
   readonly #registry: Registry;
   readonly #nextSequence: IdSource;
   readonly #order: RequestOrder;
+  readonly #layout: LayoutMonitor | undefined;
 
   /** Validates new inputs with the schemas of the tasks in `registry`. */
   constructor(
-    store: Store,
+    store: PlainStore,
     runtime: Runtime,
     payloadBytesMax: number,
     nextSequence: IdSource,
     registry: Registry,
     order: RequestOrder,
+    layout: LayoutMonitor | undefined,
   ) {
+    this.#layout = layout;
     this.#order = order;
     this.#store = store;
     this.#runtime = runtime;
@@ -82,7 +87,7 @@ export class TaskEditor implements TaskControl {
     const { clock } = this.#runtime;
     resolveCancel(options);
     const { tx, ...own } = options;
-    const inbox = tx === undefined ? undefined : inboxFor(this.#store);
+    const inbox = tx === undefined ? undefined : inboxFor(this.#store, this.#layout);
     if (inbox?.requests) {
       const request = { op: "cancel", id: requireId(id), at: clock.now(), options: own } as const;
       return { id, outcome: "requested", ...(await requestChange(inbox, tx, request)) };
@@ -107,7 +112,7 @@ export class TaskEditor implements TaskControl {
     const { clock } = this.#runtime;
     const sent = signalOf(signal, value, options, this.#payloadBytesMax);
     const { tx, ...own } = options;
-    const inbox = tx === undefined ? undefined : inboxFor(this.#store);
+    const inbox = tx === undefined ? undefined : inboxFor(this.#store, this.#layout);
     if (inbox?.requests) {
       const request = { op: "signal", id: requireId(id), at: clock.now(), options: own } as const;
       const whole = { ...request, signal: sent.name, value: sent.value };

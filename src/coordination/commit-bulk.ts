@@ -8,6 +8,7 @@
  * missing ones under the same ids. If the process dies, the chunks that landed remain.
  */
 
+import { commitWith, type Extras } from "../store/extras.ts";
 import { COMMIT_PARTS_MAX, partBytes, TOGETHER_BYTES_MAX } from "../store/limits.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
@@ -35,15 +36,19 @@ export interface BulkReport {
  * Commits any number of parts, in no particular order. Never rejects because of the store.
  *
  * Parts may name the same keys, as those for two index entries of one task do, or the ends of two
- * steps of one parent. Their guards then decide between them.
+ * steps of one parent. Their guards then decide between them. `extras` is asked for each commit.
  */
-export async function commitBulk(store: Store, parts: readonly Part[]): Promise<BulkReport> {
+export async function commitBulk(
+  store: Store,
+  parts: readonly Part[],
+  extras?: () => Extras | undefined,
+): Promise<BulkReport> {
   const outcomes: BulkOutcome[] = parts.map(() => ({ kind: "missing", applied: "no" }));
   const chunks = chunksOf(parts);
   let failure: { error: unknown } | undefined;
   const send = async (from: number, to: number): Promise<void> => {
     try {
-      const results = await store.commit(parts.slice(from, to));
+      const results = await commitWith(store, parts.slice(from, to), extras?.());
       for (const [index, result] of results.entries()) {
         outcomes[from + index] = { kind: "done", result };
       }

@@ -23,7 +23,7 @@ const PASSING: readonly string[] = [
  *   resolve.
  */
 export function commitUntilKnown(
-  store: Store,
+  store: Pick<Store, "commit">,
   parts: readonly Part[],
   runtime: Runtime,
   signal: AbortSignal,

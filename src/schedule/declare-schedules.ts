@@ -31,6 +31,7 @@ import { publish } from "../base/events/events.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import type { Store } from "../store/store.ts";
+import type { PlainStore } from "../store/views.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import {
   changeSchedule,
@@ -68,7 +69,7 @@ interface Declaration {
  *   another app, or was created by hand; nothing is written then either.
  */
 export async function declareSchedules(
-  store: Store,
+  store: PlainStore,
   runtime: Runtime,
   app: string,
   schedules: readonly DeclaredSchedule[],

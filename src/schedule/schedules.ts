@@ -13,9 +13,11 @@ import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import { whoAndWhy } from "../broker/moves/cancel.ts";
 import { dropClaimPart, holderOf, requireJoinable } from "../broker/moves/claim-holder.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
+import { commitWith, type Extras } from "../store/extras.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
+import type { PlainStore } from "../store/views.ts";
 import type { IfRevision } from "../task/changes/if-revision.ts";
 import type { TaskHandle } from "../task/define/handle.ts";
 import { type Additions, aroundEnqueue, type Middleware } from "../task/define/middleware.ts";
@@ -70,6 +72,8 @@ export interface SchedulesApp {
   handle(receipt: EnqueueReceipt): TaskHandle;
   /** The middleware around every enqueue. */
   readonly middleware: readonly Middleware[];
+  /** The extras for the part that creates a task. */
+  extras(): Extras | undefined;
 }
 
 const PREVIEW_MAX = 1_000;
@@ -79,13 +83,13 @@ const PREVIEW_MAX = 1_000;
  * runs them. Every change is one guarded commit, repeated until it succeeds.
  */
 export class Schedules {
-  readonly #store: Store;
+  readonly #store: PlainStore;
   readonly #runtime: Runtime;
   readonly #app: SchedulesApp;
   readonly #nextSequence: IdSource;
 
   /** @internal Use `app.schedules`. */
-  constructor(store: Store, runtime: Runtime, app: SchedulesApp) {
+  constructor(store: PlainStore, runtime: Runtime, app: SchedulesApp) {
     this.#store = store;
     this.#runtime = runtime;
     this.#app = app;
@@ -282,7 +286,7 @@ export class Schedules {
       const runs = (await readRunsToChange(this.#store, stored)).map(runRecord);
       const next = withRun({ ...stored.record, runs }, run);
       const part = runPart(stored, next, run, { sequence, now }, added);
-      const [result] = await this.#store.commit([part]);
+      const [result] = await commitWith(this.#store, [part], this.#app.extras());
       const changed = result?.reads[1]?.modRevision !== stored.revision;
       if (!result || (!result.applied && changed && !result.reads[0])) return AGAIN;
       const claim = result.reads[0] ? undefined : result.reads[3];

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { encrypt } from "../../src/codec/index.ts";
+import { defineSignal } from "../../src/index.ts";
 import { serveAgent } from "../../src/kinds/rpc/index.ts";
 import { type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
@@ -111,6 +112,25 @@ test("layout: a producer checks in the commit of its enqueue, and never polls", 
   await expect(quick.delay({ n: 1 })).rejects.toMatchObject({ ...REFUSED, applied: "no" });
   expect(calls()).toBe(before + 1);
   await expect(quick.delayMany([{ n: 1 }])).rejects.toThrow(/layout version 3/);
+  expect(await taskRecords(world)).toEqual([]);
+});
+
+test("layout: every way to create a task is refused by its own commit", async () => {
+  await using world = createWorld();
+  const quick = defineQuickTask("quick");
+  await world.app([quick], { beat: false });
+  const open = () => world.app([defineQuickTask("quick")], { beat: false });
+  const [bulk, claiming, scheduling] = [await open(), await open(), await open()];
+  await scheduling.schedules.create("daily", { task: "quick", input: { n: 1 }, every: "1d" });
+  await setLayout(world, 3);
+  await world.clock.advance(NOTICE_MS);
+  const many = bulk.tasks.enqueueMany("quick", [{ input: { n: 1 } }]);
+  await expect(many).rejects.toThrow(/layout version 3/);
+  const unique = claiming.tasks.enqueue("quick", { n: 1 }, { unique: { key: "k" } });
+  await expect(unique).rejects.toMatchObject(REFUSED);
+  await expect(scheduling.schedules.trigger("daily")).rejects.toMatchObject(REFUSED);
+  const started = quick.signalOrStart({ n: 1 }, defineSignal("go"), undefined, { id: "t" });
+  await expect(started).rejects.toMatchObject(REFUSED);
   expect(await taskRecords(world)).toEqual([]);
 });
 

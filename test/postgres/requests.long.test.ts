@@ -53,7 +53,7 @@ async function openShop(options: AppOptions = {}) {
     const { producer } = app.services;
     const deps = { ...app.services, stored: app.store, clock: systemClock, random: systemRandom };
     await app.store.inbox?.requests?.takeIn();
-    const enqueue = producer.enqueueOn.bind(producer);
+    const enqueue = producer.enqueueRequested.bind(producer);
     await carryOutRequests({ ...deps, enqueue }, new AbortController().signal);
   };
   const count = (prefix: string) => countIn(app.store, prefixRange(prefix));

@@ -4,6 +4,7 @@ import { type DeclaredSchedule, defineSchedule } from "../../src/schedule/define
 import type { ScheduleOptions } from "../../src/schedule/schedule-options.ts";
 import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
+import { withoutCodec } from "../../src/store/views.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { noteEvents } from "../support/events.ts";
 import { createScheduleWorld } from "../support/schedules.ts";
@@ -13,7 +14,7 @@ async function setup() {
   const { world, app } = bundle;
   const superseded = noteEvents("etask:schedule:superseded");
   const declare = (name: string, ...schedules: DeclaredSchedule[]) =>
-    declareSchedules(world.storage.open(), world, name, schedules);
+    declareSchedules(withoutCodec(world.storage.open()), world, name, schedules);
   return {
     ...bundle,
     superseded: superseded.seen,

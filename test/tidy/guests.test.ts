@@ -28,6 +28,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "store",
     "store-errors",
     "store-url",
+    "views",
   ],
   coordination: ["session", "shared-watch", "until-answered", "until-keys"],
   task: [

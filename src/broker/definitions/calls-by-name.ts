@@ -2,12 +2,13 @@
  * Tells callers without a definition which of its options they lack. Nothing here changes a call or
  * makes it fail: if the store does not answer, the next call is checked instead.
  */
+
 import { PendingCalls } from "../../base/async/pending-calls.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
-import type { Store } from "../../store/store.ts";
+import type { EncodedStore } from "../../store/views.ts";
 import {
   decodeSqlCall,
   missingIn,
@@ -28,7 +29,7 @@ const NOTE_EVERY_MS = 20_000;
 
 /** The checks of one app. Its sets and maps hold only types that workers have published. */
 export class CallsByName {
-  readonly #store: Store;
+  readonly #store: EncodedStore;
   readonly #clock: Clock;
   readonly #encodes: boolean;
   readonly #definitions: PublishedDefinitions;
@@ -36,7 +37,7 @@ export class CallsByName {
   readonly #noted = new Map<string, { faultyAt: number; correctAt: number }>();
   readonly #pending = new PendingCalls();
 
-  constructor(store: Store, clock: Clock, encodes: boolean) {
+  constructor(store: EncodedStore, clock: Clock, encodes: boolean) {
     this.#store = store;
     this.#clock = clock;
     this.#encodes = encodes;

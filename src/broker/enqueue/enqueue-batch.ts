@@ -9,12 +9,19 @@ import type { WaitOptions } from "../../task/define/handle.ts";
 import { mayRefuseJoin, TaskCancellingError } from "../../task/enqueue/cancelling.ts";
 import { requireSameName, tagMismatch } from "../../task/enqueue/same-name.ts";
 import { TagMismatchError } from "../../task/tags.ts";
-import { EnqueuedTally, type EnqueueReceipt, enqueuePart, receiptOf } from "./enqueue.ts";
+import {
+  EnqueuedTally,
+  type EnqueueExtras,
+  type EnqueueReceipt,
+  enqueuePart,
+  receiptOf,
+} from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
 
 /** The environment of an {@link EnqueueBatch}. */
 export interface EnqueueBatchDeps {
   readonly store: BoundedStore;
+  readonly extras: EnqueueExtras;
   /** Enqueues one task, whatever its claim. */
   readonly one: (encoded: EncodedSpec, store: BoundedStore) => Promise<EnqueueReceipt>;
   /** Calls `send` so that it takes effect after the committed requests for these tasks. */
@@ -85,18 +92,19 @@ export class EnqueueBatch {
       if (error) return { error };
     }
     const send = async (store: BoundedStore) =>
-      (await this.#sendTogether(store)) ?? (await this.#sendSingly({ ...deps, store }));
+      (await this.#sendTogether(store, deps.extras)) ??
+      (await this.#sendSingly({ ...deps, store }));
     return deps.afterRequests(this.#specs, send).catch((error: unknown) => ({ error }));
   }
 
-  async #sendTogether(store: BoundedStore): Promise<EnqueueFailure> {
+  async #sendTogether(store: BoundedStore, extras: EnqueueExtras): Promise<EnqueueFailure> {
     const open = this.#open().filter((index) => {
       const claim = claimOf(this.#spec(index));
       return claim === undefined || this.#firstOfClaim.get(claim) === index;
     });
     if (open.length === 0) return undefined;
     const parts = open.map((index) => enqueuePart(this.#spec(index), this.#encoded(index).bytes));
-    const { outcomes, error } = await commitBulk(store, parts);
+    const { outcomes, error } = await commitBulk(store, parts, extras.ofNew);
     let failure: EnqueueFailure = error === undefined ? undefined : { error };
     for (const [at, outcome] of outcomes.entries()) {
       const index = open[at] as number;

@@ -15,6 +15,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
+import { commitWith, type ExtrasFor } from "../../store/extras.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import { asUnknown, StoreBusyError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/define/claim.ts";
@@ -23,7 +24,7 @@ import { requireSameName } from "../../task/enqueue/same-name.ts";
 import { holderOf, requireJoinable } from "../moves/claim-holder.ts";
 import { debouncePart } from "../moves/debounce.ts";
 import { raisedPart } from "../moves/edit.ts";
-import { type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
+import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
 
 /**
@@ -36,12 +37,14 @@ export async function enqueueClaimed(
   store: Store,
   clock: Runtime["clock"],
   encoded: EncodedSpec,
+  { ofEffect, ofNew }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { spec, bytes } = encoded;
   let seen = 0;
   let copyInFlight = false;
   const enqueue = async () => {
-    const [result] = await store.commit([enqueuePart(spec, bytes, seen)]);
+    const part = enqueuePart(spec, bytes, seen);
+    const [result] = await commitWith(store, [part], ofEffect?.(spec.id), ofNew());
     const { applied, revision, reads, resent = false } = result as PartResult;
     copyInFlight ||= resent;
     const [same, entry] = reads;
@@ -49,7 +52,8 @@ export async function enqueueClaimed(
     if (same) await requireJoinableById(store, spec, reads);
     if (applied || same) return { id: spec.id, revision, created: applied };
     if ((entry?.modRevision ?? 0) === seen) throw nearlyFull(spec.id);
-    const joined = entry && (await join(store, clock.now(), encoded, { entry, revision }));
+    const joined =
+      entry && (await join(store, clock.now(), encoded, { entry, revision }, ofEffect));
     if (joined) return joined;
     seen = entry?.modRevision ?? 0;
     return AGAIN;
@@ -68,6 +72,7 @@ async function join(
   now: number,
   { spec, debounce }: EncodedSpec,
   { entry, revision }: { readonly entry: Entry; readonly revision: number },
+  extras: ExtrasFor | undefined,
 ): Promise<EnqueueReceipt | typeof AGAIN | undefined> {
   const holder = await holderOf(store, entry, now);
   if (!holder) return undefined;
@@ -76,13 +81,12 @@ async function join(
   if (!debounce || !task) {
     const part = task && raisedPart(task, spec.priority, now);
     if (!part) return { id, revision, created: false };
-    const [raised] = await store.commit([part]);
+    const [raised] = await commitWith(store, [part], extras?.(id));
     return raised?.applied ? { id, revision: raised.revision, created: false } : AGAIN;
   }
   const { input, limits, priority } = spec;
-  const [moved] = await store.commit([
-    debouncePart(task, { input, limits, priority, tagged: spec, how: debounce }, now),
-  ]);
+  const part = debouncePart(task, { input, limits, priority, tagged: spec, how: debounce }, now);
+  const [moved] = await commitWith(store, [part], extras?.(id));
   if (!moved?.applied) return AGAIN;
   const replaced = debounce.payload === "last";
   return { id, revision: moved.revision, created: false, replaced };

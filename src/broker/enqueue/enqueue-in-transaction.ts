@@ -27,6 +27,7 @@ import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { refusedDepositKey, taskKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
+import type { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
 import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
@@ -53,6 +54,7 @@ export interface DepositedSpec extends EncodedSpec {
  */
 export function inboxFor(
   { inbox, url }: Store,
+  layout: LayoutMonitor | undefined,
   requests: readonly Pick<EnqueueRequest, "tx">[] = [],
 ): StoreInbox {
   if (!inbox) {
@@ -65,7 +67,7 @@ export function inboxFor(
   if (requests.some(({ tx }) => tx !== requests[0]?.tx)) {
     throw new InvalidOptionsError("tx must be the same for all tasks of one call.");
   }
-  return inbox;
+  return layout?.checking(inbox) ?? inbox;
 }
 
 /** Reads entries in a caller's transaction. */

@@ -1,5 +1,6 @@
 import type { Events } from "../../base/events/event-payloads.ts";
 import { hasListeners, publish } from "../../base/events/events.ts";
+import type { Extras, ExtrasFor } from "../../store/extras.ts";
 import { keyAbsent, type Part, put } from "../../store/part.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import {
@@ -29,6 +30,14 @@ export type BeginNew = (
   part: Part,
   commit: (part: Part) => Promise<PartResult>,
 ) => Promise<PartResult>;
+
+/** What the caller of an enqueue adds to its commits. */
+export interface EnqueueExtras {
+  /** For the part that creates the task, or that changes the task which it joins. */
+  readonly ofEffect?: ExtrasFor;
+  /** Only for the part that creates the task. */
+  readonly ofNew: () => Extras | undefined;
+}
 
 /** The result of enqueuing one task. */
 export interface EnqueueReceipt {

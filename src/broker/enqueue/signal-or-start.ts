@@ -13,6 +13,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
+import { commitWith } from "../../store/extras.ts";
 import { partBytes, VALUE_BYTES_MAX } from "../../store/limits.ts";
 import { keyAbsent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
@@ -54,7 +55,7 @@ import { inputByName, keepsLimits } from "../moves/new-input.ts";
 import { keyOfSent, readSent, type SentSignal, signalOf, signalWrites } from "../moves/signal.ts";
 import { beginRun } from "../retry/begin-run.ts";
 import type { Way } from "../retry/next-run.ts";
-import { type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
+import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
 
 const FIRST_CHECK_MS = 1_000;
 
@@ -92,6 +93,7 @@ export async function signalOrStart(
   deps: Deps,
   spec: SpecRecord,
   signal: SentSignal,
+  { ofEffect, ofNew }: EnqueueExtras,
 ): Promise<EnqueueReceipt> {
   const { id } = spec;
   const sent = keyOfSent(id, signal);
@@ -126,7 +128,7 @@ export async function signalOrStart(
       witness: sent,
     };
     requireFits(id, part);
-    const [result] = await store.commit([part]);
+    const [result] = await commitWith(store, [part], ofEffect?.(id), task ? undefined : ofNew());
     if (result?.applied) return { id, revision: result.revision, created };
     if (task) await hold.lost(task.spec);
     return AGAIN;

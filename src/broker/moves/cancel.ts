@@ -16,6 +16,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import { durationMs } from "../../base/time/duration.ts";
 import { requireKnownKeys, requireText } from "../../base/values/options.ts";
+import type { Extras } from "../../store/extras.ts";
 import { keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -67,7 +68,7 @@ type Answer = Omit<CancelReceipt, "revision">;
  */
 export async function cancelTask(
   store: Store,
-  { clock }: Pick<Runtime, "clock">,
+  { clock, extras }: Pick<Runtime, "clock"> & { readonly extras?: Extras | undefined },
   id: string,
   options: CancelOptions = {},
   isMeant: (task: StoredTask) => boolean = () => true,
@@ -89,7 +90,8 @@ export async function cancelTask(
     return cancelRunning(task, current, { ...facts, graceMs });
   };
   const action = { action: "cancel", at: clock.now(), ...(isAction && author) } as const;
-  const { answer, revision } = await actOnTask(store, requireId(id), action, decide, options);
+  const act = async (task: StoredTask) => ({ ...(await decide(task)), extras: [extras] });
+  const { answer, revision } = await actOnTask(store, requireId(id), action, act, options);
   return { ...answer, revision };
 }
 

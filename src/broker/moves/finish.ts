@@ -51,7 +51,7 @@ export interface Ended {
 }
 
 /** Commits a part with its entry under `expire/`; retries while the store is unavailable. */
-export type EndingCommit = (ending: Ending) => Promise<PartResult>;
+export type EndingCommit = (ending: Ending, parent?: ParentSeen) => Promise<PartResult>;
 
 /**
  * Ends an attempt. After a refusal, it adapts the part to the cause and commits again. Returns
@@ -77,7 +77,7 @@ export async function endAttempt(
     let parent = endsStep ? await parents?.of(parentId, id) : undefined;
     if (parent && mustWake) parent = { ...parent, mustWake: true };
     const finish = finishPart(attempt, outcome, facts, parent);
-    const result = await commit(finish);
+    const result = await commit(finish, parent);
     if (result.applied) {
       if (outcome.kind === "asleep") parents?.wrote(id, finish.part, result.revision);
       const kind = undoesFirst(attempt.state, outcome.kind) ? "released" : outcome.kind;

@@ -8,6 +8,7 @@
  */
 
 import { isEnvelope } from "../../base/values/envelope.ts";
+import type { Part } from "../../store/part.ts";
 import { type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Entry } from "../../store/store.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
@@ -35,6 +36,12 @@ export interface Sleeper {
 /** The steps that wait for the end of `id`. */
 export function stepsAfter({ state }: Sleeper, id: string): readonly NextStep[] {
   return state?.asleep?.next?.filter(({ after }) => after.includes(id)) ?? [];
+}
+
+/** Whether the part that ends `id` creates any of those steps. */
+export function createsSteps({ writes }: Part, sleeper: Sleeper, id: string): boolean {
+  const specs = stepsAfter(sleeper, id).map(({ spec }) => taskKey(spec.id, "spec"));
+  return writes.some(({ key }) => specs.includes(key));
 }
 
 /** The other steps whose states must be read when `id` ends. */

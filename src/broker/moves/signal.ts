@@ -17,6 +17,7 @@ import type { IdSource } from "../../base/time/ids.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { deleteRange } from "../../store/delete-range.ts";
+import type { Extras } from "../../store/extras.ts";
 import { keyUnchanged, put, type Write } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
 import { getSince } from "../../store/read-since.ts";
@@ -114,6 +115,7 @@ export async function sendSignal(
   nextSequence: IdSource,
   id: string,
   signal: SentSignal,
+  extras?: Extras,
 ): Promise<Revision> {
   const { name, id: signalId } = signal;
   const sequence = nextSequence();
@@ -136,7 +138,7 @@ export async function sendSignal(
     const { key, writes } = signalWrites(task, state, signal, { at, sequence });
     const once = sent === undefined ? [] : [keyUnchanged(sent, before?.modRevision ?? 0)];
     const part = { guards: [...taskAsRead(task), ...once], writes, witness: sent ?? key };
-    return { part, answer: undefined };
+    return { part, answer: undefined, extras: [extras] };
   };
   const action = { action: "signal", at: clock.now(), ...signal.author, detail: name } as const;
   const { answer, revision } = await actOnTask(store, id, action, decide);

@@ -8,9 +8,11 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import type { IdSource } from "../../base/time/ids.ts";
+import type { ExtrasFor } from "../../store/extras.ts";
 import { pagesOf } from "../../store/range.ts";
-import type { Entry, Revision, Store } from "../../store/store.ts";
+import type { Entry, Revision } from "../../store/store.ts";
 import { InvalidCommitError, StoreError } from "../../store/store-errors.ts";
+import type { EncodedStore, PlainStore } from "../../store/views.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { PRESUMES_TAGS } from "../../task/enqueue/same-name.ts";
@@ -22,7 +24,7 @@ import { requireStartable } from "../enqueue/signal-or-start.ts";
 import type { SpecFacts } from "../enqueue/spec.ts";
 import { cancelTask } from "../moves/cancel.ts";
 import { type SentSignal, sendSignal, signalOf } from "../moves/signal.ts";
-import { ConsumingStore } from "./consuming-store.ts";
+import { Consumption } from "./consumption.ts";
 import type { NoteProgress } from "./progress.ts";
 import { refuseRequest } from "./refuse-request.ts";
 import { type RequestRecord, readRequest } from "./request-record.ts";
@@ -31,11 +33,10 @@ import { subjectsOfRequest, subjectsOfValid } from "./subjects.ts";
 const PAGE = 96;
 const HOLDS_TRANSACTION_MS = 60_000;
 
-/** What carrying out requests needs. The store encodes and decodes. */
+/** What carrying out requests needs. */
 export interface RequestDeps extends Runtime {
-  readonly store: Store;
-  /** The same store without its codec. */
-  readonly stored: Store;
+  readonly store: PlainStore;
+  readonly stored: EncodedStore;
   /** Rejects if this process must leave all requests to the workers. */
   requireAble?(): Promise<void>;
   readonly payloadBytesMax: number;
@@ -45,9 +46,9 @@ export interface RequestDeps extends Runtime {
   readonly noteProgress?: NoteProgress;
   /** Gets the options of each enqueue from SQL, which cannot be warned itself. Never rejects. */
   noteSqlCall?(name: string, options: object): Promise<void>;
-  /** Enqueues a checked task on a view of the store. */
+  /** Enqueues a checked task. */
   enqueue(
-    on: Store,
+    extras: ExtrasFor,
     task: EnqueueRequest,
     facts: SpecFacts,
     signal?: SentSignal,
@@ -139,12 +140,13 @@ function planned(deps: RequestDeps, entry: Entry): Planned {
   try {
     const request = readRequest(entry, deps.payloadBytesMax);
     const { op, id, at, task } = request;
-    const store = new ConsumingStore(deps.store, entry, task && { id, at: requestedAt(request) });
+    const consumption = new Consumption(entry, task && { id, at: requestedAt(request) });
     const run = async () => {
       try {
-        await store.finish(await perform({ ...deps, store }, request, facts.sequence));
+        const target = await perform(deps, request, facts.sequence, consumption.extras);
+        await consumption.finish(deps.store, target);
       } catch (error) {
-        if (store.isConsumed) return;
+        if (consumption.isDone) return;
         if (mayPass(error)) throw error;
         await refuse(error);
       }
@@ -162,6 +164,7 @@ async function perform(
   deps: RequestDeps,
   request: RequestRecord,
   sequence: string,
+  extras: ExtrasFor,
 ): Promise<string> {
   const { store, clock } = deps;
   const { task, signal, value, options = {} } = request;
@@ -181,11 +184,11 @@ async function perform(
     if (sent) requireStartable(task);
     const first = sent && { ...sent, starts: true as const };
     const facts = { createdAt, sequence, requestedAt: requestedAt(request) };
-    return (await deps.enqueue(store, named, facts, first)).id;
+    return (await deps.enqueue(extras, named, facts, first)).id;
   }
   const id = await joinedId(store, request.id);
-  if (sent) await sendSignal(store, clock, deps.nextSequence, id, sent);
-  else await cancelTask(store, deps, id, options, undefined, true);
+  if (sent) await sendSignal(store, clock, deps.nextSequence, id, sent, extras(id));
+  else await cancelTask(store, { clock, extras: extras(id) }, id, options, undefined, true);
   return id;
 }
 

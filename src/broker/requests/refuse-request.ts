@@ -1,4 +1,6 @@
-import type { Entry, Store } from "../../store/store.ts";
+import { commitWith } from "../../store/extras.ts";
+import type { Entry } from "../../store/store.ts";
+import type { PlainStore } from "../../store/views.ts";
 import { resolveDelayOptions } from "../../task/define/enqueue-options.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { REFUSED_CALL } from "../../task/indexes/refused.ts";
@@ -12,7 +14,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { requireTag } from "../../task/tags.ts";
 import { failedAtOncePart } from "../enqueue/enqueue-in-transaction.ts";
 import type { SpecFacts } from "../enqueue/spec.ts";
-import { ConsumingStore } from "./consuming-store.ts";
+import { Consumption } from "./consumption.ts";
 import { requestIn, tagsOfRequest } from "./request-record.ts";
 
 /** A larger input is dropped, because the record might not fit once it is encoded. */
@@ -26,7 +28,7 @@ const UNKEPT = ["in", "at", "expiresIn", "expiresAt", "limit", ...CLAIM_KINDS];
  * It has no claim, which may belong to another task. `dropped` says what it lacks of the call.
  */
 export async function refuseRequest(
-  store: Store,
+  store: PlainStore,
   entry: Entry,
   reason: unknown,
   facts: SpecFacts,
@@ -53,14 +55,14 @@ export async function refuseRequest(
     ...(task?.byUndo && { byUndo: 1 }),
     ...facts,
   };
-  const consuming = new ConsumingStore(store, entry);
+  const consumption = new Consumption(entry);
   for (const free of [...(isTask && isId(id) ? [id] : []), refusedDepositKey(facts.sequence)]) {
     const failed = { ...spec, id: free, ...(isTask && dropped[0] && { dropped }) } as SpecRecord;
     const part = await failedAtOncePart(store, failed, reason, facts.createdAt);
-    await consuming.commit([part]).catch((error: unknown) => {
-      if (!consuming.isConsumed) throw error;
+    await commitWith(store, [part], consumption.extras()).catch((error: unknown) => {
+      if (!consumption.isDone) throw error;
     });
-    if (consuming.isConsumed) return;
+    if (consumption.isDone) return;
   }
 }
 

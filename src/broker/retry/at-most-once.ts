@@ -1,9 +1,11 @@
 /** The warnings about tasks with `atMostOnce` that a manual retry starts a second time. */
+
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
+import { amendedTask } from "./amendment.ts";
 import { type EndedRun, readEndedRun, undoneSteps } from "./ended-run.ts";
 import { mayHaveCalls } from "./late-calls.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
@@ -23,13 +25,14 @@ export async function forgottenOnce(
   const skipped = new Set(undoneIn(run));
   const found: TaskAtEnd[] = [];
   for await (const below of tasksBelow(store, id, { since })) {
-    const task = asEnded(below.task);
+    const task = asEnded(amendedTask(below.task, run.amendment));
     const [own = ""] = task.id.slice(id.length + 1).split("/");
     if (skipped.has(task.spec.parent?.id ?? "")) skipped.add(task.id);
     if (skipped.has(task.id) || !steps.has(stepOfTask(own, run.records))) continue;
     if (task.spec.atMostOnce || hasUnknownOutcome(task)) found.push(task);
     if (!task.state.undo) continue;
-    for (const undone of undoneIn(await readEndedRun(store, task))) skipped.add(undone);
+    const flow = await readEndedRun(store, task, run.amendment);
+    for (const undone of undoneIn(flow)) skipped.add(undone);
   }
   return found;
 }

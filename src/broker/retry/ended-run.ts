@@ -18,6 +18,7 @@ import {
   type StoredStep,
 } from "../../task/steps/step-record.ts";
 import { undosIn } from "../../task/steps/undo.ts";
+import { type Amendment, amendedTask, amendSteps } from "./amendment.ts";
 import { asEnded, resultOfUndo, type TaskAtEnd } from "./open-tasks.ts";
 
 /** All that decides about a retry. */
@@ -32,6 +33,8 @@ export interface EndedRun {
   readonly error: TaskFailure | undefined;
   /** The handler was stopped before it returned or threw, so a retry continues it. */
   readonly wasStopped: boolean;
+  /** It has been applied to `records` and `tasks`, and holds for all tasks below them too. */
+  readonly amendment?: Amendment | undefined;
 }
 
 /** How a step has ended. */
@@ -42,22 +45,27 @@ export interface StepEnd {
 }
 
 /** Reads the history of a task. A task without steps costs no read. */
-export async function readEndedRun(store: Store, stored: StoredTask): Promise<EndedRun> {
+export async function readEndedRun(
+  store: Store,
+  stored: StoredTask,
+  amendment?: Amendment,
+): Promise<EndedRun> {
   const task = asEnded(stored);
   const { id, spec, state, stateRevision } = task;
   const hasThrown = state.reason === "error" || state.reason === "no-retry";
   const tasks = new Map<string, TaskAtEnd & StepTask>();
   const wasStopped = state.state !== "succeeded" && !hasThrown;
-  const run = { task, tasks, error: state.error, wasStopped };
+  const run = { task, tasks, error: state.error, wasStopped, amendment };
   if (state.steps !== 1) return { ...run, records: new Map(), fatal: {} };
   const { records, passed } = await readAllSteps(store, id, stateRevision);
+  if (amendment) amendSteps(id, records, amendment);
   takeForgotten(spec, records);
   const sorted = [...records].sort(([, one], [, other]) => one.created - other.created);
   await inLanes(sorted, async ([key, { record }]) => {
     if (record.kind !== "task" || record.error) return;
     const read = await readRecords(store, `${id}/${key}`);
     requireSince(stateRevision, read.readRevision);
-    const child = read.task && asEnded(read.task);
+    const child = read.task && asEnded(amendedTask(read.task, amendment));
     const failed = child?.state.state === "succeeded" ? undefined : child;
     if (child) tasks.set(key, { ...child, failed });
   });

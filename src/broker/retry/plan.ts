@@ -24,6 +24,7 @@ import { chunkKey } from "../../task/steps/step-record.ts";
 import { undosIn } from "../../task/steps/undo.ts";
 import { isOtherInput } from "../moves/change-spec.ts";
 import type { Edit } from "../moves/edit.ts";
+import { type Amendment, amendedTask } from "./amendment.ts";
 import { aboutAtMostOnce, forgottenOnce } from "./at-most-once.ts";
 import {
   choiceBelow,
@@ -77,8 +78,9 @@ export async function planRetry(
   store: Store,
   task: StoredTask,
   edit: Edit,
+  amendment?: Amendment,
 ): Promise<PlanAndAdvice> {
-  const run = await readEndedRun(store, task);
+  const run = await readEndedRun(store, task, amendment);
   if (isPaused(task.state)) {
     return { reruns: [], keeps: namesInPlan(run, stepsOfRun(run), []), warnings: [] };
   }
@@ -94,7 +96,7 @@ export async function planRetry(
     {
       reruns: [],
       keeps: [],
-      warnings: [...warnings, ...(await aboutFailedUndos(store, task))],
+      warnings: [...warnings, ...(await aboutFailedUndos(store, task, amendment))],
       lateResults,
     },
     steps,
@@ -104,11 +106,17 @@ export async function planRetry(
 }
 
 /** A failed undo does not hold a retry back, so a person has to decide about it. */
-async function aboutFailedUndos(store: Store, { id, state }: StoredTask): Promise<string[]> {
+async function aboutFailedUndos(
+  store: Store,
+  { id, state }: StoredTask,
+  amendment: Amendment | undefined,
+): Promise<string[]> {
   if (state?.steps !== 1 || isUndoing(state)) return [];
   const { entries } = await store.range(findingRange(`${id}/`), { limit: LATE_RESULTS_MAX });
   const found = await findingsIn(store, entries, ({ root }) => root === id);
-  const ids = found.flatMap(({ task }) => task?.id ?? []);
+  const ids = found.flatMap(({ task }) =>
+    task && amendedTask(task, amendment).state?.state === "failed" ? [task.id] : [],
+  );
   if (ids.length === 0) return [];
   return [
     `The steps of ${firstFew(ids, NAMES_SHOWN)} could not be undone, and their effects remain. ` +
@@ -275,7 +283,7 @@ async function childrenOf(store: Store, { run, reruns, forgets }: StepsDecision)
   if (maps.size === 0) return children;
   for await (const { task } of tasksBelow(store, id, { since })) {
     const key = stepOfTask(task.id.slice(id.length + 1), run.records);
-    if (maps.has(key)) add(key, asEnded(task));
+    if (maps.has(key)) add(key, asEnded(amendedTask(task, run.amendment)));
   }
   return children;
 }
@@ -297,7 +305,7 @@ async function planChild(
     earlier.filter((other) => isVisible(run, other)),
     path,
   );
-  const child = await readEndedRun(store, task);
+  const child = await readEndedRun(store, task, run.amendment);
   const plan = await planSteps(store, child, edit, { path: own, above: [...above, ...seen] });
   const hasLooped = loopRound(task.spec) > 1;
   if ((plan.keeps.length === 0 && !hasLooped) || isUndoing(child.task.state)) return plan;

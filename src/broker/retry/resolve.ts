@@ -28,7 +28,6 @@ import { whoAndWhy } from "../moves/cancel.ts";
 import type { Edit } from "../moves/edit.ts";
 import type { BeginFacts } from "./begin-run.ts";
 import { readFailedWorkflow, requireCause } from "./failed-step.ts";
-import { PreviewStore } from "./preview-store.ts";
 import {
   type GivenResult,
   type Resolution,
@@ -166,8 +165,8 @@ async function resume(
       warnings: [...warnings, ...siblingWarnings(step, task)],
     });
   }
-  const history = new PreviewStore(store, writes, task.readRevision + 1);
-  const { part, answer } = await planAndRetry(store, task, facts.edit, { ...facts, history });
+  const amendment = { writes, revision: task.readRevision + 1 };
+  const { part, answer } = await planAndRetry(store, task, facts.edit, { ...facts, amendment });
   const { needsFrom: _from, expiresAt: _date, ...plan } = answer;
   return {
     ...(part && {

@@ -23,6 +23,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { EDIT_OPTIONS, type Edit, editPart, resolveEdit } from "../moves/edit.ts";
+import type { Amendment } from "./amendment.ts";
 import { type BeginFacts, beginRun } from "./begin-run.ts";
 import { decideRetry } from "./decision.ts";
 import { readEndedRun } from "./ended-run.ts";
@@ -56,8 +57,8 @@ export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
 export interface RetryFacts extends BeginFacts {
   /** For a step: the fields of its spec that its workflow sets now. */
   readonly asStep?: Pick<SpecRecord, "parent" | "expiresAt" | "askedAfter">;
-  /** The history as it will be, if the same commit changes it. */
-  readonly history?: Store;
+  /** What the same commit changes in the history. */
+  readonly amendment?: Amendment;
 }
 
 /** The plan of a manual retry, and its part unless the plan is all that is wanted. */
@@ -71,7 +72,7 @@ export async function planAndRetry(
   const part = isPaused(task.state)
     ? replayPausedPart(task, edit, facts.clock.now())
     : await retryPart(store, task, edit, { ...facts, dryRun });
-  const plan = await planRetry(facts.history ?? store, task, edit);
+  const plan = await planRetry(store, task, edit, facts.amendment);
   plan.warnings.push(...(await olderWorkersWarning(store, task)));
   return { ...(!dryRun && { part }), answer: plan };
 }
@@ -106,7 +107,7 @@ export async function retryPart(
         "rerun and input; nothing was changed.",
     );
   }
-  const run = resumesUndo || isAnew ? undefined : await readEndedRun(facts.history ?? store, task);
+  const run = resumesUndo || isAnew ? undefined : await readEndedRun(store, task, facts.amendment);
   const decided = { ...(run && decideRetry(run, edit).spec), ...facts.asStep };
   return beginRun(store, task, { is: "retry", edit, spec: decided }, facts);
 }

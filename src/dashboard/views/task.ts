@@ -1,7 +1,7 @@
 import { readStepResult } from "../../backend/task-tree.ts";
 import { findWhy } from "../../broker/why/why.ts";
 import type { LogAnswer, TaskAnswer } from "../../client/contract.ts";
-import type { Store } from "../../index.ts";
+import type { PlainStore } from "../../store/views.ts";
 import { readLog } from "../../task/attempts/log.ts";
 import { readActions } from "../../task/changes/actions.ts";
 import { type Located, locateTask } from "../../task/read/locate-task.ts";
@@ -31,7 +31,7 @@ export const TASK: View = {
 /** Reads the task that the query's `id` means. */
 export function findAsked<T>(
   deps: ViewDeps,
-  read: (store: Store, id: string) => Promise<T>,
+  read: (store: PlainStore, id: string) => Promise<T>,
 ): Promise<Located<T>> {
   const patience = deps.past.at === undefined ? "briefly" : "never";
   return locateTask(deps, deps.query.get("id") ?? "", read, patience);
@@ -110,7 +110,7 @@ export const LOG: View = {
   read: async (deps) => {
     const after = deps.query.get("after");
     const options = after === null ? {} : { after: Number(after) };
-    const read = (store: Store, id: string) => readLog(store, id, options);
+    const read = (store: PlainStore, id: string) => readLog(store, id, options);
     const { lines, dropped } = (await findAsked(deps, read)).value;
     return { lines: lines as unknown as LogAnswer["lines"], dropped } satisfies LogAnswer;
   },

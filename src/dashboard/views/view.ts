@@ -2,7 +2,8 @@ import type { App } from "../../app/app.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { momentMs } from "../../base/time/moment.ts";
 import type { Right, ShownMoment } from "../../client/contract.ts";
-import type { AtOption, PastMoment, Revision, Store } from "../../index.ts";
+import type { AtOption, PastMoment, Revision } from "../../index.ts";
+import type { PlainStore } from "../../store/views.ts";
 import { storeAsOf } from "../../task/read/as-of.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import type { Redaction } from "../redaction.ts";
@@ -12,7 +13,7 @@ export interface ViewDeps extends Redaction {
   readonly app: App;
   readonly clock: Clock;
   /** The present store, or its state at `revision`. */
-  readonly store: Store;
+  readonly store: PlainStore;
   readonly revision: Revision;
   /** The same moment for what the app offers; nothing for the present. */
   readonly past: AtOption;

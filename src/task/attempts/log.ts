@@ -11,6 +11,7 @@ import { shortened } from "../../base/text/printable.ts";
 import { ENCRYPTED } from "../../base/values/envelope.ts";
 import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
+import type { PlainStore } from "../../store/views.ts";
 import { LOG_SLOTS, logRange } from "../keys/log-keys.ts";
 import { readOr } from "../read/task-reader.ts";
 import { decodeLog } from "../records/decode.ts";
@@ -92,7 +93,7 @@ export async function readLogRecords(store: Store, id: string): Promise<LogRecor
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
  */
 export async function readLog(
-  store: Store,
+  store: PlainStore,
   id: string,
   options: LogOptions = {},
 ): Promise<LogPage> {

@@ -9,7 +9,7 @@
 
 import { digestOf } from "../../base/values/digest.ts";
 import { deleteRange } from "../../store/delete-range.ts";
-import { PART_OPS_MAX } from "../../store/limits.ts";
+import type { Extras } from "../../store/extras.ts";
 import { keyPresent, put, type Write } from "../../store/part.ts";
 import { afterKey, prefixRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
@@ -73,8 +73,7 @@ export async function actOnTask<T>(
   const list = action.action === "signal" ? "signals" : "changes";
   let rest: { readonly prefix: string; readonly writes: readonly Write[] } | undefined;
   const withRecord = async (task: StoredTask): Promise<Decision<T>> => {
-    const { part, answer } = await decide(task);
-    rest = undefined;
+    const { part, answer, extras = [] } = await decide(task);
     if (!part) return { answer };
     const prefix = actionsPrefix(id, task.createRevision, list);
     // Only signals can share the revision of their read, and their witnesses differ.
@@ -83,9 +82,10 @@ export async function actOnTask<T>(
       put(key, encodeRecord(action)),
       cleanupWrite(id, entryName(task), { prefix: actionsPrefix(id, task.createRevision) }),
     ];
-    const fits = part.writes.length + writes.length <= PART_OPS_MAX;
-    rest = { prefix, writes: fits ? [] : writes };
-    return { part: fits ? { ...part, writes: [...part.writes, ...writes] } : part, answer };
+    const settle: Extras["settle"] = ({ applied, hadRoom }) => {
+      if (applied) rest = { prefix, writes: hadRoom ? [] : writes };
+    };
+    return { part, answer, extras: [{ guards: [], writes, settle }, ...extras] };
   };
   const decided = await changeTask(store, id, withRecord, seen);
   // The action has taken effect, so its caller must not get an error.

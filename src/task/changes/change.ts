@@ -3,6 +3,7 @@
  */
 
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
+import { commitWith, type Extras } from "../../store/extras.ts";
 import { type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { TaskEndedError, TaskNotFoundError, TaskRunningError } from "../failure.ts";
@@ -34,6 +35,7 @@ export function taskAsRead(task: StoredTask | TaskRecords): Guard[] {
 /** The decision about a task as it was read: a part to commit, or none. */
 export interface Decision<T> {
   readonly part?: Part;
+  readonly extras?: readonly (Extras | undefined)[];
   /** The answer, once the part has been applied. */
   readonly answer: T;
 }
@@ -65,9 +67,9 @@ export async function changeTask<T>(
     const changedAt = Math.max(task.specRevision, task.stateRevision);
     const { state } = currentState(task.spec, task.state);
     requireUnchanged(seen, `Task ${id}`, changedAt, `it has been ${state}`);
-    const { part, answer } = await decide(task);
+    const { part, answer, extras = [] } = await decide(task);
     if (!part) return { answer, revision: task.readRevision };
-    const [result] = await store.commit([part]);
+    const [result] = await commitWith(store, [part], ...extras);
     if (result?.applied) return { answer, revision: result.revision };
     await hold.lost(task.spec);
     return AGAIN;

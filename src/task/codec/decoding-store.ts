@@ -5,6 +5,7 @@
  * Only code that uses values reads through it. The Beat, takers and rescuers copy envelopes, so
  * they need no key and call no codec.
  */
+
 import { inLanes } from "../../base/async/lanes.ts";
 import { mayHaveEnvelope } from "../../base/values/envelope.ts";
 import { encodeJson } from "../../base/values/json.ts";
@@ -21,6 +22,7 @@ import type {
   WatchBatch,
   WatchOptions,
 } from "../../store/store.ts";
+import { type EncodedStore, type PlainStore, withoutCodec } from "../../store/views.ts";
 import type { DecodeFailedError } from "./codec.ts";
 import type { Coder } from "./coder.ts";
 import { isSpecCopy, userRecordIn } from "./user-fields.ts";
@@ -32,8 +34,13 @@ export type OnUndecodable = (error: DecodeFailedError) => Promise<void>;
  * A view of a store that decodes what it reads. Without `onUndecodable`, a record that cannot be
  * decoded is returned as it is stored.
  */
-export function decodingStore(store: Store, coder: Coder, onUndecodable?: OnUndecodable): Store {
-  return coder.decodes || onUndecodable ? new DecodingStore(store, coder, onUndecodable) : store;
+export function decodingStore(
+  store: EncodedStore,
+  coder: Coder,
+  onUndecodable?: OnUndecodable,
+): PlainStore {
+  if (!coder.decodes && !onUndecodable) return withoutCodec(store);
+  return new DecodingStore(store, coder, onUndecodable) as Store as PlainStore;
 }
 
 class DecodingStore extends PassingStore {

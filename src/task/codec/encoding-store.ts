@@ -8,6 +8,7 @@
  * store after that one; all others may overtake it, so one tenant's key holds up no other tenant.
  * If the codec fails, nothing is written, and the error is that of an outage.
  */
+
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { NEXT_STAGE } from "../../base/async/next-stage.ts";
@@ -20,6 +21,7 @@ import { keyRange } from "../../store/range.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { isUnavailable } from "../../store/store-errors.ts";
+import type { EncodedStore } from "../../store/views.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import type { CodecContext } from "./codec.ts";
 import { allOf, type Coder, type Pending } from "./coder.ts";
@@ -43,7 +45,11 @@ interface DraftedPart {
 const NEVER = new AbortController().signal;
 
 /** A view of a store that encodes what it writes; the store itself if nothing is encoded. */
-export function encodingStore(store: Store, coder: Coder, options: EncodingOptions = {}): Store {
+export function encodingStore(
+  store: EncodedStore,
+  coder: Coder,
+  options: EncodingOptions = {},
+): EncodedStore {
   return coder.encodes ? new EncodingStore(store, coder, options) : store;
 }
 

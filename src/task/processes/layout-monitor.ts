@@ -2,13 +2,16 @@
  * Notices that a newer etask has raised the store's layout while this process runs.
  *
  * It watches the layout only while a worker, Beat or agent listens. A producer checks as part of an
- * enqueue (`broker/layout-guard.ts`), so an idle one sends nothing to the store.
+ * enqueue, so an idle one sends nothing to the store.
  */
 
 import { pause, type Runtime, runLoop } from "../../base/async/loop.ts";
 import { messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
+import type { Extras } from "../../store/extras.ts";
+import type { StoreInbox } from "../../store/inbox.ts";
+import { keyUnchanged } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
@@ -50,6 +53,47 @@ export class LayoutMonitor {
   /** Reads the layout again; throws what the store throws. */
   async refresh(): Promise<void> {
     this.update(await this.#store.get(META_KEY));
+  }
+
+  /**
+   * For the part that creates a task: a guard if the last check is stale, so that an enqueue waits
+   * for no additional read.
+   *
+   * @throws SchemaVersionError (`SCHEMA_VERSION`) once the layout is newer; so does the commit.
+   */
+  extras(): Extras | undefined {
+    const { error, revision } = this;
+    if (error) throw error;
+    if (!this.isStale) return undefined;
+    const settle: Extras["settle"] = ({ applied, found: [meta] }) => {
+      if (applied || (meta?.modRevision ?? 0) === revision) return void this.confirm();
+      this.update(meta);
+      if (this.error) throw this.error;
+      return "drop";
+    };
+    return { guards: [keyUnchanged(META_KEY, revision)], writes: [], settle };
+  }
+
+  /** Calls `act` unless the layout is newer. Reads the layout first if the last check is stale. */
+  checked<T>(act: () => Promise<T>): Promise<T> {
+    if (this.error) return Promise.reject(this.error);
+    return this.isStale ? this.refresh().then(() => this.checked(act)) : act();
+  }
+
+  /** An inbox that refuses deposits once the layout is newer, as their transaction sees it. */
+  checking(inbox: StoreInbox): StoreInbox {
+    return {
+      requests: inbox.requests,
+      read: (tx, keys) => inbox.read(tx, keys),
+      pending: (key, tx) => inbox.pending(key, tx),
+      put: async (tx, deposits) => {
+        const [meta] = this.isStale ? await inbox.read(tx, [META_KEY]) : [];
+        // A transaction sees no revisions. If this one is outdated, a later guard corrects it.
+        if (meta) this.update({ value: meta.value, modRevision: this.revision });
+        if (this.error) throw this.error;
+        return inbox.put(tx, deposits);
+      },
+    };
   }
 
   /** Records that `meta` is unchanged. */

@@ -13,6 +13,7 @@ import { PastStore } from "../../store/past-store.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Entry, RangePage, Revision, Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
+import { sameView, type ViewOf } from "../../store/views.ts";
 import { PREFIX } from "../keys/families.ts";
 import { heartbeatKey } from "../keys/keyspace.ts";
 import { currentRevision } from "./current-revision.ts";
@@ -38,20 +39,20 @@ const HEARTBEAT = heartbeatKey(PREFIX.task);
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `at` is not a moment.
  */
-export function storeAsOf(
-  present: Store,
+export function storeAsOf<S extends Store>(
+  present: S,
   clock: Clock,
   at: PastMoment | undefined,
   signal?: AbortSignal,
-): Store {
+): ViewOf<S> {
   const store = signal ? new BoundedStore(present, signal) : present;
-  if (at === undefined) return store;
+  if (at === undefined) return sameView(present, store);
   if (typeof at === "number") {
     const revision = requireInteger("at", at, 1, Number.MAX_SAFE_INTEGER);
-    return new PastStore(store, () => requirePast(store, revision));
+    return sameView(present, new PastStore(store, () => requirePast(store, revision)));
   }
   const ms = momentMs("at", at, clock.now());
-  return new PastStore(store, () => revisionAt(store, ms));
+  return sameView(present, new PastStore(store, () => revisionAt(store, ms)));
 }
 
 async function requirePast(store: Store, revision: Revision): Promise<Revision> {

@@ -21,8 +21,8 @@ const POLL_MS = { first: 10, max: 500 };
 const NOT_YET = "Its request has committed, but no worker has carried it out yet.";
 
 /** Where to look. */
-export interface LocateDeps {
-  readonly store: Store;
+export interface LocateDeps<S extends Store = Store> {
+  readonly store: S;
   readonly clock: Clock;
 }
 
@@ -44,10 +44,10 @@ export interface Located<T> {
 }
 
 /** Calls `read` with the id of the task that `given` means. It may be called twice. */
-export async function locateTask<T>(
-  deps: LocateDeps,
+export async function locateTask<T, S extends Store>(
+  deps: LocateDeps<S>,
   given: string,
-  read: (store: Store, id: string) => Promise<T>,
+  read: (store: NoInfer<S>, id: string) => Promise<T>,
   patience: Patience = "briefly",
 ): Promise<Located<T>> {
   const { store } = deps;

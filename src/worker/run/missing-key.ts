@@ -7,7 +7,7 @@
  */
 
 import { pause } from "../../base/async/loop.ts";
-import type { Store } from "../../store/store.ts";
+import type { PlainStore } from "../../store/views.ts";
 import type { DecodeFailedError } from "../../task/codec/codec.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { MISSING_KEY, pauseDelayMs } from "../../task/steps/paused.ts";
@@ -34,7 +34,7 @@ export function waitForKey(run: DecodingRun, { runtime }: AttemptRunDeps, error:
 }
 
 /** The store of a workflow, whose reads never return an envelope. */
-export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps): Store {
+export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps): PlainStore {
   return decodingStore(deps.store, deps.coder, async (error) => {
     if (run.aborted || !wouldRepeatStep(run)) waitForKey(run, deps, error);
     await pause(deps.runtime, DECODE_AGAIN_MS, run.signal);

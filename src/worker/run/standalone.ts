@@ -9,6 +9,7 @@ import { outside } from "../../base/events/outside.ts";
 import { type Clock, unfakedClock } from "../../base/time/clock.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import type { Store } from "../../store/store.ts";
+import { withoutCodec } from "../../store/views.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
@@ -63,7 +64,7 @@ export async function runStandalone<Out>(
     else throw new WaitTimeoutError(`The handler did not finish after ${JUMPS_MAX} timers fired.`);
     return false;
   };
-  const store = alone.openStore(clock);
+  const store = withoutCodec(alone.openStore(clock));
   const host = hostOf(alone, { store, clock, wait, fail: failed.reject }, state);
   const workflow = new Workflow(host, new Journal(host));
   const forgetStrays = witnessStrays(() => {});

@@ -10,6 +10,7 @@
  * child task is worth. From then on, the workers that finish the children update it
  * (`run/steps-ended.ts`).
  */
+
 import { type CanvasInput, partsOf } from "../../canvas/plan.ts";
 import { getSince } from "../../store/read-since.ts";
 import { STEPS_PERCENT_MAX } from "../../task/attempts/progress.ts";
@@ -18,15 +19,14 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import type { StepsDeps } from "./engine/host.ts";
 import type { Step } from "./engine/step.ts";
-import type { StepsRun } from "./steps-run.ts";
+import type { StepsRun, StepsWorker } from "./steps-run.ts";
 
 const PERIOD_MS = 1_000;
 
 /** Measures and reports the progress of one attempt. */
 export class StepProgress {
-  readonly #deps: StepsDeps;
+  readonly #deps: StepsWorker;
   readonly #host: StepsRun;
   #readAt: number;
   /** An earlier attempt may have stored a figure that has not been read yet. */
@@ -37,7 +37,7 @@ export class StepProgress {
   /** The stored figure. */
   #reported = 0;
 
-  constructor(deps: StepsDeps, host: StepsRun) {
+  constructor(deps: StepsWorker, host: StepsRun) {
     this.#deps = deps;
     this.#host = host;
     this.#readAt = deps.runtime.clock.monotonic();

@@ -1,5 +1,7 @@
 /** What `attempt-steps.ts` needs of an attempt and of its worker. */
+
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
+import type { EncodedStore } from "../../store/views.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { Coder } from "../../task/codec/coder.ts";
 import type { AbortReason } from "../../task/failure.ts";
@@ -43,7 +45,8 @@ export interface StepsRun {
 }
 
 /** The worker of that attempt. */
-export interface StepsWorker extends StepsDeps {
+export interface StepsWorker extends Omit<StepsDeps, "store"> {
+  readonly store: EncodedStore;
   readonly worker: string;
   readonly coder: Coder;
   /** Aborts when the worker has lost its lease. */

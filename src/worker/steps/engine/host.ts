@@ -6,7 +6,8 @@ import type { IdSource } from "../../../base/time/ids.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { Part } from "../../../store/part.ts";
-import type { Revision, Store } from "../../../store/store.ts";
+import type { Revision } from "../../../store/store.ts";
+import type { EncodedStore, PlainStore } from "../../../store/views.ts";
 import type { Attempt } from "../../../task/attempts/attempt.ts";
 import type { Coder } from "../../../task/codec/coder.ts";
 import type { Middleware } from "../../../task/define/middleware.ts";
@@ -16,7 +17,7 @@ import type { Waits } from "./waits.ts";
 
 /** Shared by all workflows of a worker. */
 export interface StepsDeps {
-  readonly store: Store;
+  readonly store: PlainStore;
   readonly runtime: Runtime;
   /** Aborts when nothing should be retried any longer. */
   readonly giveUp: AbortSignal;
@@ -126,7 +127,7 @@ export interface StepsHost extends StepsDeps {
   readonly policy: HostPolicy;
   readonly coder?: Coder;
   /** The store without decoding, for the records of other tasks. */
-  readonly encodedStore?: Store;
+  readonly encodedStore?: EncodedStore;
   /** Aborts when the worker has lost its lease. */
   readonly leaseLost?: AbortSignal;
   /** Set once the task uses streams. */

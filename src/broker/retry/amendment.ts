@@ -1,0 +1,34 @@
+/** Shows a history as it will be once the commit of a resolve has changed it. */
+import type { Write } from "../../store/part.ts";
+import type { Revision } from "../../store/store.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { recordKey } from "../../task/keys/step-keys.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { decodeState } from "../../task/records/decode.ts";
+import { decodeStep, type StoredStep } from "../../task/steps/step-record.ts";
+
+/** Writes that replace the states of tasks and the records of steps. */
+export interface Amendment {
+  readonly writes: readonly Write[];
+  /** Later than every event of the history. */
+  readonly revision: Revision;
+}
+
+/** The task with the state that it will have. */
+export function amendedTask(task: StoredTask, amendment: Amendment | undefined): StoredTask {
+  const value = amendment && valueAt(amendment, taskKey(task.id, "state"));
+  return value ? { ...task, state: decodeState(value), stateRevision: amendment.revision } : task;
+}
+
+/** Replaces those step records of the task `id` that will change. */
+export function amendSteps(id: string, records: Map<string, StoredStep>, by: Amendment): void {
+  for (const [key, stored] of records) {
+    const value = valueAt(by, recordKey(id, key));
+    if (value) records.set(key, { ...stored, record: decodeStep(value), revision: by.revision });
+  }
+}
+
+function valueAt({ writes }: Amendment, key: string): Uint8Array | undefined {
+  const write = writes.find((each) => each.key === key);
+  return write?.op === "put" ? write.value : undefined;
+}
