@@ -22,6 +22,27 @@ export interface TaskFailure {
   readonly encoded?: unknown;
 }
 
+/**
+ * A stored error as the `cause` of another: an `Error` with the original's JSON fields, but without
+ * its class. Cast it to your own type to read fields other than these.
+ */
+export type CopiedError = CopiedFields | (CopiedFields & string);
+
+/**
+ * Code that treats a cause as `unknown` must compile. A required field or an index signature would
+ * reject `cause as CardError`. Without the `string` above, a `typeof` check would give `never`.
+ */
+interface CopiedFields {
+  name?: string;
+  message?: string;
+  stack?: string | undefined;
+  cause?: unknown;
+  code?: unknown;
+  status?: unknown;
+  statusCode?: unknown;
+  toString(): string;
+}
+
 const MESSAGE_LENGTH_MAX = 4_096;
 const STACK_LENGTH_MAX = 8_192;
 /** Most causes kept of a chain; the last one kept is the root cause. */
