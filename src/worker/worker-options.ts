@@ -20,7 +20,7 @@ import { REHEARSAL, type Rehearsal } from "./steps/rehearsal.ts";
 /** Options of a worker. */
 export interface WorkerOptions {
   /**
-   * A name by which people know this worker: 1 to 64 letters, digits, `_`, `.` and `-`. Logs,
+   * The display name of this worker: 1 to 64 letters, digits, `_`, `.` and `-`. Logs,
    * metrics, `why` and the dashboard show it. Default: the name of its host.
    */
   readonly name?: string;
@@ -35,7 +35,7 @@ export interface WorkerOptions {
    * host is full.
    */
   readonly concurrency?: number | { readonly min: number; readonly max: number };
-  /** The queues to take from, 1 to 64, or `"*"` for all, also later ones. Default `["default"]`. */
+  /** The queues to serve, 1 to 64, or `"*"` for all, including new ones. Default `["default"]`. */
   readonly queues?: readonly string[] | "*";
   /**
    * Time after this process's death until its tasks go back to their queues, 2 s to 1 h. Default 15
@@ -43,25 +43,25 @@ export interface WorkerOptions {
    */
   readonly leaseTtl?: Duration;
   /**
-   * How long `stop()` waits for running tasks before it gives them back, 0 to 1 day. Default 20 s,
-   * because Kubernetes kills after 30 s and giving back takes a moment, too.
+   * How long `stop()` waits for running tasks before it requeues them, 0 to 1 day. Default 20 s,
+   * which leaves time to requeue them before Kubernetes kills the process after 30 s.
    */
   readonly drain?: Duration;
   /**
-   * How long a handler that waits for its steps stays in memory while nothing moves, 0 to 1 h.
+   * How long a workflow stays in memory while it waits for its next step to end, 0 to 1 h.
    * Default 5 s. After that its task sleeps, and the handler is called again when a step has ended.
    */
   readonly awake?: Duration;
   /** Settings for the threads and processes that run isolated tasks. */
   readonly isolation?: IsolationOptions;
   /**
-   * When the host has room for idle tasks (`when: "idle"`), or `false` to take none. Default: see
-   * {@link IdleOptions}.
+   * The load below which the host runs idle tasks (`when: "idle"`), or `false` to run none.
+   * Default: see {@link IdleOptions}.
    */
   readonly idle?: IdleOptions | false;
   /**
-   * Whether to record once a minute how many tasks ran and how long they took, for `tasks why` and
-   * other reports on the speed of work. Default true.
+   * Whether to record once a minute how many tasks ran and how long they took, for the dashboard,
+   * findings and `etask tasks why`. Default true.
    */
   readonly statistics?: boolean;
 }

@@ -26,3 +26,30 @@ test("manual: every link leads to a file, and to a heading in it", () => {
   );
   expect(dead).toEqual([]);
 });
+
+/** The pages that users read, except the one about earlier releases. */
+const MANUAL = filesIn("docs", /\.md$/).filter(
+  (path) => !path.startsWith("docs/contributing/") && path !== "docs/operating/upgrading.md",
+);
+
+function linesWith(pattern: RegExp, pages: readonly string[]): string[] {
+  return pages.flatMap((page) =>
+    textOf(page)
+      .split("\n")
+      .flatMap((line) => (pattern.test(line) ? [`${page}: ${line}`] : [])),
+  );
+}
+
+test("manual: only the page on upgrading names older releases", () => {
+  const releases = textOf("CHANGELOG.md").matchAll(/^## (\d+\.\d+\.\d+)/gm);
+  const [, ...older] = Array.from(releases, ([, release = ""]) => release.replaceAll(".", "\\."));
+  // An IP address such as 10.0.1.0 is not a release.
+  const named = new RegExp(`(?<![\\d.])(${older.join("|")})(?!\\.?\\d)`);
+  expect(linesWith(named, ["docs/operating/upgrading.md"])).not.toEqual([]);
+  expect(linesWith(named, ["README.md", ...MANUAL])).toEqual([]);
+});
+
+test("manual: only the contents page links to the pages for contributors", () => {
+  const pages = MANUAL.filter((path) => path !== "docs/README.md");
+  expect(linesWith(/\]\([^)]*contributing\//, pages)).toEqual([]);
+});

@@ -14,7 +14,8 @@ const tasks = [defineTask({ name: "t", run: () => {} })];
 
 test("reference: docs/cli.md is up to date, and has every command", async () => {
   await using app = await createApp({ store: "memory:" });
-  const page = regenerated(textOf("docs/cli.md"), (words) => commandsText(words, app));
+  const latest = new Map<string, string>();
+  const page = regenerated(textOf("docs/cli.md"), (words) => commandsText(words, app, latest));
   await expect(page).toMatchFileSnapshot(join(ROOT, "docs/cli.md"));
   const { commands } = createProgram({ output: {}, env: {} } as never);
   const names = commands.map((each) => each.name());

@@ -26,14 +26,19 @@ export function regenerated(page: string, textFor: (name: string) => string): st
   return page.replaceAll(MARKED, (_, begin, name, end) => `${begin}\n${textFor(name)}\n\n${end}`);
 }
 
-/** The commands with one of these first words. A flag is explained where it first occurs. */
-export function commandsText(words: string, app: App): string {
+/**
+ * The commands with one of these first words. A flag is explained where it first occurs. `latest`
+ * has the last meaning of each flag in the sections before, which is not repeated either.
+ */
+export function commandsText(words: string, app: App, latest: Map<string, string>): string {
   const program = createProgram({ output: {}, env: {} } as never);
   const tops = program.commands.filter((each) => words.split(" ").includes(each.name()));
   const explained = new Set<string>();
   const flagText = ({ flags, long, description, argChoices, defaultValue }: Option) => {
-    const isKnown = explained.has(`${flags} ${description}`);
-    explained.add(`${flags} ${description}`);
+    const meaning = `${flags} ${description}`;
+    const isKnown = explained.has(meaning) || latest.get(`${long}`) === meaning;
+    explained.add(meaning);
+    latest.set(`${long}`, meaning);
     // `--at` has two meanings, which its value tells apart.
     if (isKnown) return { known: `\`${long === "--at" ? flags : long}\`` };
     const shown = argChoices ? `${long} <${argChoices.join("|")}>` : flags;
@@ -62,7 +67,8 @@ export function commandsText(words: string, app: App): string {
 
 function methodsText(noun: string, app: App): string[] {
   const group = app[noun as keyof App];
-  if (typeof group !== "object") return [];
+  // `app.store` is the raw store, and has nothing to do with `etask store`.
+  if (typeof group !== "object" || noun === "store") return [];
   const own = [Object.getPrototypeOf(group), group].flatMap(Object.getOwnPropertyNames);
   const names = own.filter(
     (name) => name !== "constructor" && !DEPRECATED.includes(`${noun}.${name}`),

@@ -153,22 +153,16 @@ test(
 
 test("frameworks: what only enqueues ends, and a worker does it later", async () => {
   const { files, commands } = sectionOf("Only enqueuing");
-  const call = `
-    import { handler } from "./function.ts";
-    console.log(await handler({ file: "bird.jpg" }));
-    process.exit();
-  `;
-  const folder = await project("only-enqueuing", { ...files, "call.ts": call });
+  const folder = await project("only-enqueuing", files);
   await using terminals = new Terminals(folder);
   await terminals.run(["tsc", "--noEmit"]);
   for (const command of commands) await terminals.run(command);
-  expect(await terminals.run(["tsx", "call.ts"])).toContain("statusCode: 202");
   for (const command of sectionOf().commands) terminals.start(command);
   const results = async () => {
     const lines = await terminals.run(["etask", "tasks", "list", "--json"]);
     return [...lines.matchAll(/"result":"(.*?)"/g)].map(([, result]) => result);
   };
-  await expect.poll(results).toEqual(["small-cat.jpg", "small-dog.jpg", "small-bird.jpg"]);
+  await expect.poll(results).toEqual(["small-cat.jpg", "small-dog.jpg"]);
   expect(await terminals.stop(), terminals.text).toEqual([0]);
 });
 

@@ -29,9 +29,9 @@ export interface AgentTlsOptions {
 
 /** Options of {@link serveAgent}. */
 export interface AgentOptions {
-  /** The URL of the callers' store, or that store itself, which then stays open. */
+  /** The URL of the workers' store, or an open store, which stays open when the agent stops. */
   readonly store: string | StoreConfig | Store;
-  /** A unique name, such as that of the node. 1 to 100 of letters, digits and `_ . -`. */
+  /** A unique name, such as that of the node: 1 to 100 letters, digits and `_ . -`. */
   readonly name: string;
   /**
    * Labels by which tasks can choose agents, as in `{ zone: "b" }`. Up to 64, of up to 100
@@ -46,11 +46,11 @@ export interface AgentOptions {
   readonly advertise?: string;
   /** `{ cert, key, ca }`; with `ca`, callers need a certificate of that authority. */
   readonly tls?: AgentTlsOptions;
-  /** Listen for other hosts without TLS, so that everybody there can call. Default false. */
+  /** Accepts calls from other hosts without TLS, and so from anyone. Default false. */
   readonly insecure?: boolean;
   /** How long the agent is still considered alive after its death. Default 5 s, 1 s to 10 min. */
   readonly leaseTtl?: Duration;
-  /** Most concurrent calls; tasks beyond that wait. Default 1,000, at most 100,000. */
+  /** Maximum number of concurrent calls; further tasks wait. Default 1,000, at most 100,000. */
   readonly callsMax?: number;
   /**
    * How long a call continues after its worker is gone, so that the next attempt can take it over.
@@ -58,8 +58,8 @@ export interface AgentOptions {
    */
   readonly callerGrace?: Duration;
   /**
-   * When to accept calls of idle tasks: only while there are no others, and while the node has this
-   * much room, as with workers. `false`: never.
+   * The load below which the node accepts calls of idle tasks, if it has no other calls. The
+   * thresholds are those of workers. `false`: never.
    */
   readonly idle?: IdleOptions | false;
   /** How long `run()` lets calls continue after a stop signal. Default 20 s, at most 1 h. */

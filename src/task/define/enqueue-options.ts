@@ -46,8 +46,8 @@ export interface KeyedOptions<In = never> extends ClaimOptions<In> {
    */
   readonly limit?: LimitsOption<In>;
   /**
-   * Up to 8 texts of up to 200 characters by which tasks are listed and erased, such as
-   * `"tenant:acme"`: a list, or a function of the input.
+   * Labels such as `"tenant:acme"`, for listing and erasing tasks: a list of up to 8 strings of up
+   * to 200 characters, or a function of the input.
    */
   readonly tags?: TagsOption<In>;
 }
@@ -84,13 +84,13 @@ export interface TaskOptions extends KeyedOptions {
    */
   readonly expiresIn?: Duration;
   /**
-   * `"idle"`: runs only on a host that has room, and after all tasks that are not idle. Default
+   * `"idle"`: runs only on a host with spare capacity, and after all regular tasks. Default
    * `"always"`.
    */
   readonly when?: "always" | "idle";
   /**
    * Whether an idle task can be stopped while it runs, when its host becomes busy or another task
-   * needs its slot or its permit of a limit. `ctx.signal` then aborts with the reason
+   * needs its slot or permit. `ctx.signal` then aborts with the reason
    * `"preempted"`, and the task waits again; the attempt is not counted. Default false.
    */
   readonly preempt?: boolean;
@@ -107,7 +107,7 @@ export interface TaskOptions extends KeyedOptions {
   readonly whileDrained?: boolean;
   /**
    * Where the handler runs: in the worker (`"inline"`, the default), in a thread or in a process of
-   * its own, which can be ended by force. Only for definitions.
+   * its own, which etask can kill. Only for definitions.
    */
   readonly isolate?: IsolateKind | IsolateOptions;
 }
@@ -134,7 +134,7 @@ export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
   readonly limit?: FixedLimit | readonly FixedLimit[] | false;
   /** Tags in addition to those of the definition; at most 8 in all. */
   readonly tags?: readonly string[];
-  /** Up to 32 short texts, 4 KiB in all, that the handler finds in `ctx.headers`. */
+  /** Up to 32 strings, 4 KiB in total, that the handler reads from `ctx.headers`. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
    * A call by name from a process without the workers' codec may store the input unencoded, and

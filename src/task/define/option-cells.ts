@@ -12,9 +12,9 @@ export const CELL_REASONS = {
   "warns:key": "the task keeps the key of its first input",
   "warns:join": "a step always gets a task of its own",
   "ignores:kept": "a step is kept as long as its workflow, which needs its result",
-  "ignores:manual": "whoever retries a task wants it to run, whenever that is possible",
+  "ignores:manual": "a manual retry is meant to run the task, so nothing may expire or merge it",
   "ignores:id": "the id is given, or follows from that of the schedule or the workflow",
-  "ignores:caller": "the caller makes the id, and gets it back",
+  "ignores:caller": "the caller generates the id, and does not know the prefix",
 } as const;
 
 /**
