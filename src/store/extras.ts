@@ -34,17 +34,18 @@ export type ExtrasFor = (id: string) => Extras | undefined;
 export function commitWith(
   store: Store,
   parts: readonly Part[],
-  ...[extras, ...others]: readonly (Extras | undefined)[]
+  extras?: Extras,
+  more?: Extras,
 ): Promise<PartResult[]> {
-  if (extras) return commitExtended(store, parts, extras, others);
-  return others.length > 0 ? commitWith(store, parts, ...others) : store.commit(parts);
+  if (extras) return commitExtended(store, parts, extras, more);
+  return more ? commitExtended(store, parts, more) : store.commit(parts);
 }
 
 async function commitExtended(
   store: Store,
   parts: readonly Part[],
   { guards, writes, settle }: Extras,
-  others: readonly (Extras | undefined)[],
+  more?: Extras,
 ): Promise<PartResult[]> {
   const hadRoom = parts.every((part) => part.writes.length + writes.length <= PART_OPS_MAX);
   const keys = guards.map(({ key }) => key);
@@ -54,10 +55,10 @@ async function commitExtended(
     ...(hadRoom && { writes: [...part.writes, ...writes] }),
     ...(keys.length > 0 && { otherwise: [...(part.otherwise ?? []), ...keys] }),
   }));
-  const results = await commitWith(store, extended, ...others);
+  const results = await commitWith(store, extended, more);
   const ownReads = (index: number) => parts[index]?.otherwise?.length ?? 0;
   const applied = results.some((result) => result.applied);
   const found = results[0]?.reads.slice(ownReads(0)) ?? [];
-  if (settle({ applied, found, hadRoom }) === "drop") return commitWith(store, parts, ...others);
+  if (settle({ applied, found, hadRoom }) === "drop") return commitWith(store, parts, more);
   return results.map((result, at) => ({ ...result, reads: result.reads.slice(0, ownReads(at)) }));
 }

@@ -90,7 +90,7 @@ export async function cancelTask(
     return cancelRunning(task, current, { ...facts, graceMs });
   };
   const action = { action: "cancel", at: clock.now(), ...(isAction && author) } as const;
-  const act = async (task: StoredTask) => ({ ...(await decide(task)), extras: [extras] });
+  const act = async (task: StoredTask) => ({ ...(await decide(task)), extras });
   const { answer, revision } = await actOnTask(store, requireId(id), action, act, options);
   return { ...answer, revision };
 }

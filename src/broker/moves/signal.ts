@@ -138,7 +138,7 @@ export async function sendSignal(
     const { key, writes } = signalWrites(task, state, signal, { at, sequence });
     const once = sent === undefined ? [] : [keyUnchanged(sent, before?.modRevision ?? 0)];
     const part = { guards: [...taskAsRead(task), ...once], writes, witness: sent ?? key };
-    return { part, answer: undefined, extras: [extras] };
+    return { part, answer: undefined, extras };
   };
   const action = { action: "signal", at: clock.now(), ...signal.author, detail: name } as const;
   const { answer, revision } = await actOnTask(store, id, action, decide);

@@ -73,7 +73,7 @@ export async function actOnTask<T>(
   const list = action.action === "signal" ? "signals" : "changes";
   let rest: { readonly prefix: string; readonly writes: readonly Write[] } | undefined;
   const withRecord = async (task: StoredTask): Promise<Decision<T>> => {
-    const { part, answer, extras = [] } = await decide(task);
+    const { part, answer, extras } = await decide(task);
     if (!part) return { answer };
     const prefix = actionsPrefix(id, task.createRevision, list);
     // Only signals can share the revision of their read, and their witnesses differ.
@@ -85,7 +85,7 @@ export async function actOnTask<T>(
     const settle: Extras["settle"] = ({ applied, hadRoom }) => {
       if (applied) rest = { prefix, writes: hadRoom ? [] : writes };
     };
-    return { part, answer, extras: [{ guards: [], writes, settle }, ...extras] };
+    return { part, answer, record: { guards: [], writes, settle }, extras };
   };
   const decided = await changeTask(store, id, withRecord, seen);
   // The action has taken effect, so its caller must not get an error.

@@ -35,7 +35,10 @@ export function taskAsRead(task: StoredTask | TaskRecords): Guard[] {
 /** The decision about a task as it was read: a part to commit, or none. */
 export interface Decision<T> {
   readonly part?: Part;
-  readonly extras?: readonly (Extras | undefined)[];
+  /** The record of an action. */
+  readonly record?: Extras;
+  /** What the caller of the operation adds. */
+  readonly extras?: Extras | undefined;
   /** The answer, once the part has been applied. */
   readonly answer: T;
 }
@@ -67,9 +70,9 @@ export async function changeTask<T>(
     const changedAt = Math.max(task.specRevision, task.stateRevision);
     const { state } = currentState(task.spec, task.state);
     requireUnchanged(seen, `Task ${id}`, changedAt, `it has been ${state}`);
-    const { part, answer, extras = [] } = await decide(task);
+    const { part, answer, record, extras } = await decide(task);
     if (!part) return { answer, revision: task.readRevision };
-    const [result] = await commitWith(store, [part], ...extras);
+    const [result] = await commitWith(store, [part], record, extras);
     if (result?.applied) return { answer, revision: result.revision };
     await hold.lost(task.spec);
     return AGAIN;
