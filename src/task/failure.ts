@@ -22,17 +22,19 @@ export interface TaskFailure {
   readonly encoded?: unknown;
 }
 
-/**
- * A stored error as the `cause` of another: an `Error` with the original's JSON fields, but without
- * its class. Cast it to your own type to read fields other than these.
- */
-export type CopiedError = CopiedFields | (CopiedFields & string);
+/** An error whose `cause` was rebuilt from the store. */
+export interface CopiedCause {
+  /**
+   * An `Error` with the original's JSON fields, but without its class. Cast it to your own type to
+   * read fields that this type lacks.
+   */
+  cause: CopiedFields | (CopiedFields & string);
+}
 
-/**
- * Code that treats a cause as `unknown` must compile. A required field or an index signature would
- * reject `cause as CardError`. Without the `string` above, a `typeof` check would give `never`.
- */
-interface CopiedFields {
+// Code that treats a cause as `unknown` must compile. A required field or an index signature would
+// reject `cause as CardError`, and without the `string` above a `typeof` check would give `never`.
+// This is a private alias, so that the compiler can inline it in the declarations of users.
+type CopiedFields = {
   name?: string;
   message?: string;
   stack?: string | undefined;
@@ -41,7 +43,7 @@ interface CopiedFields {
   status?: unknown;
   statusCode?: unknown;
   toString(): string;
-}
+};
 
 const MESSAGE_LENGTH_MAX = 4_096;
 const STACK_LENGTH_MAX = 8_192;

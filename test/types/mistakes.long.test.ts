@@ -31,3 +31,15 @@ test("types: the compiler's message names a common mistake in a definition", asy
     expect(errors.find((each) => each.includes(`tasks.ts(${index + 2},`))).toContain(message);
   }
 });
+
+test("types: a library can export the cause of a failed step without an annotation", async () => {
+  await using project = await writeProject([]);
+  const library = `import type { StepFailedError } from "etask";
+    export const causeOf = ({ cause }: StepFailedError) => cause;
+    export const errorOf = ({ cause }: StepFailedError) => (typeof cause === "string" ? 0 : cause);`;
+  await writeFile(join(project.folder, "package.json"), '{ "type": "module" }');
+  await writeFile(join(project.folder, "library.ts"), library);
+  const tsc = [join(ROOT, "node_modules/typescript/bin/tsc"), "-p", project.folder];
+  const { status, stdout } = spawnSync(process.execPath, tsc, { encoding: "utf8" });
+  expect({ status, stdout }).toEqual({ status: 0, stdout: "" });
+});

@@ -3,7 +3,7 @@
 import type { Arrived } from "../../base/async/arrived.ts";
 import { EtaskError } from "../../base/errors.ts";
 import { requireNoOptions } from "../../base/values/options.ts";
-import { type CopiedError, rebuildError, type TaskFailure } from "../failure.ts";
+import { type CopiedCause, rebuildError, type TaskFailure } from "../failure.ts";
 import { requireSignalName } from "../steps/step-names.ts";
 import type { ActionOptions } from "./action-options.ts";
 
@@ -50,7 +50,7 @@ export type Heard<Value> = 0 extends 1 & Value
 /** A workflow has answered a signal with an error, which is the `cause`. */
 export class SignalRefusedError extends EtaskError {
   readonly code = "SIGNAL_REFUSED";
-  declare cause: CopiedError;
+  declare cause: CopiedCause["cause"];
 
   constructor(id: string, signal: string, failure: TaskFailure, what = "signal") {
     super(`Task ${id} refused the ${what} ${signal}: ${failure.message}`, {

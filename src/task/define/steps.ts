@@ -4,7 +4,7 @@ import type { Arrived } from "../../base/async/arrived.ts";
 import { EtaskError } from "../../base/errors.ts";
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
-import { type CopiedError, type FailureHints, rebuildError, type TaskFailure } from "../failure.ts";
+import { type CopiedCause, type FailureHints, rebuildError, type TaskFailure } from "../failure.ts";
 import type { Callback, CallbackOptions } from "./callback.ts";
 import type { DelayOptions, OptionFor } from "./enqueue-options.ts";
 import type { Directive } from "./outcome.ts";
@@ -244,7 +244,7 @@ export class StepFailedError extends EtaskError implements FailureHints {
   readonly step: string;
   /** The id of the step's task, if the step is a task. */
   readonly id: string | undefined;
-  declare cause: CopiedError;
+  declare cause: CopiedCause["cause"];
 
   constructor(step: string, failure: TaskFailure, id?: string) {
     const { name, message } = failure;
