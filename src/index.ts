@@ -111,7 +111,7 @@ export type { Overlap } from "./schedule/schedule-record.ts";
 export type { DeclaredView, RunView, ScheduleView } from "./schedule/schedule-view.ts";
 export { type SchedulePage, Schedules } from "./schedule/schedules.ts";
 export { openStore } from "./store/open-store.ts";
-export type { Revision, Store } from "./store/store.ts";
+export type { Revision, Store, StoreLimits } from "./store/store.ts";
 export {
   HistoryLostError,
   LeaseLostError,

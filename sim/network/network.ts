@@ -3,7 +3,9 @@
  * faults of the store itself. It stands for the driver, the network and the server together, so
  * callers see exactly what the contract of `Store` permits a driver to do.
  */
+
 import type { Clock } from "../../src/base/time/clock.ts";
+import { ETCD_LIMITS } from "../../src/store/limits.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Part } from "../../src/store/part.ts";
 import type { LeaseId, PartResult } from "../../src/store/store.ts";
@@ -82,7 +84,7 @@ export class Network {
   constructor(scheduler: Scheduler, chance: Chance) {
     this.scheduler = scheduler;
     this.chance = chance;
-    this.storage = createMemoryStorage({ clock: this.#serverClock() });
+    this.storage = createMemoryStorage({ clock: this.#serverClock(), limits: ETCD_LIMITS });
   }
 
   /** The writer of the current revision; `undefined` when a lease ends. */

@@ -3,7 +3,7 @@ import { consoleLogger, type Logger } from "../base/events/event-log.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { type ByteSize, wholeBytes } from "../base/values/byte-size.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
-import { PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
+import { type BytesMax, PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
 import { type BeatOptions, resolveBeatOptions } from "../beat/beat-options.ts";
 import { NAMELESS } from "../schedule/declare-schedules.ts";
@@ -11,12 +11,7 @@ import { type DeclaredSchedule, requireDeclared } from "../schedule/define-sched
 import { requireStore } from "../store/open-store.ts";
 import type { Store } from "../store/store.ts";
 import type { StoreConfig } from "../store/store-url.ts";
-import {
-  CODEC_LAYOUT,
-  type Codec,
-  requireCodec,
-  requireRoomToEncode,
-} from "../task/codec/codec.ts";
+import { CODEC_LAYOUT, type Codec, requireCodec } from "../task/codec/codec.ts";
 import { Coder } from "../task/codec/coder.ts";
 import { DEFINITION } from "../task/define/app-definition.ts";
 import { BUDGET_LAYOUT, hasBudget } from "../task/define/limit-options.ts";
@@ -28,6 +23,7 @@ import type { LayoutNeed } from "../task/records/meta.ts";
 import { STREAM_BYTES_DEFAULT } from "../task/steps/stream-records.ts";
 import { type AlertOptions, webhookOf } from "./alerts/webhook.ts";
 import { programStoreWarning, storeOfEnvironment } from "./default-store.ts";
+import { payloadLimitOf } from "./payload-limit.ts";
 
 /** Options of {@link createApp}. */
 export interface AppOptions {
@@ -50,7 +46,9 @@ export interface AppOptions {
    * `false` leaves it to other processes.
    */
   readonly beat?: boolean | BeatOptions;
-  /** Maximum size of an input or a result as JSON. Default 256 KiB, at most 1 MiB. */
+  /**
+   * Maximum size of an input or a result as JSON. Default 256 KiB, at most 8 MiB, or 1 MiB on etcd.
+   */
   readonly payloadBytesMax?: ByteSize;
   /** Maximum size of the chunks in one task's streams. Default 16 MiB, at most 256 MiB. */
   readonly streamBytesMax?: ByteSize;
@@ -115,7 +113,7 @@ export interface AppPlan {
   readonly schedules: readonly DeclaredSchedule[];
   readonly registry: Registry;
   readonly beat: BeatOptions | undefined;
-  readonly payloadBytesMax: number;
+  readonly payloadBytesMax: BytesMax;
   readonly streamBytesMax: number;
   readonly logger: Logger | false;
   readonly telemetry: Telemetry | undefined;
@@ -137,7 +135,7 @@ export function appPlanOf(options: AppOptions): AppPlan {
   requireDeclared(schedules);
   requireTaskName(name, "name");
   const registry = new Registry(requireTasks(options.tasks ?? []));
-  const payloadBytesMax = wholeBytes(
+  const payloadBytes = wholeBytes(
     "payloadBytesMax",
     options.payloadBytesMax ?? PAYLOAD_BYTES_DEFAULT,
     1,
@@ -153,14 +151,14 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const definition = options[DEFINITION] ?? { ...options };
   const store = definition.store ?? storeOfEnvironment();
   const isReal = typeof store === "string" ? !store.startsWith("memory:") : store.url !== undefined;
-  const runtime = { clock, random, payloadBytesMax, beat, middleware, definition, isReal };
+  const runtime = { clock, random, beat, middleware, definition, isReal };
   const coder = new Coder(requireCodec(options.codec), clock);
-  if (coder.encodes) requireRoomToEncode(payloadBytesMax);
   const layoutNeeds = coder.decodes ? [CODEC_LAYOUT] : [];
   const limited = [...registry.tasks, ...schedules.map(({ options }) => options)];
   if (limited.some(({ limit }) => hasBudget(limit))) layoutNeeds.push(BUDGET_LAYOUT);
   return {
     ...runtime,
+    payloadBytesMax: payloadLimitOf(payloadBytes, given, coder.encodes),
     streamBytesMax: wholeBytes(
       "streamBytesMax",
       options.streamBytesMax ?? STREAM_BYTES_DEFAULT,

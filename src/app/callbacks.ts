@@ -52,7 +52,7 @@ export class Callbacks {
       );
     }
     const ms = waitMs(options.timeout ?? "30s");
-    const copy = inputOf(value, payloadBytesMax, "a callback");
+    const copy = inputOf(value, payloadBytesMax, "a callback", "", "callbacks");
     const place = placeOfToken(token);
     if (!place) throw new CallbackClosedError("unknown");
     options.signal?.throwIfAborted();

@@ -6,6 +6,7 @@ import { type ProgressUpdate, updateProgress } from "../backend/update-progress.
 import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { requireNoOptions, shown } from "../base/values/options.ts";
+import type { BytesMax } from "../base/values/payload.ts";
 import type { TakenTask } from "../broker/consumer.ts";
 import type { BeginNew, EnqueueReceipt } from "../broker/enqueue/enqueue.ts";
 import type { HandleMaker } from "../broker/enqueue/enqueue-many.ts";
@@ -55,7 +56,7 @@ export class Broker implements TaskControl {
   constructor(
     from: Store | TaskServices,
     runtime: Runtime,
-    payloadBytesMax: number,
+    payloadBytesMax: BytesMax,
     registry?: Registry,
     middleware?: readonly Middleware[],
     begin?: BeginNew,

@@ -5,6 +5,7 @@ import { PendingCalls } from "../base/async/pending-calls.ts";
 import { limitWait, waitMs } from "../base/async/wait-limit.ts";
 import { within } from "../base/async/within.ts";
 import type { Clock } from "../base/time/clock.ts";
+import type { BytesMax } from "../base/values/payload.ts";
 import type { HandleMaker } from "../broker/enqueue/enqueue-many.ts";
 import { givenUp } from "../store/bounded-store.ts";
 import { type Host, hostFor } from "../task/define/bindings.ts";
@@ -21,13 +22,13 @@ import { onceOpen } from "./app-promise.ts";
 export class AppHost implements Host {
   readonly app: HandlerApp;
   readonly place: unknown;
-  readonly payloadBytesMax: number;
+  readonly payloadBytesMax: BytesMax;
   readonly takeOver: Host["takeOver"];
   unmarked = 0;
   readonly #enqueues = new PendingCalls();
   readonly #parts = () => hostFor(this).app.services.parts;
 
-  constructor(app: HandlerApp, payloadBytesMax: number, takeOver: Host["takeOver"]) {
+  constructor(app: HandlerApp, payloadBytesMax: BytesMax, takeOver: Host["takeOver"]) {
     this.app = app;
     this.place = app.store.url ?? app.store;
     this.payloadBytesMax = payloadBytesMax;
@@ -75,7 +76,7 @@ export class AppHost implements Host {
 /** The access to an app that `open` opens, or returns once it is open. */
 export function enqueuerOnFirstUse(
   open: () => Promise<HandlerApp>,
-  { clock, payloadBytesMax }: { readonly clock: Clock; readonly payloadBytesMax: number },
+  { clock, payloadBytesMax }: { readonly clock: Clock; readonly payloadBytesMax: BytesMax },
 ): Enqueuer {
   /** Calls `act` with the open app, and with what is left of the wait. */
   const opened = async <T>(

@@ -6,6 +6,7 @@ import { Waiters } from "../backend/waiters.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { createIdSource, type IdSource } from "../base/time/ids.ts";
+import type { BytesMax } from "../base/values/payload.ts";
 import { Consumer } from "../broker/consumer.ts";
 import { CallsByName } from "../broker/definitions/calls-by-name.ts";
 import type { BeginNew } from "../broker/enqueue/enqueue.ts";
@@ -43,7 +44,7 @@ export class TaskServices {
   /** The same store, for writes that may put a task into a queue. It wakes the app's workers. */
   readonly writer: PlainStore;
   readonly clock: Clock;
-  readonly payloadBytesMax: number;
+  readonly payloadBytesMax: BytesMax;
   readonly nextSequence: IdSource;
   readonly order: RequestOrder;
   readonly producer: Producer;
@@ -54,7 +55,7 @@ export class TaskServices {
   /** What was written through `store` and `writer`. Reads of tasks are never older. */
   readonly writes: OwnWrites = new OwnWrites();
 
-  constructor(given: PlainStore, runtime: Runtime, bytesMax: number, options: ServiceOptions) {
+  constructor(given: PlainStore, runtime: Runtime, bytesMax: BytesMax, options: ServiceOptions) {
     const { registry = new Registry([]), middleware, begin, layout } = options;
     const store = this.writes.through(given);
     const writer = this.writes.through(options.writer ?? given);

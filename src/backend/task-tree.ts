@@ -10,13 +10,14 @@
 import { inLanes } from "../base/async/lanes.ts";
 import { shownPayload } from "../base/values/envelope.ts";
 import { PastStore } from "../store/past-store.ts";
+import { sizeOf } from "../store/range.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import { shownFailure } from "../task/failure.ts";
 import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
-import { sizeOf, type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
+import { type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
 import { currentState } from "../task/records/current.ts";

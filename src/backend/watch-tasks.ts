@@ -29,6 +29,7 @@ import {
 } from "../task/keys/keyspace.ts";
 import { prefixOf, type RootFilter, rootTestOf } from "../task/query/filter.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
+import { isLarge, LISTED_BYTES_MAX, roughBytes } from "../task/read/outline.ts";
 import { joinTask, readOr } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { decodeProgress } from "../task/records/entry-records.ts";
@@ -54,6 +55,8 @@ export interface TaskChange {
   readonly kind: ChangeKind;
   /** The task after the change; absent if it was removed or its records are damaged. */
   readonly task: TaskView | undefined;
+  /** Only in a page of changes that has reached 32 MiB: `task` lacks its input and result. */
+  readonly valuesOmitted?: true;
 }
 
 type Wanted = (task: TaskView) => boolean;
@@ -116,11 +119,14 @@ export async function pollChanges(
   }
   using limit = limitWait({ clock, ms, signal, late: () => "" });
   const changes: TaskChange[] = [];
+  let bytes = 0;
   await untilKeys(store, [tasksRange("")], { after, signal: limit.signal }, async (batch) => {
     const events = batch.events.filter(({ key }) => inRange(range, key));
     for await (const change of taskChanges(store, new Map(), events, wanted)) {
-      const isFull = changes.push(change) >= POLLED_MAX && change.resumeAfter === change.revision;
-      if (!isFull) continue;
+      changes.push(bytes < LISTED_BYTES_MAX ? change : withoutLargeValues(change));
+      bytes += roughBytes(change);
+      const isFull = changes.length >= POLLED_MAX || bytes >= LISTED_BYTES_MAX;
+      if (!isFull || change.resumeAfter !== change.revision) continue;
       after = change.revision;
       return true;
     }
@@ -128,6 +134,13 @@ export async function pollChanges(
     return changes.length > 0 || undefined;
   });
   return { changes, after };
+}
+
+/** A page cannot end within a revision, which may change a hundred large tasks. */
+function withoutLargeValues(change: TaskChange): TaskChange {
+  if (!change.task || !isLarge(change.task)) return change;
+  const task = { ...change.task, input: undefined, result: undefined };
+  return { ...change, task, valuesOmitted: true };
 }
 
 /** The revision after which a watch begins: the given one, or else the current one. */

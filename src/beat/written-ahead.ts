@@ -16,7 +16,8 @@ import type { ScheduleRecord } from "../schedule/schedule-record.ts";
 import type { Store } from "../store/store.ts";
 import { idOfDueKey, laterDueRange, parseTaskKey, tasksRange } from "../task/keys/keyspace.ts";
 import { sequenceFloor } from "../task/keys/ready-keys.ts";
-import { readOr, readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { readOutline } from "../task/read/outline.ts";
+import { readOr, type StoredTask } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { decodeDue } from "../task/records/decode.ts";
 
@@ -48,7 +49,7 @@ export async function tasksFromAhead(store: Store, now: number): Promise<TaskFro
     }),
     ...generated.entries.flatMap(({ key }) => parseTaskKey(key)?.id ?? []),
   ]);
-  const tasks = await inLanes([...ids], (id) => readTask(store, id));
+  const tasks = await inLanes([...ids], (id) => readOutline(store, id));
   return tasks.flatMap((task) => (task && fromAhead(task, now)) ?? []);
 }
 

@@ -13,6 +13,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { createIdSource, type IdSource } from "../base/time/ids.ts";
 import { copyJson } from "../base/values/json.ts";
 import { requireNoOptions } from "../base/values/options.ts";
+import type { BytesMax } from "../base/values/payload.ts";
 import { commitHeld, commitUntilKnown } from "../coordination/commit-until-known.ts";
 import { openSession, type Session } from "../coordination/session.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
@@ -86,7 +87,7 @@ export class Consumer {
   /** Commits unless the layout is newer. It adds no guard, because parts are committed again. */
   readonly #checked: Pick<Store, "commit">;
   readonly #runtime: Runtime;
-  readonly #resultBytesMax: number;
+  readonly #resultBytesMax: BytesMax;
   readonly #nextSequence: IdSource;
   readonly #parents: Parents;
   readonly #closing = new AbortController();
@@ -97,7 +98,12 @@ export class Consumer {
   /** Revision of `hand/{worker}/refused`, by worker; see `moves/refused-takes.ts`. */
   readonly #refusedAt = new Map<string, Revision>();
 
-  constructor(store: PlainStore, runtime: Runtime, resultBytesMax: number, layout?: LayoutMonitor) {
+  constructor(
+    store: PlainStore,
+    runtime: Runtime,
+    resultBytesMax: BytesMax,
+    layout?: LayoutMonitor,
+  ) {
     this.#store = store;
     this.#checked = layout ? { commit: (all) => layout.checked(() => store.commit(all)) } : store;
     this.#runtime = runtime;

@@ -3,6 +3,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { PendingCalls } from "../base/async/pending-calls.ts";
 import { TurnByKey } from "../base/async/turn-by-key.ts";
 import type { IdSource } from "../base/time/ids.ts";
+import type { BytesMax } from "../base/values/payload.ts";
 import { BoundedStore, boundedBy } from "../store/bounded-store.ts";
 import { commitWith, type ExtrasFor } from "../store/extras.ts";
 import { FOLLOWS_REQUEST, unwritten } from "../store/inbox.ts";
@@ -73,7 +74,7 @@ interface ProducerOptions {
 export class Producer {
   readonly #store: PlainStore;
   readonly #runtime: Runtime;
-  readonly #payloadBytesMax: number;
+  readonly #payloadBytesMax: BytesMax;
   readonly #nextSequence: IdSource;
   readonly #turns = new TurnByKey();
   readonly #tally = new EnqueuedTally();
@@ -88,7 +89,7 @@ export class Producer {
   constructor(
     store: PlainStore,
     runtime: Runtime,
-    payloadBytesMax: number,
+    payloadBytesMax: BytesMax,
     nextSequence: IdSource,
     { middleware, begin, order, layout }: ProducerOptions,
   ) {

@@ -1,6 +1,7 @@
 import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import type { IdSource } from "../base/time/ids.ts";
+import type { BytesMax } from "../base/values/payload.ts";
 import type { Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import { actOnTask } from "../task/changes/actions.ts";
@@ -41,7 +42,7 @@ import { planAndRetry, resolveManualRetry } from "./retry/retry.ts";
 export class TaskEditor implements TaskControl {
   readonly #store: PlainStore;
   readonly #runtime: Runtime;
-  readonly #payloadBytesMax: number;
+  readonly #payloadBytesMax: BytesMax;
   readonly #registry: Registry;
   readonly #nextSequence: IdSource;
   readonly #order: RequestOrder;
@@ -51,7 +52,7 @@ export class TaskEditor implements TaskControl {
   constructor(
     store: PlainStore,
     runtime: Runtime,
-    payloadBytesMax: number,
+    payloadBytesMax: BytesMax,
     nextSequence: IdSource,
     registry: Registry,
     order: RequestOrder,

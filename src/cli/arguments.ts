@@ -7,7 +7,7 @@ import { wholeNumber } from "../base/values/whole-number.ts";
 import { decodeText, parseJson } from "./json-text.ts";
 
 /** Most bytes read of an input; the largest payload that can be stored is smaller. */
-const INPUT_BYTES_MAX = 4 * 1_048_576;
+const INPUT_BYTES_MAX = 32 * 1_048_576;
 const LINES_BYTES_MAX = 256 * 1_048_576;
 const HEADER = /^([^=]+)=(.*)$/s;
 

@@ -5,18 +5,23 @@ import { bodyText, CHARSET, decoderOf, decompress, isPlainText } from "../base/t
 import { requireExactNumbers } from "../base/values/exact-numbers.ts";
 import { replaceLargeNumbers } from "../base/values/large-numbers.ts";
 import { shown } from "../base/values/options.ts";
-import { PayloadTooLargeError } from "../base/values/payload.ts";
+import { allowedBytes, type BytesMax, PayloadTooLargeError } from "../base/values/payload.ts";
 
 const BODY_BYTES_MAX = 2 * 1_048_576;
 const FIELDS_MAX = 50_000;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) also if the URL has one of `fields`. */
-export async function readBody(request: Request, fields: readonly string[]): Promise<unknown> {
+export async function readBody(
+  request: Request,
+  fields: readonly string[],
+  payloadBytesMax: BytesMax,
+): Promise<unknown> {
   // Other parameters may be meant for `authorize`.
   const { searchParams } = new URL(request.url);
   const stray = fields.find((name) => searchParams.has(name));
   if (stray) throw new InvalidOptionsError(`${stray} belongs in the body, not in the URL.`);
-  const body = await bodyOf(request);
+  // Twice the payload, because a sender may escape characters or indent.
+  const body = await bodyOf(request, Math.max(BODY_BYTES_MAX, 2 * allowedBytes(payloadBytesMax)));
   const text = bodyText(body, typeOf(request, body));
   const value = parse(text);
   requireExactNumbers("The request", text);
@@ -30,7 +35,7 @@ export async function readBody(request: Request, fields: readonly string[]): Pro
  * @throws InvalidOptionsError (`INVALID_OPTIONS`)
  */
 export async function readFormOrJson(request: Request): Promise<unknown> {
-  const body = await bodyOf(request);
+  const body = await bodyOf(request, BODY_BYTES_MAX);
   const type = typeOf(request, body);
   const isMultipart = /^multipart\/form-data/i.test(type);
   const isForm = isMultipart || /^application\/x-www-form-urlencoded/i.test(type);
@@ -104,7 +109,7 @@ function valueOfForm(form: readonly string[][]): unknown {
 }
 
 /** Measured while reading, because the length need not be declared, and again decompressed. */
-async function bodyOf({ body, bodyUsed, headers }: Request): Promise<Buffer> {
+async function bodyOf({ body, bodyUsed, headers }: Request, bytesMax: number): Promise<Buffer> {
   if (bodyUsed) {
     throw new InvalidOptionsError(
       "The server has already read the request body: make it read request.clone() instead.",
@@ -114,15 +119,15 @@ async function bodyOf({ body, bodyUsed, headers }: Request): Promise<Buffer> {
   let bytes = 0;
   for await (const part of body ?? []) {
     bytes += part.length;
-    if (bytes > BODY_BYTES_MAX) {
+    if (bytes > bytesMax) {
       throw new PayloadTooLargeError(
-        `The request body is too large: at most ${BODY_BYTES_MAX} bytes are allowed.`,
+        `The request body is too large: at most ${bytesMax} bytes are allowed.`,
       );
     }
     parts.push(part);
   }
   const sent = Buffer.concat(parts);
-  return decompress(sent, headers.get("content-encoding") ?? "", BODY_BYTES_MAX).catch((error) => {
+  return decompress(sent, headers.get("content-encoding") ?? "", bytesMax).catch((error) => {
     // A gateway has decompressed it and left the header, or the sender misuses the header.
     if (isPlainText(sent)) return sent;
     throw error;

@@ -149,7 +149,8 @@ export class Responder {
   async #act(request: Request, visitor: Visitor): Promise<Acted> {
     requireOwnPage(request, true);
     if (visitor.rights.size === 0) throw new Forbidden("You have read-only access.");
-    const act = actIn(await readBody(request, ["dryRun", "revision"]));
+    const { payloadBytesMax } = this.#app.services;
+    const act = actIn(await readBody(request, ["dryRun", "revision"], payloadBytesMax));
     const acted = await performAct(this.#requester(visitor), act);
     if ("dryRun" in act && act.dryRun === true) return acted;
     this.#viewer.forget();
@@ -165,7 +166,8 @@ export class Responder {
     if (this.#operations >= OPERATIONS_MAX) return tooMany("requests under way. Try again later.");
     this.#operations += 1;
     try {
-      const input = await readBody(request, Object.keys(fieldsOf(operation)));
+      const { payloadBytesMax } = this.#app.services;
+      const input = await readBody(request, Object.keys(fieldsOf(operation)), payloadBytesMax);
       const given = Object(input);
       if (operation.right === "enqueue") requireQueueKnown(this.#app, given);
       const requester = { ...this.#requester(visitor), signal: request.signal };

@@ -3,6 +3,7 @@
  * workers' records (`worker/peers/recent-outcomes.ts`), one task type at a time. Failures are a
  * cluster only if other attempts of their type succeed.
  */
+
 import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { shellWord } from "../base/text/shell-word.ts";
@@ -11,9 +12,9 @@ import { failureText } from "../task/failure.ts";
 import { MINUTES_KEPT_MS } from "../task/keys/stat-keys.ts";
 import { placeText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
+import { readOutline } from "../task/read/outline.ts";
 import { readEachRelease } from "../task/read/read-statistics.ts";
 import { readReleases } from "../task/read/releases.ts";
-import { readTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { keepsFailing, type OutcomeCounts } from "../task/records/member-records.ts";
 import type { KindStatistics } from "../task/records/statistics.ts";
@@ -164,7 +165,7 @@ function keyOf({ kind, subject }: Cluster): string {
 async function findingOf({ store, see }: Scene, cluster: Cluster): Promise<Finding> {
   const { kind, subject, rows, others } = cluster;
   const { name, worker, tasks } = rows.reduce((a, b) => (b.failed > a.failed ? b : a));
-  const stored = (await inLanes(tasks, (id) => readTask(store, id))).find(Boolean);
+  const stored = (await inLanes(tasks, (id) => readOutline(store, id))).find(Boolean);
   const task = stored && see(viewOf(stored));
   const tag = task?.tags.find((each) => digestOf(each) === subject);
   const [place, advice] = {

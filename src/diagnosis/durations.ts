@@ -1,4 +1,5 @@
 /** Finds tasks that take too long, even if nothing waits behind them. */
+
 import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
@@ -8,8 +9,9 @@ import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { workersFor } from "../task/read/missing-worker.ts";
+import { readOutline } from "../task/read/outline.ts";
 import { sampleScheduled } from "../task/read/scheduled-sample.ts";
-import { readTask, type StoredTask } from "../task/read/task-reader.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
 import { readTimesByType } from "../task/read/usual-times.ts";
 import { viewOf } from "../task/read/view.ts";
 import { type Finding, type Scene, warning } from "./finding.ts";
@@ -38,7 +40,9 @@ export async function checkDurations(scene: Scene, work: HeldWork): Promise<Find
   const started = due.filter(({ spec }) => !spec);
   const waiting = work.queues.flatMap(({ held }) => held.map(({ first }) => ({ id: first })));
   const some = [running, started, waiting].flatMap((list) => list.slice(0, READS_MAX));
-  const read = await inLanes([...new Set(some.map(({ id }) => id))], (id) => readTask(store, id));
+  const read = await inLanes([...new Set(some.map(({ id }) => id))], (id) =>
+    readOutline(store, id),
+  );
   const tasks = read.filter((task) => task !== undefined);
   const late = tasks
     .flatMap((task) => {

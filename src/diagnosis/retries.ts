@@ -1,10 +1,12 @@
 /** Finds tasks whose attempts fail and will be retried. */
+
 import { inLanes } from "../base/async/lanes.ts";
 import { readRefusal } from "../broker/why/why-running.ts";
 import { PageReader } from "../store/page-reader.ts";
 import type { Store } from "../store/store.ts";
 import { IDENTITY_KEY, parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspace.ts";
-import { readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { readOutline } from "../task/read/outline.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
 import { isPaused } from "../task/steps/paused.ts";
@@ -41,7 +43,7 @@ export async function readRetrying(
   const { entries, more } = await new PageReader(store).range(RETRY_RANGE, { limit: READS_MAX });
   const indexed = entries.flatMap(({ key }) => parseTroubleKey(key)?.id ?? []);
   const ids = new Set([...indexed, ...others.slice(0, READS_MAX)]);
-  const tasks = await inLanes([...ids], (id) => readTask(store, id));
+  const tasks = await inLanes([...ids], (id) => readOutline(store, id));
   const paused = tasks.flatMap((task) =>
     task && isPaused(task.state) ? { view: viewOf(task), since: task.state?.pausedAt ?? 0 } : [],
   );
@@ -57,7 +59,7 @@ export async function readBlocked(
   // The first transactional step creates that key.
   if (ids.length === 0 || !(await store.get(IDENTITY_KEY))) return [];
   const found = await inLanes(ids.slice(0, RUNNING_MAX), async (id) => {
-    const task = await readTask(store, id);
+    const task = await readOutline(store, id);
     const refusal = task && (await readRefusal(store, now, task));
     if (!task || !refusal) return [];
     const { at, error } = refusal;

@@ -3,7 +3,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { whyUnread } from "../broker/why/why-unread.ts";
 import { UNREAD_RANGE } from "../task/keys/signal-keys.ts";
-import { readTask } from "../task/read/task-reader.ts";
+import { readOutline } from "../task/read/outline.ts";
 import { type Finding, type Scene, warning } from "./finding.ts";
 
 /** Most tasks that are examined. */
@@ -13,7 +13,7 @@ const TASKS_MAX = 50;
 export async function checkUnreadSignals({ store }: Scene): Promise<Finding[]> {
   const { entries, more } = await store.range(UNREAD_RANGE, { limit: TASKS_MAX });
   const found = await inLanes(entries, async ({ key }) => {
-    const task = await readTask(store, key.slice(UNREAD_RANGE.start.length));
+    const task = await readOutline(store, key.slice(UNREAD_RANGE.start.length));
     return task ? (await whyUnread(store, task)).map((reason) => ({ task, reason })) : [];
   });
   return [...groupBy(found.flat(), ({ task }) => task.spec.name)].flatMap(([name, own]) => {

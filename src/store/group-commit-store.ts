@@ -4,7 +4,14 @@ import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
 import { Call, Lane, WaitingCalls } from "./commit-queue.ts";
 import { KeyTurns } from "./key-turns.ts";
-import { COMMIT_PARTS_MAX, checkedBytes, markChecked, TOGETHER_BYTES_MAX } from "./limits.ts";
+import {
+  type AllLimits,
+  COMMIT_PARTS_MAX,
+  checkedBytes,
+  limitsOf,
+  markChecked,
+  TOGETHER_BYTES_MAX,
+} from "./limits.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import type { PartResult, Store } from "./store.ts";
@@ -93,6 +100,7 @@ const ONE_CALLERS_FAULT: readonly string[] = [
 
 class GroupCommitStore extends PassingStore {
   readonly #clock: Clock;
+  readonly #limits: AllLimits;
   readonly #keys = new KeyTurns<Call>();
   readonly #puts: Lane;
   readonly #deletes: Lane;
@@ -105,6 +113,7 @@ class GroupCommitStore extends PassingStore {
     super(store);
     const flightsMax = requireInteger("flightsMax", options.flightsMax ?? 4, 1, 64);
     this.#clock = options.clock;
+    this.#limits = limitsOf(store);
     this.#puts = new Lane(BUSY_FLIGHTS, flightsMax);
     // Few callers wait for deletions, so these accumulate for longer.
     this.#deletes = new Lane(1, flightsMax);
@@ -129,7 +138,7 @@ class GroupCommitStore extends PassingStore {
   /** Checks whether `parts` are valid and fit into the queue, and returns their bytes. */
   #admit(parts: readonly Part[]): number {
     if (this.#closing !== undefined) throw new StoreClosedError();
-    const bytes = checkedBytes(parts);
+    const bytes = checkedBytes(parts, this.#limits);
     const waiting = this.#waiting;
     if (
       waiting.parts + parts.length > WAITING_PARTS_MAX ||

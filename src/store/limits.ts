@@ -7,7 +7,7 @@ export const KEY_BYTES_MAX = 1_024;
 /** Longest namespace on etcd, the prefix of every key there. */
 export const NAMESPACE_LENGTH_MAX = 128;
 
-/** Largest value: a payload of 1 MiB with its envelope. */
+/** Largest value on etcd: a payload of 1 MiB with its envelope. */
 export const VALUE_BYTES_MAX = 1_200_000;
 
 /**
@@ -19,8 +19,48 @@ export const COMMIT_PARTS_MAX = 96;
 /** Most guards, most writes, and most reads (including the witness) of one part. */
 export const PART_OPS_MAX = 32;
 
-/** Largest commit by {@link partBytes}; stays below etcd's `--max-request-bytes` of 1.5 MiB. */
+/** Largest commit on etcd, by {@link partBytes}; below its `--max-request-bytes` of 1.5 MiB. */
 export const COMMIT_BYTES_MAX = 1_310_720;
+
+/** The limits in which stores differ. Each is at least etcd's, which is also its default. */
+export interface StoreLimits {
+  /** Largest value, in bytes. */
+  readonly valueBytesMax?: number;
+  /** Largest commit: its keys and values, and 32 bytes for each guard, write and read. */
+  readonly commitBytesMax?: number;
+}
+
+/** All limits of a store. */
+export type AllLimits = Required<StoreLimits>;
+
+/** The limits of etcd, and of a store that states none. */
+export const ETCD_LIMITS: AllLimits = {
+  valueBytesMax: VALUE_BYTES_MAX,
+  commitBytesMax: COMMIT_BYTES_MAX,
+};
+
+/**
+ * The limits of the other drivers. A value holds a payload of 8 MiB and a signal, both in base64. A
+ * commit holds two values, because `signalOrStart` stores its input twice.
+ */
+export const LARGE_LIMITS: AllLimits = {
+  valueBytesMax: 13 * 1_048_576,
+  commitBytesMax: 26 * 1_048_576,
+};
+
+/** The limits that a store states, and etcd's for the others. */
+export function limitsOf({ limits }: { readonly limits?: StoreLimits | undefined }): AllLimits {
+  return {
+    valueBytesMax: limits?.valueBytesMax ?? VALUE_BYTES_MAX,
+    commitBytesMax: limits?.commitBytesMax ?? COMMIT_BYTES_MAX,
+  };
+}
+
+/**
+ * A page takes no further entry after this many bytes of values. One read returns a whole task all
+ * the same: only its spec and its state can be large, and the state is its last key.
+ */
+export const PAGE_BYTES = 16_777_216;
 
 /**
  * Largest commit that combines several parts. Proxies accept 1 MiB by default, small parts should
@@ -42,7 +82,7 @@ const NO_KEYS: readonly string[] = [];
 const KEY_PATTERN = /^[\x20-\x7e]+$/;
 
 /**
- * Size of a part for {@link COMMIT_BYTES_MAX}: keys, values and 32 bytes per operation. A witness
+ * Size of a part for `commitBytesMax`: keys, values and 32 bytes per operation. A witness
  * counts as a read, so that a part that fits also fits when it has to be sent again.
  */
 export function partBytes(part: Part): number {
@@ -85,8 +125,8 @@ function checkKeys({ guards, writes, otherwise = NO_KEYS }: Part): void {
  *
  * @throws InvalidCommitError (`INVALID_COMMIT`) naming the rule that is broken.
  */
-export function checkCommit(parts: readonly Part[]): void {
-  if (!checkedCommits.has(parts)) checkedBytes(parts);
+export function checkCommit(parts: readonly Part[], limits: AllLimits = ETCD_LIMITS): void {
+  if (!checkedCommits.has(parts)) checkedBytes(parts, limits);
 }
 
 /**
@@ -94,7 +134,7 @@ export function checkCommit(parts: readonly Part[]): void {
  *
  * @throws InvalidCommitError (`INVALID_COMMIT`) naming the rule that is broken.
  */
-export function checkedBytes(parts: readonly Part[]): number {
+export function checkedBytes(parts: readonly Part[], limits: AllLimits): number {
   if (parts.length === 0) throw new InvalidCommitError("A commit needs at least one part.");
   if (parts.length > COMMIT_PARTS_MAX) {
     throw new InvalidCommitError(
@@ -103,19 +143,19 @@ export function checkedBytes(parts: readonly Part[]): number {
   }
   let bytes = 0;
   for (const part of parts) {
-    checkPart(part);
+    checkPart(part, limits);
     bytes += partBytes(part);
   }
-  if (bytes > COMMIT_BYTES_MAX) {
+  if (bytes > limits.commitBytesMax) {
     throw new InvalidCommitError(
-      `A commit can have at most ${COMMIT_BYTES_MAX} bytes; got ${bytes}.`,
+      `A commit can have at most ${limits.commitBytesMax} bytes; got ${bytes}.`,
     );
   }
   checkDisjoint(parts);
   return bytes;
 }
 
-function checkPart(part: Part): void {
+function checkPart(part: Part, { valueBytesMax }: AllLimits): void {
   const { guards, writes, otherwise = NO_KEYS, witness } = part;
   const hidden = witness === undefined || otherwise.includes(witness) ? 0 : 1;
   const reads = otherwise.length + hidden;
@@ -128,9 +168,9 @@ function checkPart(part: Part): void {
   if (writes.length === 0) throw new InvalidCommitError("A part needs at least one write.");
   checkKeys(part);
   for (const write of writes) {
-    if (write.op === "put" && write.value.byteLength > VALUE_BYTES_MAX) {
+    if (write.op === "put" && write.value.byteLength > valueBytesMax) {
       throw new InvalidCommitError(
-        `A value can have at most ${VALUE_BYTES_MAX} bytes; ${write.key} has ` +
+        `A value can have at most ${valueBytesMax} bytes; ${write.key} has ` +
           `${write.value.byteLength}.`,
       );
     }

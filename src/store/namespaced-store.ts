@@ -1,6 +1,6 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { shown } from "../base/values/options.ts";
-import { checkCommit } from "./limits.ts";
+import { checkCommit, limitsOf } from "./limits.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import type { KeyRange } from "./range.ts";
@@ -67,7 +67,7 @@ class NamespacedStore extends PassingStore {
 
   override async commit(parts: readonly Part[]): Promise<PartResult[]> {
     // Checked here, because with the prefix the store below cannot recognize an empty key.
-    checkCommit(parts);
+    checkCommit(parts, limitsOf(this));
     const results = await this.below.commit(parts.map((part) => prefixedPart(this.#prefix, part)));
     return results.map((result) => this.#innerResult(result));
   }

@@ -9,6 +9,7 @@ import type {
   RangeOptions,
   RangePage,
   Store,
+  StoreLimits,
   WatchBatch,
   WatchOptions,
 } from "./store.ts";
@@ -34,6 +35,10 @@ export class PassingStore implements Store {
 
   get config(): StoreConfig | undefined {
     return this.below.config;
+  }
+
+  get limits(): StoreLimits | undefined {
+    return this.below.limits;
   }
 
   get upkeep(): StoreUpkeep | undefined {

@@ -40,6 +40,11 @@ export function overlap(one: KeyRange, other: KeyRange): KeyRange {
   };
 }
 
+/** The total size of the entries' values, in bytes. */
+export function sizeOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, { value }) => sum + value.byteLength, 0);
+}
+
 /** How many keys a range has. Visits each of them. */
 export async function countIn(store: Store, range: KeyRange): Promise<number> {
   return (await store.range(range, { limit: 1, count: true })).count ?? 0;

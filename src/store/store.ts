@@ -1,10 +1,11 @@
 import type { Entry, LeaseId, Revision } from "./entry.ts";
 import type { StoreInbox } from "./inbox.ts";
+import type { StoreLimits } from "./limits.ts";
 import type { Part } from "./part.ts";
 import type { StoreConfig } from "./store-url.ts";
 import type { StoreUpkeep } from "./upkeep.ts";
 
-export type { Entry, LeaseId, Revision };
+export type { Entry, LeaseId, Revision, StoreLimits };
 
 /**
  * # The store contract
@@ -41,6 +42,9 @@ export interface Store extends AsyncDisposable {
   /** If it was opened from `postgresStore`: what opens it again, in place of `url`. */
   readonly config?: StoreConfig | undefined;
 
+  /** What one commit may hold. A store that states nothing gets etcd's, see `store/limits.ts`. */
+  readonly limits?: StoreLimits | undefined;
+
   /** Maintenance that the store leaves to its clients; absent if it needs none. */
   readonly upkeep?: StoreUpkeep | undefined;
 
@@ -52,6 +56,9 @@ export interface Store extends AsyncDisposable {
 
   /**
    * The entries of a range in key order, at most `limit` of them, all as of one revision.
+   *
+   * A page may end early, with `more`, but only once its values have 16 MiB. It must end there if
+   * the store states larger {@link limits} than etcd's.
    *
    * For the next page, call again from `afterKey` of the last entry with the first page's
    * `revision`. On etcd a read costs all keys in the range, including deleted ones, whatever its
@@ -68,7 +75,7 @@ export interface Store extends AsyncDisposable {
    * commit; all applied parts share one revision. Results are in the order of `parts`.
    *
    * A key that one part writes must not be named by any other part of the same commit. An empty
-   * list is refused. See `store/limits.ts` for sizes; all are checked before anything is sent.
+   * list is refused. {@link limits} and `store/limits.ts` are checked before anything is sent.
    *
    * @throws InvalidCommitError (`INVALID_COMMIT`) when `parts` break a rule or limit; nothing was
    *   sent.

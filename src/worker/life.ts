@@ -16,6 +16,7 @@ import { aborted, onAbort } from "../base/async/aborted.ts";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
 import { publish } from "../base/events/events.ts";
+import type { BytesMax } from "../base/values/payload.ts";
 import type { BudgetWriterDeps } from "../broker/limits/budget-writer.ts";
 import { strayPart } from "../broker/moves/rescue.ts";
 import { isPreemptible, type ReadyEntry } from "../broker/moves/take.ts";
@@ -77,7 +78,7 @@ export interface WorkerDeps {
   readonly host: Host;
   readonly middleware: readonly Middleware[];
   readonly options: ResolvedWorkerOptions;
-  readonly resultBytesMax: number;
+  readonly resultBytesMax: BytesMax;
   readonly streamBytesMax?: number;
   readonly slots: Slots;
   readonly isolation: Isolation;

@@ -5,6 +5,7 @@ import { publish } from "../base/events/events.ts";
 import { outside } from "../base/events/outside.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
+import type { BytesMax } from "../base/values/payload.ts";
 import { VERSION } from "../base/version.ts";
 import { openSession } from "../coordination/session.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
@@ -44,7 +45,7 @@ export interface WorkerParts {
   readonly host: Host;
   /** The app's middleware, called around every attempt. */
   readonly middleware?: readonly Middleware[];
-  readonly resultBytesMax: number;
+  readonly resultBytesMax: BytesMax;
   readonly streamBytesMax?: number;
   /** The revision at which the app last put a task into a queue. */
   readonly enqueuedAt?: () => Revision;

@@ -363,7 +363,7 @@ test("the payload limit counts plain bytes, and the largest fits beside a full l
   const largest = "x".repeat(700 * 1_024 - 2);
   expect(await world.drive((await full.delay(largest)).result())).toHaveLength(largest.length);
   await expect(full.delay(`${largest}x`)).rejects.toMatchObject({ code: "PAYLOAD_TOO_LARGE" });
-  const tooLarge = createApp({ ...withKeys(KEY_A), payloadBytesMax: "1MiB" });
+  const tooLarge = world.app([], { ...withKeys(KEY_A), payloadBytesMax: "1MiB" });
   await expect(tooLarge).rejects.toThrow(/payloadBytesMax must be at most 700 KiB with a codec/);
 });
 

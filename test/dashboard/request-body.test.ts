@@ -78,7 +78,8 @@ test.each<[Sent, number, string]>([
 });
 
 test("body: the API reads the same encodings, and refuses an inexact number", async () => {
-  const read = (text: string) => readBody(requestOf([JSON_TYPE, gzipSync(text), "gzip"]), []);
+  const read = (text: string) =>
+    readBody(requestOf([JSON_TYPE, gzipSync(text), "gzip"]), [], 262_144);
   expect(await read(`\ufeff${TEXT}`)).toEqual(CITY);
   await expect(read(`[${ID}]`)).rejects.toThrow("would lose precision");
 });

@@ -143,14 +143,14 @@ describe("numbers", () => {
     expect(await app.broker.workers()).toMatchObject([{ concurrency }]);
   });
 
-  test.each(["1", "2MiB"])("payloadBytesMax %o is refused", async (payloadBytesMax) => {
+  test.each(["1", "9MiB"])("payloadBytesMax %o is refused", async (payloadBytesMax) => {
     const open = () => createApp({ store: "memory:", payloadBytesMax });
-    await expectInvalid(undefined, open, "payloadBytesMax must be from 1 B to 1 MiB");
+    await expectInvalid(undefined, open, "payloadBytesMax must be from 1 B to 8 MiB");
   });
 
-  test.each([0, -1, 1.5, 1_048_577])("payloadBytesMax %o is refused", async (value) => {
+  test.each([0, -1, 1.5, 8_388_609])("payloadBytesMax %o is refused", async (value) => {
     const payloadBytesMax = unchecked(value);
-    const words = ["payloadBytesMax must be a whole number from 1 to 1048576"];
+    const words = ["payloadBytesMax must be a whole number from 1 to 8388608"];
     await expectInvalid(
       undefined,
       () => createApp({ store: "memory:", payloadBytesMax }),

@@ -160,7 +160,7 @@ describe("input at enqueue", () => {
     }
   });
 
-  test("input may have 256 KiB, unless the app says otherwise, and 1 MiB at most", async () => {
+  test("input may have 256 KiB, unless the app allows up to 8 MiB", async () => {
     for (const [payloadBytesMax, most] of [
       [undefined, DEFAULT_BYTES],
       [100, 100],
@@ -180,7 +180,7 @@ describe("input at enqueue", () => {
         expect(code).toBe("PAYLOAD_TOO_LARGE");
         expect(message).toMatch(/^The input(\[1\])? of (any|other\.kind) is /);
         expect(message).toContain(`is ${most + 1} bytes as JSON; at most ${most} are allowed`);
-        expect(message).toContain("payloadBytesMax (up to 1 MiB)");
+        expect(message).toContain("payloadBytesMax (up to 8 MiB)");
         expect(message.length).toBeLessThan(300);
       }
       const { id } = await task.delay(jsonOf(most));

@@ -19,6 +19,7 @@ import { StoreClosedError } from "../../src/store/store-errors.ts";
  */
 export class ReopeningStore implements Store {
   readonly url: string | undefined;
+  readonly limits: Store["limits"];
   readonly #open: () => Promise<Store>;
   readonly #callsPerOpening: number;
   #current: Promise<Store>;
@@ -27,6 +28,7 @@ export class ReopeningStore implements Store {
 
   private constructor(first: Store, open: () => Promise<Store>, callsPerOpening: number) {
     this.url = first.url;
+    this.limits = first.limits;
     this.#open = open;
     this.#callsPerOpening = callsPerOpening;
     this.#current = Promise.resolve(first);

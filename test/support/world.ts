@@ -1,5 +1,6 @@
 import { type App, type AppOptions, createApp } from "../../src/app/app.ts";
 import type { Random } from "../../src/base/values/random.ts";
+import { type AllLimits, ETCD_LIMITS } from "../../src/store/limits.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
@@ -40,11 +41,11 @@ function openStrictly(storage: MemoryStorage, refusals: Error[]): Store {
   return store;
 }
 
-/** Creates a {@link World}; what is left to chance follows from `seed`. */
-export function createWorld(seed = 1): World {
+/** Creates a {@link World}, by default with etcd's limits; chance follows from `seed`. */
+export function createWorld(seed = 1, limits: AllLimits = ETCD_LIMITS): World {
   const clock = createVirtualClock();
   const random = createSeededRandom(seed);
-  const storage = createMemoryStorage({ clock });
+  const storage = createMemoryStorage({ clock, limits });
   const apps: App[] = [];
   const refusals: Error[] = [];
   const until = async (holds: () => boolean | Promise<boolean>) => {

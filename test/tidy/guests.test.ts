@@ -70,6 +70,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "read/current-revision",
     "read/live-agents",
     "read/locate-task",
+    "read/outline",
     "read/read-statistics",
     "read/summary",
     "read/task-reader",

@@ -5,7 +5,7 @@ import { decodeJson, encodeJson } from "./json.ts";
 import { JSON_DEPTH_MAX, payloadOf } from "./payload.ts";
 
 const taken = (value: unknown, bytesMax = 262_144) =>
-  payloadOf(value, { what: "input", bytesMax, setting: "payloadBytesMax" });
+  payloadOf(value, { what: "input", bytesMax: { bytes: bytesMax, ceiling: 1_048_576 } });
 const notJson = (message: string) =>
   expect.objectContaining({ code: "NOT_JSON", message: expect.stringContaining(message) });
 const tooLarge = (message: RegExp) =>

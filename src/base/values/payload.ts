@@ -8,14 +8,31 @@
  *
  * A value that is far too large is refused as soon as that is known, before all of it was read.
  */
+
 import { types } from "node:util";
 import { EtaskError } from "../errors.ts";
+import { shownBytes } from "./byte-size.ts";
 import { ENVELOPE_FIELD } from "./envelope.ts";
 import { encodeJson } from "./json.ts";
 import { shown } from "./options.ts";
 
-/** No app may allow more than 1 MiB. */
-export const PAYLOAD_BYTES_MAX = 1_048_576;
+/** No app may allow more than 8 MiB. */
+export const PAYLOAD_BYTES_MAX = 8_388_608;
+
+/** The most for a signal, a callback, a chunk of a map, a call from SQL and a call of an agent. */
+export const MESSAGE_PAYLOAD_BYTES_MAX = 1_048_576;
+
+/** An app's `payloadBytesMax`, with the most that it could be raised to; or a fixed bound. */
+export type BytesMax = number | { readonly bytes: number; readonly ceiling: number };
+
+/** The number of bytes that are allowed. */
+export function allowedBytes(max: BytesMax): number {
+  return typeof max === "number" ? max : max.bytes;
+}
+
+function ceilingOf(max: BytesMax): number {
+  return typeof max === "number" ? max : max.ceiling;
+}
 
 /** Deepest nesting of a payload. */
 export const JSON_DEPTH_MAX = 100;
@@ -41,9 +58,9 @@ export interface PayloadRules {
   readonly at?: string;
   readonly of?: string | undefined;
   /** Size as JSON in UTF-8. */
-  readonly bytesMax: number;
-  /** The setting that raises the limit, for the message. */
-  readonly setting?: string;
+  readonly bytesMax: BytesMax;
+  /** Its kind, such as `signals`, if that has {@link MESSAGE_PAYLOAD_BYTES_MAX} as a bound. */
+  readonly bounded?: string | undefined;
 }
 
 /**
@@ -56,9 +73,9 @@ export function payloadOf(value: unknown, rules: PayloadRules): unknown {
   const copier = new Copier(rules);
   const copy = copier.copy(value);
   if (copy === undefined) throw copier.notJson("undefined", "use null");
-  if (copier.bytesAtMost > rules.bytesMax) {
+  if (copier.bytesAtMost > copier.bytesMax) {
     const { byteLength } = encodeJson(copy);
-    if (byteLength > rules.bytesMax) throw tooLarge(rules, String(byteLength));
+    if (byteLength > copier.bytesMax) throw tooLarge(rules, byteLength);
   }
   return copy;
 }
@@ -72,18 +89,28 @@ export function encodePayload(what: string, value: unknown): Buffer {
   return encodeJson(payloadOf(value, { what, bytesMax: Number.POSITIVE_INFINITY }));
 }
 
-function tooLarge(rules: PayloadRules, bytes: string): PayloadTooLargeError {
-  const { what, at = "", of, bytesMax, setting } = rules;
+function within({ bounded }: PayloadRules, bytes: number): number {
+  return bounded === undefined ? bytes : Math.min(bytes, MESSAGE_PAYLOAD_BYTES_MAX);
+}
+
+/** Names the setting only if raising it would admit this value. */
+function tooLarge(rules: PayloadRules, bytes: number, size = `${bytes}`): PayloadTooLargeError {
+  const { what, at = "", of, bytesMax, bounded } = rules;
+  const ceiling = within(rules, ceilingOf(bytesMax));
+  const isBound = bounded !== undefined && bytes > MESSAGE_PAYLOAD_BYTES_MAX;
+  const why = isBound ? `No setting allows more than 1 MiB for ${bounded}. ` : "";
   const whose = of === undefined ? "" : ` of ${of}`;
-  const or = setting === undefined ? "" : `, or raise ${setting}`;
+  const or = bytes > ceiling ? "" : `, or raise payloadBytesMax (up to ${shownBytes(ceiling)})`;
   return new PayloadTooLargeError(
-    `The ${what}${at}${whose} is ${bytes} bytes as JSON; at most ${bytesMax} are allowed. ` +
+    `The ${what}${at}${whose} is ${size} bytes as JSON; at most ` +
+      `${within(rules, allowedBytes(bytesMax))} are allowed. ${why}` +
       `Store it elsewhere and pass a reference${or}.`,
   );
 }
 
 /**
- * Up to this many times the limit, a payload is read completely so that the error can say its size.
+ * Up to this many times the limit, or up to its ceiling, a payload is read completely, so that the
+ * error can say its size and what would admit it.
  */
 const MEASURED_FACTOR = 4;
 /** A character takes 1 to 6 bytes (`\u0000`), a number up to 25. */
@@ -97,10 +124,14 @@ class Copier {
   /** Path of the current value. */
   readonly #members: (string | number)[] = [];
   #bytesAtLeast = 0;
+  readonly #measuredBytes: number;
+  readonly bytesMax: number;
   bytesAtMost = 0;
 
   constructor(rules: PayloadRules) {
     this.#rules = rules;
+    this.bytesMax = within(rules, allowedBytes(rules.bytesMax));
+    this.#measuredBytes = Math.max(MEASURED_FACTOR * this.bytesMax, ceilingOf(rules.bytesMax));
   }
 
   /** Returns `undefined` when the value is left out. */
@@ -209,8 +240,9 @@ class Copier {
   }
 
   #requireRoom(bytes: number): void {
-    const enough = MEASURED_FACTOR * this.#rules.bytesMax;
-    if (this.#bytesAtLeast + bytes > enough) throw tooLarge(this.#rules, `more than ${enough}`);
+    const enough = this.#measuredBytes;
+    if (this.#bytesAtLeast + bytes > enough)
+      throw tooLarge(this.#rules, enough + 1, `more than ${enough}`);
   }
 }
 

@@ -11,10 +11,10 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { PayloadTooLargeError } from "../../base/values/payload.ts";
+import { type BytesMax, PayloadTooLargeError } from "../../base/values/payload.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { commitWith } from "../../store/extras.ts";
-import { partBytes, VALUE_BYTES_MAX } from "../../store/limits.ts";
+import { type AllLimits, limitsOf, partBytes } from "../../store/limits.ts";
 import { keyAbsent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
@@ -69,7 +69,7 @@ type Deps = Pick<Runtime, "clock">;
 export function signalIn(
   request: EnqueueRequest,
   fresh: string,
-  bytesMax: number,
+  bytesMax: BytesMax,
 ): SentSignal | undefined {
   if (!request.signal) return undefined;
   requireStartable(request);
@@ -127,7 +127,7 @@ export async function signalOrStart(
       ],
       witness: sent,
     };
-    requireFits(id, part);
+    requireFits(id, part, limitsOf(store));
     const [result] = await commitWith(store, [part], ofEffect?.(id), task ? undefined : ofNew());
     if (result?.applied) return { id, revision: result.revision, created };
     if (task) await hold.lost(task.spec);
@@ -213,11 +213,15 @@ function startRecord(spec: SpecRecord, at: number): StartRecord {
   };
 }
 
-function requireFits(id: string, part: Part): void {
+/** Room in a commit for what is added to its part later. */
+const EXTRAS_BYTES = 110_720;
+
+function requireFits(id: string, part: Part, { commitBytesMax }: AllLimits): void {
   const bytes = partBytes(part);
-  if (bytes <= VALUE_BYTES_MAX) return;
+  const bytesMax = commitBytesMax - EXTRAS_BYTES;
+  if (bytes <= bytesMax) return;
   throw new PayloadTooLargeError(
-    `signalOrStart for task ${id} would write ${bytes} bytes; the limit is ${VALUE_BYTES_MAX}. A ` +
+    `signalOrStart for task ${id} would write ${bytes} bytes; the limit is ${bytesMax}. A ` +
       "start stores the signal, and the input twice. Pass a reference to large data instead.",
   );
 }

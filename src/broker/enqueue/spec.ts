@@ -1,6 +1,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { TEN_YEARS_MS } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import type { ResolvedClaim, ResolvedDebounce } from "../../task/define/claim.ts";
 import type { ResolvedDelayOptions } from "../../task/define/enqueue-options.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
@@ -41,7 +42,7 @@ export interface SpecFacts {
  */
 export function takenRequest(
   request: EnqueueRequest,
-  payloadBytesMax: number,
+  payloadBytesMax: BytesMax,
   at?: string,
 ): EnqueueRequest {
   requireRequest(request, at);

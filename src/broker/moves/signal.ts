@@ -16,6 +16,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import type { IdSource } from "../../base/time/ids.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import { deleteRange } from "../../store/delete-range.ts";
 import type { Extras } from "../../store/extras.ts";
 import { keyUnchanged, put, type Write } from "../../store/part.ts";
@@ -78,7 +79,7 @@ export function signalOf(
   signal: Signal | string,
   value: unknown,
   options: SendSignalOptions,
-  bytesMax: number,
+  bytesMax: BytesMax,
 ): SentSignal {
   const name = requireSignalName(typeof signal === "string" ? signal : Object(signal).name);
   if (isCallbackSignal(name)) {
@@ -97,7 +98,7 @@ export function signalOf(
   }
   return {
     name,
-    value: inputOf(value, bytesMax, `signal ${name}`),
+    value: inputOf(value, bytesMax, `signal ${name}`, "", "signals"),
     id,
     author: whoAndWhy(options),
   };

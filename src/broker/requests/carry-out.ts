@@ -8,6 +8,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import type { IdSource } from "../../base/time/ids.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import type { ExtrasFor } from "../../store/extras.ts";
 import { pagesOf } from "../../store/range.ts";
 import type { Entry, Revision } from "../../store/store.ts";
@@ -39,7 +40,7 @@ export interface RequestDeps extends Runtime {
   readonly stored: EncodedStore;
   /** Rejects if this process must leave all requests to the workers. */
   requireAble?(): Promise<void>;
-  readonly payloadBytesMax: number;
+  readonly payloadBytesMax: BytesMax;
   readonly nextSequence: IdSource;
   /** Whether this app's definition of a type has tags; `undefined` if it has no definition. */
   hasTags?(name: string): boolean | undefined;

@@ -1,7 +1,9 @@
 /** Leaves requests in a transaction of the caller. Uses only that transaction's connection. */
+
 import { fieldsIn } from "../../base/values/json.ts";
 import { type BoundedStore, givenUp } from "../../store/bounded-store.ts";
 import { REQUEST_PREFIX, type StoreInbox, unwritten } from "../../store/inbox.ts";
+import { LARGE_LIMITS, limitsOf } from "../../store/limits.ts";
 import type { Revision } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
@@ -41,7 +43,7 @@ export async function requestTasks(
     const { tx: _tx, signal: _signal, ...task } = request;
     const sent = signal && { signal: signal.name, value: signal.value, options: { id: signal.id } };
     const op = signal ? "signalOrStart" : "enqueue";
-    return requestDeposit({ op, id, at, name, tags, task, ...sent });
+    return requestDeposit({ op, id, at, name, tags, task, ...sent }, limitsOf(store));
   });
   const revision = await store
     .until(() => inbox.put(tx, deposits))
@@ -79,6 +81,8 @@ export async function requestChange(
   // Another tenant's open transaction may have requested the same id.
   const requested = inbox.pending(REQUEST_PREFIX + id, tx) ?? inbox.pending(REQUEST_PREFIX + id);
   const { name, tags } = task?.spec ?? fieldsIn(requested?.value);
-  const revision = await inbox.put(tx, [requestDeposit({ ...record, name, tags })]);
+  // Only PostgreSQL has an inbox.
+  const deposit = requestDeposit({ ...record, name, tags }, LARGE_LIMITS);
+  const revision = await inbox.put(tx, [deposit]);
   return { revision, state: task ? currentState(task.spec, task.state).state : "pending" };
 }

@@ -2,9 +2,9 @@
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { decodeAnswer, encodeJson, fieldsIn } from "../../base/values/json.ts";
-import { PayloadTooLargeError } from "../../base/values/payload.ts";
+import { type BytesMax, PayloadTooLargeError } from "../../base/values/payload.ts";
 import { type Deposit, type NewValue, REQUEST_PREFIX } from "../../store/inbox.ts";
-import { VALUE_BYTES_MAX } from "../../store/limits.ts";
+import type { AllLimits } from "../../store/limits.ts";
 import { requestOf } from "../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { requireId, requireTaskName } from "../../task/keys/names.ts";
@@ -39,12 +39,12 @@ export interface RequestRecord {
 }
 
 /** @throws PayloadTooLargeError (`PAYLOAD_TOO_LARGE`) if the store could not hold the request. */
-export function requestDeposit(record: RequestRecord): Deposit {
+export function requestDeposit(record: RequestRecord, { valueBytesMax }: AllLimits): Deposit {
   const value = encodeJson(record);
-  if (value.length > VALUE_BYTES_MAX) {
+  if (value.length > valueBytesMax) {
     throw new PayloadTooLargeError(
       `${record.op} for task ${record.id} would write ${value.length} bytes; the limit is ` +
-        `${VALUE_BYTES_MAX}. Pass a reference to large data instead.`,
+        `${valueBytesMax}. Pass a reference to large data instead.`,
     );
   }
   const key = REQUEST_PREFIX + (record.task ? record.id : "");
@@ -74,7 +74,7 @@ export function tagsOfRequest({ tags, options }: Partial<RequestRecord>): unknow
 }
 
 /** Reads a request. One from SQL is checked like a call by name, and throws the same errors. */
-export function readRequest(entry: NewValue, bytesMax: number): RequestRecord {
+export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord {
   const { hadProto, ...fields } = requestIn(entry.value);
   const record = fields as RequestRecord;
   const { op, sql, signal } = record;
@@ -101,7 +101,7 @@ export function readRequest(entry: NewValue, bytesMax: number): RequestRecord {
 }
 
 /** Throws the error of an ordinary call, which says where the field is. */
-function refuseProto({ value }: NewValue, bytesMax: number): never {
+function refuseProto({ value }: NewValue, bytesMax: BytesMax): never {
   const { name, signal, sql } = JSON.parse(new TextDecoder().decode(value));
   inputOf(sql?.input, bytesMax, name);
   inputOf(sql?.value, bytesMax, `signal ${signal}`);

@@ -9,6 +9,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import type { Part } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { actOnTask } from "../../task/changes/actions.ts";
@@ -74,7 +75,7 @@ interface Planned {
 /** See `app.tasks.resolve`. */
 export async function resolveTask(
   store: Store,
-  facts: BeginFacts & { readonly bytesMax: number },
+  facts: BeginFacts & { readonly bytesMax: BytesMax },
   id: string,
   options: ResolveOptions,
 ): Promise<ResolveReceipt> {

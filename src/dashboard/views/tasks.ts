@@ -21,7 +21,7 @@ import {
   type TaskOrder,
 } from "../../task/query/query.ts";
 import { type Found, isOpenWorkflow, searchTasks } from "../../task/query/search.ts";
-import { readTask } from "../../task/read/task-reader.ts";
+import { readOutline } from "../../task/read/outline.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { groupFailures } from "../failure-groups.ts";
 import { Forbidden } from "../refusal.ts";
@@ -39,7 +39,7 @@ async function stepsAwaited(
   const judge = createJudge(store, now, await viewWork(store, now));
   const awaitedBy = async ({ id, asleep, waitsFor }: TaskView, depth = 0): Promise<string[]> => {
     if (!asleep || waitsFor === undefined || depth === BELOW_MAX) return [];
-    const step = await readTask(store, `${id}/${waitsFor}`);
+    const step = await readOutline(store, `${id}/${waitsFor}`);
     if (!step) return [waitsFor];
     const view = viewOf(step);
     const held = view.state === "pending" ? (await judge(step))?.waitFor : undefined;
@@ -122,7 +122,7 @@ async function sameTasks(
 ): Promise<TaskView[]> {
   const known = new Map(listed.map((task) => [task.id, task]));
   const found = await inLanes(ids, async (id) => {
-    const stored = known.has(id) ? undefined : await readTask(store, id);
+    const stored = known.has(id) ? undefined : await readOutline(store, id);
     return known.get(id) ?? (stored ? viewOf(stored) : []);
   });
   return found.flat();
@@ -196,7 +196,10 @@ async function inGroup(
     .filter(({ place }) => cursor === undefined || place < cursor)
     .toSorted((a, b) => (a.place < b.place ? 1 : -1));
   const page = places.slice(0, limit);
-  const read = await inLanes(page, (each) => matchOf({ store: deps.store, fits }, each));
+  const read = await inLanes(page, async ({ id }) => {
+    const task = await readOutline(deps.store, id);
+    return task && matchOf({ store: deps.store, fits }, { id, task });
+  });
   const tasks = read.filter((task) => task !== undefined);
   const next = places.length > limit ? page.at(-1)?.place : undefined;
   return { items: tasks, cursor: next, ...(!complete && { partial: true }) };

@@ -2,6 +2,7 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { readTls, type TlsFiles, type TlsOptions } from "../../base/security/tls-files.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../../base/values/options.ts";
+import { MESSAGE_PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.ts";
 import {
   type BaseTask,
   defineTask,
@@ -158,6 +159,11 @@ async function runAt<Input>(
   const needs = { method: route.method, tls: !!route.tls, whileDrained: calls?.whileDrained };
   const choice = typeof asked === "string" ? asked : { labels: asked.labels, ...needs };
   const bytes = encodeValue(input);
+  // A task that was enqueued by name has not been checked for this.
+  if (bytes.byteLength > MESSAGE_PAYLOAD_BYTES_MAX) {
+    const bytesMax = MESSAGE_PAYLOAD_BYTES_MAX;
+    payloadOf(input, { what: "input", of: route.method, bytesMax, bounded: "agents" });
+  }
   const repeat = (await calls?.count(callDigest(route.method, bytes))) ?? 0;
   const directory = AgentDirectory.of(context.store);
   const done = directory.use();

@@ -12,7 +12,7 @@ import { untilOver } from "../../base/async/within.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
-import { PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.ts";
+import { MESSAGE_PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.ts";
 import { requireLogText } from "../../task/attempts/log.ts";
 import { clampPercent, detailOf } from "../../task/define/task-kind.ts";
 import { FinalError, type TaskFailure } from "../../task/failure.ts";
@@ -173,7 +173,7 @@ export class ServedCall {
     // An ended call only has to recognize its input, which may be large.
     if (this.isKept) this.#request = { ...this.#request, input: digestOf(this.#request.input) };
     // Beside a result of the largest size, the lines would not fit into a commit.
-    const fits = this.#outbox.bytes <= PAYLOAD_BYTES_MAX;
+    const fits = this.#outbox.bytes <= MESSAGE_PAYLOAD_BYTES_MAX;
     return end && { ...end, log: this.#log.from(fits ? 0 : this.#log.count) };
   }
 
@@ -302,4 +302,4 @@ function digestOf(input: Buffer): Buffer {
   return createHash("sha256").update(input).digest();
 }
 
-const RESULT_RULES = { what: "result", bytesMax: PAYLOAD_BYTES_MAX };
+const RESULT_RULES = { what: "result", bytesMax: MESSAGE_PAYLOAD_BYTES_MAX, bounded: "agents" };

@@ -5,7 +5,7 @@ import { prefixRange } from "../range.ts";
 import type { StoreCases } from "./harness.ts";
 import { commitPart, contents, numbered, putValue, refused, write, writes } from "./support.ts";
 
-const { COMMIT_BYTES_MAX, COMMIT_PARTS_MAX, KEY_BYTES_MAX, PART_OPS_MAX, VALUE_BYTES_MAX } = limits;
+const { COMMIT_PARTS_MAX, KEY_BYTES_MAX, PAGE_BYTES, PART_OPS_MAX, limitsOf } = limits;
 
 /** A part that brings a commit to exactly `bytes` bytes, with at most two values. */
 function partOf(prefix: string, bytes: number): Part {
@@ -29,7 +29,7 @@ function largest(holds: boolean): Part[] {
   });
 }
 
-/** The sizes in `store/limits.ts`: what is allowed works, anything larger is refused. */
+/** The store's own limits and the common ones: what is allowed works, and more is refused. */
 export const limitCases: StoreCases = {
   "limits: the longest key can be written, read, listed and deleted": async (harness) => {
     const { store } = harness;
@@ -64,18 +64,30 @@ export const limitCases: StoreCases = {
     }
   },
   "limits: the largest value is stored completely": async ({ store }) => {
-    const value = Uint8Array.from({ length: VALUE_BYTES_MAX }, (_, index) => index % 251);
+    const pattern = Uint8Array.from({ length: 251 }, (_, index) => index);
+    const value = Buffer.alloc(limitsOf(store).valueBytesMax, pattern);
     await write(store, putBytes("a", value));
     assert.ok(Buffer.from(value).equals((await store.get("a"))?.value ?? new Uint8Array()));
     const { entries } = await store.range(prefixRange("a"));
     assert.ok(Buffer.from(value).equals(entries[0]?.value ?? new Uint8Array()));
   },
   "limits: a value that is too large is refused": async ({ store }) => {
-    await refused(store, writes(putBytes("a", new Uint8Array(VALUE_BYTES_MAX + 1))));
+    await refused(store, writes(putBytes("a", new Uint8Array(limitsOf(store).valueBytesMax + 1))));
+  },
+  "limits: a page of large values ends at 16 MiB, and no sooner": async ({ store }) => {
+    const { valueBytesMax } = limitsOf(store);
+    if (valueBytesMax <= limits.VALUE_BYTES_MAX) return;
+    const value = new Uint8Array(Math.min(valueBytesMax, PAGE_BYTES / 2 + 1));
+    const keys = numbered("k", Math.ceil(PAGE_BYTES / value.length));
+    for (const key of keys) await write(store, putBytes(key, value));
+    await write(store, putValue("l", "1"));
+    const page = await store.range({ start: "k", end: "m" }, { count: true });
+    const found = [page.entries.map(({ key }) => key), page.more, page.count];
+    assert.deepEqual(found, [keys, true, keys.length + 1]);
   },
   "limits: a commit of most bytes is applied, one byte more is refused": async (harness) => {
     const { store } = harness;
-    const bytesMax = COMMIT_BYTES_MAX - 4 * harness.namespaceBytes;
+    const bytesMax = limitsOf(store).commitBytesMax - 4 * harness.namespaceBytes;
     await refused(store, partOf("a", 1_000), partOf("b", bytesMax - 999));
     const results = await store.commit([partOf("a", 1_000), partOf("b", bytesMax - 1_000)]);
     assert.ok(results.every(({ applied }) => applied));

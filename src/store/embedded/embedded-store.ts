@@ -3,7 +3,13 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Clock, isSystemClock, systemClock } from "../../base/time/clock.ts";
 import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
 import { type Random, systemRandom } from "../../base/values/random.ts";
-import { checkCommit, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from "../limits.ts";
+import {
+  type AllLimits,
+  checkCommit,
+  LARGE_LIMITS,
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+} from "../limits.ts";
 import type { Part } from "../part.ts";
 import type { KeyRange } from "../range.ts";
 import type {
@@ -100,6 +106,7 @@ interface StoreParts {
  */
 export class EmbeddedStore implements Store {
   readonly url: string;
+  readonly limits: AllLimits = LARGE_LIMITS;
   readonly #tables: Tables;
   readonly #tail: Tail;
   readonly #writer: StoreWriter;
@@ -156,7 +163,7 @@ export class EmbeddedStore implements Store {
 
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     this.#requireOpen();
-    checkCommit(parts);
+    checkCommit(parts, this.limits);
     const packed = packParts(parts);
     return resultsOf(await this.#writer.request<"commit">({ op: "commit", packed }), parts.length);
   }

@@ -1,5 +1,5 @@
 import { requireInteger } from "../../base/values/options.ts";
-import { KEY_BYTES_MAX, RANGE_LIMIT_MAX } from "../limits.ts";
+import { KEY_BYTES_MAX, PAGE_BYTES, RANGE_LIMIT_MAX } from "../limits.ts";
 import { type KeyRange, keyRange } from "../range.ts";
 import type { Entry, RangeOptions, RangePage, Revision } from "../store.ts";
 import { HistoryLostError, StoreUnavailableError } from "../store-errors.ts";
@@ -93,12 +93,15 @@ function readPage(
 ): Pick<RangePage, "entries" | "more" | "count"> {
   const entries: Entry[] = [];
   let more = false;
+  let bytes = 0;
   for (const [key, record] of undone
     ? pastRecords(tables, range, undone)
     : newestRecords(tables, range)) {
-    more = entries.length === limit;
+    more = entries.length === limit || bytes >= PAGE_BYTES;
     if (more) break;
-    entries.push(decodeEntry(key, record));
+    const entry = decodeEntry(key, record);
+    entries.push(entry);
+    bytes += entry.value.byteLength;
   }
   if (!count) return { entries, more };
   return { entries, more, count: countKeys(tables, range) - grownSince(range, undone) };

@@ -1,6 +1,13 @@
 import { requireInteger } from "../../base/values/options.ts";
 import type { Random } from "../../base/values/random.ts";
-import { checkCommit, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, RANGE_LIMIT_MAX } from "../limits.ts";
+import {
+  type AllLimits,
+  checkCommit,
+  ETCD_LIMITS,
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+  RANGE_LIMIT_MAX,
+} from "../limits.ts";
 import type { Part } from "../part.ts";
 import type { KeyRange } from "../range.ts";
 import type {
@@ -51,6 +58,7 @@ const LIMIT_DIVISOR = 64;
  * not repeated: it fails with `applied: "unknown"`.
  */
 export class EtcdStore implements Store, StoreUpkeep {
+  readonly limits: AllLimits = ETCD_LIMITS;
   readonly url: string | undefined;
   readonly #random: Random;
   readonly #pool: EndpointPool;
@@ -133,7 +141,7 @@ export class EtcdStore implements Store, StoreUpkeep {
 
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     this.#requireOpen();
-    checkCommit(parts);
+    checkCommit(parts, this.limits);
     return this.#committer.commit(parts);
   }
 

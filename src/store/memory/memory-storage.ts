@@ -2,7 +2,17 @@ import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred } from "../../base/async/deferred.ts";
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
-import { checkCommit, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, RANGE_LIMIT_MAX } from "../limits.ts";
+import {
+  type AllLimits,
+  checkCommit,
+  ETCD_LIMITS,
+  LARGE_LIMITS,
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+  limitsOf,
+  PAGE_BYTES,
+  RANGE_LIMIT_MAX,
+} from "../limits.ts";
 import { guardHolds, type Part, type Write } from "../part.ts";
 import type { KeyRange } from "../range.ts";
 import { inRange } from "../range.ts";
@@ -15,6 +25,7 @@ import type {
   RangePage,
   Revision,
   Store,
+  StoreLimits,
   WatchBatch,
   WatchOptions,
 } from "../store.ts";
@@ -29,6 +40,8 @@ export type ChangeListener = (batch: WatchBatch) => void;
 export interface MemoryStorageOptions {
   /** Decides when leases expire. Default: the real clock. */
   readonly clock?: Clock;
+  /** Default: those of PostgreSQL. `{}` gives those of etcd. */
+  readonly limits?: StoreLimits;
 }
 
 /**
@@ -38,11 +51,13 @@ export interface MemoryStorageOptions {
  * the same way. The data live in this thread only and end with it.
  */
 export class MemoryStorage {
+  readonly limits: AllLimits;
   readonly #history = new MemoryHistory();
   readonly #leases: LeaseBook;
   readonly #listeners = new Set<ChangeListener>();
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, limits: StoreLimits = LARGE_LIMITS) {
+    this.limits = limitsOf({ limits });
     this.#leases = new LeaseBook(clock, (keys) => {
       this.#write(keys.map((key) => ({ op: "delete", key })));
     });
@@ -82,17 +97,19 @@ export class MemoryStorage {
     const revision = requireInteger("revision", asked, 1, Number.MAX_SAFE_INTEGER);
     const entries: Entry[] = [];
     let count = 0;
+    let bytes = 0;
     for (const entry of this.#history.entries(range, revision)) {
       count += 1;
-      if (count <= limit) entries.push(entry);
+      if (count <= limit && bytes < PAGE_BYTES) entries.push(entry);
       else if (options.count !== true) break;
+      bytes += entry.value.byteLength;
     }
-    const page = { entries, revision, more: count > limit };
+    const page = { entries, revision, more: count > entries.length };
     return options.count === true ? { ...page, count } : page;
   }
 
   commit(parts: readonly Part[]): PartResult[] {
-    checkCommit(parts);
+    checkCommit(parts, this.limits);
     const judged = this.#history.revision;
     const held = parts.map((part) =>
       part.guards.every((guard) => guardHolds(guard, this.#history.get(guard.key))),
@@ -150,8 +167,14 @@ export class MemoryStorage {
 
 /** Creates an empty {@link MemoryStorage}. */
 export function createMemoryStorage(options: MemoryStorageOptions = {}): MemoryStorage {
-  requireKnownKeys("createMemoryStorage", options, ["clock"]);
-  return new MemoryStorage(options.clock ?? systemClock);
+  requireKnownKeys("createMemoryStorage", options, ["clock", "limits"]);
+  const { limits = LARGE_LIMITS } = options;
+  requireKnownKeys("limits", limits, Object.keys(LARGE_LIMITS));
+  for (const [name, most] of Object.entries(limitsOf({ limits }))) {
+    const known = name as keyof AllLimits;
+    requireInteger(`limits.${name}`, most, ETCD_LIMITS[known], LARGE_LIMITS[known]);
+  }
+  return new MemoryStorage(options.clock ?? systemClock, limits);
 }
 
 /** Opens a store on a new, empty storage. */
@@ -162,11 +185,13 @@ export function openMemoryStore(options: MemoryStorageOptions = {}): Store {
 /** A client of a {@link MemoryStorage}, which wraps its synchronous operations in promises. */
 export class MemoryStore implements Store {
   readonly url: undefined;
+  readonly limits: AllLimits;
   readonly #storage: MemoryStorage;
   readonly #waiting = new Set<() => void>();
   #closed = false;
 
   constructor(storage: MemoryStorage) {
+    this.limits = storage.limits;
     this.#storage = storage;
   }
 

@@ -2,7 +2,14 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import { systemRandom } from "../../base/values/random.ts";
-import { checkCommit, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, RANGE_LIMIT_MAX } from "../limits.ts";
+import {
+  type AllLimits,
+  checkCommit,
+  LARGE_LIMITS,
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+  RANGE_LIMIT_MAX,
+} from "../limits.ts";
 import type { Part } from "../part.ts";
 import { type KeyRange, keyRange } from "../range.ts";
 import type {
@@ -82,6 +89,7 @@ export async function openPostgresStore(
 /** A store on PostgreSQL. A commit whose answer is lost fails with `applied: "unknown"`. */
 export class PostgresStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
+  readonly limits: AllLimits = LARGE_LIMITS;
   readonly inbox: TickingInbox;
   readonly #database: Database;
   readonly #schema: string;
@@ -130,7 +138,7 @@ export class PostgresStore implements Store, StoreUpkeep {
 
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const database = this.#use();
-    checkCommit(parts);
+    checkCommit(parts, this.limits);
     const row = await database.call(commitCall(parts, database.s));
     if (showsRequests(row)) database.hasHadRequests = true;
     const [judged, revision] = row;

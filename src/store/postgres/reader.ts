@@ -1,7 +1,8 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { type KeyRange, prefixRange } from "../range.ts";
-import type { RangePage, Revision } from "../store.ts";
+import { PAGE_BYTES } from "../limits.ts";
+import { afterKey, type KeyRange, prefixRange, sizeOf } from "../range.ts";
+import type { Entry, RangePage, Revision } from "../store.ts";
 import type { Row } from "./connection.ts";
 import type { Database } from "./database.ts";
 import { showsUseSql } from "./sql/waiting-requests.ts";
@@ -41,8 +42,28 @@ export class PageSource {
     this.#clock = clock;
   }
 
-  /** Reads a page. Deposits for its range are taken in first, so it shows them. */
+  /** Reads a page. The server ends one at 8 MiB, which may be within a task, so it is continued. */
   async read(wanted: Wanted): Promise<RangePage> {
+    let page = await this.#readOnce(wanted);
+    while (page.more && page.entries.length < wanted.limit && sizeOf(page.entries) < PAGE_BYTES) {
+      const { entries, revision } = page;
+      const range = { ...wanted.range, start: afterKey((entries.at(-1) as Entry).key) };
+      const limit = wanted.limit - entries.length;
+      const rest = await this.#readOnce({ range, limit, revision, count: false });
+      const all = [...entries];
+      let bytes = sizeOf(all);
+      for (const entry of rest.entries) {
+        if (bytes < PAGE_BYTES) all.push(entry);
+        bytes += entry.value.byteLength;
+      }
+      const more = rest.more || all.length < entries.length + rest.entries.length;
+      page = { ...page, entries: all, more };
+    }
+    return page;
+  }
+
+  /** Deposits for the range are taken in first, so the page shows them. */
+  async #readOnce(wanted: Wanted): Promise<RangePage> {
     let row = await this.#ask(wanted);
     if (isDeposited(row)) {
       // Shared, because all handles of a transaction ask at once.

@@ -27,9 +27,6 @@ export class DecodeFailedError extends EtaskError {
 /** Older releases would pass an envelope to a handler. */
 export const CODEC_LAYOUT: LayoutNeed = { feature: "the option codec", layout: 2 };
 
-/** Base64 adds a third, and the commit of a result may also hold a whole log and a report. */
-const PAYLOAD_KIB_MAX = 700;
-
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a codec, or absent. */
 export function requireCodec(given: unknown): Codec | undefined {
   if (given === undefined) return undefined;
@@ -41,15 +38,6 @@ export function requireCodec(given: unknown): Codec | undefined {
   throw new InvalidOptionsError(
     `codec must have the functions encode and decode; got ${got}. For encryption, pass ` +
       'encrypt({ keys }) from "etask/codec".',
-  );
-}
-
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if such a payload may not fit once encoded. */
-export function requireRoomToEncode(payloadBytesMax: number): void {
-  if (payloadBytesMax <= PAYLOAD_KIB_MAX * 1_024) return;
-  throw new InvalidOptionsError(
-    `payloadBytesMax must be at most ${PAYLOAD_KIB_MAX} KiB with a codec, so that an encoded ` +
-      `value fits the store; got ${payloadBytesMax} bytes. Set it to "${PAYLOAD_KIB_MAX}KiB".`,
   );
 }
 

@@ -1,5 +1,6 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import { tagsOfDefinition, withTags } from "../tags.ts";
 import { resolveClaim } from "./claim.ts";
@@ -31,7 +32,7 @@ export interface RequestedTask extends TaskOptions {
 export function requestOf(
   known: RequestedTask | string,
   given: unknown,
-  bytesMax: number,
+  bytesMax: BytesMax,
   delay: DelayOptions = {},
   at = "",
 ): EnqueueRequest | Promise<EnqueueRequest> {
@@ -59,6 +60,7 @@ export function requestOf(
     const agent = task.agentOf?.(checked as never);
     return agent === undefined ? request : { ...request, agent };
   };
+  if (task.agentOf) inputOf(given, bytesMax, name, at, "agents");
   if (!task.input) return requested(given, given);
   const what = `input${at} of ${name}`;
   const input = inputOf(given, bytesMax, name, at);

@@ -1,4 +1,5 @@
 import { EtaskError, messageOf } from "../../base/errors.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import type { ParentRecord } from "../records/records.ts";
 import type { ResolvedClaim } from "./claim.ts";
 import type { ResolvedDelayOptions } from "./enqueue-options.ts";
@@ -44,7 +45,7 @@ export interface Enqueuer {
   /** Identifies the app's store. */
   readonly place?: unknown;
   /** Largest input, in bytes of JSON. */
-  readonly payloadBytesMax: number;
+  readonly payloadBytesMax: BytesMax;
   /** Enqueues one task. */
   enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<TaskHandle>;
   /** Enqueues any number of tasks, in order. @throws EnqueuePartialError */

@@ -1,3 +1,4 @@
+import type { BytesMax } from "../../base/values/payload.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import type { LimitRecord } from "../records/limit-record.ts";
 import { type Tagged, tagsFollowInput, tagsOfDefinition } from "../tags.ts";
@@ -29,12 +30,13 @@ export interface TakenInput {
 export function takeInput(
   task: RegisteredTask,
   given: unknown,
-  bytesMax: number,
+  bytesMax: BytesMax,
   at = "",
 ): TakenInput | (() => Promise<TakenInput>) {
   const { name, input: schema, limit } = task;
+  const bounded = task.agentOf && "agents";
   const taken = (value: unknown, checked: unknown): TakenInput => {
-    const input = inputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at);
+    const input = inputOf(task.wrap ? task.wrap(value) : value, bytesMax, name, at, bounded);
     const agent = task.agentOf?.(checked as never);
     const own = tagsFollowInput(task.tags)
       ? { input, tagged: tagsOfDefinition(task, checked) }
@@ -45,7 +47,7 @@ export function takeInput(
     return { ...routed, ...(limits && { limits }) };
   };
   if (!schema) return taken(given, given);
-  const copy = inputOf(given, bytesMax, name, at);
+  const copy = inputOf(given, bytesMax, name, at, bounded);
   return async () => taken(copy, await parseWith(schema, `input${at} of ${name}`, copy));
 }
 
@@ -53,11 +55,11 @@ export function takeInput(
 export function takeChunk(
   task: RegisteredTask,
   given: readonly unknown[],
-  bytesMax: number,
+  bytesMax: BytesMax,
   at = "",
 ): TakenInput {
   const inputs = task.wrap ? given.map((one) => task.wrap?.(one)) : given;
-  const input = inputOf(inputs, bytesMax, task.name, at);
+  const input = inputOf(inputs, bytesMax, task.name, at, "chunks");
   if (!inputs.includes(undefined)) return { input };
   return { input, absent: [...inputs.keys()].filter((index) => inputs[index] === undefined) };
 }

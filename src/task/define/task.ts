@@ -177,7 +177,8 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     const { signalId: id, ...delay } = options;
     const enqueuer = enqueuerOf(this);
     const bytesMax = enqueuer.payloadBytesMax;
-    const sent = { signal, id, value: inputOf(value, bytesMax, `the signal for ${this.name}`) };
+    const copy = inputOf(value, bytesMax, `the signal for ${this.name}`, "", "signals");
+    const sent = { signal, id, value: copy };
     const coming = requestOf(this, input, bytesMax, delay);
     const request = coming instanceof Promise ? await coming : coming;
     return this.#equipped(await enqueuer.enqueue({ ...request, signal: sent }, wait));

@@ -17,7 +17,14 @@ import { listHeld, listRunning } from "../read/running-view.ts";
 import { readOr, readTask, type StoredTask } from "../read/task-reader.ts";
 import { decodeDue, decodeReady } from "../records/decode.ts";
 import { isFinal } from "../records/state.ts";
-import { type IndexPart, inTimeOrder, type Listed, type Listing, placeIn } from "./listing.ts";
+import {
+  type IndexPart,
+  inTimeOrder,
+  type Listed,
+  type Listing,
+  placeIn,
+  unlessLarge,
+} from "./listing.ts";
 
 const HELD = PREFIX.held;
 const DUE = dueRange(INSTANT_MS_MAX);
@@ -83,7 +90,7 @@ async function* readWanted(
     const unseen = listed.filter(({ id }) => !seen.has(id) && seen.add(id));
     const read = await inLanes(unseen, async (each) => {
       const task = await readTask(store, each.id);
-      return task && isWanted(task) ? [{ ...each, task }] : [];
+      return task && isWanted(task) ? [{ ...each, ...unlessLarge(task) }] : [];
     });
     const wanted = read.flat();
     onSkipped?.(keys - wanted.length);

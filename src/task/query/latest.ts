@@ -35,9 +35,11 @@ import {
   byTime,
   type IndexPart,
   inTimeOrder,
+  type Listed,
   type Listing,
   placeIn,
   type TimePlace,
+  unlessLarge,
 } from "./listing.ts";
 import { replayCreated } from "./replay-created.ts";
 
@@ -56,9 +58,7 @@ const AHEAD_MS_MAX = 60_000;
 const RARE_MAX = 2_000;
 
 /** A task with its position. */
-interface Placed extends TimePlace {
-  readonly task: StoredTask;
-}
+type Placed = TimePlace & Pick<Listed, "task">;
 
 /** A run of ids with a time, which was skipped. */
 interface Run {
@@ -91,9 +91,11 @@ export async function* latestFirst(given: Listing): AsyncGenerator<IndexPart, vo
   if (!rare || rare.ids.length > RARE_MAX) {
     return yield* backThroughTime(listing, await survey(listing));
   }
-  const tasks = await inLanes(rare.ids, (id) => readTask(store, id));
-  const placed = tasks.flatMap((task) => (task && placeOf(listing, task)) ?? []);
-  const listed = inTimeOrder(placed, undefined, -1);
+  const placed = await inLanes(rare.ids, async (id) => {
+    const task = await readTask(store, id);
+    return (task && placeOf(listing, task)) ?? [];
+  });
+  const listed = inTimeOrder(placed.flat(), undefined, -1);
   yield { listed, cursor: undefined, revision: rare.revision, keys: 0 };
 }
 
@@ -227,7 +229,7 @@ function placeOf({ fits, after }: Search, task: StoredTask, sinceMs = 0): Placed
   if (!fits(task, viewOf(task))) return undefined;
   const { id, createdAt } = task.spec;
   const ms = Math.max(sinceMs, timeInId(id, createdAt)?.ms ?? createdAt);
-  return byTime({ ms, id }, after) < 0 ? { ms, id, task } : undefined;
+  return byTime({ ms, id }, after) < 0 ? { ms, id, ...unlessLarge(task) } : undefined;
 }
 
 /** The time in the last id that was read. */

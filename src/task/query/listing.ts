@@ -4,6 +4,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
+import { isLarge } from "../read/outline.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import type { Selection } from "./filter.ts";
 
@@ -27,6 +28,11 @@ export interface Listed {
   /** A task with this id that was created after this revision is another one. */
   readonly existedAt?: Revision;
   readonly task?: StoredTask;
+}
+
+/** The task for {@link Listed}. A large one is left out, and read again when its turn comes. */
+export function unlessLarge(task: StoredTask): Pick<Listed, "task"> {
+  return isLarge(task) ? {} : { task };
 }
 
 /** The tasks in one part of an index, in order. */

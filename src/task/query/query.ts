@@ -1,7 +1,7 @@
 /**
  * The one query of tasks. An index names tasks in some order, a filter picks from them, and a page
- * ends when it is full or has cost enough. So a page with few matches may be short or even empty,
- * although its cursor says that there is more.
+ * ends when it is full, is large or has cost enough. So a page may be short or even empty, although
+ * its cursor says that there is more.
  */
 
 import { inLanes } from "../../base/async/lanes.ts";
@@ -12,6 +12,7 @@ import { afterKey, prefixEnd } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import { idOfTagEntry } from "../indexes/tag-index.ts";
 import { isTagPlace, tagPrefix } from "../keys/tag-keys.ts";
+import { LISTED_BYTES_MAX, roughBytes } from "../read/outline.ts";
 import type { Page } from "../read/page.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
 import { isBeingRemoved, readTask } from "../read/task-reader.ts";
@@ -95,17 +96,20 @@ export async function queryIndex<Item>(
   const items: Item[] = [];
   let revision: Revision | undefined;
   let spent = 0;
+  let bytes = 0;
   for await (const { listed, ...part } of indexOf(query)(query)) {
     revision ??= part.revision;
     spent += part.keys;
     let next = 0;
-    const hasRoom = () => items.length < query.limit;
+    const hasRoom = () => items.length < query.limit && bytes < LISTED_BYTES_MAX;
     const isAffordable = () => next === 0 || spent < KEYS_READ_MAX || listed[next]?.task;
     while (next < listed.length && hasRoom() && isAffordable()) {
       const some = listed.slice(next, next + Math.max(CHECKED_MIN, query.limit - items.length));
-      for (const [index, item] of (await inLanes(some, async (each) => pick(each))).entries()) {
+      const picked = await pickUpTo(LISTED_BYTES_MAX - bytes, some, pick);
+      for (const [index, { item, size }] of picked.entries()) {
         if (!hasRoom()) break;
         if (item !== undefined) items.push(item);
+        bytes += size;
         if (!some[index]?.task) spent += cost;
         next += 1;
       }
@@ -118,6 +122,23 @@ export async function queryIndex<Item>(
     if (spent >= KEYS_READ_MAX) return { items, cursor: part.cursor, revision };
   }
   throw new Error(`The index ${query.order} ended before its last part.`);
+}
+
+/** Picks from the first of the tasks, and begins no more of them once it has that many bytes. */
+async function pickUpTo<Item>(
+  bytesMax: number,
+  listed: readonly Listed[],
+  pick: (listed: Listed) => Promise<Item | undefined> | Item | undefined,
+): Promise<{ readonly item: Item | undefined; readonly size: number }[]> {
+  let bytes = 0;
+  const picked = await inLanes(listed, async (each) => {
+    if (bytes >= bytesMax) return [];
+    const item = await pick(each);
+    const size = roughBytes(item);
+    bytes += size;
+    return { item, size };
+  });
+  return picked.flat();
 }
 
 /** A cursor is a place in the tag's index. */

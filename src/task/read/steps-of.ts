@@ -1,5 +1,6 @@
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
+import { sizeOf } from "../../store/range.ts";
 import { readingSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { TASK_KEYS_MAX, tasksRange } from "../keys/keyspace.ts";
@@ -49,11 +50,6 @@ export async function* tasksBelow(
     yield* amongThese(read, parents);
     rest = read.rest;
   }
-}
-
-/** The total size of the entries' values, in bytes. */
-export function sizeOf(entries: readonly Entry[]): number {
-  return entries.reduce((sum, { value }) => sum + value.byteLength, 0);
 }
 
 /**

@@ -15,6 +15,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../task/define/outcome.ts";
@@ -58,7 +59,7 @@ interface IsolationDeps {
   readonly sizeMax: number;
   /** Whether the worker is that of a test app. */
   readonly inTest: boolean;
-  readonly resultBytesMax: number;
+  readonly resultBytesMax: BytesMax;
 }
 
 interface Isolated {

@@ -9,6 +9,7 @@
  */
 
 import type { MessagePort } from "node:worker_threads";
+import type { BytesMax } from "../../base/values/payload.ts";
 import type { RealCost } from "../../task/define/limit-options.ts";
 import type { AbortReason, FailureHints, TaskFailure } from "../../task/failure.ts";
 import type { KeySource } from "../../task/steps/idempotency-key.ts";
@@ -30,7 +31,7 @@ export interface TaskPlace {
 
 /** The data of one attempt. */
 export interface RunCall extends TaskPlace, KeySource {
-  readonly resultBytesMax: number;
+  readonly resultBytesMax: BytesMax;
   readonly queue: string;
   readonly priority: number;
   readonly headers: Readonly<Record<string, string>>;

@@ -29,6 +29,7 @@ import { isEtaskError, RecordMalformedError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { copyJson } from "../../base/values/json.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import { isBudget } from "../../broker/limits/budget-book.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
@@ -98,7 +99,7 @@ interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal
   /** The app's middleware, called around every attempt. */
   readonly middleware: readonly Middleware[];
   readonly leaseTtlMs: number;
-  readonly resultBytesMax: number;
+  readonly resultBytesMax: BytesMax;
   readonly streamBytesMax: number | undefined;
   readonly slots: Slots;
   readonly permits: Pick<PermitView, "late" | "back">;

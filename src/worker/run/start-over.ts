@@ -1,4 +1,5 @@
 import { nextTurn } from "../../base/time/clock.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Ended, EndingCommit } from "../../broker/moves/finish.ts";
 import { endAttempt } from "../../broker/moves/finish.ts";
@@ -25,7 +26,7 @@ export async function startOver(
   task: RegisteredTask,
   run: AttemptRun,
   { input }: Again,
-  { store, runtime, resultBytesMax }: AttemptRunDeps & { readonly resultBytesMax: number },
+  { store, runtime, resultBytesMax }: AttemptRunDeps & { readonly resultBytesMax: BytesMax },
 ): Promise<Outcome> {
   const taken = takeInput(task, input, resultBytesMax);
   const again = typeof taken === "function" ? await taken() : taken;

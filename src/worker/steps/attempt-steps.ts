@@ -1,6 +1,7 @@
 /** The steps of one attempt: connects the engine to the worker that runs it. */
 
 import { onAbort } from "../../base/async/aborted.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
@@ -21,7 +22,7 @@ export class AttemptSteps implements StepsHost {
   readonly runtime: StepsHost["runtime"];
   readonly giveUp: AbortSignal;
   readonly middleware: StepsHost["middleware"];
-  readonly resultBytesMax: number;
+  readonly resultBytesMax: BytesMax;
   readonly nextSequence: StepsHost["nextSequence"];
   readonly run: StepsRun;
   readonly options: StepsOptions;

@@ -166,7 +166,7 @@ test("delayMany: too large an input names the limit of this app, also with a sch
   const task = defineTask({ name: "say", input: z.string(), run: (text) => text });
   await using _app = await createApp({ store: "memory:", tasks: [task] });
   await expect(task.delay("x".repeat(2_000_000))).rejects.toThrow(
-    /at most 262144 are allowed\. .*payloadBytesMax/,
+    /at most 262144 are allowed\. .*payloadBytesMax \(up to 8 MiB\)/,
   );
 });
 

@@ -3,6 +3,7 @@
 import type { Runtime } from "../../../base/async/loop.ts";
 import type { Wakeup } from "../../../base/async/wakeup.ts";
 import type { IdSource } from "../../../base/time/ids.ts";
+import type { BytesMax } from "../../../base/values/payload.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { Part } from "../../../store/part.ts";
@@ -22,7 +23,7 @@ export interface StepsDeps {
   /** Aborts when nothing should be retried any longer. */
   readonly giveUp: AbortSignal;
   readonly middleware: readonly Middleware[];
-  readonly resultBytesMax: number;
+  readonly resultBytesMax: BytesMax;
 }
 
 /** A task that is to be created. */

@@ -105,7 +105,8 @@ export class CallbackWork implements StepWork, Mailbox {
       const parsing = parseWith(this.#schema, "value", given).then((output) => ({ output }));
       const parsed = await within(parsing, { ms: CHECK_MS_MAX, clock: runtime.clock });
       if (!parsed) throw new Error(`The schema took more than ${CHECK_MS_MAX} ms. Try again.`);
-      return { value: resultOf("the callback's schema", parsed.output, resultBytesMax) };
+      const of = "the callback's schema";
+      return { value: resultOf(of, parsed.output, resultBytesMax, "callbacks") };
     } catch (error) {
       // The sender may be a stranger, so it gets no stack.
       return { error: { name: "Error", message: messageOf(error).slice(0, MESSAGE_LENGTH_MAX) } };

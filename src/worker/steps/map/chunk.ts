@@ -19,6 +19,7 @@
 
 import { inLanes } from "../../../base/async/lanes.ts";
 import { encodeJson } from "../../../base/values/json.ts";
+import { allowedBytes } from "../../../base/values/payload.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { Write } from "../../../store/part.ts";
 import { isAgain, isDirective } from "../../../task/define/outcome.ts";
@@ -148,7 +149,7 @@ async function endOf(
     steps.workflow?.close(false);
     const end = await readOut(returned);
     if (isDirective(end)) return { instead: isAgain(end) ? notInChunk("again()") : end };
-    const result = resultOf("chunk", end, steps.resultBytesMax);
+    const result = resultOf("chunk", end, steps.resultBytesMax, "chunks");
     return result === undefined ? [] : [result];
   } catch (error) {
     return { instead: steps.workflow?.misuse ?? error };
@@ -221,7 +222,7 @@ class ChunkMemory {
 
   /** Whether the items in memory are too large for the task's result, or for the record. */
   get isFull(): boolean {
-    return this.#bytes >= this.#steps.resultBytesMax || !this.#fitsRecord;
+    return this.#bytes >= allowedBytes(this.#steps.resultBytesMax) || !this.#fitsRecord;
   }
 
   /** Stores the items in memory separately. The next record refers to them. */

@@ -4,6 +4,7 @@
  */
 
 import { onAbort } from "../../../base/async/aborted.ts";
+import type { BytesMax } from "../../../base/values/payload.ts";
 import { type TakenInput, takeChunk, takeInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 
@@ -12,7 +13,7 @@ export interface Taking {
   readonly task: RegisteredTask;
   /** Number of inputs per task, as a list; `undefined`: a single one. */
   readonly chunk: number | undefined;
-  readonly bytesMax: number;
+  readonly bytesMax: BytesMax;
 }
 
 /** Iterates over the inputs from an index on. `signal` stops the reading of a source. */

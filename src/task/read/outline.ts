@@ -1,0 +1,36 @@
+/** Keeps readers of many tasks within bounds when inputs and results are large. */
+import type { Store } from "../../store/store.ts";
+import { readTask, type StoredTask } from "./task-reader.ts";
+
+/** A page of tasks or changes ends with the one that brings it to this size. */
+export const LISTED_BYTES_MAX = 33_554_432;
+
+/** A reader of many tasks does not hold on to a larger value. */
+const HELD_BYTES_MAX = 262_144;
+
+/** About the size of a decoded value as JSON, without writing it. */
+export function roughBytes(value: unknown): number {
+  if (typeof value === "string" || value instanceof Uint8Array) return value.length + 2;
+  if (typeof value !== "object" || value === null) return 2;
+  let bytes = 2;
+  if (Array.isArray(value)) for (const item of value) bytes += roughBytes(item);
+  else for (const key in value) bytes += key.length + roughBytes(Reflect.get(value, key));
+  return bytes;
+}
+
+/** Whether a value is too large to be held for each of many tasks. */
+export function isLarge(value: unknown): boolean {
+  return roughBytes(value) > HELD_BYTES_MAX;
+}
+
+/** Reads a task without a large input or result. Never write such a task back. */
+export async function readOutline(store: Store, id: string): Promise<StoredTask | undefined> {
+  const task = await readTask(store, id);
+  if (!task) return undefined;
+  const { spec, state } = task;
+  return {
+    ...task,
+    spec: isLarge(spec.input) ? { ...spec, input: undefined } : spec,
+    state: state && isLarge(state.result) ? { ...state, result: undefined } : state,
+  };
+}
