@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { COMMIT_BYTES_MAX, KEY_BYTES_MAX } from "./limits.ts";
+import { KEY_BYTES_MAX, LARGE_LIMITS } from "./limits.ts";
 import { openMemoryStore } from "./memory/index.ts";
 import { createNamespacedStore } from "./namespaced-store.ts";
 import { del, keyAbsent, keyPresent, put } from "./part.ts";
@@ -66,7 +66,7 @@ test("namespace: limits apply with the prefix", async () => {
   expect(await commit(["k".repeat(KEY_BYTES_MAX - 4)], 1)).toHaveLength(1);
   const refused = { code: "INVALID_COMMIT" };
   await expect(commit(["k".repeat(KEY_BYTES_MAX - 3)], 1)).rejects.toMatchObject(refused);
-  const half = COMMIT_BYTES_MAX / 2 - 33;
+  const half = LARGE_LIMITS.commitBytesMax / 2 - 33;
   await expect(commit(["a", "b"], half)).rejects.toMatchObject(refused);
 });
 
