@@ -182,7 +182,7 @@ type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15" | "A16" | "A17";
 /** The invariants of every run; the others come from {@link Case.placeRows}. */
 type CommonInvariant = Exclude<
   Invariant,
-  "C1" | "P1" | "P2" | OperatorInvariant | SagaInvariant | RequestInvariant
+  "C1" | "I19" | "P1" | "P2" | OperatorInvariant | SagaInvariant | RequestInvariant
 >;
 
 /** The title of each invariant in the report, and the name of its violations. */

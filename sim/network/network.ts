@@ -17,6 +17,8 @@ import { type Aim, type Fault, type FaultRates, NO_FAULTS } from "./faults.ts";
 
 /** A life that uses the store. */
 export interface Process extends Life {
+  /** Whether its app has a codec or a budget. */
+  needsLayout?: boolean;
   /** Until this time nothing that it sends arrives. */
   mutedUntil: number;
   /** Until this time nothing that is sent to it arrives. */

@@ -19,6 +19,7 @@ export type Invariant =
   | "I16"
   | "I17"
   | "I18"
+  | "I19"
   | "W1"
   | "W2"
   | "W3"

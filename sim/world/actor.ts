@@ -6,12 +6,14 @@
  * killed none of its code runs any more, not even clean-up; requests that it had sent may still
  * arrive.
  */
+
 import { type App, createApp } from "../../src/app/app.ts";
 import type { Clock } from "../../src/base/time/clock.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { Codec } from "../../src/task/codec/codec.ts";
+import { hasBudget } from "../../src/task/define/limit-options.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Worker } from "../../src/worker/worker.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
@@ -149,6 +151,7 @@ export class Actor {
     const { role } = this;
     const beat = role.kind === "worker" ? role.beat && BEAT : BEAT;
     const codec = this.#with.codecOf?.(life);
+    process.needsLayout = codec !== undefined || tasks.some(({ limit }) => hasBudget(limit));
     void this.#run(async () => {
       this.#app = await createApp({ store, tasks, clock, random, beat, codec, logger: false });
       program?.opened(this.#app);

@@ -15,6 +15,7 @@ import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
 import { FAULTS, NO_FAULTS } from "../network/faults.ts";
 import { CALL_MS_MAX, LATE_MS_MAX, Network } from "../network/network.ts";
+import { checkCounts } from "../oracle/count-check.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { Oracle } from "../oracle/oracle.ts";
 import { hasSagas } from "../sagas/plan-sagas.ts";
@@ -171,10 +172,16 @@ class World {
 
   async run(): Promise<void> {
     await this.#busy();
+    if (!this.#over()) await this.#counts();
     if (!this.#over()) await this.#peace();
+    if (!this.#over()) await this.#counts();
     if (!this.#over()) await this.#removals();
     if (!this.#over() && this.#plan.clean) await this.#clean();
     if (!this.#over()) this.#oracle.finish();
+  }
+
+  async #counts(): Promise<void> {
+    this.#oracle.findings.push(...(await checkCounts(this.#network.storage, this.#scheduler.now)));
   }
 
   #over(): boolean {

@@ -12,6 +12,7 @@ import type { BeginNew, EnqueueReceipt } from "../broker/enqueue/enqueue.ts";
 import type { HandleMaker } from "../broker/enqueue/enqueue-many.ts";
 import type { Producer } from "../broker/producer.ts";
 import type { DeadLetterListOptions, DeadLetterPage } from "../broker/queues/dead-letters.ts";
+import { withCounts } from "../broker/queues/queue-counts.ts";
 import { listQueues, type QueueView } from "../broker/queues/queue-view.ts";
 import { listWaitingTasks, type WaitingPage } from "../broker/queues/waiting-tasks.ts";
 import { listWorkers, type WorkerView } from "../broker/queues/worker-view.ts";
@@ -157,7 +158,8 @@ export class Broker implements TaskControl {
   /** @deprecated Use `app.queues.list`. */
   async queues(...extra: []): Promise<QueueView[]> {
     requireNoOptions("queues", extra);
-    return listQueues(this.#services.store, this.#services.clock.now());
+    const { store, clock } = this.#services;
+    return withCounts(store, clock.now(), await listQueues(store, clock.now()));
   }
 
   /** @deprecated Use `app.workers.list`. */

@@ -3,6 +3,7 @@
  * over them without seeing them is started again. Any other end is recorded for diagnosis.
  */
 
+import { publish } from "../base/events/events.ts";
 import { createIdSource } from "../base/time/ids.ts";
 import { restartFor } from "../broker/enqueue/signal-or-start.ts";
 import { beginRun } from "../broker/retry/begin-run.ts";
@@ -53,7 +54,9 @@ async function restart(beat: BeatDeps, task: StoredTask, signals: StartSignals):
   const facts = { clock, sequence: createIdSource(clock, random)() };
   try {
     const part = await beginRun(store, task, await restartFor(store, task.spec, signals), facts);
-    return (await store.commit([part]))[0]?.applied === true;
+    if (!(await store.commit([part]))[0]?.applied) return false;
+    publish("etask:task:restarted", { id: task.id, name: task.spec.name, by: "beat" });
+    return true;
   } catch (error) {
     // A later check starts it when its key is free and its steps have stopped, unless it is gone.
     const obstacles = [TaskNotUniqueError, TaskNotEndedError, TaskNotFoundError];

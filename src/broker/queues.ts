@@ -19,6 +19,7 @@ import type { QueueRecord } from "../task/records/queue-record.ts";
 import { whoAndWhy } from "./moves/cancel.ts";
 import { untilDrained } from "./queues/drain.ts";
 import { purgeQueue } from "./queues/purge.ts";
+import { withCounts } from "./queues/queue-counts.ts";
 import {
   QUEUE_OPTIONS,
   type QueueOptions,
@@ -82,13 +83,16 @@ export class Queues {
    * display.
    */
   list(options: AtOption = {}): Promise<QueueView[]> {
-    return listQueues(this.#asOf("list", options), this.#runtime.clock.now());
+    const [store, now] = [this.#asOf("list", options), this.#runtime.clock.now()];
+    return listQueues(store, now).then((views) => withCounts(store, now, views));
   }
 
   /** Returns one queue, even if it has no tasks, workers or settings. */
   get(queue: string, options: AtOption = {}): Promise<QueueView> {
-    const store = this.#asOf("get", options);
-    return viewQueue(store, requireQueue(queue), this.#runtime.clock.now());
+    const [store, now] = [this.#asOf("get", options), this.#runtime.clock.now()];
+    return viewQueue(store, requireQueue(queue), now)
+      .then((view) => withCounts(store, now, [view]))
+      .then(([view]) => view as QueueView);
   }
 
   #asOf(what: string, options: AtOption): Store {

@@ -1,6 +1,6 @@
 /** The answers of `GET api/overview`, `api/failed`, `api/queues` and `api/names`. */
 import type { Arrived } from "../base/async/arrived.ts";
-import type { QueueView } from "../broker/queues/queue-view.ts";
+import type { QueueLoad, QueueView } from "../broker/queues/queue-view.ts";
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
 import type { ShownMoment } from "./contract.ts";
 
@@ -34,7 +34,7 @@ export interface Overview extends ShownMoment {
   readonly workers: number;
   readonly scheduled: number;
   readonly failed: number;
-  readonly queues: QueueList["rows"];
+  readonly queues: readonly QueueRow[];
 }
 
 /** How many failed tasks there are. */
@@ -43,11 +43,11 @@ export interface FailedCount extends ShownMoment {
 }
 
 /** A queue, and what has kept its tasks for more than 10 seconds; the worst first. */
-export type QueueRow = Arrived<QueueView> & { readonly held?: readonly Arrived<HeldTasks>[] };
+export type QueueRow = Arrived<QueueLoad> & { readonly held?: readonly Arrived<HeldTasks>[] };
 
 /** All queues. */
 export interface QueueList extends ShownMoment {
-  readonly rows: readonly QueueRow[];
+  readonly rows: readonly (QueueRow & Arrived<QueueView>)[];
 }
 
 /** What can be chosen by its name. */

@@ -1,7 +1,7 @@
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
-import type { QueueView } from "../broker/queues/queue-view.ts";
+import type { QueueLoad } from "../broker/queues/queue-view.ts";
 import { listLostWorkers } from "../broker/queues/worker-view.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { BLOCKED_RANGE } from "../task/keys/diagnosis-keys.ts";
@@ -70,7 +70,7 @@ export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]
 }
 
 /** A pause that keeps no task yet, but has lasted so long that nobody may remember it. */
-export function forgottenPause({ queue, paused, waiting }: QueueView, now: number): Finding[] {
+export function forgottenPause({ queue, paused, waiting }: QueueLoad, now: number): Finding[] {
   if (!paused || waiting > 0 || now - paused.at.getTime() < PAUSE_MS_LONG) return [];
   const message = `queue ${queue} has been paused for ${ageText(now - paused.at.getTime())}`;
   const finding = warning("pause-forgotten", message, `etask queues resume ${queue}`);

@@ -10,8 +10,9 @@ import { groupBy } from "../base/collections/group-by.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { leadsHere } from "../beat/beat-view.ts";
+import { listQueues, type QueueLoad } from "../broker/queues/queue-view.ts";
 import { diagnose } from "../diagnosis/diagnose.ts";
-import type { LimitView, QueueView, WorkerView } from "../index.ts";
+import type { LimitView, WorkerView } from "../index.ts";
 import { countIn } from "../store/range.ts";
 import {
   ADMISSION_KEY,
@@ -64,11 +65,11 @@ export class StoreGauges {
   }
 
   async #read(): Promise<readonly Measured[]> {
-    const { store, queues, workers, limits } = this.#app;
+    const { store, workers, limits } = this.#app;
     const leads = await leadsHere(store);
     const leading = single("etask_beat_leading", leads ? 1 : 0);
     if (!leads) return [leading];
-    const views = await queues.list();
+    const views = await listQueues(store, this.#clock.now());
     const live = (await workers.list()).items;
     const now = this.#clock.now();
     const failed = await inLanes(views, ({ queue }) => countIn(store, failedRange(queue)));
@@ -80,7 +81,7 @@ export class StoreGauges {
       name,
       series: seriesOf(limitNames, items.map(of), name),
     });
-    const perQueue = (name: MetricName, of: (view: QueueView, index: number) => number) => ({
+    const perQueue = (name: MetricName, of: (view: QueueLoad, index: number) => number) => ({
       name,
       series: seriesOf(names, views.map(of), name),
     });

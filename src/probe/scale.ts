@@ -1,11 +1,13 @@
 import type { App } from "../app/app.ts";
 import { durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
+import { viewQueue } from "../broker/queues/queue-view.ts";
 import {
   runningInSlots,
   type Startable,
   startableNow,
   startableSoon,
 } from "../broker/queues/startable.ts";
+import { requireQueue } from "../task/keys/names.ts";
 
 /** The amount of work in a queue, for autoscalers. */
 export interface Scale {
@@ -41,7 +43,7 @@ export async function readScale(
   now: number,
   withinMs: number | undefined,
 ): Promise<Scale> {
-  const view = await app.queues.get(queue);
+  const view = await viewQueue(app.store, requireQueue(queue), now);
   const { waiting, running, runningExact, paused, slots } = view;
   const soon =
     withinMs === undefined ? NONE : await startableSoon(app.store, queue, now + withinMs);

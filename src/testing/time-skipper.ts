@@ -1,5 +1,6 @@
 import type { App } from "../app/app.ts";
 import { systemClock } from "../base/time/clock.ts";
+import { listQueues } from "../broker/queues/queue-view.ts";
 import { StoreClosedError } from "../store/store-errors.ts";
 import { nextDue } from "./next-due.ts";
 import { requireRealTimers } from "./real-timers.ts";
@@ -153,7 +154,8 @@ export class TimeSkipper {
     if (this.app.ownWorkers.some(({ running }) => running > 0)) return true;
     const quietMs = this.#clock.monotonic() - this.#changedAt;
     if (quietMs < QUIET_MS || quietMs > PATIENT_MS) return quietMs < QUIET_MS;
-    return (await this.app.queues.list()).some(({ waitingSince }) => waitingSince);
+    const queues = await listQueues(this.app.store, this.#clock.now());
+    return queues.some(({ waitingSince }) => waitingSince);
   }
 
   #nextDue(end: number): Promise<number | undefined> {

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { requireNoCodec } from "../../src/broker/requests/request-order.ts";
 import { encrypt } from "../../src/codec/index.ts";
 import { defineSignal } from "../../src/index.ts";
 import { serveAgent } from "../../src/kinds/rpc/index.ts";
@@ -12,6 +13,7 @@ import { decodeMeta } from "../../src/task/records/decode.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
 import { testInbox } from "../../src/testing/test-inbox.ts";
 import { noteEvents } from "../support/events.ts";
+import { useFirstLayout } from "../support/first-layout.ts";
 import { defineHeldTask, defineQuickTask } from "../support/tasks.ts";
 import { TroubledStore, troubledApp } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
@@ -27,17 +29,26 @@ const layoutOf = ({ storage }: World) =>
   decodeMeta(storage.get("meta")?.value as Uint8Array).schema;
 const taskRecords = async ({ store }: World) => (await store.range(prefixRange("task/"))).entries;
 
-test("layout: an empty store gets the layout that its first app needs", async () => {
-  await using plain = createWorld();
-  await plain.app();
+test("layout: an empty store gets layout 2, so a codec can be added later", async () => {
   await using world = createWorld();
-  await world.app([], NEEDS_2);
+  const plain = await world.app();
+  expect(layoutOf(world)).toBe(2);
+  await requireNoCodec(world.store);
+  await Promise.all([world.app([], NEEDS_2), world.app([], NEEDS_2)]);
+  await expect(requireNoCodec(world.store)).rejects.toThrow("has no codec");
+  expect(await plain.tasks.enqueue("manual", 1)).toMatchObject({ created: true });
+});
+
+test("layout: a store with data but without meta is not empty", async () => {
+  await using world = createWorld();
+  await write(world, "queue/mail", {});
   await world.app();
-  expect([layoutOf(plain), layoutOf(world)]).toEqual([1, 2]);
+  expect(layoutOf(world)).toBe(1);
 });
 
 test("layout: a feature is refused until the upgrade, and processes keep running", async () => {
   await using world = createWorld();
+  await useFirstLayout(world.store);
   const app = await world.app([defineQuickTask("quick")]);
   await app.createWorker().start();
   const producer = await world.app();
@@ -61,6 +72,7 @@ test.each([
   ["away/old", "node"],
 ])("layout: an older %s prevents the upgrade", async (key, kind) => {
   await using world = createWorld();
+  await useFirstLayout(world.store);
   await world.app();
   await write(world, key, { host: "h" });
   expect(await upgradeLayout(world.store)).toMatchObject({ older: [{ kind, host: "h" }] });
@@ -151,6 +163,7 @@ test("layout: an enqueue in a transaction is refused too", async () => {
 
 test("layout: an agent allows the upgrade, and stops at a newer layout", async () => {
   await using world = createWorld();
+  await useFirstLayout(world.store);
   const { store, clock } = world;
   const methods = { ping: () => "pong" };
   const agent = await serveAgent({ store, clock, name: "n", address: "127.0.0.1:0", methods });

@@ -1,5 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { del, put, type Write } from "../../src/store/part.ts";
+import { useFirstLayout } from "../support/first-layout.ts";
 import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
 
 vi.setConfig({ testTimeout: PROCESSES_MS });
@@ -9,6 +10,7 @@ const write = (place: Awaited<ReturnType<typeof makePlace>>, ...writes: Write[])
 
 test("store upgrade: refuses while a node is older, and warns about producers", async () => {
   await using place = await makePlace();
+  await place.within(({ store }) => useFirstLayout(store));
   await write(place, put("node/n", Buffer.from('{"v":1,"host":"h","labels":{},"at":0}')));
   const refused = await place.etask("store", "upgrade");
   expect(refused).toMatchObject({ code: 1, stdout: expect.stringContaining("node n on h") });

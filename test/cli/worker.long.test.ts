@@ -218,10 +218,10 @@ test("workers and queues: show who works, what waits and what runs", async () =>
     `${pid}  default,mail  math.sum,test.fail,test.flow,test.hold  7            1        `,
   );
   expect(queues.stdout.replace(/\d+s +/, "0s      ").split("\n")).toEqual([
-    "QUEUE    WAITING  OLDEST  RUNNING  WORKERS  STATE",
-    "default  0        -       1        1        active",
-    "mail     0        -       0        1        active",
-    "other    1        0s      0        0        active",
+    "QUEUE    WAITING  OLDEST  RUNNING  SCHEDULED  FAILED  WORKERS  STATE",
+    "default  0        -       1        0          0       1        active",
+    "mail     0        -       0        0          0       1        active",
+    "other    1        0s      0        0          0       0        active",
   ]);
   const [{ room }] = jsonLines(workersJson.stdout) as [{ room?: object }];
   expect(jsonLines(workersJson.stdout)).toEqual([
@@ -253,6 +253,10 @@ test("workers and queues: show who works, what waits and what runs", async () =>
     oldestExact: true,
     running: 0,
     runningExact: true,
+    scheduled: 0,
+    scheduledExact: true,
+    failed: 0,
+    failedExact: true,
     workers: 0,
     slots: 0,
   });

@@ -8,6 +8,7 @@ import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { upgradeLayout } from "../../src/task/processes/layout-upgrade.ts";
 import { testApp } from "../../src/testing/index.ts";
+import { useFirstLayout } from "../support/first-layout.ts";
 import { TroubledStore, writtenKeys } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 import { KEY_A, KEY_B, withKeys } from "./keys.ts";
@@ -84,6 +85,7 @@ test("a workflow that meets a newer key neither catches that nor repeats a step"
 
 test("plain, then encrypted, then rotated: a step keeps its id, and a retry its steps", async () => {
   await using world = createWorld();
+  await useFirstLayout(world.store);
   const [ids, charge] = [new Set<string>(), vi.fn(() => "paid")];
   const order = defineTask({
     name: "order",

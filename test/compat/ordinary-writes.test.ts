@@ -7,8 +7,8 @@ import { createWorld } from "../support/world.ts";
 /**
  * Every write for tasks that use neither steps nor limits, as the version before these made them.
  * `ordinary-writes.txt` was written by that version (commit 600ffcd); whoever changes it on purpose
- * runs this test with `-u`. It has since gained `firstAt` and `retryAt`, which that
- * version ignores.
+ * runs this test with `-u`. It has since gained `firstAt`, `retryAt` and the `queue` of a due
+ * entry, which that version ignores.
  */
 test("compat: tasks without steps write what they wrote before there were any", async () => {
   await using world = createWorld(7);

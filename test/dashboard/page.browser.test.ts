@@ -93,6 +93,22 @@ const stories = {
     await page.getByText("succeeded").first().waitFor();
     expect(watched.faults).toEqual([]);
   },
+  "queues show their scheduled and failed tasks": async (browser: Browser) => {
+    const { served } = await busySystem();
+    await using _served = served;
+    await served.app.tasks.enqueueMany("later", [{ input: 1 }, { input: 2 }], {
+      queue: "later",
+      in: "1h",
+    });
+    await using watched = await openPage(browser, `${served.url}#/queues`);
+    const { page } = watched;
+    await page.getByRole("columnheader", { name: "Scheduled" }).waitFor();
+    const cells = page.getByRole("row", { name: /^later/ }).getByRole("cell");
+    expect((await cells.allTextContents()).slice(3, 5)).toEqual(["2", "0"]);
+    await page.getByRole("link", { name: "later" }).click();
+    await page.locator(".tile", { hasText: "Scheduled" }).getByText("2").waitFor();
+    expect(watched.faults).toEqual([]);
+  },
   "a queue is paused with a reason, and goes on": async (browser: Browser) => {
     const { served } = await busySystem();
     await using _served = served;

@@ -7,6 +7,7 @@ import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import type { LimitsOption } from "../../src/task/define/limit-options.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
 import { createVirtualClock, runHandler, testApp } from "../../src/testing/index.ts";
+import { useFirstLayout } from "../support/first-layout.ts";
 import { troubledApp, writtenKeys } from "../support/troubled-store.ts";
 import { createWorld } from "../support/world.ts";
 import { permitsIn } from "./support.ts";
@@ -406,6 +407,7 @@ describe("budgets across processes", () => {
 
   test("a store of the first layout refuses every budget", async () => {
     await using world = createWorld();
+    await useFirstLayout(world.store);
     const app = await world.app([]);
     const limit = { starts: "100/1m", cost: 5 };
     const refused = { code: "SCHEMA_VERSION", message: expect.stringContaining("limit.cost") };

@@ -92,6 +92,8 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "nodes/details",
     "nodes/list",
     "queues/dead-letters",
+    "queues/queue-counts",
+    "queues/queue-view",
     "queues/startable",
     "queues/work-view",
     "why/why",

@@ -55,6 +55,7 @@ async function findings({ store, clock }: World) {
 }
 
 test("starts, delivers and restarts, and accepts a signal id once across runs", async () => {
+  using restarts = noteEvents("etask:task:restarted");
   await using world = createWorld();
   const { cart, stored } = defineCart();
   let calls = 0;
@@ -72,9 +73,11 @@ test("starts, delivers and restarts, and accepts a signal id once across runs", 
   expect([first, second, repeated, next].map((t) => t.created)).toEqual([true, false, false, true]);
   expect(stored).toEqual([1, 2, 3]);
   expect((await next.state()).headers).toEqual({ call: "4" });
+  expect(restarts.seen).toMatchObject([{ id, by: "caller" }]);
 });
 
 test("a success over the signal starts again, with its input and a new total timeout", async () => {
+  using restarts = noteEvents("etask:task:restarted");
   await using world = createWorld();
   const { cart, stored, task, end } = await endingCart(world, {
     retention: 0,
@@ -85,6 +88,7 @@ test("a success over the signal starts again, with its input and a new total tim
   end.resolve();
   expect(await world.drive(task.result())).toBe("second");
   expect(stored).toEqual([1]);
+  expect(restarts.seen).toMatchObject([{ id, by: "worker" }]);
 });
 
 test("a failed run keeps its signals as a finding, and is not overwritten", async () => {
@@ -130,6 +134,7 @@ test("a signal that nobody waits for causes one more run, not a loop", async () 
 });
 
 test("the Beat restarts a run that ended without looking for signals", async () => {
+  using restarts = noteEvents("etask:task:restarted");
   await using world = createWorld();
   const job = defineTask({
     name: "job",
@@ -141,6 +146,7 @@ test("the Beat restarts a run that ended without looking for signals", async () 
   await app.createWorker().start();
   await world.clock.advance(10_000);
   expect(await task.state()).toMatchObject({ state: "succeeded", result: 7 });
+  expect(restarts.seen).toMatchObject([{ id, by: "beat" }]);
 });
 
 test("retention does not remove a workflow that the Beat has yet to restart", async () => {

@@ -1,4 +1,4 @@
-import type { QueueList, StatSeries } from "../../src/client/index.ts";
+import type { Overview, QueueList, StatSeries } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Command, Heading, Table } from "../parts/basics.tsx";
@@ -12,7 +12,8 @@ import { linkTo, may, past } from "../state.ts";
 import { secondary } from "./loaded.ts";
 import { Tasks } from "./tasks.tsx";
 
-type Queue = QueueList["rows"][number];
+/** The overview's queues have no counts of scheduled and failed tasks. */
+type Queue = Overview["queues"][number] & Partial<QueueList["rows"][number]>;
 
 /** All queues, busiest first. */
 export function QueuesPage() {
@@ -35,11 +36,12 @@ export function QueuesPage() {
 export function QueueTable({ rows }: { readonly rows: readonly Queue[] }) {
   const worst = rows.toSorted((a, b) => b.waiting - a.waiting || (a.queue < b.queue ? -1 : 1));
   const { standing } = useStill(`${past.value}`, worst, ({ queue }) => queue);
+  const counts = rows.some(({ failed }) => failed !== undefined) ? ["Scheduled", "Failed"] : [];
   return (
     <Table
       label="Queues"
       name="queues"
-      head={["Queue", "Waiting", "Longest wait", "Running", "Slots", "Workers", "State"]}
+      head={["Queue", "Waiting", "Longest wait", "Running", ...counts, "Slots", "Workers", "State"]}
     >
       {standing.map(({ item: queue, isGone }) => (
         <tr key={queue.queue} class={isGone ? "gone" : ""}>
@@ -51,6 +53,12 @@ export function QueueTable({ rows }: { readonly rows: readonly Queue[] }) {
             <LongestWait of={queue} />
           </td>
           <td class="number">{queue.running.toLocaleString("en")}</td>
+          {counts.length > 0 && (
+            <>
+              <td class="number">{countText(queue.scheduled, queue.scheduledExact)}</td>
+              <td class="number">{countText(queue.failed, queue.failedExact)}</td>
+            </>
+          )}
           <td class="number">{queue.slots.toLocaleString("en")}</td>
           <td class="number">{queue.workers}</td>
           <td>
@@ -60,6 +68,10 @@ export function QueueTable({ rows }: { readonly rows: readonly Queue[] }) {
       ))}
     </Table>
   );
+}
+
+function countText(count = 0, isExact = true): string {
+  return `${count.toLocaleString("en")}${isExact ? "" : "+"}`;
 }
 
 /** Since when the first task is ready, whether it is about to start or something keeps it. */
@@ -142,6 +154,8 @@ function QueueFacts({
         of={[
           ["Waiting", waiting, since && <>the oldest for {<Since at={since} />}</>],
           ["Running", running, `of ${slots} ${slots === 1 ? "slot" : "slots"}`],
+          ["Scheduled", countText(of.scheduled, of.scheduledExact)],
+          ["Failed", countText(of.failed, of.failedExact)],
           ["Workers", workers],
           [
             "Done per minute",

@@ -193,6 +193,8 @@ export interface Events {
    * backup. It goes on now.
    */
   "etask:task:woken-late": { id: string; waitsFor: string };
+  /** A workflow that had ended, or was ending, starts again for a signal from `signalOrStart`. */
+  "etask:task:restarted": { id: string; name: string; by: "caller" | "worker" | "beat" };
   /** A workflow has ended with `count` unread signals, which have these names. */
   "etask:task:signals-unread": { id: string; count: number; signals: readonly string[] };
   /**

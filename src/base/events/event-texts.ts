@@ -130,6 +130,10 @@ export const LOG_LINES: {
   ],
   "etask:queue:changed": ["info", "a queue's settings changed"],
   "etask:task:zombie": ["warn", "a handler is still running after its attempt ended"],
+  "etask:task:restarted": ({ by }) =>
+    by === "caller"
+      ? ["info", "a workflow that had ended starts again for a signal"]
+      : ["warn", "a workflow starts again for a signal from signalOrStart that it has not read"],
   "etask:task:signals-unread": ["warn", "a workflow ended with unread signals"],
   "etask:task:woken-late": [
     "warn",

@@ -11,6 +11,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { publish } from "../../base/events/events.ts";
 import { type BytesMax, PayloadTooLargeError } from "../../base/values/payload.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { commitWith } from "../../store/extras.ts";
@@ -129,7 +130,10 @@ export async function signalOrStart(
     };
     requireFits(id, part, limitsOf(store));
     const [result] = await commitWith(store, [part], ofEffect?.(id), task ? undefined : ofNew());
-    if (result?.applied) return { id, revision: result.revision, created };
+    if (result?.applied) {
+      if (task && created) publish("etask:task:restarted", { id, name: spec.name, by: "caller" });
+      return { id, revision: result.revision, created };
+    }
     if (task) await hold.lost(task.spec);
     return AGAIN;
   };

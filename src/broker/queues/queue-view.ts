@@ -26,6 +26,7 @@ import { positionOf } from "../../task/records/position.ts";
 import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
 import { sampleLines } from "../limits/line-sample.ts";
 import { type MayStart, mayStartAt } from "../limits/permits-of.ts";
+import type { QueueCounts } from "./queue-counts.ts";
 import { readQueueSettings, type StoredSettings } from "./queue-settings.ts";
 
 const READS_MAX = 50;
@@ -45,7 +46,7 @@ const JUDGED_FACTOR = 16;
 const RUNNING_MAX = 10_000;
 
 /** A queue with its waiting tasks, its running tasks and its workers. */
-export interface QueueView {
+export interface QueueLoad {
   readonly queue: string;
   /** Tasks that wait to be taken. Scheduled tasks are not among them. */
   readonly waiting: number;
@@ -79,6 +80,9 @@ export interface QueueView {
   readonly revision: Revision;
 }
 
+/** A queue with its tasks by state, and its workers. */
+export interface QueueView extends QueueLoad, QueueCounts {}
+
 /** A pause: since when, by whom and why. */
 export interface PauseView {
   readonly at: Date;
@@ -87,7 +91,7 @@ export interface PauseView {
 }
 
 /** Lists every queue that has unfinished or failed tasks, a live worker or settings, by name. */
-export async function listQueues(store: Store, now: number): Promise<QueueView[]> {
+export async function listQueues(store: Store, now: number): Promise<QueueLoad[]> {
   const running = await listRunning(store);
   return viewQueues(store, now, await readWorkers(store), running);
 }
@@ -98,7 +102,7 @@ export async function viewQueues(
   now: number,
   workers: readonly LiveWorker[],
   running: RunningList,
-): Promise<QueueView[]> {
+): Promise<QueueLoad[]> {
   const settings = await readSettings(store);
   const depths = await readDepths(store, mayStartAt(store, now));
   const names = new Set([
@@ -119,7 +123,7 @@ export async function viewQueues(
 }
 
 /** One queue, even if it has nothing. */
-export async function viewQueue(store: Store, queue: string, now: number): Promise<QueueView> {
+export async function viewQueue(store: Store, queue: string, now: number): Promise<QueueLoad> {
   const workers = await readWorkers(store);
   const running = await listRunning(store, { queue, looks: RUNNING_MAX });
   const settings = await readQueueSettings(store, queue);
@@ -130,7 +134,7 @@ export async function viewQueue(store: Store, queue: string, now: number): Promi
 /** Returns the function that makes the view of a queue with these workers and running tasks. */
 function queueViewer(workers: readonly LiveWorker[], running: RunningList) {
   const byQueue = groupBy(running.tasks, ({ queue }) => queue);
-  return (queue: string, depth: Depth, { record, revision }: StoredSettings): QueueView => {
+  return (queue: string, depth: Depth, { record, revision }: StoredSettings): QueueLoad => {
     const { paused, ...settings } = record;
     return {
       queue,
@@ -159,7 +163,7 @@ async function readSettings(store: Store): Promise<Map<string, StoredSettings>> 
 }
 
 type Depth = Pick<
-  QueueView,
+  QueueLoad,
   "waiting" | "waitingIdle" | "oldestAt" | "waitingSince" | "oldestExact"
 >;
 

@@ -12,7 +12,7 @@ import { decodeDue, decodeReady } from "../../task/records/decode.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 import { type LineSeen, sampleLines } from "../limits/line-sample.ts";
 import { bookOf } from "../limits/permits-of.ts";
-import type { QueueView } from "./queue-view.ts";
+import type { QueueLoad } from "./queue-view.ts";
 
 /** Maximum number of scheduled tasks to read, across all queues. */
 const SOON_READS_MAX = 50_000;
@@ -32,7 +32,7 @@ export interface Startable {
  */
 export async function startableNow(
   store: Store,
-  view: Pick<QueueView, "queue" | "waiting" | "waitingIdle">,
+  view: Pick<QueueLoad, "queue" | "waiting" | "waitingIdle">,
   now: number,
 ): Promise<Startable> {
   const { queue, waiting, waitingIdle } = view;
@@ -101,7 +101,7 @@ function lengthOf(store: Store, { range, heads, long }: LineSeen): Promise<numbe
  */
 export async function runningInSlots(
   store: Store,
-  { queue, running }: Pick<QueueView, "queue" | "running">,
+  { queue, running }: Pick<QueueLoad, "queue" | "running">,
 ): Promise<number> {
   const reported = (await readWorkers(store)).flatMap(({ awake = {} }) => Object.entries(awake));
   const awake = reported.reduce((sum, [name, count]) => (name === queue ? sum + count : sum), 0);

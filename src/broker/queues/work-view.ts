@@ -1,7 +1,7 @@
 import type { Store } from "../../store/store.ts";
 import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";
-import { type QueueView, viewQueues } from "./queue-view.ts";
+import { type QueueLoad, viewQueues } from "./queue-view.ts";
 import { viewWorkers, type WorkerView } from "./worker-view.ts";
 
 export type { LiveWorker, RunningList };
@@ -11,7 +11,7 @@ export interface WorkView {
   readonly running: RunningList;
   /** Read after the running tasks: a worker that is missing here is gone. */
   readonly workers: readonly LiveWorker[];
-  readonly queues: readonly QueueView[];
+  readonly queues: readonly QueueLoad[];
 }
 
 /** Reads the live workers and the tasks that they run. */

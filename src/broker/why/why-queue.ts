@@ -16,7 +16,7 @@ import { positionOf } from "../../task/records/position.ts";
 import { sampleLines } from "../limits/line-sample.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
-import { type QueueView, type WaitingEntry, waitingOf } from "../queues/queue-view.ts";
+import { type QueueLoad, type WaitingEntry, waitingOf } from "../queues/queue-view.ts";
 import { viewWork, type WorkView } from "../queues/work-view.ts";
 import type { HeldTasks, WhyReason } from "./reason.ts";
 import { RULES } from "./rules.ts";
@@ -37,7 +37,7 @@ interface Seen extends WaitingEntry {
 }
 
 /** A queue with what holds back its tasks; what holds most of them for longest comes first. */
-export type HeldQueue = QueueView & { readonly held: readonly HeldTasks[] };
+export type HeldQueue = QueueLoad & { readonly held: readonly HeldTasks[] };
 
 /** The queues, workers and running tasks. */
 export interface HeldWork extends WorkView {
@@ -57,7 +57,7 @@ export async function viewHeldWork(store: Store, now: number): Promise<HeldWork>
 async function heldIn(
   store: Store,
   now: number,
-  view: QueueView,
+  view: QueueLoad,
   work: WorkView,
 ): Promise<readonly HeldTasks[]> {
   const judge = createJudge(store, now, work);
@@ -155,7 +155,7 @@ interface Group extends Pick<HeldTasks, "count" | "names"> {
 async function groupsIn(
   store: Store,
   now: number,
-  { queue }: QueueView,
+  { queue }: QueueLoad,
 ): Promise<readonly Group[]> {
   const seen = await seenIn(store, queue);
   const book = await bookOf(

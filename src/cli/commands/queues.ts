@@ -78,11 +78,14 @@ function printQueues({ output, clock }: Cli, { items }: { items: readonly QueueV
     waitingText(view),
     oldestText(view, now),
     runningText(view),
+    countText(view.scheduled, view.scheduledExact),
+    countText(view.failed, view.failedExact),
     String(view.workers),
     view.paused ? "paused" : "active",
   ]);
   const none = "No queues: there are no waiting or running tasks and no workers.";
-  output.table(["QUEUE", "WAITING", "OLDEST", "RUNNING", "WORKERS", "STATE"], rows, none);
+  const head = ["QUEUE", "WAITING", "OLDEST", "RUNNING", "SCHEDULED", "FAILED", "WORKERS", "STATE"];
+  output.table(head, rows, none);
 }
 
 function printQueue({ output, clock }: Cli, view: QueueView): void {
@@ -95,12 +98,18 @@ function printQueue({ output, clock }: Cli, view: QueueView): void {
     waiting: waitingText(view),
     oldest: oldestText(view, clock.now()),
     running: runningText(view),
+    scheduled: countText(view.scheduled, view.scheduledExact),
+    failed: countText(view.failed, view.failedExact),
     workers: String(view.workers),
     state: view.paused ? pausedText(view.paused) : "active",
     ...Object.fromEntries(settings),
     revision: String(view.revision),
   };
   output.facts(facts, 13);
+}
+
+function countText(count: number, isExact: boolean): string {
+  return `${count}${isExact ? "" : "+"}`;
 }
 
 function pausedText(paused: NonNullable<QueueView["paused"]>): string {

@@ -72,7 +72,7 @@ async function upgrade(cli: Cli, store: Store, options: StoreOptions): Promise<v
 }
 
 function upgradeLines(result: LayoutUpgrade | undefined): string[] {
-  if (!result) return ["The store is empty. It gets the layout that its first app needs."];
+  if (!result) return ["The store is empty. It gets its layout when the first app opens it."];
   const { from, to, changed, older } = result;
   if (from === to) return [`The store already has layout ${to}.`];
   if (older.length === 0) {

@@ -926,7 +926,11 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           }
         }
       },
-      "revision": {"type":"integer","format":"int64"}
+      "revision": {"type":"integer","format":"int64"},
+      "scheduled": {"type":"number","format":"double"},
+      "scheduledExact": {"type":"boolean"},
+      "failed": {"type":"number","format":"double"},
+      "failedExact": {"type":"boolean"}
     },
     "required": [
       "queue",
@@ -938,7 +942,11 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "workers",
       "slots",
       "settings",
-      "revision"
+      "revision",
+      "scheduled",
+      "scheduledExact",
+      "failed",
+      "failedExact"
     ]
   },
   "QueueChange": {

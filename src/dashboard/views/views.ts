@@ -1,12 +1,13 @@
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { systemRandom } from "../../base/values/random.ts";
+import { withCounts } from "../../broker/queues/queue-counts.ts";
+import { listQueues, type QueueLoad } from "../../broker/queues/queue-view.ts";
 import { viewHeldWork } from "../../broker/why/why-queue.ts";
 import type { HealthAnswer } from "../../client/contract.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "../../client/overview-answer.ts";
 import { examineStore, examineWork } from "../../diagnosis/examine.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { withoutEffects } from "../../diagnosis/servers.ts";
-import type { QueueView } from "../../index.ts";
 import { countIn } from "../../store/range.ts";
 import { dueRange, failedRange } from "../../task/keys/keyspace.ts";
 import { concernsOf } from "./concerns.ts";
@@ -29,7 +30,7 @@ const OVERVIEW: View = {
     const { store } = deps;
     const work = await viewHeldWork(store, deps.now);
     const { workers, queues } = work;
-    const sum = (of: (queue: QueueView) => number) =>
+    const sum = (of: (queue: QueueLoad) => number) =>
       queues.reduce((all, queue) => all + of(queue), 0);
     return {
       concerns: await concernsOf(deps, work),
@@ -51,7 +52,8 @@ export const QUEUES: View = {
   fresh: 2_000,
   read: async (deps) => {
     const { queues } = await viewHeldWork(deps.store, deps.now);
-    return { rows: queues as unknown as QueueList["rows"], ...momentOf(deps) } satisfies QueueList;
+    const rows = await withCounts(deps.store, deps.now, queues);
+    return { rows: rows as unknown as QueueList["rows"], ...momentOf(deps) } satisfies QueueList;
   },
 };
 
@@ -65,7 +67,7 @@ const NAMES: View = {
   read: async (deps) => {
     const { app, past } = deps;
     const kinds = (await KINDS.read(deps)) as { rows: readonly { name: string }[] };
-    const queues = await app.queues.list(past);
+    const queues = await listQueues(deps.store, deps.now);
     const { items: schedules } = await app.schedules.list({ limit: NAMES_MAX, ...past });
     const { items: limits } = await app.limits.list({ limit: NAMES_MAX, ...past });
     return {

@@ -8,7 +8,7 @@ import type { DueRecord } from "../records/records.ts";
 import { readOr } from "./task-reader.ts";
 
 /** Further pages begin this many minutes ahead, so that one crowd does not hide all later tasks. */
-const AHEAD = [1, 10, 60, 1_440, 10_080];
+export const MINUTES_AHEAD: readonly number[] = [1, 10, 60, 1_440, 10_080];
 
 /** Reads up to six pages of scheduled tasks. Their types take turns, lowest ids first. */
 export async function sampleScheduled(
@@ -17,7 +17,7 @@ export async function sampleScheduled(
   limit: number,
 ): Promise<{ readonly due: readonly DueRecord[]; readonly more: boolean }> {
   const first = await store.range(dueRange(INSTANT_MS_MAX - 1), { limit });
-  const later = await inLanes(first.more ? AHEAD : [], (minutes) =>
+  const later = await inLanes(first.more ? MINUTES_AHEAD : [], (minutes) =>
     store.range(laterDueRange(now + minutes * 60_000, INSTANT_MS_MAX - 1), { limit }),
   );
   const entries = [first, ...later].flatMap((page) => page.entries);

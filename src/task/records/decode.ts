@@ -118,9 +118,10 @@ function withoutCounts(spec: SpecRecord): SpecRecord {
 export function decodeDue(bytes: Uint8Array): DueRecord {
   const record = decodeObject(bytes);
   const { id, name } = asDue(record);
-  const { priority } = record;
+  const { priority, queue } = record;
   return {
     ...{ id, name },
+    ...(COMMON.queue(queue) && !("createdAt" in record) ? { queue: queue as string } : undefined),
     ...(COMMON.priority(priority) ? { priority: priority as number } : undefined),
     ...("createdAt" in record ? { spec: asSpec(record) } : undefined),
   };

@@ -84,7 +84,7 @@ export function entriesOf(
       return [...entries, ready, ...expectedEntry(task, state)];
     }
     case "scheduled": {
-      const value = () => dueValue(task, positionOf(task, state).priority, form);
+      const value = () => dueValue(task, positionOf(task, state), form);
       const due = { key: form.dueKey(state.dueAt ?? 0, id), value };
       if (isRetry(state)) entries.push(troubleEntry("retry", state.dueAt ?? 0, task));
       return [...entries, due, ...callEntry(task, state)];
@@ -217,7 +217,7 @@ export function isWhole(task: IndexedTask): task is SpecRecord {
  * in bytes.
  */
 export function firstEntry(spec: SpecRecord, encoded: Uint8Array): IndexEntry {
-  const { id, dueAt, priority } = spec;
+  const { id, dueAt } = spec;
   const small = encoded.byteLength <= SPEC_COPY_BYTES_MAX;
   const form = formOf(spec);
   if (dueAt === undefined) {
@@ -225,12 +225,16 @@ export function firstEntry(spec: SpecRecord, encoded: Uint8Array): IndexEntry {
     const value = () => (small ? encoded : form.encode({ ...briefOf(spec), ...since }));
     return { key: waitingKey(spec, undefined), value };
   }
-  const value = () => (small ? encoded : dueValue(spec, priority, form));
+  const value = () => (small ? encoded : dueValue(spec, spec, form));
   return { key: form.dueKey(dueAt, id), value };
 }
 
-function dueValue({ id, name }: IndexedTask, priority: number, form: Form): Uint8Array {
-  return form.encode({ id, name, priority } satisfies DueRecord);
+function dueValue(
+  { id, name }: IndexedTask,
+  { priority, queue }: Pick<SpecRecord, "priority" | "queue">,
+  form: Form,
+): Uint8Array {
+  return form.encode({ id, name, priority, queue } satisfies DueRecord);
 }
 
 /** The entry is written together with the state, so it holds the same counters. */

@@ -5,7 +5,7 @@
 
 import { messageOf, RecordMalformedError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { keyAbsent, put } from "../../store/part.ts";
+import { keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
 import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
@@ -15,6 +15,9 @@ import { encodeRecord, type MetaRecord } from "./records.ts";
 
 /** The newest layout that this release reads. It also reads all earlier ones. */
 export const LAYOUT_MAX = 2;
+
+/** The newest layout that the previous release reads, so that a rollback can open a new store. */
+const LAYOUT_OF_PREVIOUS = 2;
 
 /** A feature that an app uses, and the oldest layout in which its records are safe. */
 export interface LayoutNeed {
@@ -30,8 +33,8 @@ export class SchemaVersionError extends StoreError {
 }
 
 /**
- * Checks the store's layout, and returns the revision of `meta`. An empty store gets the oldest
- * layout that meets `needs`.
+ * Checks the store's layout, and returns the revision of `meta`. An empty store gets the newest
+ * layout that the previous release reads, or a newer one for `needs`.
  *
  * @throws SchemaVersionError (`SCHEMA_VERSION`) when the layout is unknown, or too old for a need.
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when `meta` is not our record.
@@ -43,7 +46,13 @@ export async function ensureLayout(
 ): Promise<Revision> {
   const entry = (await store.get(META_KEY)) ?? (await createMeta(store, clock, needs));
   requireLayout(entry, needs);
-  return entry.modRevision;
+  const { schema, createdAt, unused } = readMeta(entry);
+  if (!unused || needs.length === 0) return entry.modRevision;
+  const guards = [keyUnchanged(META_KEY, entry.modRevision)];
+  const writes = [put(META_KEY, encodeRecord({ schema, createdAt }))];
+  const [result] = await store.commit([{ guards, writes, witness: META_KEY }]);
+  // Any other write of `meta` has dropped `unused` too, and the monitor notices its revision.
+  return result?.applied ? result.revision : entry.modRevision;
 }
 
 /** Checks `meta` as it was read; throws like {@link ensureLayout}. */
@@ -78,10 +87,11 @@ export function readMeta({ value }: Pick<Entry, "value">): MetaRecord {
 
 /** Creates the record; returns the existing one if another process was faster. */
 async function createMeta(store: Store, clock: Clock, needs: readonly LayoutNeed[]) {
-  const needed = Math.max(1, ...needs.map(({ layout }) => layout));
+  const needed = Math.max(LAYOUT_OF_PREVIOUS, ...needs.map(({ layout }) => layout));
   // A store whose `meta` was deleted may still be in use.
-  const schema = needed > 1 && (await isEmpty(store)) ? needed : 1;
-  const value = encodeRecord({ schema, createdAt: clock.now() });
+  const schema = (await isEmpty(store)) ? needed : 1;
+  const unused = schema > 1 && needs.length === 0 ? 1 : undefined;
+  const value = encodeRecord({ schema, createdAt: clock.now(), unused });
   const [result] = await store.commit([
     {
       guards: [keyAbsent(META_KEY)],

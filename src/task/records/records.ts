@@ -357,6 +357,8 @@ export interface ReadyRecord extends Partial<Counts>, RecordOf<typeof READY, Tas
 export interface DueRecord extends Pick<SpecRecord, "id" | "name"> {
   /** Decides which is promoted first if many are due at once. */
   readonly priority?: number;
+  /** For the counts of queues; absent before 0.5.0. */
+  readonly queue?: string;
   readonly spec?: SpecRecord;
 }
 
@@ -510,6 +512,8 @@ export interface MetaRecord {
   /** Version of the key layout. */
   readonly schema: number;
   readonly createdAt: number;
+  /** 1 until an app opens the store that needs more than layout 1, as one with a codec does. */
+  readonly unused?: number;
 }
 
 /** Writes a record. */

@@ -56,6 +56,9 @@ export async function endWithSignals(
     // A cancel refuses this part, but comes too late for a run that has succeeded (rule 8).
     const hidingCancel: EndingCommit = async (ending) => ({ ...(await commit(ending)), reads: [] });
     const restarted = await endWithNextRun(deps, hidingCancel, { run, attempt, facts }, way);
+    if (restarted?.kind === "snoozed") {
+      publish("etask:task:restarted", { id, name: (facts.spec as SpecRecord).name, by: "worker" });
+    }
     if (restarted) return restarted;
   }
   // The signals are removed with the task, so it stays for as long as a failure would.

@@ -1,0 +1,128 @@
+/** Counts the scheduled and failed tasks of queues from their indexes, with bounded reads. */
+
+import { INSTANT_MS_MAX } from "../../base/time/date.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { afterKey, pagesOf } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import {
+  dueRange,
+  failedRange,
+  idOfDueKey,
+  parseFailedKey,
+  taskRange,
+} from "../../task/keys/keyspace.ts";
+import { MINUTES_AHEAD } from "../../task/read/scheduled-sample.ts";
+import { joinTask, readOr } from "../../task/read/task-reader.ts";
+import { decodeDue } from "../../task/records/decode.ts";
+import { positionOf } from "../../task/records/position.ts";
+
+/** Entries that are counted of the scheduled tasks of a store, and of one queue's failed tasks. */
+const ENTRIES_MAX = 10_000;
+/** Pages of failed tasks that are read for all queues together. */
+const FAILED_PAGES_MAX = 50;
+/** Tasks that are read because their entry has no queue, and the bytes after which that stops. */
+const TASKS_MAX = 200;
+const TASK_BYTES_MAX = 8_388_608;
+
+/** The tasks of a queue that are neither waiting nor running. */
+export interface QueueCounts {
+  /** Tasks in the state `scheduled`, including retries, sleeping workflows and steps. */
+  readonly scheduled: number;
+  /** False if the store has too many scheduled tasks to read; `scheduled` is a lower bound then. */
+  readonly scheduledExact: boolean;
+  /** The tasks that `tasks.failed` lists. A step counts only if it has a failed undo. */
+  readonly failed: number;
+  /** False if there were too many failed tasks to read; `failed` is a lower bound then. */
+  readonly failedExact: boolean;
+}
+
+/** Adds their counts to the views of queues. */
+export async function withCounts<View extends { readonly queue: string }>(
+  store: Store,
+  now: number,
+  views: readonly View[],
+): Promise<(View & QueueCounts)[]> {
+  if (views.length === 0) return [];
+  const only = views.length === 1 ? views[0]?.queue : undefined;
+  const [scheduled, failed] = await Promise.all([
+    countScheduled(store, now),
+    countFailed(store, only),
+  ]);
+  return views.map((view) => ({
+    ...view,
+    scheduled: scheduled.counts.get(view.queue) ?? 0,
+    scheduledExact: scheduled.exact,
+    failed: failed.counts.get(view.queue) ?? 0,
+    failedExact: failed.isExact(view.queue),
+  }));
+}
+
+function add(counts: Map<string, number>, queue: string | undefined): void {
+  if (queue !== undefined) counts.set(queue, (counts.get(queue) ?? 0) + 1);
+}
+
+/** Skips the rest of a queue with many failures, so that it does not hide the next ones. */
+async function countFailed(store: Store, only: string | undefined) {
+  const [reader, counts, cut] = [new PageReader(store), new Map<string, number>(), new Set()];
+  const range = failedRange(only);
+  let { start } = range;
+  for (let pages = 0; pages < FAILED_PAGES_MAX && start < range.end; pages += 1) {
+    const { entries, more } = await reader.range({ start, end: range.end });
+    for (const { key } of entries) add(counts, parseFailedKey(key)?.queue);
+    const last = more ? entries.at(-1)?.key : undefined;
+    start = last === undefined ? range.end : afterKey(last);
+    const queue = parseFailedKey(last ?? "")?.queue;
+    if (queue === undefined || (counts.get(queue) ?? 0) < ENTRIES_MAX) continue;
+    cut.add(queue);
+    start = failedRange(queue).end;
+  }
+  const isExact = (queue: string) => !cut.has(queue) && failedRange(queue).end <= start;
+  return { counts, isExact };
+}
+
+async function countScheduled(store: Store, now: number) {
+  const counts = new Map<string, number>();
+  // A task that is rescheduled meanwhile may be on two pages.
+  const seen = new Set<string>();
+  const unplaced: string[] = [];
+  const isWhole = await readDue(store, now, (entry) => {
+    const id = idOfDueKey(entry.key);
+    if (id === undefined || seen.has(id)) return;
+    seen.add(id);
+    const due = readOr(entry, decodeDue);
+    const queue = due?.spec?.queue ?? due?.queue;
+    if (queue === undefined) unplaced.push(id);
+    add(counts, queue);
+  });
+  // One at a time, because an input may have megabytes.
+  let [read, bytes] = [0, 0];
+  for (const id of unplaced.slice(0, TASKS_MAX)) {
+    if (bytes >= TASK_BYTES_MAX) break;
+    const { entries, revision } = await store.range(taskRange(id));
+    const task = joinTask(entries, revision);
+    add(counts, task && positionOf(task.spec, task.state).queue);
+    for (const { value } of entries) bytes += value.byteLength;
+    read += 1;
+  }
+  return { counts, exact: isWhole && read === unplaced.length };
+}
+
+/**
+ * Visits the entries that are due first, and returns whether those were all. The index is by time,
+ * so after a crowd it visits a page at each of some later times, where other queues may have tasks.
+ */
+async function readDue(store: Store, now: number, visit: (entry: Entry) => void): Promise<boolean> {
+  const all = dueRange(INSTANT_MS_MAX);
+  let read = 0;
+  for await (const { entries, more } of pagesOf(new PageReader(store), all)) {
+    entries.forEach(visit);
+    read += entries.length;
+    if (!more) return true;
+    if (read >= ENTRIES_MAX) break;
+  }
+  for (const minutes of MINUTES_AHEAD) {
+    const later = { start: dueRange(now + minutes * 60_000).end, end: all.end };
+    (await new PageReader(store).range(later)).entries.forEach(visit);
+  }
+  return false;
+}

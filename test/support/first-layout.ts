@@ -1,0 +1,9 @@
+import { put } from "../../src/store/part.ts";
+import type { Store } from "../../src/store/store.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
+
+/** Gives a store layout 1, as if an earlier release had created it. */
+export async function useFirstLayout(store: Store): Promise<void> {
+  const writes = [put("meta", encodeRecord({ schema: 1, createdAt: 0 }))];
+  await store.commit([{ guards: [], writes }]);
+}
