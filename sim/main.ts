@@ -7,7 +7,8 @@
  *
  * With `--fleet`, both run workers and agents instead (`fleet/`), and with `--requests`, calls in
  * transactions (`requests/`). With `--codec`, the processes of the usual plans have a codec that is
- * slow and fails. With `--tags`, their tasks have tags.
+ * slow and fails. With `--tags`, their tasks have tags. `--hooks` runs tasks with `onFailed`
+ * (`hooks/`).
  *
  * `npm run sim -- --mutations [--only NAME]`: puts known bugs back, one at a time, and runs the
  * plan that must find each; with a name, or a part of one, it also prints the events.
@@ -17,6 +18,7 @@ import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import { readOptions } from "../test/support/program-options.ts";
 import { runFleet } from "./fleet/run-fleet.ts";
+import { runHooks } from "./hooks/run-hooks.ts";
 import { MUTATIONS } from "./mutations/mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { findingText } from "./oracle/finding.ts";
@@ -44,6 +46,7 @@ const { values, number } = readOptions(import.meta.url, {
   twice: { type: "boolean", default: false },
   fleet: { type: "boolean", default: false },
   requests: { type: "boolean", default: false },
+  hooks: { type: "boolean", default: false },
   codec: { type: "boolean", default: false },
   tags: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
@@ -63,7 +66,7 @@ process.stdout.write("", () => process.exit());
 
 async function many(first: number, runs: number): Promise<void> {
   const startedAt = performance.now();
-  const { twice, fleet, requests, codec, tags } = values;
+  const { twice, fleet, requests, hooks, codec, tags } = values;
   const answers: SeedsAnswer[] = [];
   const size = Math.min(PROCESS_RUNS, Math.ceil(runs / jobs));
   const firsts = Array.from({ length: Math.ceil(runs / size) }, (_, at) => first + at * size);
@@ -71,7 +74,9 @@ async function many(first: number, runs: number): Promise<void> {
   const lane = async () => {
     for (const from of left) {
       const count = Math.min(size, first + runs - from);
-      answers.push(await inProcess({ first: from, count, twice, fleet, requests, codec, tags }));
+      answers.push(
+        await inProcess({ first: from, count, twice, fleet, requests, hooks, codec, tags }),
+      );
     }
   };
   await Promise.all(Array.from({ length: jobs }, lane));
@@ -79,7 +84,15 @@ async function many(first: number, runs: number): Promise<void> {
   const seconds = (performance.now() - startedAt) / 1_000;
   for (const { seed, text } of all.failures) say(`seed ${seed}: ${text}`);
   if (all.failures.length > 0) {
-    const mode = fleet ? "--fleet " : requests ? "--requests " : codec ? "--codec " : "";
+    const mode = hooks
+      ? "--hooks "
+      : fleet
+        ? "--fleet "
+        : requests
+          ? "--requests "
+          : codec
+            ? "--codec "
+            : "";
     say(
       `Replay one with: npm run sim -- ${mode}${tags ? "--tags " : ""}--seed ${all.failures[0]?.seed}`,
     );
@@ -96,7 +109,13 @@ async function many(first: number, runs: number): Promise<void> {
 }
 
 async function one(seed: number): Promise<void> {
-  const other = values.fleet ? runFleet : values.requests ? runRequests : undefined;
+  const other = values.hooks
+    ? runHooks
+    : values.fleet
+      ? runFleet
+      : values.requests
+        ? runRequests
+        : undefined;
   const planned = other
     ? undefined
     : await runPlan({ ...(values.tags ? taggedPlanOf : planOf)(seed), codec: values.codec });

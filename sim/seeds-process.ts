@@ -1,5 +1,6 @@
 /** Runs some seeds in a separate process and sends the results. */
 import { runFleet } from "./fleet/run-fleet.ts";
+import { runHooks } from "./hooks/run-hooks.ts";
 import { findingText } from "./oracle/finding.ts";
 import { runRequests } from "./requests/run-requests.ts";
 import { planOf } from "./world/plan.ts";
@@ -18,6 +19,8 @@ export interface SeedsTask {
   readonly fleet?: boolean;
   /** Run worlds with requests from transactions instead. */
   readonly requests?: boolean;
+  /** Run worlds with `onFailed` hooks instead. */
+  readonly hooks?: boolean;
   /** Give all processes of the usual plans a codec. */
   readonly codec?: boolean;
   /** Give their tasks tags. */
@@ -48,7 +51,7 @@ export interface Failure {
 export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
   const answer = nothing();
   for (let seed = task.first; seed < task.first + task.count; seed += 1) {
-    const other = task.fleet ? runFleet : task.requests && runRequests;
+    const other = task.fleet ? runFleet : task.hooks ? runHooks : task.requests && runRequests;
     const run = () =>
       other
         ? other(seed)

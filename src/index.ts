@@ -182,6 +182,7 @@ export {
   type MissingTask,
   TaskUnboundError,
 } from "./task/define/enqueuer.ts";
+export type { FailedTask } from "./task/define/failed-task.ts";
 export type { AskOptions, Settlement, TaskHandle, WaitOptions } from "./task/define/handle.ts";
 export { InvalidInputError } from "./task/define/input.ts";
 export type { IsolateKind, IsolateOptions } from "./task/define/isolate.ts";

@@ -34,12 +34,20 @@ export function isCaught({ caughtBy }: Mutation, { findings }: Report): boolean 
 export async function simulationWith(
   changes: Pick<Mutation, "name" | "edits">,
 ): Promise<typeof runPlan> {
+  return (await builtWith(changes, "sim/world/run.ts")).runPlan as typeof runPlan;
+}
+
+/** The exports of any module of the simulation, built in the same way. */
+export async function builtWith(
+  changes: Pick<Mutation, "name" | "edits">,
+  entry: string,
+): Promise<Record<string, unknown>> {
   const sources = await editedSources(changes);
   // Inside the repository, so that packages are found.
   const outfile = join(ROOT, ".cache", "programs", `mutation-${randomUUID()}.mjs`);
   try {
     await build({
-      entryPoints: [join(ROOT, "sim/world/run.ts")],
+      entryPoints: [join(ROOT, entry)],
       outfile,
       bundle: true,
       format: "esm",
@@ -57,8 +65,7 @@ export async function simulationWith(
         },
       ],
     });
-    const module: { readonly runPlan: typeof runPlan } = await import(outfile);
-    return module.runPlan;
+    return await import(outfile);
   } finally {
     await rm(outfile, { force: true });
   }

@@ -1,6 +1,8 @@
 /** The invariants of the queue; `sim/README.md` describes them, and `chaos/README.md` P1 and P2. */
 export type Invariant =
   | "C1"
+  | "H1"
+  | "H2"
   | "I1"
   | "I2"
   | "I3"

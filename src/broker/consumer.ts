@@ -40,6 +40,7 @@ import { permitsFor } from "./limits/permits-of.ts";
 import type { FinishFacts, Outcome } from "./moves/attempt-outcome.ts";
 import { withOwnExpiry } from "./moves/expiry.ts";
 import { type EndingCommit, endAttempt } from "./moves/finish.ts";
+import { withPublishedHook } from "./moves/hook.ts";
 import { createsSteps } from "./moves/next-steps.ts";
 import { endedBy } from "./moves/over.ts";
 import { Parents } from "./moves/parents.ts";
@@ -246,7 +247,7 @@ export class Consumer {
   }
 
   #heldTask(attempt: Attempt, ...[spec, settings, lost]: TakenFacts): TakenTask {
-    const facts = (): FinishFacts => ({
+    const facts = (spec: SpecRecord): FinishFacts => ({
       at: this.#runtime.clock.now(),
       nextSequence: this.#nextSequence,
       retention: spec.retention ?? settings.retention ?? DEFAULT_RETENTION,
@@ -262,7 +263,10 @@ export class Consumer {
         const [result] = await commitUntilKnown(store, parts, this.#runtime, signal);
         return result as PartResult;
       };
-      const ended = await endAttempt(commit, attempt, outcome, facts());
+      const hooked = () => withPublishedHook(this.#store, { spec });
+      const known =
+        outcome.kind === "failed" ? await untilAnswered(hooked, this.#runtime, signal) : { spec };
+      const ended = await endAttempt(commit, attempt, outcome, facts(known.spec));
       this.#held.delete(giveBack);
       if (!ended) {
         this.#freeLeft(attempt);

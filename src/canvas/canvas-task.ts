@@ -69,7 +69,7 @@ export class CanvasTask<In, Out> extends BaseTask<In, Out> {
     if (like.retry) resolveStoredRetry(like.retry as StoredRetryOptions);
     if (like.name !== CANVAS)
       return BaseTask.prototype.derive.call(own, extension as object) as never;
-    for (const member of ["run", "mapError"]) {
+    for (const member of ["run", "mapError", "onFailed"]) {
       if (member in extension)
         throw refused(
           `with its own ${member} needs a name and must be listed in createApp({ tasks })`,

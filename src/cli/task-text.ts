@@ -140,6 +140,8 @@ function orderOf(task: TaskView): Facts {
     throttle: throttle && `${throttle.key}, until ${throttle.until.toISOString()}`,
     debounce: debounce && `${debounce.key}, until ${debounce.latestAt.toISOString()} at most`,
     schedule: schedule && `${schedule.name}, for ${schedule.tick.toISOString()}`,
+    hook: task.hook,
+    "hook of": task.hookOf,
     revision: String(task.revision),
   };
 }

@@ -31,6 +31,7 @@ export const CHECK_OF = {
   "handlers-hanging": "workers",
   "undo-failed": "failures",
   "outcome-unknown": "failures",
+  "hook-failed": "failures",
   "failures-on-worker": "failures",
   "failures-on-release": "failures",
   "failures-on-tag": "failures",

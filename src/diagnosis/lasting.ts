@@ -20,13 +20,18 @@ const WORDS = {
     advice: "Check what it did, then retry or resolve it: etask tasks why",
     ifRemoved: "Check what it did",
   },
+  "hook-failed": {
+    what: "could not complete onFailed",
+    advice: "Fix the cause, then run the hook again: etask tasks retry",
+    ifRemoved: "Do the work of the hook yourself",
+  },
 };
 
-/** Reports failed undos and unknown outcomes, however old: the newest singly, the rest by count. */
+/** Reports the lasting findings, however old: the newest singly, the rest by count. */
 export async function checkLasting(scene: Scene): Promise<Finding[]> {
   const { entries, more } = await scene.store.range(findingRange(), { limit: READS_MAX });
   const found = await findingsIn(scene.store, entries);
-  return (["undo-failed", "outcome-unknown"] as const).flatMap((code) => {
+  return (["undo-failed", "outcome-unknown", "hook-failed"] as const).flatMap((code) => {
     const own = found.filter((each) => each.code === code);
     const newest = own.toSorted((a, b) => b.at - a.at).slice(0, NAMED_MAX);
     const named = newest.map((each) => findingOf(scene, each));

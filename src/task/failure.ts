@@ -402,3 +402,9 @@ const FINAL_CODES: ReadonlySet<string> = new Set([
 export function isOutcomeUnknown(error: TaskFailure | undefined): boolean {
   return error !== undefined && (error.code === "OUTCOME_UNKNOWN" || isOutcomeUnknown(error.cause));
 }
+
+/** What stands for the error of an expired task. */
+export function expiredFailure(id: string): TaskFailure {
+  const message = `Task ${id} was not started in time.`;
+  return { name: "TaskExpiredError", code: "TASK_EXPIRED", message };
+}

@@ -94,6 +94,11 @@ export const PROBES: Readonly<Record<keyof typeof OPTION_TABLE, Probe>> = {
     ...{ flags: ["--isolate", "thread"], showsLate: true },
     applies: ({ view }) => view?.result === "in a thread",
   },
+  onFailed: {
+    ...{ given: true, defined: () => {}, flags: ["--onFailed"], showsLate: true },
+    run: () => Promise.reject(new Error("For good.")),
+    applies: ({ shown }) => shown !== undefined,
+  },
   idPrefix: {
     ...{ given: "p/", flags: ["--id-prefix", "p/"] },
     applies: ({ shown }) => String(shown).startsWith("p/"),

@@ -56,6 +56,18 @@ export function TaskPage({
             a step of <a href={linkToTask(task.parent)}>{shortId(task.parent)}</a>
           </>
         )}
+        {task?.hook && (
+          <>
+            {" "}
+            with the hook <a href={linkToTask(task.hook)}>{shortId(task.hook)}</a>
+          </>
+        )}
+        {task?.hookOf && (
+          <>
+            {" "}
+            the hook of <a href={linkToTask(task.hookOf)}>{shortId(task.hookOf)}</a>
+          </>
+        )}
         <Tags of={task?.tags} />
       </p>
       <Answer of={answer}>

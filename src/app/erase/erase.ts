@@ -28,8 +28,8 @@ import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { TaskNotFoundError, TaskRunningError } from "../../task/failure.ts";
 import { cleanUpTrees } from "../../task/indexes/cleanup.ts";
-import { findingsIn } from "../../task/indexes/lasting-findings.ts";
-import { idOfTagEntry } from "../../task/indexes/tag-index.ts";
+import { dismissFindings, findingsIn } from "../../task/indexes/lasting-findings.ts";
+import { idOfTagEntry, UNINDEXED } from "../../task/indexes/tag-index.ts";
 import { findingRange } from "../../task/keys/diagnosis-keys.ts";
 import { IDENTITY_KEY, SCHEDULES_RANGE, scheduleKey } from "../../task/keys/keyspace.ts";
 import { stepTagPrefix, tagPrefix } from "../../task/keys/tag-keys.ts";
@@ -196,7 +196,7 @@ class Erasure {
   async #pass(): Promise<boolean> {
     const store = this.#store;
     let waits = false;
-    for await (const page of this.#pages(tagPrefix)) {
+    for await (const page of this.#topLevelPages()) {
       const wanted = page.tasks.filter((task) => !this.#whySpared(task));
       const tasks = await inLanes(wanted, (task) => this.#cancelled(task), PAGE);
       const calls = await this.#calls();
@@ -206,6 +206,9 @@ class Erasure {
         const gone = reason ? [] : await eraseTask(store, task, calls, this.#trees);
         if (gone.length > 0) this.#report.removed += 1;
         else if (!reason || reason === "running") waits = true;
+        if (gone.length > 0 && task.spec.hookOf) await dismissFindings(store, task.id);
+        // Its hook may be newer than this page.
+        if (gone.length > 0 && task.state?.hooks) waits = true;
         return gone;
       };
       await cleanUpTrees(store, new Map((await inLanes(tasks, remove, PAGE)).flat()));
@@ -246,8 +249,8 @@ class Erasure {
       else if (dryRun) this.#report.removedSchedules += 1;
       else this.#leave("schedule", schedule.name, "new-arrival");
     }
-    for (const index of [tagPrefix, stepTagPrefix]) {
-      for await (const { tasks, unreadable } of this.#pages(index)) {
+    for (const pages of [this.#topLevelPages(), this.#pages(stepTagPrefix)]) {
+      for await (const { tasks, unreadable } of pages) {
         for (const id of unreadable) this.#leave("task", id, "unreadable");
         const calls = await this.#calls();
         for (const task of tasks) {
@@ -276,7 +279,7 @@ class Erasure {
   ): LeftReason | undefined {
     if (spec.parent) return "other-workflow";
     if (id === this.#caller) return "caller";
-    const isNew = createRevision > begin;
+    const isNew = createRevision > begin && !spec.hookOf;
     const isDone = state?.state === "succeeded" || state?.state === "cancelled";
     if (spec.byUndo && (isNew || !isDone)) return "enqueued-by-undo";
     return isNew ? "new-arrival" : undefined;
@@ -284,6 +287,11 @@ class Erasure {
 
   async #calls(): Promise<Calls> {
     return groupBy(await listAcceptances(this.#store, { since: this.#begin }), ({ id }) => id);
+  }
+
+  async *#topLevelPages() {
+    yield* this.#pages(tagPrefix);
+    yield* this.#pages(() => tagPrefix(UNINDEXED));
   }
 
   /** The tasks in an index of the tag. Cleans up after those that are gone. */

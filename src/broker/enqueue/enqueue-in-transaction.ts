@@ -34,7 +34,8 @@ import { decodeSpec } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import { moveWrites } from "../moves/move-writes.ts";
+import { withPublishedHook } from "../moves/hook.ts";
+import { movePart } from "../moves/move.ts";
 import { finalState } from "../moves/next-state.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { type EnqueueReceipt, enqueuePart } from "./enqueue.ts";
@@ -178,7 +179,7 @@ export async function failedAtOncePart(
   const from = currentState(failed, undefined);
   const state = finalState(from, "failed", now, failedMs, { error: failureOf(failure) });
   const key = taskKey(failed.id, "spec");
-  const own = [put(key, formOf(failed).encode(failed)), ...moveWrites(failed, from, state)];
-  own.push(...tagWrites(failed));
-  return { guards: [keyAbsent(key)], writes: own, witness: key };
+  const also = [put(key, formOf(failed).encode(failed)), ...tagWrites(failed)];
+  const { spec } = await withPublishedHook(store, { spec: failed });
+  return { ...movePart(spec, from, state, { guards: [keyAbsent(key)], also }), witness: key };
 }

@@ -43,6 +43,7 @@ import { cancelsSteps } from "../../task/steps/undo.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { undoesFirst } from "./begin-undo.ts";
+import { withPublishedHook } from "./hook.ts";
 import { move } from "./move.ts";
 import { finalState } from "./next-state.ts";
 import { type ParentSeen, readParent } from "./parent-news.ts";
@@ -171,7 +172,8 @@ export function whoAndWhy({ reason, by }: { reason?: string; by?: string }): {
   };
 }
 
-async function cancelWaiting(
+/** Ends a waiting task, or begins its undo. */
+export async function cancelWaiting(
   store: Store,
   task: StoredTask,
   current: StateRecord,
@@ -201,7 +203,8 @@ async function failUndos(
   const { failedMs } = await readRetention(store, spec, positionOf(spec, current).queue);
   const failed = { ...current, error: UNDOS_GIVEN_UP, reason: "no-retry" } as const;
   const final = finalState(failed, "failed", at, failedMs);
-  const part = move(task, final, { parent: await readParent(store, spec) });
+  const parent = await readParent(store, spec);
+  const part = move(await withPublishedHook(store, task), final, { parent });
   return {
     part: await holdingPermits(store, task, part),
     answer: { id, outcome: "cancelled", state: "failed" },
@@ -219,7 +222,8 @@ export function cancelledPart(
   return move(task, final, { parent });
 }
 
-function cancelRunning(
+/** Asks the worker of a running task to stop it. */
+export function cancelRunning(
   task: StoredTask,
   { worker = "" }: StateRecord,
   cancel: CancelRecord,

@@ -17,6 +17,7 @@ import type { StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { overWrites } from "../../task/steps/over.ts";
 import { beginUndo, placedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
+import { hookFor, hookWrites } from "./hook.ts";
 import { moveWrites } from "./move-writes.ts";
 import { type ParentSeen, parentNews } from "./parent-news.ts";
 import { withoutPermits } from "./permits.ts";
@@ -39,7 +40,7 @@ export interface MoveFacts {
 
 /**
  * Moves a task from one state to the next. The state is the witness. A task with steps to undo does
- * not end yet; see `begin-undo.ts`.
+ * not end yet; see `begin-undo.ts`. A failure starts the task's hook; see `hook.ts`.
  */
 export function movePart(
   task: IndexedTask,
@@ -54,21 +55,25 @@ export function movePart(
     return movePart(task, from, state, { ...facts, ...undoing });
   }
   const placed = placedForUndo(spec, from, wanted);
-  const to = isUndoing(placed) && isFinal(placed.state) ? undoFailed(id, placed) : placed;
+  const end = isUndoing(placed) && isFinal(placed.state) ? undoFailed(id, placed) : placed;
+  const hook = isFinal(from.state) ? undefined : hookFor(spec, end);
+  const to = hook ? { ...end, hooks: [...(end.hooks ?? []), hook.id] } : end;
   const of = isFinal(to.state) ? spec.parent : undefined;
   const news = of && parentNews(id, to, required(parent), of.wakes === 1);
   const leavesSteps = isFinal(to.state) && to.steps === 1 && !stepsEnded;
+  const writes = [
+    ...(spec === task ? [] : [put(taskKey(id, "spec"), formOf(spec).encode(spec))]),
+    ...moveWrites(task, leavesPermits ? withoutPermits(from, to) : from, to, spec),
+    ...(spec !== task && isWhole(spec) && isWhole(task) ? tagWrites(spec, task.tags) : []),
+    ...(news?.writes ?? []),
+    // From now on, none of its steps can start, and Beat ends the remaining ones.
+    ...(leavesSteps ? overWrites(id, to.at) : []),
+    ...also,
+  ];
+  if (hook) writes.push(...hookWrites(hook, writes));
   return {
     guards: news ? [...guards, ...news.guards] : guards,
-    writes: [
-      ...(spec === task ? [] : [put(taskKey(id, "spec"), formOf(spec).encode(spec))]),
-      ...moveWrites(task, leavesPermits ? withoutPermits(from, to) : from, to, spec),
-      ...(spec !== task && isWhole(spec) && isWhole(task) ? tagWrites(spec, task.tags) : []),
-      ...(news?.writes ?? []),
-      // From now on, none of its steps can start, and Beat ends the remaining ones.
-      ...(leavesSteps ? overWrites(id, to.at) : []),
-      ...also,
-    ],
+    writes,
     ...(otherwise && { otherwise }),
     witness: taskKey(id, "state"),
   };

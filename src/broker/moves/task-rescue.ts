@@ -17,6 +17,7 @@ import { hasStoredStepSince } from "../../task/steps/step-record.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { type Adopter, type AtNode, atNode } from "./adopt.ts";
+import { withPublishedHook } from "./hook.ts";
 import { readParent } from "./parent-news.ts";
 import { orphanPart, rescuePart } from "./rescue.ts";
 import type { RescueGrace } from "./rescue-grace.ts";
@@ -122,11 +123,10 @@ export class TaskRescue {
     // The state was last written when the attempt took the task or recorded its first step, so
     // steps recorded since then are this attempt's.
     const gotOn = hasCounted(state) && (await hasStoredStepSince(store, id, modRevision, since));
-    const { part: moved, state: next } = rescuePart(entry, state, task, {
-      ...facts,
-      parent,
-      gotOn,
-    });
+    const rescue = (of: StoredTask) => rescuePart(entry, state, of, { ...facts, parent, gotOn });
+    const plain = rescue(task);
+    const { part: moved, state: next } =
+      plain.state === "failed" ? rescue(await withPublishedHook(store, task)) : plain;
     const calls = accepted.some((call) => call.id === id) ? undefined : "none";
     const part = await holdingPermits(store, { ...task, stateRevision: since, calls }, moved);
     return { id, part: state.began && grace ? grace.unlessReclaimed(part) : part, state: next };

@@ -34,6 +34,7 @@ import { lateCallsPart } from "./late-calls.ts";
 import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
 import { prepareBesideOlder } from "./older-processes.ts";
 import { runAgain } from "./scheduled-run.ts";
+import { stillFailed, stopHooks } from "./stop-hooks.ts";
 
 /** The clock and the place of a new run. */
 export interface BeginFacts {
@@ -42,6 +43,8 @@ export interface BeginFacts {
   readonly sequence: string;
   /** The part will not be committed. */
   readonly dryRun?: boolean | undefined;
+  /** The hooks of resolved steps, which the same commit asks to stop. */
+  readonly stopping?: readonly string[];
 }
 
 /**
@@ -55,7 +58,7 @@ export async function beginRun(
   store: Store,
   task: StoredTask,
   way: Way,
-  { clock, sequence, dryRun }: BeginFacts,
+  { clock, sequence, dryRun, stopping = [] }: BeginFacts,
 ): Promise<Part> {
   const { id, stateRevision: since } = task;
   const last = { ...task, state: currentState(task.spec, task.state) };
@@ -73,13 +76,17 @@ export async function beginRun(
     barsSteps: way.is !== "retry" || way.edit.dueAt !== undefined || keepsPermit(task.spec),
   };
   const hasOpenSteps = !dryRun && (await prepareBesideOlder(store, clock, task, needs));
-  const run = nextRun(last, way, { at: clock.now(), sequence, hasOpenSteps });
+  const { hookOf } = task.spec;
+  const current = hookOf ? await stillFailed(store, task, hookOf.id) : NOTHING;
+  const stopped = await stopHooks(store, task, clock.now());
+  const hooks = [...stopping, ...stopped.open];
+  const run = nextRun(last, way, { at: clock.now(), sequence, hasOpenSteps, hooks });
   const own = discards ? { ...run.spec, signalsAfter: since } : run.spec;
   const { spec, ...atNodes } =
     way.is === "retry"
       ? await inheritance(store, task, { ...run, spec: own }, way.edit, !isOther)
       : { spec: own, ...NOTHING };
-  const parts = [kept, atNodes, await runAgain(store, spec)];
+  const parts = [kept, atNodes, current, stopped, await runAgain(store, spec)];
   return move(task, run.state, {
     spec,
     guards: [...taskAsRead(task), ...free, ...parts.flatMap(({ guards }) => guards)],

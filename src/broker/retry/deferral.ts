@@ -28,6 +28,7 @@ import { overWrite } from "../../task/steps/over.ts";
 import { changedSpec } from "../moves/change-spec.ts";
 import { move } from "../moves/move.ts";
 import { DEFERRED_CHECK_MS, deferredState, waitingState } from "../moves/next-state.ts";
+import { openHooks } from "./stop-hooks.ts";
 
 const CHECK_MS_MAX = 3_600_000;
 
@@ -46,8 +47,8 @@ export async function openSteps(
 }
 
 /**
- * Lets a deferred run start if all tasks below it have ended. Otherwise returns some of those that
- * have not, which may be none if the task has changed.
+ * Lets a deferred run start if its hooks and all tasks below it have ended. Otherwise returns some
+ * of the tasks below that have not, which may be none.
  */
 export async function startDeferred(
   store: Store,
@@ -56,6 +57,8 @@ export async function startDeferred(
 ): Promise<"started" | readonly string[]> {
   const open = await openSteps(store, task.id, task.stateRevision, OPEN_MAX);
   if (open.length > 0) return open.map(({ id }) => id);
+  // The commit that began the run has told them to stop.
+  if ((await openHooks(store, task.state?.hooks, task.stateRevision)).length > 0) return [];
   const [result] = await store.commit([startPart(task, clock.now())]);
   return result?.applied ? "started" : [];
 }
@@ -63,7 +66,7 @@ export async function startDeferred(
 const OPEN_MAX = 100;
 
 function startPart(task: StoredTask, at: number): Part {
-  const { deferred = {}, waitsFor: _steps, ...last } = task.state as StateRecord;
+  const { deferred = {}, waitsFor: _steps, hooks: _ended, ...last } = task.state as StateRecord;
   const wanted = ownDueAt(task.state as StateRecord) ?? at;
   const dueAt = wanted > at ? wanted : undefined;
   const state = waitingState(last, dueAt, at, true);

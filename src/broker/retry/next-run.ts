@@ -64,6 +64,8 @@ export interface NextRunFacts {
   readonly sequence: string;
   /** Tasks below it may not have ended. */
   readonly hasOpenSteps: boolean;
+  /** The hooks of earlier failures that have not stopped. */
+  readonly hooks?: readonly string[];
 }
 
 /** The records of a new run. */
@@ -74,23 +76,25 @@ export interface NextRun {
 
 /** The spec and the state of the next run. */
 export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
-  const { at, sequence, hasOpenSteps } = facts;
+  const { at, sequence, hasOpenSteps, hooks = [] } = facts;
   const edit = way.is === "retry" ? way.edit : {};
   const call = way.is === "restart" ? way.call : undefined;
   const wanted = edit.dueAt ?? call?.dueAt ?? at;
   const spec = nextSpec(task, way, Math.max(wanted, at));
   const state: StateRecord = {
     ...nextCounts(task, way, spec),
-    state: hasOpenSteps ? "scheduled" : "pending",
+    state: hasOpenSteps || hooks.length > 0 ? "scheduled" : "pending",
     at,
     ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
     ...movedTo(edit),
+    ...(hooks.length > 0 && { waitsFor: OLD_HOOK, deferred: {}, hooks }),
     ...(hasOpenSteps && { waitsFor: OLD_STEPS, deferred: way.is === "again" ? { loop: 1 } : {} }),
   };
   const dated = edit.dated ?? call?.dated === 1;
   return { spec, state: waitingState(state, wanted > at ? wanted : undefined, at, dated) };
 }
 
+const OLD_HOOK = "an onFailed hook to stop";
 const OLD_STEPS = "its earlier steps to stop";
 
 /** What the commit of a new run writes besides its spec, its state and their entries. */

@@ -24,6 +24,7 @@ import { lastAttempt } from "./begin-run.ts";
 import { nameOfStep, undoneSteps } from "./ended-run.ts";
 import type { FailedStep, FailedWorkflow } from "./failed-step.ts";
 import { runAgain } from "./scheduled-run.ts";
+import { stopHooks } from "./stop-hooks.ts";
 
 /** The result that a person has given, with its author. */
 export interface GivenResult {
@@ -36,6 +37,8 @@ export interface Resolution {
   readonly guards: readonly Guard[];
   readonly writes: readonly Write[];
   readonly warnings: readonly string[];
+  /** The hooks that it asks to stop. */
+  readonly stopping?: readonly string[] | undefined;
 }
 
 /** Makes an ended task succeed. Its last attempt keeps its error. */
@@ -59,10 +62,18 @@ export async function taskResolution(
   const at = spec.parent ? ended.at : given.resolved.at;
   const state = finalState({ ...rest, ...given }, "succeeded", at, succeededMs);
   const run = await runAgain(store, spec, { isResolve: true });
+  const hooks = await stopHooks(store, task, given.resolved.at);
   return {
-    guards: [...taskAsRead(task), keyAbsent(removingKey(id)), ...run.guards],
-    writes: [...moveWrites(spec, ended, state), ...lastAttempt(task, ended), ...run.writes],
+    stopping: hooks.open,
+    guards: [...taskAsRead(task), keyAbsent(removingKey(id)), ...run.guards, ...hooks.guards],
+    writes: [
+      ...moveWrites(spec, ended, state),
+      ...lastAttempt(task, ended),
+      ...run.writes,
+      ...hooks.writes,
+    ],
     warnings: [
+      ...(spec.parent ? [] : hooks.open.map(runningHookWarning)),
       ...(await runningCallWarnings(store, task)),
       ...(ended.undo ? await undoneWarnings(store, task) : []),
     ],
@@ -94,7 +105,7 @@ export async function stepResolution(
   }
   const own = await taskResolution(store, child, given);
   return {
-    guards: own.guards,
+    ...own,
     writes: [...writes, ...own.writes],
     warnings: [...own.warnings, ...siblingWarnings(step, child)],
   };
@@ -137,6 +148,13 @@ function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Wri
       const { kind, at, fence } = record;
       return recordWrite(task.id, key, { kind, at, fence, late: 0, askedAfter: START });
     });
+}
+
+function runningHookWarning(hook: string): string {
+  return (
+    `The onFailed hook ${hook} is running, and is told to stop. It may still mark the task as ` +
+    "failed, so check that after it has ended."
+  );
 }
 
 /** A method may continue after its task has failed, and then fail or return another result. */

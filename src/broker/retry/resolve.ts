@@ -156,18 +156,23 @@ async function resume(
   store: Store,
   facts: ResumeFacts,
   task: StoredTask,
-  { guards, writes, warnings }: Resolution,
+  { guards, writes, warnings, stopping = [] }: Resolution,
 ): Promise<Planned> {
   if (task.spec.parent && !isUndoing(task.state)) {
     const { workflow, step } = await readStepOf(store, task, task.spec.parent.id);
     return resume(store, facts, workflow.task, {
       guards: [...guards, stateAsRead(task)],
       writes,
+      stopping,
       warnings: [...warnings, ...siblingWarnings(step, task)],
     });
   }
   const amendment = { writes, revision: task.readRevision + 1 };
-  const { part, answer } = await planAndRetry(store, task, facts.edit, { ...facts, amendment });
+  const { part, answer } = await planAndRetry(store, task, facts.edit, {
+    ...facts,
+    amendment,
+    stopping,
+  });
   const { needsFrom: _from, expiresAt: _date, ...plan } = answer;
   return {
     ...(part && {

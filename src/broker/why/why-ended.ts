@@ -22,6 +22,7 @@ export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: Tas
   const end = currentState(spec, state);
   const ago = `${ageText(now - end.at)} ago`;
   const again = `etask tasks retry ${id}`;
+  const hook = seen.hook ? ` (its onFailed hook is task ${seen.hook})` : "";
   switch (end.state) {
     case "succeeded":
       if (end.resolved)
@@ -30,12 +31,12 @@ export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: Tas
     case "cancelled":
       return because("cancelled", `It was cancelled ${ago}${byWhom(seen.cancel ?? {})}`, again);
     case "expired":
-      return because("expired", `It expired ${ago}: no worker started it in time`, again);
+      return because("expired", `It expired ${ago}: no worker started it in time${hook}`, again);
     default: {
       const isUnknown = end.error?.code === "OUTCOME_UNKNOWN";
       const why = isUnknown ? "it was interrupted" : FAILED[end.reason ?? "error"];
       const error = seen.error ? `: ${failureText(seen.error)}` : "";
-      const text = `It failed ${ago} after ${counted(end.attempt, "attempt")}, because ${why}${error}`;
+      const text = `It failed ${ago} after ${counted(end.attempt, "attempt")}, because ${why}${error}${hook}`;
       return because("failed", text, isOutcomeUnknown(end.error) ? `etask tasks get ${id}` : again);
     }
   }

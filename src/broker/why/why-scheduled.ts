@@ -13,6 +13,7 @@ import { isFinal } from "../../task/records/state.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { openSteps } from "../retry/deferral.ts";
+import { openHooks } from "../retry/stop-hooks.ts";
 import { because, type WhyReason } from "./reason.ts";
 import { whyCalled } from "./why-called.ts";
 
@@ -91,6 +92,11 @@ async function whyDeferred(
 ): Promise<WhyReason> {
   const open = await openSteps(store, task.id, task.stateRevision, OPEN_STEPS_READ);
   const step = open.find(({ state }) => state?.state === "running" || isUndoing(state)) ?? open[0];
+  const [hook] = await openHooks(store, task.state?.hooks, task.stateRevision);
+  if (!step && hook) {
+    const text = `It starts when the onFailed hook ${hook} has stopped, which is being cancelled`;
+    return because("earlier-steps", text, `etask tasks why ${hook}`);
+  }
   if (!step)
     return because(
       "earlier-steps",

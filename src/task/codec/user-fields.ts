@@ -1,6 +1,7 @@
 /** Finds the user data in stored records, by the table of key families. */
 import { fieldsIn } from "../../base/values/json.ts";
 import { FAMILIES, familyOfKey, PREFIX, type UserData } from "../keys/families.ts";
+import { hookedType } from "../keys/hook-names.ts";
 import { type FieldKind, SHAPES, type UserShape } from "../keys/user-shapes.ts";
 import { isObject } from "../records/record-members.ts";
 import type { CodecContext } from "./codec.ts";
@@ -61,7 +62,7 @@ export function fieldsOfCall(call: object): UserField[] {
   return fieldsOf(call as Fields, SHAPES.CALL, []);
 }
 
-/** The name and tags of a spec or an envelope. */
+/** The name and tags of a spec or an envelope. A hook has the name of its task. */
 export function contextOf({
   name = "",
   tags = [],
@@ -69,7 +70,7 @@ export function contextOf({
   name?: unknown;
   tags?: unknown;
 }): CodecContext {
-  return { name, tags } as CodecContext;
+  return { name: hookedType(String(name)) ?? name, tags } as CodecContext;
 }
 
 /** Whether the key is that of an index whose entries may hold a copy of a spec. */

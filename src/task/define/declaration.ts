@@ -3,7 +3,9 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived, ArrivesSo } from "../../base/async/arrived.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
+import type { TaskContext } from "./context.ts";
 import { type KeyedOptions, TASK_OPTIONS, type TaskOptions } from "./enqueue-options.ts";
+import type { FailedTask } from "./failed-task.ts";
 import { parseWith, requireSchema } from "./input.ts";
 import { isAgain, isRetryAt, isSnooze } from "./outcome.ts";
 import {
@@ -26,10 +28,13 @@ export type TaskDeclaration<In, Out, Progress = unknown, Parsed = In, Returned =
   /** Returns the definition for the worker's app, which then also serves the declaration. */
   implement(implementation: {
     readonly run: Handler<Parsed, Returned, Progress>;
+    /** See {@link BaseTask.onFailed}. */
+    onFailed?(failed: FailedTask<Parsed>, context: TaskContext): unknown;
   }): BaseTask<In, Out, Arrived<Progress>>;
   /** A declaration with another name or other options. */
   derive(
-    options: Omit<TaskOptions, keyof KeyedOptions> &
+    options: Omit<TaskOptions, keyof KeyedOptions | "onFailed"> &
+      Pick<TaskDefinition<Parsed, Out, Progress>, "onFailed"> &
       KeyedOptions<Parsed> & { readonly name?: string; readonly run?: never },
   ): TaskDeclaration<In, Out, Progress, Parsed, Returned>;
 } & BaseTask<In, Out, Arrived<Progress>>;
@@ -105,7 +110,7 @@ function declared(task: BaseTask, output: StandardSchemaV1 | undefined): BaseTas
   });
 }
 
-interface Implementation {
+interface Implementation extends Pick<BaseTask, "onFailed"> {
   readonly run: Handler<unknown, unknown, unknown>;
 }
 
@@ -114,8 +119,8 @@ function implemented(
   output: StandardSchemaV1 | undefined,
   implementation: Implementation,
 ): BaseTask {
-  requireKnownKeys("implement", implementation, ["run"]);
-  const { run } = implementation;
+  requireKnownKeys("implement", implementation, ["run", "onFailed"]);
+  const { run, onFailed } = implementation;
   requireFunction("run", run, "(the task's handler)");
   const { name, input, methods, mapError } = declaration;
   const checked: Implementation["run"] = async (given, context) => {
@@ -126,7 +131,12 @@ function implemented(
   const options = Object.entries(declaration).filter(
     ([option, value]) => value !== undefined && TASK_OPTIONS.includes(option),
   );
-  const definition = { ...Object.fromEntries(options), name, ...(input && { input }) };
+  const definition = {
+    ...Object.fromEntries(options),
+    name,
+    ...(input && { input }),
+    ...(onFailed !== undefined && { onFailed }),
+  };
   return Object.assign(defineTask({ ...definition, run: output ? checked : run }) as BaseTask, {
     declaration,
     ...(methods && { methods: methods.bind(declaration) }),

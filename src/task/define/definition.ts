@@ -1,6 +1,7 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { TaskContext } from "./context.ts";
 import type { KeyedOptions, TaskOptions } from "./enqueue-options.ts";
+import type { FailedTask } from "./failed-task.ts";
 import type { TaskHandle } from "./handle.ts";
 import type { Directive } from "./outcome.ts";
 import type { RetryOptions } from "./retry-policy.ts";
@@ -19,6 +20,11 @@ export interface TaskDefinition<In, Out, Progress>
   /** Schema of the detail that `ctx.progress` takes; only its type is used. */
   readonly progress?: StandardSchemaV1<unknown, Progress>;
   run(input: In, context: TaskContext<Progress>): Promise<Out | Directive> | Out | Directive;
+  /**
+   * Runs when the task has ended as failed or expired, for whatever reason. It is a task of its own
+   * with retries, so it may run more than once.
+   */
+  onFailed?(failed: FailedTask<In>, context: TaskContext): unknown;
 }
 
 /**
@@ -62,6 +68,8 @@ export interface TaskExtension<Base, In, Out, Progress, More>
   ): Promise<Out | Directive> | Out | Directive;
   /** See {@link BaseTask.mapError}; it gets the error that the base task's `mapError` returned. */
   mapError?(error: unknown, context: TaskContext<Progress>): unknown;
+  /** Replaces the hook of the base task; see {@link BaseTask.onFailed}. */
+  onFailed?(failed: FailedTask<In>, context: TaskContext): unknown;
   /** See {@link BaseTask.methods}; they are added to those of the base task. */
   methods?(handle: TaskHandle<Out, Progress>): More;
 }

@@ -1,7 +1,12 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Instant, instantMs } from "../../base/time/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../base/time/duration.ts";
-import { requireBoolean, requireKnownKeys, requireOneOf } from "../../base/values/options.ts";
+import {
+  requireBoolean,
+  requireKnownKeys,
+  requireOneOf,
+  shown,
+} from "../../base/values/options.ts";
 import {
   DEFAULT_PRIORITY,
   DEFAULT_QUEUE,
@@ -110,10 +115,12 @@ export interface TaskOptions extends KeyedOptions {
    * its own, which etask can kill. Only for definitions.
    */
   readonly isolate?: IsolateKind | IsolateOptions;
+  /** Runs as a task of its own when the task has failed or expired. Only for definitions. */
+  onFailed?(failed: never, context: never): unknown;
 }
 
 /** Options of a single enqueue. */
-export interface DelayOptions extends Omit<TaskOptions, "isolate"> {
+export interface DelayOptions extends Omit<TaskOptions, "isolate" | "onFailed"> {
   /**
    * The task's full id. If a task with this id exists, its handle is returned with `created:
    * false`, and nothing is enqueued.
@@ -355,6 +362,18 @@ export const OPTION_TABLE = {
     defined: { start: "yes", schedule: "yes", byName: "yes", edit: "yes", retry: "yes" },
     steps: { run: "yes", chunk: "refuses:shared", part: "yes" },
     reaches: { parts: false, view: false },
+  },
+  onFailed: {
+    given: { delay: 0, remote: 0, cli: 0, start: 0, schedule: 0, step: 0, change: 0 },
+    defined: { start: "yes", schedule: "yes", byName: "yes", edit: "yes", retry: "yes" },
+    steps: { run: "yes", chunk: "refuses:shared", part: "yes" },
+    reaches: { parts: false, view: "hook" },
+    stored: "onFailed",
+    check: (given: unknown): 1 => {
+      if (typeof given === "function") return 1;
+      throw new InvalidOptionsError(`onFailed must be a function or omitted; got ${shown(given)}.`);
+    },
+    inherits: true,
   },
   idPrefix: {
     given: { delay: 1, remote: 1, cli: 1, start: 0, schedule: 0, step: 0, change: 0 },

@@ -2,6 +2,8 @@ import { EtaskError, InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { CANVAS } from "../keys/canvas-names.ts";
+import { hookedType, hookNameOf } from "../keys/hook-names.ts";
+import { hookTaskOf } from "./hook-task.ts";
 import { checkTask, type RegisteredTask } from "./task.ts";
 import { noteListed } from "./variant.ts";
 
@@ -44,16 +46,18 @@ export class Registry {
     return [...new Set([...this.tasks, ...this.#declarations])];
   }
 
-  /** The same tasks without those that are only declared. Follows {@link replace}. */
+  /** The same tasks without those that are only declared, and their hooks. Follows {@link replace}. */
   get runnable(): RunnableTasks {
     const all = this;
-    const find = (name: string) => {
+    const find = (name: string): RegisteredTask | undefined => {
       const task = this.#tasks.get(name);
+      const hooked = task ? undefined : hookedType(name);
+      if (hooked !== undefined) return hookTaskOf(find(hooked));
       return task?.isDeclaration ? undefined : task;
     };
     return {
       find,
-      names: this.names.filter(find),
+      names: [...this.names, ...this.names.map(hookNameOf)].filter(find),
       get tasks() {
         return all.tasks.filter(({ isDeclaration }) => !isDeclaration);
       },

@@ -17,6 +17,7 @@ import {
 } from "./enqueue-options.ts";
 import { requestOf } from "./enqueue-request.ts";
 import type { EnqueuedCount, Enqueuer } from "./enqueuer.ts";
+import type { FailedTask } from "./failed-task.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
 import { requireSchema } from "./input.ts";
 import {
@@ -101,6 +102,12 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
    * carry {@link FailureHints}, which control further attempts.
    */
   mapError?(error: unknown, context: TaskContext<Progress>): unknown;
+
+  /**
+   * Runs when the task has ended as failed or expired, for whatever reason. It is a task of its own
+   * with retries, so it may run more than once.
+   */
+  onFailed?(failed: FailedTask<In>, context: TaskContext): unknown;
 
   /** Additional methods for its handles, with other names than those of {@link TaskHandle}. */
   methods?(handle: TaskHandle<Out, Progress>): Methods;
@@ -368,6 +375,7 @@ class DerivedTask extends BaseTask {
       const value = options[option] ?? (replaces(options, option) ? undefined : base[option]);
       if (value !== undefined) Object.assign(this, { [option]: value });
     }
+    if (!options.onFailed && base.onFailed) this.onFailed = base.onFailed.bind(base);
   }
 
   override run(input: unknown, context: TaskContext): unknown {

@@ -87,7 +87,7 @@ export function isListed(task: Named): boolean {
 
 /** The first field that only workers with this definition can follow. */
 function fixedIn(changes: TaskOptions): string | undefined {
-  const member = ["run", "mapError", "isolate"].find((each) => each in changes);
+  const member = ["run", "mapError", "isolate", "onFailed"].find((each) => each in changes);
   if (member !== undefined || !changes.retry) return member;
   const { backoff, retryIf, noRetryClasses } = resolveRetry(changes.retry);
   if (retryIf) return "retry.retryIf";

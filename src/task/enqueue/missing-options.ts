@@ -8,7 +8,7 @@ import type { DefinitionFacts } from "./published-definition.ts";
 export type StatedOptions = { readonly [Option in keyof DelayOptions]?: unknown };
 
 /** What a definition has, and a call neither has nor declines. */
-export type MissingOptions = Omit<DefinitionFacts, "tags">;
+export type MissingOptions = Omit<DefinitionFacts, "tags" | "onFailed">;
 
 const NEEDED = [...optionsWhere((row) => cellOf(row, "byName") === "warns:pass"), "codec"];
 

@@ -25,6 +25,8 @@ export interface DefinitionFacts {
   readonly tags?: number;
   /** 1 if the app of its workers encodes payloads. */
   readonly codec?: number;
+  /** 1 if the definition has a hook. */
+  readonly onFailed?: number;
 }
 
 /** `definition/{name}` */
@@ -41,6 +43,7 @@ export const decodePublished: Decoder<PublishedDefinition> = decoder(COMMON, {
   priority: "priority?",
   tags: "number?",
   codec: "number?",
+  onFailed: "number?",
   hash: "text",
   superseded: "texts",
   at: "number",
@@ -59,6 +62,7 @@ export function factsOf(task: TaskOptions, encodes: boolean): DefinitionFacts {
     ...Object.fromEntries(claims),
     ...((typeof tags === "function" || tags.length > 0) && { tags: 1 }),
     ...(encodes && { codec: 1 }),
+    ...(task.onFailed && { onFailed: 1 }),
   };
 }
 

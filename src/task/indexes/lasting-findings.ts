@@ -30,7 +30,7 @@ const FINDING = {
 
 /** `finding/{id}#{millis}` */
 export interface FindingRecord extends RecordOf<typeof FINDING> {
-  readonly code: "undo-failed" | "outcome-unknown";
+  readonly code: "undo-failed" | "outcome-unknown" | "hook-failed";
 }
 
 /** A record with its task, unless that has been removed. */
@@ -43,6 +43,7 @@ const decodeFinding: Decoder<FindingRecord> = decoder(COMMON, FINDING);
 function codeOf(task: IndexedTask, state: StateRecord): FindingRecord["code"] | undefined {
   if (state.state !== "failed") return undefined;
   if (isUndoing(state)) return "undo-failed";
+  if (isWhole(task) && task.hookOf) return "hook-failed";
   // The failure of a step is for its workflow to handle.
   return !task.parent && isOutcomeUnknown(state.error) ? "outcome-unknown" : undefined;
 }

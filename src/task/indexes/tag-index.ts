@@ -13,6 +13,12 @@ import { encodeRecord, type SpecRecord } from "../records/records.ts";
 import { ownTags } from "../tags.ts";
 import { cleanupWrite } from "./cleanup.ts";
 
+/**
+ * In place of all tags of a hook whose commit has no room for their entries. Every erasure reads
+ * this index too.
+ */
+export const UNINDEXED = "etask:unindexed";
+
 const decodeTagEntry: Decoder<{ readonly id: string }> = decoder(COMMON, { id: "id" });
 
 /** The entries for the tags that a task did not have `before`: at most 9 writes. */

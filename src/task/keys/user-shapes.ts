@@ -15,7 +15,12 @@ export interface UserShape {
 }
 
 /** A spec, or its copy in an index. */
-const SPEC: UserShape = { input: "input", origin: "value", ending: { error: "failure" } };
+const SPEC: UserShape = {
+  input: "input",
+  origin: "value",
+  ending: { error: "failure" },
+  hookOf: { error: "failure" },
+};
 /** A call from a transaction. */
 const REQUEST: UserShape = { task: { input: "input" }, value: "value" };
 /** A schedule. */

@@ -3,7 +3,7 @@ import type { Revision } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
-import { currentState, deadlineOf, isUndoing, loopRound } from "../records/current.ts";
+import { currentState, deadlineOf, hookOfEnd, isUndoing, loopRound } from "../records/current.ts";
 import type { FailReason, LateResult } from "../records/entry-records.ts";
 import type {
   AttemptOutcome,
@@ -95,6 +95,10 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly cancel: CancelView | undefined;
   /** The id of the task that it is a step of. */
   readonly parent: string | undefined;
+  /** The id of the task that runs `onFailed` for its failure. */
+  readonly hook?: string;
+  /** If it runs an `onFailed`: the id of the task that has failed. */
+  readonly hookOf?: string;
   /** The schedule that created it, and for which instant. */
   readonly schedule: { readonly name: string; readonly tick: Date } | undefined;
   /** Its `unique` key, which it holds while it waits or runs. */
@@ -180,6 +184,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
   const { waitsFor, until } = summaryOf({ spec, state, progress, cancel });
   const error = current.asleep?.failing?.error ?? current.error;
   const firstAt = Math.min(current.firstAt ?? Infinity, rest.attempts?.[0]?.startedAt ?? Infinity);
+  const hook = hookOfEnd(current);
   const payloads = [spec.input, current.result, progress?.detail, error?.encoded];
   return {
     id: spec.id,
@@ -208,6 +213,8 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     reason: current.reason,
     cancel: cancelView(current.cancel ?? cancel ?? spec.ending?.cancel),
     parent: spec.parent?.id,
+    ...(hook && { hook }),
+    ...(spec.hookOf && { hookOf: spec.hookOf.id }),
     schedule: spec.schedule && { name: spec.schedule.name, tick: new Date(spec.schedule.tick) },
     ...claimViews(spec),
     createdAt: new Date(spec.createdAt),

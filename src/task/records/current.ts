@@ -82,3 +82,8 @@ export function loopRound({ round = 1, firstRound = 1 }: SpecRecord): number {
 export function deadlineOf(spec: SpecRecord, state: StateRecord): number | undefined {
   return isDeferred(state) && !state.deferred?.loop ? undefined : spec.deadlineAt;
 }
+
+/** The id of the hook that the task's failure has started, while the task is failed or expired. */
+export function hookOfEnd(end: StateRecord | undefined): string | undefined {
+  return end?.state === "failed" || end?.state === "expired" ? end.hooks?.at(-1) : undefined;
+}

@@ -45,6 +45,7 @@ export interface TaskKinds extends Kinds {
   readonly parent: ParentRecord;
   readonly cancel: CancelFacts;
   readonly ending: EndingRecord;
+  readonly hookOf: HookRecord;
   readonly asleep: AsleepRecord;
   readonly deferred: DeferredRecord;
   readonly nextSteps: readonly NextStep[];
@@ -90,6 +91,8 @@ export const SETTINGS = {
   byName: "texts?",
   /** 1: its limits were given with the call, so a new input does not change them. */
   limitsGiven: "number?",
+  /** 1: its definition has a hook, which its failure starts; see `broker/moves/hook.ts`. */
+  onFailed: "number?",
 } as const;
 
 /** The settings of a task with defaults filled in, as its spec and a schedule store them. */
@@ -153,7 +156,22 @@ export const SPEC = {
   inputSince: "number?",
   /** How often it got another input after it had begun, which gives its transactions new rows. */
   newInputs: "whole?",
+  /** Set if it runs the hook of a failed task. */
+  hookOf: "hookOf?",
 } as const;
+
+/** The checked fields of {@link HookRecord}. */
+export const HOOK = {
+  id: "id",
+  error: "failure",
+  /** 1: the hook has no copy of the input, and reads that of the failed task. */
+  uncopied: "number?",
+} as const;
+
+/** The failure for which a hook runs. */
+export interface HookRecord extends RecordOf<typeof HOOK> {
+  readonly reason: FailReason | "expired";
+}
 
 /** The checked fields of {@link EndingRecord}. */
 export const ENDING = {
@@ -399,6 +417,8 @@ export const STATE = {
   asleep: "asleep?",
   /** Scheduled: a new run that waits until the tasks of earlier ones have ended. */
   deferred: "deferred?",
+  /** Ended or deferred: the hooks that may not have ended. That of its own failure is the last. */
+  hooks: "ids?",
   /** Ended: when its retention is over; its entry under `expire/` has the same time. */
   expireAt: "number?",
 } as const;

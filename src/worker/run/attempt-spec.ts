@@ -17,8 +17,10 @@ export function specAtHand({ spec, attempt }: AttemptRun): SpecRecord | undefine
   return spec?.id === attempt.id && !isEncodedSpec(spec) ? spec : undefined;
 }
 
-function isEncodedSpec({ input, ending }: SpecRecord): boolean {
-  return isEnvelope(input) || ending?.error?.encoded !== undefined;
+function isEncodedSpec({ input, ending, hookOf }: SpecRecord): boolean {
+  return (
+    isEnvelope(input) || ending?.error?.encoded !== undefined || hookOf?.error.encoded !== undefined
+  );
 }
 
 /**
@@ -38,6 +40,7 @@ export async function readSpec(run: AttemptRun, deps: AttemptRunDeps): Promise<S
   if (run.spec && isEncodedSpec(run.spec)) {
     const spec = { ...run.spec };
     if (spec.ending) spec.ending = { ...spec.ending };
+    if (spec.hookOf) spec.hookOf = { ...spec.hookOf };
     await NEXT_STAGE;
     const pending = coder.decodeFields(fieldsOfSpec(spec));
     if (pending) await pending.catch((error) => waitForKey(run, deps, error));

@@ -11,9 +11,10 @@ import type { AttemptRun } from "./attempt-run.ts";
 /** The input as the handler gets it, checked by the task's schema. */
 export function checkedInput(
   task: RegisteredTask,
-  { name, chunk }: SpecRecord,
+  { name, chunk, hookOf }: SpecRecord,
   input: unknown,
 ): unknown {
+  if (hookOf) return { ...(copyJson(hookOf) as object), input };
   // The inputs of a chunk are checked one by one, each before its call.
   return task.input && !chunk ? parseWith(task.input, `input of ${name}`, input) : input;
 }

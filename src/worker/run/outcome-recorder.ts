@@ -124,7 +124,8 @@ export class OutcomeRecorder {
     if (stays) return this.#handOver(run, writes, []);
     const { costs } = run.attempt;
     const paid = costs && (await costs.close(decided.kind === "snoozed" && !!decided.unbegun));
-    const [ending, facts] = [run.ending(), this.#facts(run, writes)];
+    const ending = run.ending();
+    let facts = this.#facts(run, writes);
     const state = paid && { ...ending.state, paid: paysAgain(run, decided) ? {} : paid };
     const attempt = state ? { ...ending, state } : ending;
     this.#deps.retries.ending(attempt, decided);
@@ -134,6 +135,16 @@ export class OutcomeRecorder {
         ended = await this.#end(run, attempt, outcome, facts);
       } catch (error) {
         if (error instanceof RecordChanged) return this.#handOver(run, writes, error.found);
+        const isCrowded = outcome.kind !== "succeeded" && facts.spec?.onFailed;
+        if (
+          isCrowded &&
+          error instanceof InvalidCommitError &&
+          facts.also[0] === writes[0] &&
+          writes[0]
+        ) {
+          facts = await this.#writeAhead(attempt, facts, writes);
+          continue;
+        }
         // A result that is too large for a commit would be too large in a retry as well.
         if (outcome.kind !== "succeeded" || !(error instanceof InvalidCommitError)) throw error;
         const { stack: _ours, ...failure } = failureOf(error);
@@ -149,6 +160,14 @@ export class OutcomeRecorder {
       if (unkept) await this.#sweep(unkept);
       return ended !== undefined;
     }
+  }
+
+  /** Makes room for a hook in an outcome's commit: the last log, progress and steps go first. */
+  async #writeAhead(attempt: Attempt, facts: FinishFacts, writes: readonly Write[]) {
+    const { store, runtime, giveUp } = this.#deps;
+    const part = { guards: [attemptHolds(attempt)], writes };
+    await untilAnswered(() => store.commit([part]), runtime, giveUp);
+    return { ...facts, also: facts.also.slice(writes.length) };
   }
 
   /** Awaited, so that a worker that stops finishes it. After a failure it is left to the Beat. */
@@ -194,6 +213,7 @@ export class OutcomeRecorder {
   /** Frees the attempt's resources. `ended` is `undefined` if its outcome was refused. */
   #release(run: AttemptRun, outcome: Outcome, facts: FinishFacts, ended: Ended | undefined): void {
     const [{ takenBatches }, { attempt }] = [this.#deps, run];
+    if (ended && run.spec?.hookOf) this.#noteHooked(run.spec.hookOf.id);
     if (ended?.parent) this.#noteParent(run, outcome, ended.parent);
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
     if (left.length > 0) this.#freeLater(run, left);
@@ -202,6 +222,13 @@ export class OutcomeRecorder {
     if (attempt.lent) this.#takeBack(run, attempt.lent);
     if (ended) this.#tidyAfter(run, ended, facts);
     if (ended && outcome.kind === "snoozed" && outcome.unbegun) this.#tidy(unstartedParts(attempt));
+  }
+
+  /** A new run of the hook's task may wait for it, or after a resolve that of a workflow above. */
+  #noteHooked(id: string): void {
+    const names = id.split("/");
+    for (const index of names.keys())
+      this.#deps.deferredRuns.note(names.slice(0, index + 1).join("/"));
   }
 
   /** Reports the end of a step to its parent, which may be asleep or awake in this worker. */
@@ -295,14 +322,15 @@ export class OutcomeRecorder {
   }
 
   #facts(run: AttemptRun, also: readonly Write[]): FinishFacts {
-    const { spec, specBytes, cancelRequest, attempt } = run;
+    const { spec, task, specBytes, cancelRequest, attempt } = run;
     const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length > 0;
     const hand = leavesPermits ? [] : this.#deps.takenBatches.ending(attempt.state.hand as number);
     return {
       at: this.#deps.runtime.clock.now(),
       nextSequence: this.#nextSequence,
       retention: this.#retention(run),
-      spec,
+      // Its producer may not have known the hook.
+      spec: spec && task?.onFailed && !spec.onFailed ? { ...spec, onFailed: 1 } : spec,
       specBytes,
       parents: this.#parents,
       stepsEnded: run.stepsEnded,

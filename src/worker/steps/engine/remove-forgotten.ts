@@ -5,6 +5,7 @@
  */
 
 import { cancelTask } from "../../../broker/moves/cancel.ts";
+import { openHooks, stopHooks } from "../../../broker/retry/stop-hooks.ts";
 import { commitEach } from "../../../coordination/commit-bulk.ts";
 import { listAll } from "../../../coordination/follower.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
@@ -68,16 +69,23 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   const left = new Set<string>();
   const children: { readonly key: string; readonly task: StoredTask }[] = [];
   const staying = new Set<string>();
+  let hooked: string | undefined;
   for await (const below of tasksBelow(store, attempt.id, { since: attempt.fence })) {
     const { task } = below;
     const [child = task.id] = tasksBetween(attempt.id, task.id);
     const key = stepOfTask(child.slice(attempt.id.length + 1), forgotten);
     if (!forgotten.has(key)) continue;
     if (!stepEnded(below) || isUndoing(task.state)) staying.add(child);
+    if (task.state?.hooks && !(await hooksEnded(host, task))) hooked = task.id;
     if (child !== task.id) continue;
     children.push({ key, task });
     const reason = `Task ${attempt.id} has forgotten this step`;
     if (!stepEnded(below)) await cancelTask(store, runtime, task.id, { reason });
+  }
+  if (hooked !== undefined) {
+    host.leave({ kind: "snoozed", delayMs: 1_000, waitsFor: `the onFailed hook of ${hooked}` });
+    // The attempt is over, and its handler must not be called.
+    await new Promise<never>(() => {});
   }
   const removals: { readonly key: string; readonly part: Part }[] = [];
   for (const { key, task } of children) {
@@ -93,6 +101,20 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   );
   for (const [index, { key }] of removals.entries()) if (!applied[index]) left.add(key);
   return left;
+}
+
+/**
+ * Whether no hook of a forgotten step can still run beside the step that replaces it. A retry
+ * cancels the hook. After `again` the failure stands, so its hook runs to the end.
+ */
+async function hooksEnded(host: StepsHost, task: StoredTask): Promise<boolean> {
+  const { store, runtime, attempt } = host;
+  const { id, generation } = task.spec.parent ?? {};
+  if (id === attempt.id && generation !== (attempt.state.generation ?? 1)) {
+    const { guards, writes } = await stopHooks(store, task, runtime.clock.now());
+    if (writes.length > 0) await commitAll(host, [{ guards, writes }]);
+  }
+  return (await openHooks(store, task.state?.hooks, task.stateRevision)).length === 0;
 }
 
 /** Commits the parts under the attempt's fence, and returns which of them were applied. */

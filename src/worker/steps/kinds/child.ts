@@ -11,7 +11,7 @@ import type { RunOptions } from "../../../task/define/steps.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { withChanges } from "../../../task/define/variant.ts";
-import type { TaskFailure } from "../../../task/failure.ts";
+import { expiredFailure, type TaskFailure } from "../../../task/failure.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { ID_LENGTH_MAX, isId } from "../../../task/keys/names.ts";
 import type { StateRecord } from "../../../task/records/records.ts";
@@ -61,9 +61,11 @@ export function childDraft(
         "chunk option, or its tags: a step has those of its workflow anyway.",
     );
   }
-  if (isChunk && (options.atMostOnce ?? task.atMostOnce)) {
+  const single =
+    (options.atMostOnce ?? task.atMostOnce) ? "atMostOnce" : task.onFailed && "onFailed";
+  if (isChunk && single) {
     throw new InvalidOptionsError(
-      `Task ${task.name} has atMostOnce, so each input needs its own task. Remove the chunk ` +
+      `Task ${task.name} has ${single}, so each input needs its own task. Remove the chunk ` +
         "option.",
     );
   }
@@ -148,10 +150,7 @@ export function lostItsRace(name: string): TaskFailure {
 export function failureOfChild(id: string, { state, error, cancel }: StateRecord): TaskFailure {
   if (state === "failed" && error) return error;
   const why = cancel?.reason === undefined ? "" : `: ${cancel.reason}`;
-  if (state === "expired") {
-    const message = `Task ${id} was not started in time.`;
-    return { name: "TaskExpiredError", code: "TASK_EXPIRED", message };
-  }
+  if (state === "expired") return expiredFailure(id);
   return {
     name: "TaskCancelledError",
     code: "TASK_CANCELLED",

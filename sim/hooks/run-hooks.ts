@@ -1,0 +1,129 @@
+/**
+ * Runs a world whose tasks fail in many ways and have hooks, while users retry, resolve and cancel
+ * them. Odd seeds have faults of the store and of processes.
+ */
+
+import type { App } from "../../src/app/app.ts";
+import type { FailedTask } from "../../src/task/define/failed-task.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
+import { FinalError } from "../../src/task/failure.ts";
+import { type Chance, chanceFor } from "../engine/chance.ts";
+import { Scheduler } from "../engine/scheduler.ts";
+import { Trace } from "../engine/trace.ts";
+import { FAULTS, NO_FAULTS } from "../network/faults.ts";
+import { Network } from "../network/network.ts";
+import { Actor, type Role, type SimLife } from "../world/actor.ts";
+import { Incidents } from "../world/incidents.ts";
+import { Ledger } from "../world/ledger.ts";
+import { measuresOf, noteErrors, type Report } from "../world/run.ts";
+import { HookCheck } from "./hook-check.ts";
+
+const CALLS_MS = 8_000;
+const WAIT_MS_MAX = 600_000;
+const IDS = ["t0", "t1", "t2", "t3", "t4", "t5"];
+const ACCIDENTS = ["kill", "kill", "restart", "pause", "cut off", "outage", "end a lease"] as const;
+const OPTIONS = [
+  {},
+  {},
+  { atMostOnce: true },
+  { totalTimeout: "1s" },
+  { in: "900ms", expiresIn: "1s" },
+] as const;
+const WORKER: Role = {
+  kind: "worker",
+  options: { concurrency: 2, drain: "1s", leaseTtl: "6s", idle: false },
+  beat: true,
+};
+
+/** Runs the world of a seed and returns its report. */
+export async function runHooks(seed: number): Promise<Omit<Report, "plan">> {
+  const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
+  const network = new Network(scheduler, chanceFor(seed, "network"));
+  const check = new HookCheck();
+  using _errors = noteErrors(check);
+  network.storage.listen((batch) => check.step(batch));
+  const actor = (name: string, role: Role) => {
+    const program = (life: SimLife) => ({
+      tasks: name === "untyped" ? [] : tasksOf(life, check),
+      opened: () => {},
+    });
+    return new Actor({ seed, network, ledger: new Ledger(), program }, name, role);
+  };
+  const users = ["typed", "untyped"].map((name) => actor(name, { kind: "producer" }));
+  const actors = [...users, actor("w1", WORKER), actor("w2", WORKER)];
+  for (const each of actors) each.start();
+  const hasFailed = () => check.findings.length > 0;
+  // The workers publish their definitions first.
+  await scheduler.run(1_000, hasFailed);
+  if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"));
+  const chance = chanceFor(seed, "calls");
+  for (let count = 0; count < 80; count += 1) {
+    scheduler.after(chance.between(0, CALLS_MS), () => {
+      const { app } = chance.pick(users);
+      if (app) call(app, chance).catch(() => {});
+    });
+  }
+  await scheduler.run(2 * CALLS_MS, hasFailed);
+  network.rates = NO_FAULTS;
+  while (!hasFailed() && check.open().length > 0 && scheduler.now < WAIT_MS_MAX) {
+    await scheduler.run(scheduler.now + 1_000, hasFailed);
+  }
+  if (!hasFailed()) for (const id of check.open()) check.fail("I15", id, "it does not end");
+  const { findings, takes, ends, hooks } = check;
+  const played = new Map([["hook", hooks.size]]);
+  return { findings, ...measuresOf(scheduler, network), played, tasks: IDS.length, takes, ends };
+}
+
+function call({ tasks }: App, chance: Chance): Promise<unknown> {
+  const id = chance.pick(IDS);
+  const options = { id, ...chance.pick(OPTIONS) };
+  return chance.pick<() => Promise<unknown>>([
+    () => tasks.enqueue("job", id, options),
+    () => tasks.enqueue("flow", id, options),
+    () => tasks.retry(id),
+    () => tasks.retry(id),
+    () => tasks.retryMany({ state: ["failed", "cancelled"], name: "etask.onFailed.job" }),
+    () => tasks.resolve(chance.pick([id, `${id}/job`]), { result: null }),
+    () => tasks.cancel(id),
+  ])();
+}
+
+/** The input of each task is its id. Hooks ignore their signal. */
+function tasksOf({ clock, random }: SimLife, check: HookCheck): BaseTask[] {
+  const work = async (failures: number) => {
+    await clock.sleep(random.pick([0, 50, 1_200]));
+    if (random.happens(failures)) throw random.pick([new Error("No."), new FinalError("Never.")]);
+  };
+  const onFailed = ({ id, input }: FailedTask<string>) => {
+    if (input !== id) check.fail("H1", id, `its hook has got the input ${input}`);
+    return work(0.2);
+  };
+  const job = defineTask({ name: "job", run: (_id: string) => work(0.8), onFailed });
+  const flow = defineTask<string>({
+    name: "flow",
+    run: async (id, ctx) => {
+      await ctx.step("first", () => work(0), { undo: () => work(0.1) });
+      await ctx.run(job, `${id}/job`);
+    },
+    onFailed,
+  });
+  return [job, flow] as BaseTask[];
+}
+
+function planFaults(network: Network, actors: readonly Actor[], chance: Chance): void {
+  const { scheduler } = network;
+  const faults = FAULTS.filter(() => chance.happens(0.3));
+  const rates = faults.map((fault) => [fault, chance.between(0, 0.05)]);
+  network.rates = { ...NO_FAULTS, ...Object.fromEntries(rates) };
+  const incidents = new Incidents(
+    network,
+    new Map(actors.map((each) => [each.name, each])),
+    chance,
+  );
+  for (let count = 1 + chance.below(4); count > 0; count -= 1) {
+    const ms = chance.pick([200, 2_000, 7_000]);
+    const incident = { kind: chance.pick(ACCIDENTS), actor: chance.pick(actors).name, ms };
+    const happen = () => incidents.happen({ ...incident, at: scheduler.now });
+    scheduler.after(chance.between(0, CALLS_MS), happen);
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Keeps the hook of an earlier failure (`moves/hook.ts`) from marking a success as failed.
+ *
+ * The commit that retries or resolves a task also cancels its hook. If the hook is running, the new
+ * run is deferred until it has ended (`deferral.ts`). That commit is guarded by the hook, and a
+ * retry of the hook by the task, so only one of the two applies.
+ */
+import { del, type Part, put } from "../../store/part.ts";
+import { requireSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { stateAsRead } from "../../task/changes/change.ts";
+import { TaskEndedError } from "../../task/failure.ts";
+import { findingKey } from "../../task/keys/diagnosis-keys.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { tasksBelow } from "../../task/read/steps-of.ts";
+import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
+import { currentState, hookOfEnd, isUndoing } from "../../task/records/current.ts";
+import { encodeRecord } from "../../task/records/records.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { stepEnded } from "../../task/removal/belongings.ts";
+import { cancelRunning, cancelWaiting } from "../moves/cancel.ts";
+
+/** Longer than usual, because the new run starts after it even if the hook ignores its signal. */
+const GRACE_MS = 60_000;
+
+/** The part that stops some hooks, and those that are still open after it. */
+export interface StoppedHooks extends Part {
+  readonly open: readonly string[];
+}
+
+/** Cancels the unfinished hooks of an ended task, and records a cancel beside a failed one. */
+export async function stopHooks(store: Store, task: StoredTask, at: number): Promise<StoppedHooks> {
+  const parts: Part[] = [];
+  const open: string[] = [];
+  const cancel = { reason: `Its task ${task.id} was retried or resolved`, at };
+  for (const hook of await readHooks(store, task.state?.hooks, task.stateRevision)) {
+    const state = currentState(hook.spec, hook.state);
+    const unchanged = { guards: [stateAsRead(hook)], writes: [] };
+    const runs = state.state === "running";
+    if (runs || (state.steps && (await isOpen(store, hook)))) open.push(hook.id);
+    if (state.state === "failed") {
+      const mark = put(taskKey(hook.id, "cancel"), encodeRecord({ ...cancel, graceMs: 0 }));
+      parts.push({ ...unchanged, writes: [mark, del(findingKey(hook.id, state.at))] });
+    } else if (isFinal(state.state) || isUndoing(state) || hook.cancel) parts.push(unchanged);
+    else {
+      const { part = unchanged } = runs
+        ? cancelRunning(hook, state, { ...cancel, graceMs: GRACE_MS })
+        : await cancelWaiting(store, hook, state, cancel);
+      parts.push(part);
+    }
+  }
+  const guards = parts.flatMap((part) => part.guards);
+  return { guards, writes: parts.flatMap((part) => part.writes), open };
+}
+
+/** The hooks among `ids` that have not ended, as of `since` or later. */
+export async function openHooks(
+  store: Store,
+  ids: readonly string[] | undefined,
+  since: Revision,
+): Promise<string[]> {
+  const open: string[] = [];
+  for (const hook of await readHooks(store, ids, since)) {
+    if (await isOpen(store, hook)) open.push(hook.id);
+  }
+  return open;
+}
+
+/**
+ * The guard for the manual retry of a hook.
+ *
+ * @throws TaskEndedError (`TASK_ENDED`) when its task was retried or resolved since.
+ */
+export async function stillFailed(store: Store, hook: StoredTask, id: string): Promise<Part> {
+  const read = await readRecords(store, id);
+  requireSince(hook.stateRevision, read.readRevision);
+  // Once the task is gone, only the hook's own records tell.
+  const isCurrent = read.task
+    ? hookOfEnd(read.task.state) === hook.id
+    : hook.state?.state === "failed" && !hook.cancel;
+  if (isCurrent) return { guards: [stateAsRead(read)], writes: [] };
+  throw new TaskEndedError(
+    `Task ${hook.id} is the onFailed hook of task ${id}, which has since been retried, resolved ` +
+      `or removed. It could mark a success as failed, so remove it: etask tasks remove ${hook.id}`,
+  );
+}
+
+async function readHooks(store: Store, ids: readonly string[] = [], since: Revision = 0) {
+  const hooks: StoredTask[] = [];
+  for (const id of ids) {
+    const { task, readRevision } = await readRecords(store, id);
+    requireSince(since, readRevision);
+    if (task) hooks.push(task);
+  }
+  return hooks;
+}
+
+async function isOpen(store: Store, { id, state, stateRevision }: StoredTask): Promise<boolean> {
+  if (!state || !isFinal(state.state)) return true;
+  for await (const below of state.steps ? tasksBelow(store, id, { since: stateRevision }) : []) {
+    if (!stepEnded(below)) return true;
+  }
+  return false;
+}

@@ -1,0 +1,13 @@
+import type { TaskFailure } from "../failure.ts";
+import type { FailReason } from "../records/entry-records.ts";
+
+/** What `onFailed` gets. */
+export interface FailedTask<In = unknown> {
+  /** The id of the task that has failed. `ctx.id` is that of the hook. */
+  readonly id: string;
+  /** As `run` gets it. An input that the schema refuses is passed as it was stored. */
+  readonly input: In;
+  /** For an expired task, its code is `TASK_EXPIRED`. */
+  readonly error: TaskFailure;
+  readonly reason: FailReason | "expired";
+}

@@ -1,0 +1,15 @@
+/** The names and ids of the tasks that run `onFailed` hooks; see `broker/moves/hook.ts`. */
+const HOOK = "etask.onFailed.";
+
+/** The beginning of every hook's id. */
+export const HOOK_ID_PREFIX = "onFailed/";
+
+/** The name of the tasks that run the hook of this type. */
+export function hookNameOf(task: string): string {
+  return `${HOOK}${task}`;
+}
+
+/** The type whose hook runs under this name; `undefined` for other names. */
+export function hookedType(name: string): string | undefined {
+  return name.startsWith(HOOK) ? name.slice(HOOK.length) : undefined;
+}
