@@ -55,7 +55,7 @@ test("onFailed: runs once after the last attempt, with the parsed input, queue a
       queue: "q",
       tags: ["t"],
       retry: { attempts: 3 },
-      limit: { starts: { max: 3, per: "1d" } },
+      limit: { starts: "3/1d" },
     },
     run: fail,
     onFailed: ({ id, input, error, reason }, ctx) => {
