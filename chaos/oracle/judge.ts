@@ -1,6 +1,7 @@
 /** Checks a run by everything that is known of it: the history, the journals, and what is left. */
 import type {
   Finding,
+  HookInvariant,
   Invariant,
   RequestInvariant,
   SagaInvariant,
@@ -182,7 +183,7 @@ type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15" | "A16" | "A17";
 /** The invariants of every run; the others come from {@link Case.placeRows}. */
 type CommonInvariant = Exclude<
   Invariant,
-  "C1" | "I19" | "P1" | "P2" | OperatorInvariant | SagaInvariant | RequestInvariant
+  "C1" | "I19" | "P1" | "P2" | OperatorInvariant | SagaInvariant | RequestInvariant | HookInvariant
 >;
 
 /** The title of each invariant in the report, and the name of its violations. */

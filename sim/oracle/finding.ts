@@ -1,8 +1,6 @@
 /** The invariants of the queue; `sim/README.md` describes them, and `chaos/README.md` P1 and P2. */
 export type Invariant =
   | "C1"
-  | "H1"
-  | "H2"
   | "I1"
   | "I2"
   | "I3"
@@ -54,6 +52,7 @@ export type Invariant =
   | "A16"
   | "A17"
   | RequestInvariant
+  | HookInvariant
   | "P1"
   | "P2";
 
@@ -62,6 +61,9 @@ export type SagaInvariant = "W14" | "W15" | `R${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 
 
 /** The same in `sim/requests`. */
 export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;
+
+/** The same in `sim/hooks`. */
+export type HookInvariant = "H1" | "H2";
 
 /** A violation of an invariant. */
 export interface Finding {

@@ -19,7 +19,7 @@ const fail = (_input?: unknown): Promise<unknown> => Promise.reject(new Error("D
 
 async function open(options: Omit<AppOptions, "store">, works = true) {
   const app = await createApp({ store: "memory:", logger: false, ...options });
-  if (works) await app.createWorker({ drain: 0 }).start();
+  if (works) await app.createWorker({ drain: 0, awake: 0 }).start();
   return app;
 }
 
@@ -64,7 +64,7 @@ test("onFailed: runs once after the last attempt, with the parsed input, queue a
       return new Map();
     },
   });
-  await using t = await testApp({ tasks: [job] });
+  await using t = await testApp({ tasks: [job], worker: { queues: ["q"] } });
   await job.delay({ at: 0 }, { id: "a" });
   await t.skip("10m");
   expect(calls).toEqual([["a", { at: new Date(0) }, "Disk full.", "error", "q", ["t"]]]);

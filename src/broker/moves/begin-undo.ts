@@ -22,6 +22,7 @@ import {
 } from "../../task/records/records.ts";
 import { isFinal, type TaskState } from "../../task/records/state.ts";
 import { overWrite } from "../../task/steps/over.ts";
+import { DEFERRED_CHECK_MS, deferredState } from "./next-state.ts";
 
 /** Whether a task with these counts undoes its steps before it ends in that state. */
 export function undoesFirst({ undo }: Counts, end: TaskState | string): boolean {
@@ -46,9 +47,13 @@ export function beginUndo(
   const counts = countsOf({ ...end, ...fresh, ...(from.kept && { kept: from.kept }) });
   const answered = [taskKey(spec.id, "cancel"), signalKey(from.worker ?? "", spec.id)];
   const open = answered.filter((key) => !also.some((write) => write.key === key));
+  const ready: StateRecord = { ...counts, state: "pending", at, ...positionOf(spec, from) };
+  // A deferred run keeps waiting for the hook of an earlier failure.
+  const { hooks, waitsFor = "" } = from;
+  const waiting = hooks && ({ ...ready, state: "scheduled", hooks, waitsFor } as const);
   return {
     spec: { ...withoutDeadlines(spec), round: spec.round ?? 1, ending },
-    state: { ...counts, state: "pending", at, ...positionOf(spec, from) },
+    state: waiting ? deferredState(waiting, undefined, at + DEFERRED_CHECK_MS) : ready,
     also: [...also, ...open.map(del), overWrite(spec.id, at)],
   };
 }

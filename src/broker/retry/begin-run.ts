@@ -80,7 +80,7 @@ export async function beginRun(
   const current = hookOf ? await stillFailed(store, task, hookOf.id) : NOTHING;
   const stopped = await stopHooks(store, task, clock.now());
   const hooks = [...stopping, ...stopped.open];
-  const run = nextRun(last, way, { at: clock.now(), sequence, hasOpenSteps, hooks });
+  const run = nextRun(last, way, { at: clock.now(), hooks, sequence, hasOpenSteps });
   const own = discards ? { ...run.spec, signalsAfter: since } : run.spec;
   const { spec, ...atNodes } =
     way.is === "retry"

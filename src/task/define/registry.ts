@@ -46,7 +46,7 @@ export class Registry {
     return [...new Set([...this.tasks, ...this.#declarations])];
   }
 
-  /** The same tasks without those that are only declared, and their hooks. Follows {@link replace}. */
+  /** The tasks that are not only declared, and their hooks. Follows {@link replace}. */
   get runnable(): RunnableTasks {
     const all = this;
     const find = (name: string): RegisteredTask | undefined => {
