@@ -124,7 +124,7 @@ const TABLE = {
   requested: { userData: "none", removedBy: "handler" },
   joined: { userData: "none", removedBy: "cleanup" },
   refused: { userData: [{ fields: "SPEC" }], removedBy: "beat" },
-  erased: { userData: "none", removedBy: "handler", isSingle: true },
+  erased: { userData: "none", removedBy: "lease", isSingle: true },
   probe: { userData: "none", removedBy: "lease" },
   selftest: { userData: "none", removedBy: "handler" },
 } as const;

@@ -1,23 +1,33 @@
 /** The mark that an erasure leaves in the store's history, whose copies the feed must not show. */
 import { createHash } from "node:crypto";
-import { del, put } from "../../store/part.ts";
-import type { Revision, Store, WatchEvent } from "../../store/store.ts";
-import { StoreFullError } from "../../store/store-errors.ts";
+import { put } from "../../store/part.ts";
+import type { LeaseId, Revision, Store, WatchEvent } from "../../store/store.ts";
+import { LeaseLostError, StoreFullError, StoreUnavailableError } from "../../store/store-errors.ts";
 import { PREFIX } from "../keys/families.ts";
 import { encodeRecord } from "../records/records.ts";
+
+const LEASE_MS = 60_000;
 
 /** `erased`: written and deleted at once, so that it lasts as long as the history. */
 export const ERASED_KEY: string = PREFIX.erased;
 
 /** Marks all tasks with the tag that have been removed so far as erased. */
 export async function markErasure(store: Store, tag: string): Promise<void> {
+  // A lease deletes the key even if this process dies.
+  let lease: LeaseId | undefined;
   try {
-    await store.commit([{ guards: [], writes: [put(ERASED_KEY, markOf(tag))] }]);
+    lease = (await store.grant(LEASE_MS)).id;
+    await store.commit([{ guards: [], writes: [put(ERASED_KEY, markOf(tag), lease)] }]);
   } catch (error) {
+    if (error instanceof LeaseLostError) {
+      const reason = "The store was too slow to record the erasure. Erase the tag again.";
+      throw new StoreUnavailableError(reason, "unknown");
+    }
     // An erasure is a way to free a full store.
     if (!(error instanceof StoreFullError)) throw error;
+  } finally {
+    if (lease !== undefined) await store.revoke(lease).catch(() => {});
   }
-  await store.commit([{ guards: [], writes: [del(ERASED_KEY)] }]);
 }
 
 /** Whether the changes of {@link ERASED_KEY} show that a tag was erased after a revision. */
@@ -35,7 +45,7 @@ export function wasErased(
   );
 }
 
-/** A tag may name a person, and a process may die before it deletes the key. */
+/** A tag may name a person. */
 function markOf(tag: string): Uint8Array {
   return encodeRecord({ digest: createHash("sha256").update(tag).digest("hex") });
 }
