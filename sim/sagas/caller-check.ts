@@ -20,7 +20,7 @@ export class CallerCheck {
   readonly #find: Find;
   /** The first commit of each call that has changed something. */
   readonly #firsts = new WeakMap<Call, { readonly revision: number; readonly key: string }>();
-  /** The calls of `remove` that have found a removal under way. They clean up after it, too. */
+  /** The calls of `remove` that overlap another's removal. They clean up after it, too. */
   readonly #finishers = new WeakSet<Call>();
   /** The tasks whose removal had begun before the current revision. */
   #removing: ReadonlySet<string> = new Set();
@@ -35,6 +35,10 @@ export class CallerCheck {
   step(turn: Turn, writer: Writer | undefined): void {
     // A request that its sender has given up may belong to an earlier operation.
     const call = writer && !writer.late ? this.#diary.calls.get(writer.process.name) : undefined;
+    for (const open of this.#diary.calls.values()) {
+      const isJoining = this.#removing.has(open.id) && !this.#firsts.has(open);
+      if (isJoining && open.operation.kind === "remove") this.#finishers.add(open);
+    }
     if (call) this.#checkCommit(turn, call);
     for (const { id, revision } of turn.runs) {
       if (this.#removing.has(id)) this.#find("R2", revision, id, "it runs although half removed");
@@ -68,8 +72,6 @@ export class CallerCheck {
   #checkCommit({ revision, events }: Turn, call: Call): void {
     const { id, operation } = call;
     const keys = events.map(({ key }) => key).filter((key) => !INCIDENTAL.test(key));
-    const isJoining = this.#removing.has(id) && !this.#firsts.has(call);
-    if (isJoining && operation.kind === "remove") this.#finishers.add(call);
     // Anybody may finish a removal, or delete the signals that a retry has discarded.
     const discards =
       this.#lineage.now(id)?.spec.signalsAfter !== undefined &&
