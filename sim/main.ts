@@ -22,6 +22,7 @@ import { runHooks } from "./hooks/run-hooks.ts";
 import { MUTATIONS } from "./mutations/mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { findingText } from "./oracle/finding.ts";
+import { runReplace } from "./replace/run-replace.ts";
 import { runRequests } from "./requests/run-requests.ts";
 import { addCounts, nothing, type SeedsAnswer, type SeedsTask } from "./seeds-process.ts";
 import { minimise } from "./world/minimise.ts";
@@ -47,6 +48,7 @@ const { values, number } = readOptions(import.meta.url, {
   fleet: { type: "boolean", default: false },
   requests: { type: "boolean", default: false },
   hooks: { type: "boolean", default: false },
+  replace: { type: "boolean", default: false },
   codec: { type: "boolean", default: false },
   tags: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
@@ -66,7 +68,7 @@ process.stdout.write("", () => process.exit());
 
 async function many(first: number, runs: number): Promise<void> {
   const startedAt = performance.now();
-  const { twice, fleet, requests, hooks, codec, tags } = values;
+  const { twice, fleet, requests, hooks, replace, codec, tags } = values;
   const answers: SeedsAnswer[] = [];
   const size = Math.min(PROCESS_RUNS, Math.ceil(runs / jobs));
   const firsts = Array.from({ length: Math.ceil(runs / size) }, (_, at) => first + at * size);
@@ -75,7 +77,17 @@ async function many(first: number, runs: number): Promise<void> {
     for (const from of left) {
       const count = Math.min(size, first + runs - from);
       answers.push(
-        await inProcess({ first: from, count, twice, fleet, requests, hooks, codec, tags }),
+        await inProcess({
+          first: from,
+          count,
+          twice,
+          fleet,
+          requests,
+          hooks,
+          replace,
+          codec,
+          tags,
+        }),
       );
     }
   };
@@ -84,15 +96,17 @@ async function many(first: number, runs: number): Promise<void> {
   const seconds = (performance.now() - startedAt) / 1_000;
   for (const { seed, text } of all.failures) say(`seed ${seed}: ${text}`);
   if (all.failures.length > 0) {
-    const mode = hooks
-      ? "--hooks "
-      : fleet
-        ? "--fleet "
-        : requests
-          ? "--requests "
-          : codec
-            ? "--codec "
-            : "";
+    const mode = replace
+      ? "--replace "
+      : hooks
+        ? "--hooks "
+        : fleet
+          ? "--fleet "
+          : requests
+            ? "--requests "
+            : codec
+              ? "--codec "
+              : "";
     say(
       `Replay one with: npm run sim -- ${mode}${tags ? "--tags " : ""}--seed ${all.failures[0]?.seed}`,
     );
@@ -109,13 +123,15 @@ async function many(first: number, runs: number): Promise<void> {
 }
 
 async function one(seed: number): Promise<void> {
-  const other = values.hooks
-    ? runHooks
-    : values.fleet
-      ? runFleet
-      : values.requests
-        ? runRequests
-        : undefined;
+  const other = values.replace
+    ? runReplace
+    : values.hooks
+      ? runHooks
+      : values.fleet
+        ? runFleet
+        : values.requests
+          ? runRequests
+          : undefined;
   const planned = other
     ? undefined
     : await runPlan({ ...(values.tags ? taggedPlanOf : planOf)(seed), codec: values.codec });

@@ -2,6 +2,7 @@
 import { runFleet } from "./fleet/run-fleet.ts";
 import { runHooks } from "./hooks/run-hooks.ts";
 import { findingText } from "./oracle/finding.ts";
+import { runReplace } from "./replace/run-replace.ts";
 import { runRequests } from "./requests/run-requests.ts";
 import { planOf } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
@@ -21,6 +22,8 @@ export interface SeedsTask {
   readonly requests?: boolean;
   /** Run worlds with `onFailed` hooks instead. */
   readonly hooks?: boolean;
+  /** Run worlds with `unique.replace` instead. */
+  readonly replace?: boolean;
   /** Give all processes of the usual plans a codec. */
   readonly codec?: boolean;
   /** Give their tasks tags. */
@@ -51,7 +54,13 @@ export interface Failure {
 export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
   const answer = nothing();
   for (let seed = task.first; seed < task.first + task.count; seed += 1) {
-    const other = task.fleet ? runFleet : task.hooks ? runHooks : task.requests && runRequests;
+    const other = task.replace
+      ? runReplace
+      : task.fleet
+        ? runFleet
+        : task.hooks
+          ? runHooks
+          : task.requests && runRequests;
     const run = () =>
       other
         ? other(seed)

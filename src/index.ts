@@ -274,6 +274,7 @@ export {
   type FailureHints,
   FinalError,
   OutcomeUnknownError,
+  ReplacedTooLateError,
   TaskCancelledError,
   TaskEndedError,
   TaskExpiredError,

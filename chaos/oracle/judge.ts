@@ -3,6 +3,7 @@ import type {
   Finding,
   HookInvariant,
   Invariant,
+  ReplaceInvariant,
   RequestInvariant,
   SagaInvariant,
 } from "../../sim/oracle/finding.ts";
@@ -183,7 +184,15 @@ type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15" | "A16" | "A17";
 /** The invariants of every run; the others come from {@link Case.placeRows}. */
 type CommonInvariant = Exclude<
   Invariant,
-  "C1" | "I19" | "P1" | "P2" | OperatorInvariant | SagaInvariant | RequestInvariant | HookInvariant
+  | "C1"
+  | "I19"
+  | "P1"
+  | "P2"
+  | OperatorInvariant
+  | SagaInvariant
+  | RequestInvariant
+  | ReplaceInvariant
+  | HookInvariant
 >;
 
 /** The title of each invariant in the report, and the name of its violations. */

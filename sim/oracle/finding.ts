@@ -53,11 +53,15 @@ export type Invariant =
   | "A17"
   | RequestInvariant
   | HookInvariant
+  | ReplaceInvariant
   | "P1"
   | "P2";
 
 /** Those that only the simulation checks, in `sim/sagas`. */
 export type SagaInvariant = "W14" | "W15" | `R${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12}`;
+
+/** The same in `sim/replace`. */
+export type ReplaceInvariant = `U${1 | 2 | 3}`;
 
 /** The same in `sim/requests`. */
 export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;

@@ -14,20 +14,23 @@
  *
  * An entry may also name a claim that has expired. That of a throttle is removed. That of a
  * debounce is removed once its task no longer waits, and checked again until then. If a claim has
- * another time by now, there is another entry for that.
+ * another time by now, there is another entry for that. That of a task with `replace` is removed
+ * with its marks once no task holds it.
  *
  * If the process dies, the next leader continues; without any, entries wait.
  */
+
 import { inLanes } from "../base/async/lanes.ts";
 import { holderOf } from "../broker/moves/claim-holder.ts";
-import { claimWrites, DEBOUNCE_POLL_MS } from "../broker/moves/claim-part.ts";
+import { claimWrites, DEBOUNCE_POLL_MS, nextCheck } from "../broker/moves/claim-part.ts";
+import { staleMarkDeletes } from "../broker/moves/earlier-holders.ts";
 import { endOverdue, forceAt, overdueState } from "../broker/moves/overdue.ts";
 import { wakeForMail } from "../broker/moves/signal.ts";
 import { del, keyAbsent, keyUnchanged, type Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
 import { deadlineAgain } from "../task/indexes/deadline-entries.ts";
-import { parseClaimDeadlineKey } from "../task/keys/claim-keys.ts";
+import { parseClaimDeadlineKey, parseClaimKey } from "../task/keys/claim-keys.ts";
 import { deadlineRange, mayHaveSteps, parseDeadlineKey } from "../task/keys/keyspace.ts";
 import { isId } from "../task/keys/names.ts";
 import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
@@ -38,6 +41,7 @@ import {
   readRecords,
   type TaskRecords,
 } from "../task/read/task-reader.ts";
+import { currentState } from "../task/records/current.ts";
 import { decodeClaim } from "../task/records/decode.ts";
 import { isNewerRecord } from "../task/records/record-members.ts";
 import { isFinal } from "../task/records/state.ts";
@@ -117,6 +121,15 @@ async function judgeClaim(
     const holder = await holderOf(store, found, now);
     if (!holder) writes.push(del(claim));
     else writes.push(...claimWrites(claim, { ...record, until: now + DEBOUNCE_POLL_MS }));
+  }
+  if (parseClaimKey(claim)?.kind === "unique") {
+    const isDue = found && record?.checkAt === at;
+    const holder = isDue && (await holderOf(store, found, now));
+    if (record && holder) {
+      const { dueAt } = holder.task ? currentState(holder.task.spec, holder.task.state) : {};
+      writes.push(...claimWrites(claim, { ...record, checkAt: nextCheck(now, dueAt) }));
+    } else if (isDue) writes.push(del(claim));
+    writes.push(...(await staleMarkDeletes(store, claim, isDue && !holder ? [] : record?.earlier)));
   }
   const [result] = await store.commit([{ guards: asRead, writes }]);
   return result?.applied === true;

@@ -38,6 +38,7 @@ import type { QueueRecord } from "../task/records/queue-record.ts";
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
 import { permitsFor } from "./limits/permits-of.ts";
 import type { FinishFacts, Outcome } from "./moves/attempt-outcome.ts";
+import { heldByReplaced } from "./moves/earlier-holders.ts";
 import { withOwnExpiry } from "./moves/expiry.ts";
 import { type EndingCommit, endAttempt } from "./moves/finish.ts";
 import { withPublishedHook } from "./moves/hook.ts";
@@ -60,6 +61,7 @@ const GIVE_BACK_MS = 5_000;
 const START_MS = 1_000;
 /** Tries of a take that is refused because settings or permits have changed. */
 const TAKE_TRIES_MAX = 20;
+const FINISH = Symbol("finish");
 
 /** A task held by this process. Once the task is lost, every write is refused. */
 export interface TakenTask {
@@ -228,8 +230,18 @@ export class Consumer {
   /**
    * Releases the task if it was taken so late that its start would count too briefly for its limit.
    */
-  async #takenTask(attempt: Attempt, ...facts: TakenFacts): Promise<TakenTask | "again"> {
+  async #takenTask(
+    attempt: Attempt,
+    ...facts: TakenFacts
+  ): Promise<TakenTask | "again" | undefined> {
     const { start, costs, state } = attempt;
+    const [spec, , giveUp] = facts;
+    const deps = { store: this.#store, runtime: this.#runtime, giveUp };
+    const held = spec.replace && (await heldByReplaced(attempt, spec, deps));
+    if (held) {
+      await this.#heldTask(attempt, ...facts)[FINISH](held);
+      return undefined;
+    }
     if (!start || this.#runtime.clock.now() <= start.by) return this.#heldTask(attempt, ...facts);
     const refunded = costs ? { ...state, paid: await costs.close() } : state;
     await this.#heldTask({ ...attempt, state: refunded }, ...facts).release();
@@ -246,7 +258,7 @@ export class Consumer {
     untilAnswered(free, this.#runtime, this.#closing.signal).catch(() => {});
   }
 
-  #heldTask(attempt: Attempt, ...[spec, settings, lost]: TakenFacts): TakenTask {
+  #heldTask(attempt: Attempt, ...[spec, settings, lost]: TakenFacts): HeldTask {
     const facts = (spec: SpecRecord): FinishFacts => ({
       at: this.#runtime.clock.now(),
       nextSequence: this.#nextSequence,
@@ -284,6 +296,7 @@ export class Consumer {
       attempt: attempt.state.attempt,
       fence: attempt.fence,
       lost,
+      [FINISH]: finish,
       progress: async (percent, given, ...extra) => {
         requireNoOptions("progress", extra);
         const detail = detailOf(given);
@@ -315,6 +328,7 @@ export class Consumer {
   }
 }
 
+type HeldTask = TakenTask & { [FINISH](outcome: Outcome): Promise<void> };
 type TakenFacts = [spec: SpecRecord, settings: QueueRecord, lost: AbortSignal];
 
 function staleError({ id, state }: Attempt): AttemptStaleError {

@@ -315,8 +315,9 @@ export class Producer {
     } else {
       const enqueue = () => enqueueClaimed(store, this.#runtime.clock, encoded, extras);
       // All calls of a debounce change the same task, so concurrent ones would only conflict.
+      // Of calls that replace each other, the last one must win.
       const inTurn = () => this.#turns.pass(claim, enqueue);
-      receipt = await (debounce ? store.until(inTurn) : enqueue());
+      receipt = await (debounce || spec.replace ? store.until(inTurn) : enqueue());
     }
     this.#tally.add(spec, receipt);
     this.#tally.flush();

@@ -55,6 +55,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   WAIT_TIMEOUT: failed("The task continues. Run etask tasks get ID to see its progress."),
   ATTEMPT_STALE: failed("Another worker has taken over the task."),
   ATTEMPT_ABORTED: failed("The task returns to its queue."),
+  REPLACED_TOO_LATE: failed("Check what the replaced task did, then run: etask tasks why ID"),
   OUTCOME_UNKNOWN: failed("Check whether the task took effect, then run: etask tasks why ID"),
   ATTEMPT_TIMEOUT: failed("The task timed out. Run etask tasks get ID for details."),
   TASK_NOT_LOADABLE: usage("Export the task from the module that defines it."),

@@ -137,6 +137,7 @@ function orderOf(task: TaskView): Facts {
     runs: task.atMostOnce && "at most once",
     drain: task.whileDrained && "runs even if its node is drained",
     unique: task.unique,
+    replaces: task.replaces,
     throttle: throttle && `${throttle.key}, until ${throttle.until.toISOString()}`,
     debounce: debounce && `${debounce.key}, until ${debounce.latestAt.toISOString()} at most`,
     schedule: schedule && `${schedule.name}, for ${schedule.tick.toISOString()}`,

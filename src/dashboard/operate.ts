@@ -1,4 +1,5 @@
 /** Performs an operation of the table for a user, within that user's rights. */
+
 import type { App } from "../app/app.ts";
 import type { InputFields } from "../app/operations/fields.ts";
 import { newLimitOf } from "../app/operations/new-limits.ts";
@@ -15,6 +16,7 @@ import { inLanes } from "../base/async/lanes.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { requireInteger, shown } from "../base/values/options.ts";
+import { CLAIM_KINDS } from "../task/keys/claim-keys.ts";
 import { requireRight, type Visitor } from "./access.ts";
 import type { Redaction } from "./redaction.ts";
 import { Forbidden, NotFound } from "./refusal.ts";
@@ -54,6 +56,7 @@ export async function operate<Result>(
   const known = knownInput(name, operation, given);
   const input = { ...withAuthor(name, operation, known, (by) => authorOf(visitor.user, by)) };
   requireFieldRights(visitor, fields, input);
+  if (operation.right === "enqueue" && mayReplace(app, input)) requireRight(visitor, "cancel");
   if (takesLimits(operation) && !visitor.rights.has("configure")) {
     await requireStoredLimits(app, input);
   }
@@ -91,6 +94,19 @@ function requireFieldRights(visitor: Visitor, fields: InputFields, input: Operat
     if (!inner) continue;
     for (const each of [input[name]].flat()) requireFieldRights(visitor, inner, Object(each));
   }
+}
+
+/** Whether an enqueue has `unique.replace`, from the request or from the task's definition. */
+function mayReplace({ registry }: App, input: OperationInput): boolean {
+  const defined = typeof input.name === "string" ? registry.find(input.name)?.unique : undefined;
+  const items: readonly OperationInput[] = Array.isArray(input.items) ? input.items : [{}];
+  return items.some((item) => {
+    const call = { ...input, ...item };
+    const hasOwn = CLAIM_KINDS.some((kind) => (call[kind] ?? undefined) !== undefined);
+    return [input.unique, call.unique, !hasOwn && defined].some(
+      (each) => Object(each).replace === true,
+    );
+  });
 }
 
 /** Who is recorded as the author of a request. */

@@ -32,6 +32,7 @@ export const CHECK_OF = {
   "undo-failed": "failures",
   "outcome-unknown": "failures",
   "hook-failed": "failures",
+  "replaced-too-late": "failures",
   "failures-on-worker": "failures",
   "failures-on-release": "failures",
   "failures-on-tag": "failures",

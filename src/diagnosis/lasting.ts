@@ -15,6 +15,11 @@ const WORDS = {
     advice: "Fix the cause, then run the remaining undos again: etask tasks retry",
     ifRemoved: "Undo its steps yourself",
   },
+  "replaced-too-late": {
+    what: "did not start, because a replaced task may have done the work",
+    advice: "Check what the replaced task did. To run the new one anyway: etask tasks retry",
+    ifRemoved: "Check what the replaced task did",
+  },
   "outcome-unknown": {
     what: "ended with an unknown outcome",
     advice: "Check what it did, then retry or resolve it: etask tasks why",
@@ -31,7 +36,7 @@ const WORDS = {
 export async function checkLasting(scene: Scene): Promise<Finding[]> {
   const { entries, more } = await scene.store.range(findingRange(), { limit: READS_MAX });
   const found = await findingsIn(scene.store, entries);
-  return (["undo-failed", "outcome-unknown", "hook-failed"] as const).flatMap((code) => {
+  return (Object.keys(WORDS) as (keyof typeof WORDS)[]).flatMap((code) => {
     const own = found.filter((each) => each.code === code);
     const newest = own.toSorted((a, b) => b.at - a.at).slice(0, NAMED_MAX);
     const named = newest.map((each) => findingOf(scene, each));

@@ -5,7 +5,7 @@ import { instantMs } from "../base/time/date.ts";
 import { durationMs, TEN_YEARS_MS } from "../base/time/duration.ts";
 import { requireKnownKeys, requireOneOf, shown } from "../base/values/options.ts";
 import { payloadOf } from "../base/values/payload.ts";
-import { type ClaimOptions, resolveClaim } from "../task/define/claim.ts";
+import { type ClaimOptions, cancelsHolder, resolveClaim } from "../task/define/claim.ts";
 import {
   type DelayOptions,
   type KeyedOptions,
@@ -130,6 +130,11 @@ function resolveClaims(
   const definition = { unique, throttle, debounce } as ClaimOptions;
   const claim = resolveClaim(definition, own, input);
   if (!claim) return {};
+  if (cancelsHolder(claim)) {
+    throw new InvalidOptionsError(
+      "A schedule cannot use unique.replace. Give it unique: false, or a key without replace.",
+    );
+  }
   const { kind, ...settings } = claim;
   return kind === "unique" ? { unique: claim.key } : { [kind]: settings };
 }

@@ -351,6 +351,19 @@ export class OutcomeUnknownError extends EtaskError implements FailureHints {
   }
 }
 
+/** A task with `unique.replace` did not start, because an earlier one may have done the work. */
+export class ReplacedTooLateError extends EtaskError implements FailureHints {
+  readonly code = "REPLACED_TOO_LATE";
+  readonly final = true;
+
+  constructor(id: string, earlier: string) {
+    super(
+      `The task did not start: it replaces task ${earlier}, which may have done its work despite ` +
+        `the cancel. Check what that task did. To run this one anyway: etask tasks retry ${id}`,
+    );
+  }
+}
+
 /** Reads the {@link FailureHints} of whatever was thrown; invalid ones are ignored. */
 export function hintsOf(thrown: unknown): FailureHints {
   if (!isError(thrown)) return {};

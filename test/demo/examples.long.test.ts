@@ -11,6 +11,7 @@ const TIMEOUT_MS = 120_000;
 const SAYS: Readonly<Record<string, RegExp>> = {
   "recovery.ts": /^shipped with ch_81; charges: 1$/,
   "run-again.ts": /^100 payouts to 100 people$/,
+  "social.ts": /^published: Hello, world; slots in use: 1$/,
   "failure.ts": /^cancel: requested, then cancelled$/,
   "isolation.ts": /^78498 primes, and worker [0-9a-f]+ still works$/,
   "derive.ts": /^3 articles$/,

@@ -243,6 +243,12 @@ describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
     }
     await sql("set role clerk; select etask.enqueue('job')");
     await expect(sql("set role clerk; select etask.cancel('a')")).rejects.toThrow("PUBLIC");
+    const replace = `set role clerk; select etask.enqueue('job', null,
+      '{"unique": {"key": "k", "replace": true}}')`;
+    await expect(sql(replace)).rejects.toThrow("permission denied for unique.replace");
+    await sql("grant execute on function etask.cancel to front");
+    await sql(replace);
+    await sql("revoke execute on function etask.cancel from front");
     expect(await doctor(db.url)).toContain("superusers, clerk (enqueue), front (enqueue), shop\n");
     await sql(`revoke execute on function ${FUNCTIONS} from public;
       create function own() returns text language sql security definer return etask.cancel('a');

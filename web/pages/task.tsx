@@ -363,6 +363,7 @@ function Facts({
       <a href={linkTo("schedule", task.schedule.name)}>{task.schedule.name}</a>
     ),
     "unique key": task.unique,
+    replaces: task.replaces && <a href={linkTo("task", task.replaces)}>{task.replaces}</a>,
     generation: task.generation > 1 ? task.generation : undefined,
     snoozed: task.snoozed > 0 ? counted(task.snoozed) : undefined,
     headers: Object.keys(task.headers).length > 0 ? JSON.stringify(task.headers) : undefined,

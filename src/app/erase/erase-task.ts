@@ -1,5 +1,7 @@
 /** Whether an ended task may be erased, and its removal with all that belongs to it. */
 
+import { holderOf } from "../../broker/moves/claim-holder.ts";
+import { staleMarkDeletes } from "../../broker/moves/earlier-holders.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { deleteRange } from "../../store/delete-range.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
@@ -126,12 +128,18 @@ async function looseMail(store: Store, { id, state, readRevision }: StoredTask) 
   return entries.map(({ key }) => key);
 }
 
-/** The key of a throttle or debounce outlives its task, and may name a person. */
+/** The key of a throttle, debounce or replace outlives its task, and may name a person. */
 async function claimDeletes(store: Store, task: StoredTask): Promise<Part[]> {
   const key = claimOf(task.spec);
   const entry = key === undefined ? undefined : await store.get(key);
   const claim = entry && readOr(entry, decodeClaim);
-  if (!entry || claim?.id !== task.id || claim.until === undefined) return [];
-  const writes = [del(entry.key), del(claimDeadlineKey(claim.until, entry.key))];
+  const at = claim?.until ?? claim?.checkAt;
+  if (!entry || claim?.id !== task.id || at === undefined) return [];
+  const writes = [del(entry.key), del(claimDeadlineKey(at, entry.key))];
+  if (task.spec.replace) {
+    // The next call must still find a replaced task that has not stopped.
+    if (await holderOf(store, entry, at)) return [];
+    writes.push(...(await staleMarkDeletes(store, entry.key)));
+  }
   return [{ guards: [...taskAsRead(task), keyUnchanged(entry.key, entry.modRevision)], writes }];
 }

@@ -31,8 +31,8 @@ export async function newLimitOf(
 
 function limitsGiven(app: App, task: string, options: OperationInput): readonly LimitRecord[] {
   const limits = resolveLimits(task, undefined, options.limit as LimitsOption, undefined) ?? [];
-  const { again, key } = Object(options.unique);
+  const { again, replace, key } = Object(options.unique);
   // For a defined task, the user chooses neither the name nor the number of this limit.
-  if (!again || app.registry.find(task)) return limits;
+  if (!(again || replace) || app.registry.find(task)) return limits;
   return [...limits, { name: onceMoreName(task), key, kind: "unfinished", count: 1 }];
 }

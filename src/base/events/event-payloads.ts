@@ -146,6 +146,8 @@ export interface Events {
   "etask:task:never-retried": { name: string };
   /** A call by name lacks options of the task's definition. Once for each app and type. */
   "etask:task:options-missing": { name: string; missing: object; message: string };
+  /** A call with another input has joined a cancelled task by its id, so nothing runs. */
+  "etask:task:joined-cancelled": { id: string; name: string };
   /** An error's `retryAfterMs` is not a duration. Agents publish this without `id`. */
   "etask:task:retry-after-invalid": { id?: string; given: string };
   /** The leading Beat has found something that needs attention, or that it is `resolved`. */

@@ -99,6 +99,11 @@ export const LOG_LINES: {
     "warn",
     `${message} With declareTask, a program gets all options without the handler.`,
   ],
+  "etask:task:joined-cancelled": ({ id, name }) => [
+    "warn",
+    `${name} was enqueued with the id of the cancelled task ${id}, so its new input will not ` +
+      "run. To replace a task, use unique: { key, replace: true } and a new id, or none.",
+  ],
   "etask:beat:elected": ["info", "this process is now the Beat leader"],
   "etask:beat:finding": ({ severity, finding, resolved }) =>
     resolved

@@ -9,6 +9,7 @@ import { publish } from "../../base/events/events.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { keyUnchanged, put } from "../../store/part.ts";
 import type { EncodedStore } from "../../store/views.ts";
+import { claimOf } from "../../task/define/claim.ts";
 import {
   decodeSqlCall,
   missingIn,
@@ -74,7 +75,7 @@ export class CallsByName {
       ...Object.fromEntries(byName.map((option) => [option, true])),
       ...(queue !== DEFAULT_QUEUE && { queue }),
       ...(priority !== DEFAULT_PRIORITY && { priority }),
-      ...((spec.unique ?? spec.throttle ?? spec.debounce) !== undefined && { unique: true }),
+      ...(claimOf(spec) !== undefined && { unique: true }),
     };
     void this.#bounded(async () => {
       const facts = await this.#definitions.find(name);

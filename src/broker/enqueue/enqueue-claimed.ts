@@ -6,7 +6,7 @@
  * debounce postpones it, and its priority is raised to that of the most urgent caller. If the entry
  * is obsolete, the next try replaces it, guarded by its revision. The entry of a `unique` task is
  * deleted with the task, so an entry without a task means that the data is damaged. That is
- * repaired here.
+ * repaired here. With `unique.replace`, the next try replaces the holder; see `replace.ts`.
  *
  * If the process dies, whatever was committed remains valid. If an answer is lost, the part's
  * witness shows whether it was applied. If it was not, the first copy may still arrive, so every
@@ -21,10 +21,12 @@ import { asUnknown, StoreBusyError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import { requireJoinableById } from "../../task/enqueue/cancelling.ts";
 import { requireSameName } from "../../task/enqueue/same-name.ts";
+import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
 import { holderOf, requireJoinable } from "../moves/claim-holder.ts";
 import { debouncePart } from "../moves/debounce.ts";
 import { raisedPart } from "../moves/edit.ts";
 import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
+import { replacePart } from "./replace.ts";
 import type { EncodedSpec } from "./spec.ts";
 
 /**
@@ -42,8 +44,12 @@ export async function enqueueClaimed(
   const { spec, bytes } = encoded;
   let seen = 0;
   let copyInFlight = false;
+  /** The entry whose holder the next try replaces. */
+  let held: Entry | undefined;
   const enqueue = async () => {
-    const part = enqueuePart(spec, bytes, seen);
+    const part = held
+      ? await replacePart(store, spec, held, clock.now())
+      : enqueuePart(spec, bytes, seen);
     const [result] = await commitWith(store, [part], ofEffect?.(spec.id), ofNew());
     const { applied, revision, reads, resent = false } = result as PartResult;
     copyInFlight ||= resent;
@@ -51,9 +57,12 @@ export async function enqueueClaimed(
     if (same) await requireSameName(store, spec, same);
     if (same) await requireJoinableById(store, spec, reads);
     if (applied || same) return { id: spec.id, revision, created: applied };
-    if ((entry?.modRevision ?? 0) === seen) throw nearlyFull(spec.id);
+    // A replacement is also refused if the holder has changed.
+    const isSameEntry = (entry?.modRevision ?? 0) === seen;
+    if (isSameEntry && (!held || (await store.get(ADMISSION_KEY)))) throw nearlyFull(spec.id);
+    if (spec.replace) held = entry;
     const joined =
-      entry && (await join(store, clock.now(), encoded, { entry, revision }, ofEffect));
+      entry && !held && (await join(store, clock.now(), encoded, { entry, revision }, ofEffect));
     if (joined) return joined;
     seen = entry?.modRevision ?? 0;
     return AGAIN;

@@ -20,7 +20,7 @@ import {
 import { del, keyAbsent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
-import { ID_ADVICE, mayRefuseJoin, requireNotCancelling } from "../../task/enqueue/cancelling.ts";
+import { mayRefuseJoin, requireOtherJoinable } from "../../task/enqueue/cancelling.ts";
 import { clashWith, joiningCall, requireSameName } from "../../task/enqueue/same-name.ts";
 import { failureOf } from "../../task/failure.ts";
 import { tagWrites } from "../../task/indexes/tag-index.ts";
@@ -107,7 +107,7 @@ export async function depositTasks(
     if (!there || !mayRefuseJoin(spec, [there, known.get(removingKey(spec.id))])) continue;
     const own = (["state", "cancel", "progress"] as const).map((part) => taskKey(spec.id, part));
     const records = await reader.read(own);
-    requireNotCancelling(joinTask([there, ...records], 0), ID_ADVICE);
+    requireOtherJoinable(joinTask([there, ...records], 0));
   }
   const fresh = new Set<DepositedSpec>();
   for (const task of tasks) {

@@ -21,6 +21,7 @@ import type { Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { LoopHold } from "../../task/changes/loop-hold.ts";
+import { cancelsHolder } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import {
   beingRemoved,
@@ -78,8 +79,14 @@ export function signalIn(
   return { ...signalOf(signal, value, { id }, bytesMax), starts: true };
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for a task with a throttle or a debounce. */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for a task with throttle, debounce or replace. */
 export function requireStartable({ name, claim }: EnqueueRequest): void {
+  if (cancelsHolder(claim)) {
+    throw new InvalidOptionsError(
+      `signalOrStart cannot be used with unique.replace (task ${name}), because it signals the ` +
+        "task that replace would cancel. Pass unique: false, or a key without replace.",
+    );
+  }
   if (claim && claim.kind !== "unique") {
     throw new InvalidOptionsError(
       `signalOrStart cannot be used with ${claim.kind} (task ${name}), because it must be able ` +

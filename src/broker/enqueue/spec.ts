@@ -161,11 +161,11 @@ export function idOf({ options }: EnqueueRequest, sequence: string): string {
 function claimMembers(
   claim: ResolvedClaim,
   now: number,
-): Pick<SpecRecord, "unique" | "throttle" | "debounce"> {
+): Pick<SpecRecord, "unique" | "replace" | "throttle" | "debounce"> {
   const { kind, key } = claim;
   switch (kind) {
     case "unique":
-      return { unique: key };
+      return claim.replace ? { replace: { key } } : { unique: key };
     case "throttle":
       return { throttle: { key, until: now + claim.perMs } };
     case "debounce":

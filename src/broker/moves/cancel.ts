@@ -78,22 +78,32 @@ export async function cancelTask(
   const { graceMs, author } = resolveCancel(options);
   const decide = async (task: StoredTask): Promise<Decision<Answer>> => {
     if (!isMeant(task)) throw new TaskNotFoundError(id);
-    const current = currentState(task.spec, task.state);
-    const { state } = current;
-    const facts: CancelFacts = { ...author, at: clock.now() };
-    if (isFinal(state)) return { answer: { id, outcome: "ended", state } };
-    if (isUndoing(current) && waitsForKey(current) && graceMs === 0) {
-      return failUndos(store, task, current, facts.at);
-    }
-    if (isUndoing(current)) return { answer: { id, outcome: "already-requested", state } };
-    if (state !== "running") return cancelWaiting(store, task, current, facts);
-    if (task.cancel) return { answer: { id, outcome: "already-requested", state } };
-    return cancelRunning(task, current, { ...facts, graceMs });
+    return decideCancel(store, task, { ...author, at: clock.now() }, graceMs);
   };
   const action = { action: "cancel", at: clock.now(), ...(isAction && author) } as const;
   const act = async (task: StoredTask) => ({ ...(await decide(task)), extras });
   const { answer, revision } = await actOnTask(store, requireId(id), action, act, options);
   return { ...answer, revision };
+}
+
+/** The part that cancels a task as it was read; none if it has ended or is stopping. */
+export async function decideCancel(
+  store: Store,
+  task: StoredTask,
+  facts: CancelFacts,
+  graceMs: number = GRACE_MS_DEFAULT,
+): Promise<Decision<Answer>> {
+  const { id } = task;
+  const current = currentState(task.spec, task.state);
+  const { state } = current;
+  if (isFinal(state)) return { answer: { id, outcome: "ended", state } };
+  if (isUndoing(current) && waitsForKey(current) && graceMs === 0) {
+    return failUndos(store, task, current, facts.at);
+  }
+  if (isUndoing(current)) return { answer: { id, outcome: "already-requested", state } };
+  if (state !== "running") return cancelWaiting(store, task, current, facts);
+  if (task.cancel) return { answer: { id, outcome: "already-requested", state } };
+  return cancelRunning(task, current, { ...facts, graceMs });
 }
 
 /**

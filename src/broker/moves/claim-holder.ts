@@ -60,6 +60,20 @@ export async function holderOf(
   if (kind === undefined || !record) return undefined;
   const { id } = record;
   if (kind === "throttle") return isWithinPeriod(record, now) ? { id, task: undefined } : undefined;
+  // A replaced task holds the key again if the one that replaced it ends first.
+  for (const each of [id, ...(record.earlier ?? [])]) {
+    const holder = await holderWithId(store, entry, kind, each);
+    if (holder) return holder;
+  }
+  return undefined;
+}
+
+async function holderWithId(
+  store: Store,
+  entry: Entry,
+  kind: Exclude<ClaimKind, "throttle">,
+  id: string,
+): Promise<Holder | undefined> {
   const read = await readRecords(store, id);
   const { task, readRevision } = read;
   // The task was created in the same commit as the entry, so an older read would not show it.
@@ -69,18 +83,23 @@ export async function holderOf(
   return holds(kind, task) ? { id, task } : undefined;
 }
 
+/** @throws RecordMalformedError (`RECORD_MALFORMED`) if the holder could not be read. */
+export function requireReadable({ unreadable }: Holder): void {
+  if (!unreadable) return;
+  throw new RecordMalformedError(
+    `The task was not enqueued: its key is held by ${unreadable}, which is damaged or was ` +
+      "written by a newer etask. Run: etask doctor",
+  );
+}
+
 /** @throws TaskCancellingError, TagMismatchError or RecordMalformedError if `call` cannot join. */
 export async function requireJoinable(
   store: Store,
-  { id, task, unreadable }: Holder,
+  holder: Holder,
   call: TaggedCall,
 ): Promise<void> {
-  if (unreadable) {
-    throw new RecordMalformedError(
-      `The task was not enqueued: its key is held by ${unreadable}, which is damaged or was ` +
-        "written by a newer etask. Run: etask doctor",
-    );
-  }
+  requireReadable(holder);
+  const { id, task } = holder;
   const when = task ? "it has ended and released its key" : "the period of its throttle is over";
   const held = task ?? (await readRecords(store, id)).task;
   if (held) await requireSameTags(store, call, held.spec);
@@ -119,7 +138,7 @@ function holds(kind: Exclude<ClaimKind, "throttle">, { spec, state }: StoredTask
  * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) naming the task that has it.
  */
 export async function requireFree(store: Store, spec: SpecRecord, now: number): Promise<Guard[]> {
-  const { id, name, unique } = spec;
+  const { id, name, replace, unique = replace?.key } = spec;
   const next = unique === undefined ? limitOnceMore(spec) : undefined;
   const key = unique ?? next?.key;
   if (key === undefined) return [];

@@ -9,7 +9,8 @@
  *
  * The entries of `throttle` and `debounce` are not deleted with the task: a throttle outlives it,
  * and a debounce is not worth checking at every take. They contain the time at which they expire. A
- * later call replaces them, and Beat removes them (`beat/deadlines.ts`).
+ * later call replaces them, and Beat removes them (`beat/deadlines.ts`). The same holds for
+ * a `unique` task with `replace`; see `enqueue/replace.ts`.
  */
 import { type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
@@ -31,6 +32,7 @@ export interface ClaimAddition {
   readonly otherwise: readonly string[];
 }
 
+const CHECK_MS_MAX = 86_400_000;
 const NO_CLAIM: ClaimAddition = { guards: [], writes: [], otherwise: [] };
 const NOTHING = new Uint8Array();
 
@@ -43,19 +45,27 @@ export function claimAddition(spec: SpecRecord, seen: Revision): ClaimAddition {
   if (key === undefined) return NO_CLAIM;
   return {
     guards: [keyUnchanged(key, seen)],
-    writes: claimWrites(key, { id: spec.id, ...timesOf(spec) }),
+    writes: claimWrites(key, firstClaim(spec)),
     otherwise: [key],
   };
 }
 
 /** Writes a claim, and the entry by which Beat finds it when it expires. */
 export function claimWrites(key: string, record: ClaimRecord): Write[] {
-  const { until } = record;
+  const { checkAt, until = checkAt } = record;
   const entry = put(key, encodeRecord(record));
   return until === undefined ? [entry] : [entry, put(claimDeadlineKey(until, key), NOTHING)];
 }
 
-function timesOf({ createdAt, dueAt, throttle, debounce }: SpecRecord): Omit<ClaimRecord, "id"> {
-  if (debounce) return { until: (dueAt ?? createdAt) + DEBOUNCE_POLL_MS };
-  return throttle ? { until: throttle.until } : {};
+/** The claim of a new task. */
+export function firstClaim(spec: SpecRecord): ClaimRecord {
+  const { id, createdAt, dueAt, replace, throttle, debounce } = spec;
+  if (replace) return { id, checkAt: nextCheck(createdAt, dueAt) };
+  if (debounce) return { id, until: (dueAt ?? createdAt) + DEBOUNCE_POLL_MS };
+  return throttle ? { id, until: throttle.until } : { id };
+}
+
+/** When the Beat checks the claim of a task with `replace`, which may wait for months. */
+export function nextCheck(now: number, dueAt: number = now): number {
+  return Math.min(Math.max(now, dueAt), now + CHECK_MS_MAX) + DEBOUNCE_POLL_MS;
 }

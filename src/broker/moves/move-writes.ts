@@ -1,5 +1,6 @@
 import { del, put, type Write } from "../../store/part.ts";
 import { findingWrites } from "../../task/indexes/lasting-findings.ts";
+import { markDeletes } from "../../task/indexes/replaced-marks.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { formOf } from "../../task/records/form.ts";
 import { entriesOf, type IndexedTask } from "../../task/records/index-entries.ts";
@@ -39,5 +40,6 @@ export function moveWrites(
       .map(({ key, value }) => put(key, value())),
     ...before.filter(({ key }) => !has.has(key)).map(({ key }) => del(key)),
     ...findingWrites(spec, from, to),
+    ...(spec.replace ? markDeletes(spec, from, to) : []),
   ];
 }

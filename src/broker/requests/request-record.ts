@@ -5,6 +5,7 @@ import { decodeAnswer, encodeJson, fieldsIn } from "../../base/values/json.ts";
 import { type BytesMax, PayloadTooLargeError } from "../../base/values/payload.ts";
 import { type Deposit, type NewValue, REQUEST_PREFIX } from "../../store/inbox.ts";
 import type { AllLimits } from "../../store/limits.ts";
+import { cancelsHolder } from "../../task/define/claim.ts";
 import { requestOf } from "../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { requireId, requireTaskName } from "../../task/keys/names.ts";
@@ -34,6 +35,8 @@ export interface RequestRecord {
   readonly options?: object;
   /** Not stored: the options of a task from SQL, once they have been checked. */
   readonly given?: object;
+  /** The SQL function has found that the caller's role may cancel tasks. */
+  readonly mayCancel?: boolean;
   /** The payloads of a call from SQL, which are neither checked nor encoded. */
   readonly sql?: { readonly input?: unknown; readonly value?: unknown };
 }
@@ -91,6 +94,12 @@ export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord 
   };
   const name = requireTaskName(record.name);
   const task = requestOf(name, inputOf(sql.input, bytesMax, name), bytesMax, options);
+  if (cancelsHolder((task as EnqueueRequest).claim) && !record.mayCancel) {
+    throw new InvalidOptionsError(
+      "unique.replace needs newer SQL functions. Let the schema's owner run the output of: " +
+        "npx etask postgres sql",
+    );
+  }
   return {
     ...record,
     value,

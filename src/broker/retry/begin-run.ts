@@ -26,6 +26,7 @@ import { tasksAbove } from "../../task/steps/above.ts";
 import { discardedSignals } from "../../task/steps/discarded-signals.ts";
 import { isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
+import { claimAddition } from "../moves/claim-part.ts";
 import type { Edit } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
 import { attemptWrite } from "../moves/wait-again.ts";
@@ -94,6 +95,8 @@ export async function beginRun(
       ...deadlineWrites(spec, formOf(spec, run.state)),
       ...nextRunWrites(last, way, run),
       ...lastAttempt(task, last.state),
+      // A person has decided, so the new entry lists no earlier holders.
+      ...(spec.replace ? claimAddition(spec, 0).writes : []),
       ...parts.flatMap(({ writes }) => writes),
     ],
   });

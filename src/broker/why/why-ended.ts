@@ -33,6 +33,10 @@ export function whyEnded(now: number, { id, spec, state }: StoredTask, seen: Tas
     case "expired":
       return because("expired", `It expired ${ago}: no worker started it in time${hook}`, again);
     default: {
+      if (spec.replace && end.error?.code === "REPLACED_TOO_LATE") {
+        const error = seen.error ? `: ${failureText(seen.error)}` : "";
+        return because("failed", `It failed ${ago}, before its handler was called${error}`, again);
+      }
       const isUnknown = end.error?.code === "OUTCOME_UNKNOWN";
       const why = isUnknown ? "it was interrupted" : FAILED[end.reason ?? "error"];
       const error = seen.error ? `: ${failureText(seen.error)}` : "";

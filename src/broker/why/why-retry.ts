@@ -53,7 +53,7 @@ async function adviceFor(store: Store, now: number, task: StoredTask, retry: str
     return { sentences, remedy: undefined };
   }
   const advice = await adviceByPlan(store, now, task, retry);
-  if (spec.unique === undefined) return advice;
+  if (spec.unique === undefined && !spec.replace) return advice;
   const caution =
     "Its unique key was released when it ended, so check that no later task has done its work";
   return { remedy: retry, ...advice, sentences: [caution, ...(advice?.sentences ?? [])] };

@@ -47,13 +47,15 @@ export function addEnqueue(program: Command, cli: Cli): void {
   );
   command
     .addOption(each.conflicts(["input", "id", "unique"]))
+    .option("--replace", "with --unique: cancel the task that has the key, and start after it")
     .option("--wait", "wait for the task to finish and print its result")
     .option("--wait-timeout <duration>", "with --wait: maximum time to wait (default: no limit)")
     .addHelpText("after", EXAMPLES)
     .action(async (name: string) => {
       const given = command.optsWithGlobals();
       const wait = waitOptionsOf(given);
-      const input = { ...(await readOptions(given, cli)), ...(await readFields(given, cli)) };
+      const flags = { ...(await readOptions(given, cli)), ...(await readFields(given, cli)) };
+      const input = given.replace ? { ...flags, unique: replacing(given.unique) } : flags;
       const list = given.each === undefined ? undefined : await readEach(given.each, cli.stdin);
       await runWithApp({ cli, given, input }, "tasks.enqueue", async (run) => {
         if (given.app !== undefined) run.app.registry.get(name);
@@ -65,6 +67,11 @@ export function addEnqueue(program: Command, cli: Cli): void {
         if (given.wait) await waitFor(run, tasks, wait);
       });
     });
+}
+
+function replacing(key: string | undefined) {
+  if (key !== undefined) return { key, replace: true };
+  throw new InvalidOptionsError("--replace needs a key. Add --unique KEY.");
 }
 
 /** Errors name a task by its index in the list; the user needs its line or item number. */

@@ -33,6 +33,11 @@ export interface UniqueOptions<In = never> {
    * with the input of the last call. Default false.
    */
   readonly again?: boolean;
+  /**
+   * A call cancels the task that has the key, and creates one that starts when that has stopped. If
+   * the earlier task may have done its work, the new one fails instead. Default false.
+   */
+  readonly replace?: boolean;
 }
 
 /** At most one task in a period. */
@@ -74,7 +79,7 @@ export interface ClaimOptions<In = never> {
 
 /** A claim of one enqueue, checked and with every default filled in. */
 export type ResolvedClaim =
-  | { readonly kind: "unique"; readonly key: string }
+  | { readonly kind: "unique"; readonly key: string; readonly replace?: true }
   | { readonly kind: "throttle"; readonly key: string; readonly perMs: number }
   | ({ readonly kind: "debounce"; readonly key: string } & ResolvedDebounce);
 
@@ -93,6 +98,7 @@ export const THROTTLE_MS_MAX: number = YEAR_MS;
 const PER_MS_MIN = 100;
 const WAIT_MS_MIN = 10;
 const MAX_WAIT_FACTOR = 10;
+const UNIQUE_MEMBERS = ["key", "again", "replace"];
 /**
  * Options refused with a debounce, which itself decides when the task is due and which task it is.
  */
@@ -132,6 +138,11 @@ export function checkClaims(definition: ClaimOptions): void {
   if (typeof key !== "function") storedKey(optionOf(definition, kind), key);
 }
 
+/** Whether a call with this claim cancels the task that holds it. */
+export function cancelsHolder(claim: ResolvedClaim | undefined): boolean {
+  return claim?.kind === "unique" && claim.replace === true;
+}
+
 function kindOf(options: ClaimOptions): ClaimKind | undefined {
   let kind: ClaimKind | undefined;
   for (const each of CLAIM_KINDS) {
@@ -151,8 +162,8 @@ function keyed(options: ClaimOptions, kind: ClaimKind, input: unknown): Resolved
   const { key: wanted, ...settings } = settingsOf(options, kind);
   const key = typeof wanted === "function" ? wanted(input as never) : wanted;
   if (key === undefined && typeof wanted === "function") return undefined;
-  // With `again` the key is also that of a limit.
-  const lengthMax = "again" in settings ? LIMIT_KEY_LENGTH_MAX : undefined;
+  // With `again` or `replace` the key is also that of a limit.
+  const lengthMax = "again" in settings || "replace" in settings ? LIMIT_KEY_LENGTH_MAX : undefined;
   return { ...settings, key: storedKey(optionOf(options, kind), key, lengthMax) };
 }
 
@@ -176,8 +187,13 @@ function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKin
   switch (kind) {
     case "unique": {
       if (typeof unique !== "object") return { kind, key: unique as KeyOf<never> };
-      const { key, again = false } = known("unique", unique, ["key", "again"]);
-      return requireBoolean("unique.again", again) ? { ...ONCE_MORE, key } : { kind, key };
+      const { key, again = false, replace = false } = known("unique", unique, UNIQUE_MEMBERS);
+      requireBoolean("unique.again", again);
+      if (!requireBoolean("unique.replace", replace))
+        return again ? { ...ONCE_MORE, key } : { kind, key };
+      if (again)
+        throw new InvalidOptionsError("Set either unique.again or unique.replace, not both.");
+      return { kind, key, replace: true };
     }
     case "throttle": {
       const { key, per } = known("throttle", throttle, ["key", "per"]);
@@ -216,7 +232,8 @@ export interface UniqueTask {
 }
 
 /** The key of the claim that a task was created with; `undefined` for most tasks. */
-export function claimOf({ name, unique, throttle, debounce }: SpecRecord): string | undefined {
+export function claimOf(spec: SpecRecord): string | undefined {
+  const { name, replace, unique = replace?.key, throttle, debounce } = spec;
   if (unique !== undefined) return claimKey("unique", name, unique);
   if (throttle !== undefined) return claimKey("throttle", name, throttle.key);
   return debounce && claimKey("debounce", name, debounce.key);

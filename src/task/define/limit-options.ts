@@ -16,7 +16,7 @@ import {
   type LimitSettings,
 } from "../records/limit-record.ts";
 import type { LayoutNeed } from "../records/meta.ts";
-import type { KeyOf, ResolvedClaim } from "./claim.ts";
+import { cancelsHolder, type KeyOf, type ResolvedClaim } from "./claim.ts";
 
 /** Most limits of one task. */
 export const LIMITS_MAX = 3;
@@ -92,14 +92,16 @@ export function resolveLimits(
   return keyed.length === 0 ? undefined : keyed;
 }
 
-/** Adds the limit that makes a task with `unique` and `again` wait for the running one to end. */
+/** Adds the limit that makes a task with `again` or `replace` wait for the running one to end. */
 export function withOnceMore(
   task: string,
   claim: ResolvedClaim | undefined,
   limits: readonly LimitRecord[] | undefined,
 ): readonly LimitRecord[] | undefined {
-  if (claim?.kind !== "debounce" || !claim.again) return limits;
-  const name = requireTaskName(onceMoreName(task), 'With again, the task name plus ".again"');
+  const isAgain = claim?.kind === "debounce" && claim.again;
+  if (!claim || !(isAgain || cancelsHolder(claim))) return limits;
+  const what = `With ${isAgain ? "again" : "replace"}, the task name plus ".again"`;
+  const name = requireTaskName(onceMoreName(task), what);
   return [{ name, key: claim.key, kind: "unfinished", count: 1 }, ...(limits ?? [])];
 }
 

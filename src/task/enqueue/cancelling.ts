@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { EtaskError } from "../../base/errors.ts";
+import { publish } from "../../base/events/events.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { removingKey } from "../keys/step-keys.ts";
 import { isBeingRemoved, readOr, readTask, type StoredTask } from "../read/task-reader.ts";
@@ -32,8 +33,15 @@ export function requireNotCancelling(task: StoredTask | undefined, advice: strin
   throw new TaskCancellingError(id, `Task ${id} is ${what}, and accepts no request. ${advice}`);
 }
 
+/** Checks the task that a request with another input would join by its id. */
+export function requireOtherJoinable(task: StoredTask | undefined): void {
+  requireNotCancelling(task, ID_ADVICE);
+  if (task?.state?.state !== "cancelled") return;
+  publish("etask:task:joined-cancelled", { id: task.id, name: task.spec.name });
+}
+
 /** The advice for a request that is refused because of its id. */
-export const ID_ADVICE = "Enqueue the new input with another id.";
+const ID_ADVICE = "Enqueue the new input with another id.";
 
 /** Whether a request asks for other work than the spec `there` with its id. Else it repeats it. */
 function isOtherRequest(spec: SpecRecord, there: Entry | undefined): boolean {
@@ -65,6 +73,6 @@ export async function requireJoinableById(
 ): Promise<void> {
   if (!mayRefuseJoin(spec, reads)) return;
   const task = await readTask(store, spec.id);
-  if (task) requireNotCancelling(task, ID_ADVICE);
+  if (task) requireOtherJoinable(task);
   else if (isRemoving(spec, reads)) throw beingRemoved(spec.id);
 }

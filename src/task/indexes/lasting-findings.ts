@@ -30,7 +30,7 @@ const FINDING = {
 
 /** `finding/{id}#{millis}` */
 export interface FindingRecord extends RecordOf<typeof FINDING> {
-  readonly code: "undo-failed" | "outcome-unknown" | "hook-failed";
+  readonly code: "undo-failed" | "outcome-unknown" | "hook-failed" | "replaced-too-late";
 }
 
 /** A record with its task, unless that has been removed. */
@@ -44,6 +44,7 @@ function codeOf(task: IndexedTask, state: StateRecord): FindingRecord["code"] | 
   if (state.state !== "failed") return undefined;
   if (isUndoing(state)) return "undo-failed";
   if (isWhole(task) && task.hookOf) return "hook-failed";
+  if (task.replace && state.error?.code === "REPLACED_TOO_LATE") return "replaced-too-late";
   // The failure of a step is for its workflow to handle.
   return !task.parent && isOutcomeUnknown(state.error) ? "outcome-unknown" : undefined;
 }

@@ -18,6 +18,11 @@ export function claimKey(kind: ClaimKind, name: string, key: string): string {
   return `${PREFIX[kind]}${name}/${key}`;
 }
 
+/** `replaced/{name}/{key}#{id}`: an earlier holder of a `unique` key may have done its work. */
+export function replacedKey(claim: string, id: string): string {
+  return `${PREFIX.replaced}${claim.slice(PREFIX.unique.length)}#${id}`;
+}
+
 /** Parses a claim's key; `undefined` for other keys. */
 export function parseClaimKey(
   text: string,

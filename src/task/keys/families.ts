@@ -84,6 +84,7 @@ const TABLE = {
   call: { userData: "none", removedBy: "state" },
   deadline: { userData: "none", removedBy: "beat" },
   unique: { userData: "none", removedBy: "state" },
+  replaced: { userData: "none", removedBy: "beat" },
   throttle: { userData: "none", removedBy: "beat" },
   debounce: { userData: "none", removedBy: "beat" },
   hand: { userData: "none", removedBy: "handler" },

@@ -103,6 +103,8 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly schedule: { readonly name: string; readonly tick: Date } | undefined;
   /** Its `unique` key, which it holds while it waits or runs. */
   readonly unique: string | undefined;
+  /** The id of the task that its call cancelled, with `unique.replace`. */
+  readonly replaces: string | undefined;
   /** The key for which no other task is created before `until`. */
   readonly throttle: { readonly key: string; readonly until: Date } | undefined;
   /** Its debounce key. Calls with this key postpone the waiting task, but not past `latestAt`. */
@@ -233,9 +235,10 @@ function lateView(late: LateResult): LateResult {
   return isEnvelope(late.result) ? { ...late, result: ENCRYPTED } : late;
 }
 
-function claimViews({ unique, throttle, debounce }: SpecRecord) {
+function claimViews({ unique, replace, throttle, debounce }: SpecRecord) {
   return {
-    unique: keyText(unique),
+    unique: keyText(unique ?? replace?.key),
+    replaces: replace?.of,
     throttle: throttle && { key: keyText(throttle.key), until: new Date(throttle.until) },
     debounce: debounce && { key: keyText(debounce.key), latestAt: new Date(debounce.latestAt) },
   };

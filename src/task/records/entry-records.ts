@@ -209,6 +209,12 @@ const CLAIM = {
    * Throttle: the end of the period. Debounce: when the Beat checks whether the task still waits.
    */
   until: "number?",
+  /** Replace: when the Beat checks it. An older Beat would delete an entry with `until`. */
+  checkAt: "number?",
+  /** Replace: the earlier holders that were still active when the task was created. */
+  earlier: "texts?",
+  /** Replace: one that had ended by then, and may have done the work. */
+  inDoubt: "id?",
 } as const;
 
 /** `unique/…`, `throttle/…`, `debounce/…`: the task that holds the key. */

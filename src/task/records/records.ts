@@ -40,6 +40,7 @@ export interface TaskKinds extends Kinds {
   readonly permits: readonly string[];
   readonly paid: Paid;
   readonly schedule: { readonly name: string; readonly tick: number };
+  readonly replace: { readonly key: string; readonly of?: string };
   readonly throttle: { readonly key: string; readonly until: number };
   readonly debounce: { readonly key: string; readonly latestAt: number };
   readonly parent: ParentRecord;
@@ -124,6 +125,8 @@ export const SPEC = {
   schedule: "schedule?",
   /** Held under `unique/` while it waits or runs. */
   unique: "id?",
+  /** In place of `unique`, for `unique.replace`: the key, and the task that its call cancelled. */
+  replace: "replace?",
   /** Held under `throttle/` until that time. */
   throttle: "throttle?",
   /** Held under `debounce/` while it waits for its first attempt, which is due by `latestAt`. */
@@ -524,7 +527,7 @@ export interface Joined {
 /** The fields of a task that its index entries need besides its state. */
 export interface BriefTask
   extends Pick<SpecRecord, "id" | "name" | "queue" | "priority" | "sequence" | "when" | "unique">,
-    Pick<SpecRecord, "round">,
+    Pick<SpecRecord, "round" | "replace">,
     Pick<SpecRecord, "parent" | "preempt" | "expiresAt" | "limits" | "atMostOnce" | "agent"> {}
 
 /** `meta` */

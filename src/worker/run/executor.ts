@@ -33,6 +33,7 @@ import type { BytesMax } from "../../base/values/payload.ts";
 import { isBudget } from "../../broker/limits/budget-book.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
+import { heldByReplaced } from "../../broker/moves/earlier-holders.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { encodingStore } from "../../task/codec/encoding-store.ts";
@@ -358,6 +359,8 @@ export class Executor {
       if (!task)
         throw new RecordMalformedError(`This worker does not know the task type ${spec.name}.`);
       const { runtime, isolation, resultBytesMax: max } = this.#deps;
+      const held = spec.replace && (await heldByReplaced(run.attempt, spec, this.#deps));
+      if (held) return held;
       // A runner checks the input itself.
       using place = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
       const input = place ? undefined : await checkedInput(task, spec, copyJson(spec.input));

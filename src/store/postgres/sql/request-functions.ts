@@ -127,6 +127,26 @@ function admitSql(s: string): string {
   end if;`;
 }
 
+/** PL/pgSQL that lets a call replace a task only if its role could call `cancel`. */
+function admitReplaceSql(s: string): string {
+  return `
+  if options->'unique'->'replace' = 'true' then
+    if not exists (select from pg_proc p,
+        aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
+      where p.pronamespace = '${s}'::regnamespace and p.proname = 'cancel'
+        and has_function_privilege(caller, p.oid, 'execute')
+        and (has_table_privilege(caller, '${s}.entries'::regclass, 'insert')
+          or (a.grantee <> 0 and pg_has_role(caller, a.grantee, 'usage'))))
+    then
+      raise 'permission denied for unique.replace: it cancels a task'
+        using errcode = 'insufficient_privilege', hint = format(
+        'If this role may cancel tasks, run: GRANT EXECUTE ON FUNCTION %s.cancel TO %I',
+        called_schema, caller);
+    end if;
+    target := target || '{"mayCancel": true}';
+  end if;`;
+}
+
 function idSql(s: string): string {
   return `
 -- A ULID.
@@ -171,7 +191,7 @@ begin
   end loop;
   foreach pair slice 1 in array '${EXCLUSIVE}'::text[] loop
     if options ?& pair then raise 'Set either % or %, not both.', pair[1], pair[2] ${INVALID}; end if;
-  end loop;
+  end loop;${admitReplaceSql(s)}
   given := jsonb_build_object('input', input, 'value', value)
     - array[case when input is null then 'input' end, case when value is null then 'value' end];
   bytes := convert_to((target || jsonb_build_object('op', op, 'options', options, 'sql', given,

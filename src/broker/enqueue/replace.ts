@@ -1,0 +1,103 @@
+/**
+ * Builds the part of a call with `unique.replace` whose key has an entry: it cancels the holder,
+ * creates the new task, and passes the entry to it. The entry's revision orders competing calls.
+ *
+ * The new task inherits the earlier holders that are still active. Its limit holds it back until
+ * they have ended, and its worker checks how they did (`moves/earlier-holders.ts`). No end deletes
+ * the entry, because it may name a later task by then; the Beat does.
+ */
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { del, type Part, put } from "../../store/part.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { taskAsRead } from "../../task/changes/change.ts";
+import { requireSameTags } from "../../task/enqueue/same-name.ts";
+import { claimDeadlineKey, replacedKey } from "../../task/keys/claim-keys.ts";
+import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { isUndoing } from "../../task/records/current.ts";
+import { decodeClaim } from "../../task/records/decode.ts";
+import { formOf } from "../../task/records/form.ts";
+import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
+import { decideCancel } from "../moves/cancel.ts";
+import { holderOf, requireReadable } from "../moves/claim-holder.ts";
+import { claimWrites, firstClaim } from "../moves/claim-part.ts";
+import { standingOf } from "../moves/earlier-holders.ts";
+import { enqueuePart } from "./enqueue.ts";
+
+/**
+ * The part that replaces whichever task holds `entry`. It reads like {@link enqueuePart}.
+ *
+ * @throws TagMismatchError (`TAG_MISMATCH`) when the holder may be another tenant's.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when it has started without `replace`.
+ */
+export async function replacePart(
+  store: Store,
+  given: SpecRecord,
+  entry: Entry,
+  now: number,
+): Promise<Part> {
+  const { key: claim, modRevision } = entry;
+  const holder = await holderOf(store, entry, now);
+  if (holder) requireReadable(holder);
+  if (holder?.task) await requireSameTags(store, given, holder.task.spec);
+  const record = readOr(entry, decodeClaim);
+  const last = holder?.id === record?.id ? holder?.task : undefined;
+  const { earlier, settled, inDoubt } = await inheritance(store, entry, record, last);
+  const cancel = last && (await cancelPart(store, last, given, now));
+  if (last && (!cancel?.hasEnded || last.state?.steps === 1)) earlier.push(last.id);
+  const { key } = given.replace as { key: string };
+  const spec = { ...given, replace: { key, ...(last && { of: last.id }) } };
+  const own = enqueuePart(spec, formOf(spec).encode(spec), modRevision);
+  const writes = [
+    ...(record?.checkAt ? [del(claimDeadlineKey(record.checkAt, claim))] : []),
+    ...settled.map((id) => del(replacedKey(claim, id))),
+    ...own.writes,
+    ...(cancel?.writes ?? []),
+    ...(last && !cancel?.hasEnded ? [put(replacedKey(claim, last.id), encodeRecord({}))] : []),
+    ...claimWrites(claim, { ...firstClaim(spec), earlier, ...(inDoubt && { inDoubt }) }),
+  ];
+  return {
+    ...own,
+    guards: [...own.guards, ...(cancel?.guards ?? [])],
+    // The last write of each key counts.
+    writes: [...new Map(writes.map((write) => [write.key, write])).values()],
+  };
+}
+
+/** What the new task takes over. A doubt passes only from a task that has not reported it yet. */
+async function inheritance(
+  store: Store,
+  { key, modRevision }: Entry,
+  record: ClaimRecord | undefined,
+  last: StoredTask | undefined,
+) {
+  const earlier: string[] = [];
+  const settled: string[] = [];
+  let inDoubt = record?.inDoubt;
+  for (const id of [...(record?.earlier ?? []), ...(record && !last ? [record.id] : [])]) {
+    const standing = await standingOf(store, key, id, modRevision);
+    (standing === "active" ? earlier : settled).push(id);
+    if (standing === "in-doubt") inDoubt ??= id;
+  }
+  return { earlier, settled, inDoubt: last && inDoubt };
+}
+
+/** Cancels the holder, unless it is stopping already. */
+async function cancelPart(store: Store, holder: StoredTask, next: SpecRecord, at: number) {
+  const { id, state } = holder;
+  const { unique, ...rest } = holder.spec;
+  // The end of such a task deletes the entry, and its spec cannot be changed any more.
+  if (unique !== undefined && (state?.state === "running" || isUndoing(state))) {
+    throw new InvalidOptionsError(
+      `Task ${id} has the same unique key and is running, but was enqueued without replace. ` +
+        "Nothing was changed. Wait for its end, and pass replace in all calls with this key.",
+    );
+  }
+  const task =
+    unique === undefined ? holder : { ...holder, spec: { ...rest, replace: { key: unique } } };
+  const { part, answer } = await decideCancel(store, task, {
+    reason: `Replaced by task ${next.id}`,
+    at,
+  });
+  const guards = part?.guards ?? taskAsRead(holder);
+  return { guards, writes: part?.writes ?? [], hasEnded: answer.outcome === "cancelled" };
+}

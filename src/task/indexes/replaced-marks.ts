@@ -1,0 +1,22 @@
+/** Which ends of a replaced task let the next one start; see `broker/moves/earlier-holders.ts`. */
+import { del, type Write } from "../../store/part.ts";
+import { isOutcomeUnknown } from "../failure.ts";
+import { claimKey, replacedKey } from "../keys/claim-keys.ts";
+import { isUndoing } from "../records/current.ts";
+import type { IndexedTask } from "../records/index-entries.ts";
+import type { StateRecord } from "../records/records.ts";
+import { isFinal } from "../records/state.ts";
+
+/** Deletes the mark of a task that ends without having done its work. */
+export function markDeletes(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
+  if (!isFinal(to.state) || !task.replace) return [];
+  if (to.state === "succeeded" || isInDoubt(to)) return [];
+  // A handler that ignores its cancel goes on, and one with `atMostOnce` was lost with its worker.
+  if (to.cancel?.forced || (from.began && to.by)) return [];
+  return [del(replacedKey(claimKey("unique", task.name, task.replace.key), task.id))];
+}
+
+/** Whether an end leaves open what the task has done. */
+export function isInDoubt(end: StateRecord): boolean {
+  return end.state === "failed" && (isUndoing(end) || isOutcomeUnknown(end.error));
+}

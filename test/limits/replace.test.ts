@@ -1,0 +1,191 @@
+import { expect, test } from "vitest";
+import { listen } from "../../src/base/events/events.ts";
+import { operate } from "../../src/dashboard/operate.ts";
+import { prefixRange } from "../../src/store/range.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineTask } from "../../src/task/define/task.ts";
+import { createWorld } from "../support/world.ts";
+
+interface Post {
+  readonly text: string;
+  readonly how?: "obeys" | "deaf" | "hangs" | "undoes" | "fails to undo" | "has a child";
+  readonly padding?: string;
+}
+
+async function setUp() {
+  const world = createWorld();
+  const log: string[] = [];
+  const pause = (ms: number) => new Promise<void>((resolve) => world.clock.after(ms, resolve));
+  const slowly = async (what: string, ms = 2_000) => {
+    log.push(`${what} begins`);
+    await pause(ms);
+    log.push(`${what} ends`);
+  };
+  const child = defineTask({ name: "child", run: () => slowly("child", 5_000) });
+  const publish = defineTask({
+    name: "publish",
+    unique: { key: "post", replace: true },
+    async run({ text, how }: Post, ctx: TaskContext) {
+      if (!how) return void log.push(text);
+      if (how === "has a child") return ctx.run(child, undefined);
+      if (how.includes("undo")) {
+        const undo = async () => {
+          await slowly("undo");
+          if (how === "fails to undo") throw new Error("gone");
+        };
+        await ctx.step("reserve", () => log.push("reserved"), { undo });
+        return ctx.sleep("wait", "1d");
+      }
+      await slowly(text, how === "hangs" ? 15_000 : 2_000);
+      if (how === "obeys") ctx.signal.throwIfAborted();
+    },
+  });
+  const app = await world.app([publish, child]);
+  await app.createWorker({ concurrency: 5 }).start();
+  const call = (post: Post, options: Parameters<typeof publish.delay>[1] = {}) =>
+    world.drive(publish.delay(post, options));
+  return {
+    ...{ world, app, log, publish, call, pause },
+    async begin(how: Post["how"] & string, options = {}, padding = "") {
+      const task = await call({ text: "A", how, padding }, options);
+      await world.until(() => log.length > 0);
+      if (how.includes("undo")) await world.drive(pause(3_000));
+      return task;
+    },
+    async end({ id }: { id: string }) {
+      const open = ["pending", "scheduled", "running"];
+      await world.until(async () => !open.includes((await app.tasks.get(id))?.state ?? ""));
+      return app.tasks.get(id);
+    },
+    [Symbol.asyncDispose]: () => world[Symbol.asyncDispose](),
+  };
+}
+
+test("replace: one commit cancels the waiting holder, and a repeated call replaces nothing", async () => {
+  await using t = await setUp();
+  const first = await t.call({ text: "A" }, { id: "a", in: "1h" });
+  const second = await t.call({ text: "B" }, { in: "1s" });
+  const cancel = { reason: `Replaced by task ${second.id}` };
+  expect(await t.app.tasks.get("a")).toMatchObject({ state: "cancelled", cancel });
+  expect((await t.world.store.get("task/a#state"))?.modRevision).toBe(second.revision);
+  expect((await t.call({ text: "A" }, { id: "a", in: "1h" })).created).toBe(false);
+  await expect(t.world.drive(first.retry())).rejects.toMatchObject({ code: "TASK_NOT_UNIQUE" });
+  expect(await t.end(second)).toMatchObject({ state: "succeeded", replaces: "a", unique: "post" });
+  await t.end(await t.call({ text: "C" }));
+  expect(t.log).toEqual(["B", "C"]);
+});
+
+test.each([
+  ["obeys", ["A begins", "A ends", "C"]],
+  ["undoes", ["reserved", "undo begins", "undo ends", "C"]],
+  ["has a child", ["child begins", "child ends", "C"]],
+] as const)("replace: the last call waits for a holder that %s", async (how, log) => {
+  await using t = await setUp();
+  await t.begin(how, { retention: 0 }, "x".repeat(10_000));
+  await t.call({ text: "B" });
+  expect((await t.end(await t.call({ text: "C" })))?.state).toBe("succeeded");
+  expect(t.log).toEqual(log);
+});
+
+test.each(["deaf", "hangs", "fails to undo"] as const)(
+  "replace: after a holder that %s, the task fails unstarted until a person retries it",
+  async (how) => {
+    await using t = await setUp();
+    const first = await t.begin(how, { retention: 0 });
+    await t.call({ text: "B" }, { in: "3d" });
+    await t.world.drive(t.pause(6_000));
+    const last = await t.call({ text: "C" });
+    const error = { code: "REPLACED_TOO_LATE", message: expect.stringContaining(first.id) };
+    expect(await t.end(last)).toMatchObject({ state: "failed", error });
+    const lasting = async () => JSON.stringify(await t.app.findings.list());
+    expect(await lasting()).toContain("replaced-too-late");
+    expect(JSON.stringify(await t.app.tasks.why(last.id))).toContain("before its handler");
+    expect(t.log).not.toContain("C");
+    await t.world.drive(last.retry());
+    expect((await t.end(last))?.state).toBe("succeeded");
+    expect(await lasting()).not.toContain("replaced-too-late");
+  },
+);
+
+test("replace: a cancel of the new task does not hide the earlier holder", async () => {
+  await using t = await setUp();
+  await t.begin("deaf");
+  await t.world.drive((await t.call({ text: "B" })).cancel());
+  expect((await t.end(await t.call({ text: "C" })))?.error?.code).toBe("REPLACED_TOO_LATE");
+});
+
+test("replace: the verdict lasts while its task waits, and then no key is left", async () => {
+  await using t = await setUp();
+  await t.begin("deaf", { retention: 0 });
+  const last = await t.call({ text: "B" }, { in: "20s" });
+  expect((await t.end(last))?.error?.code).toBe("REPLACED_TOO_LATE");
+  const left = async (prefix: string) => (await t.world.store.range(prefixRange(prefix))).entries;
+  expect(await left("replaced/")).toHaveLength(1);
+  await t.world.drive(t.pause(70_000));
+  expect([...(await left("unique/")), ...(await left("replaced/"))]).toEqual([]);
+});
+
+test("replace: the last call of a delayMany runs", async () => {
+  await using t = await setUp();
+  const items = ["A", "B", "C", "D"].map((text) => ({ input: { text } }));
+  const tasks = await t.world.drive(t.publish.delayMany(items, { in: "1s" }));
+  for (const task of tasks) await t.end(task);
+  expect(t.log).toEqual(["D"]);
+});
+
+test("replace: shares its key with plain unique", async () => {
+  await using t = await setUp();
+  await t.begin("undoes", { unique: "post" });
+  const next = await t.call({ text: "B" }, { in: "5s" });
+  await t.world.until(() => t.log.includes("undo ends"));
+  await t.world.drive(t.pause(100));
+  expect((await t.call({ text: "C" }, { unique: "post" })).id).toBe(next.id);
+  expect((await t.end(next))?.state).toBe("succeeded");
+  await t.call({ text: "D", how: "deaf" }, { unique: "post" });
+  await t.world.until(() => t.log.includes("D begins"));
+  await expect(t.call({ text: "E" })).rejects.toThrow("was enqueued without replace");
+});
+
+test("replace: cancels no task of another tenant", async () => {
+  await using world = createWorld();
+  const tags = (tenant: string) => [`tenant:${tenant}`];
+  const unique = { key: "post", replace: true };
+  const publish = defineTask({ name: "publish", unique, tags, run: (_tenant: string) => {} });
+  const app = await world.app([publish]);
+  const { id } = await world.drive(publish.delay("a"));
+  await expect(world.drive(publish.delay("b"))).rejects.toMatchObject({ code: "TAG_MISMATCH" });
+  expect((await app.tasks.get(id))?.state).toBe("pending");
+});
+
+test("replace: is refused with again and in schedules, and over HTTP without cancel", async () => {
+  await using t = await setUp();
+  const both = { unique: { key: "k", again: true, replace: true } };
+  await expect(t.call({ text: "A" }, both)).rejects.toThrow("not both");
+  const schedule = { name: "s", task: t.publish, input: { text: "A" }, every: "1h" } as const;
+  await expect(t.app.schedules.create(schedule)).rejects.toThrow("cannot use unique.replace");
+  const post = (rights: string[], name: string, given: object) => {
+    const requester = { app: t.app, visitor: { rights: new Set(rights) } };
+    return t.world.drive(operate(requester as never, name, given));
+  };
+  const own = { name: "child", unique: { key: "k", replace: true } };
+  const defined = { name: "publish", input: { text: "A" } };
+  for (const given of [own, defined]) {
+    await expect(post(["enqueue"], "tasks.enqueue", given)).rejects.toThrow('right "cancel"');
+    await post(["enqueue", "cancel"], "tasks.enqueue", given);
+  }
+  const many = { name: "child", items: [{}, { unique: own.unique }] };
+  await expect(post(["enqueue"], "tasks.enqueueMany", many)).rejects.toThrow('right "cancel"');
+  await post(["enqueue"], "tasks.enqueue", { ...defined, unique: false });
+});
+
+test("a call that joins a cancelled task with another input is logged", async () => {
+  await using t = await setUp();
+  const joined: unknown[] = [];
+  using _events = listen("etask:task:joined-cancelled", (event) => void joined.push(event));
+  const options = { id: "a", in: "1h", unique: false } as const;
+  await t.world.drive((await t.call({ text: "A" }, options)).cancel());
+  await t.call({ text: "A" }, options);
+  expect(joined).toEqual([]);
+  await t.call({ text: "B" }, options);
+  expect(joined).toEqual([{ id: "a", name: "publish" }]);
+});
