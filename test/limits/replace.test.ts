@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { listen } from "../../src/base/events/events.ts";
 import { operate } from "../../src/dashboard/operate.ts";
 import { prefixRange } from "../../src/store/range.ts";
@@ -49,7 +49,8 @@ async function setUp() {
     async begin(how: Post["how"] & string, options = {}, padding = "") {
       const task = await call({ text: "A", how, padding }, options);
       await world.until(() => log.length > 0);
-      if (how.includes("undo")) await world.drive(pause(3_000));
+      const sleeps = async () => (await app.tasks.get(task.id))?.state === "scheduled";
+      if (how.includes("undo")) await world.until(sleeps);
       return task;
     },
     async end({ id }: { id: string }) {
@@ -127,7 +128,7 @@ test("replace: the verdict lasts while its task waits, and then no key is left",
 
 test("replace: the last call of a delayMany runs", async () => {
   await using t = await setUp();
-  const items = ["A", "B", "C", "D"].map((text) => ({ input: { text } }));
+  const items = ["A", "B", "C", "D"].map((text) => ({ text }));
   const tasks = await t.world.drive(t.publish.delayMany(items, { in: "1s" }));
   for (const task of tasks) await t.end(task);
   expect(t.log).toEqual(["D"]);
@@ -161,8 +162,8 @@ test("replace: is refused with again and in schedules, and over HTTP without can
   await using t = await setUp();
   const both = { unique: { key: "k", again: true, replace: true } };
   await expect(t.call({ text: "A" }, both)).rejects.toThrow("not both");
-  const schedule = { name: "s", task: t.publish, input: { text: "A" }, every: "1h" } as const;
-  await expect(t.app.schedules.create(schedule)).rejects.toThrow("cannot use unique.replace");
+  const schedule = { task: t.publish, input: { text: "A" }, every: "1h" } as const;
+  await expect(t.app.schedules.create("s", schedule)).rejects.toThrow("cannot use unique.replace");
   const post = (rights: string[], name: string, given: object) => {
     const requester = { app: t.app, visitor: { rights: new Set(rights) } };
     return t.world.drive(operate(requester as never, name, given));
@@ -181,7 +182,7 @@ test("replace: is refused with again and in schedules, and over HTTP without can
 test("a call that joins a cancelled task with another input is logged", async () => {
   await using t = await setUp();
   const joined: unknown[] = [];
-  using _events = listen("etask:task:joined-cancelled", (event) => void joined.push(event));
+  onTestFinished(listen("etask:task:joined-cancelled", (event) => void joined.push(event)));
   const options = { id: "a", in: "1h", unique: false } as const;
   await t.world.drive((await t.call({ text: "A" }, options)).cancel());
   await t.call({ text: "A" }, options);
