@@ -77,7 +77,7 @@ export async function runReplace(seed: number): Promise<Omit<Report, "plan">> {
     );
   }
   const counts = { tasks: tasks.length, takes: starts.size, ends: tasks.length };
-  return { findings, ...measuresOf(scheduler, network), played: {}, ...counts };
+  return { findings, ...measuresOf(scheduler, network), played: new Map(), ...counts };
 }
 
 function publishTask({ clock }: SimLife, began: (id: string) => void) {

@@ -79,7 +79,7 @@ export function signalIn(
   return { ...signalOf(signal, value, { id }, bytesMax), starts: true };
 }
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) for a task with throttle, debounce or replace. */
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) with throttle, debounce or replace. */
 export function requireStartable({ name, claim }: EnqueueRequest): void {
   if (cancelsHolder(claim)) {
     throw new InvalidOptionsError(

@@ -396,6 +396,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
         "required": ["name","tick"]
       },
       "unique": {"type":"string"},
+      "replaces": {"type":"string"},
       "throttle": {
         "type": "object",
         "properties": {"key":{"type":"string"},"until":{"type":"string","format":"date-time"}},
@@ -1276,7 +1277,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
   "LastingFinding": {
     "type": "object",
     "properties": {
-      "code": {"type":"string","enum":["outcome-unknown","undo-failed"]},
+      "code": {"type":"string","enum":["outcome-unknown","replaced-too-late","undo-failed"]},
       "id": {"type":"string"},
       "name": {"type":"string"},
       "queue": {"type":"string"},
