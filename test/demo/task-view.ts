@@ -14,6 +14,7 @@ export function taskView(rest: Partial<TaskView> = {}): TaskView {
     unique: undefined,
     throttle: undefined,
     debounce: undefined,
+    replaces: undefined,
     waitsFor: undefined,
     state: "pending",
     attempt: rest.attempts?.length ?? 0,

@@ -308,3 +308,23 @@ test("requests: the guide's SQL, grants, trigger and Python work", async ({ skip
   const { stdout } = await promisify(execFile)(python, ["-c", textIn("python")], { env });
   expect(await shop.app.tasks.handle(stdout.trim()).result()).toEqual({ to: "sales" });
 });
+
+test("requests: calls with replace take effect after the commit, in their order", async () => {
+  await using shop = await openShop();
+  const { app, tx, sql, mail } = shop;
+  const unique = { key: "post", replace: true };
+  const first = await mail.delay("first", { unique });
+  await sql("BEGIN");
+  await mail.delay("lost", { tx, unique });
+  await sql("ROLLBACK");
+  await sql("BEGIN");
+  const second = await mail.delay("second", { tx, unique });
+  const last = await sql(`select etask.enqueue('mail.send', '"last"', $1)`, { unique });
+  expect(await first.state()).toBe("pending");
+  await sql("COMMIT");
+  await shop.carryOut();
+  await shop.work();
+  await expect.poll(() => shop.ran, SOON).toEqual(["last"]);
+  expect(await app.tasks.get(last)).toMatchObject({ replaces: second.id });
+  expect(await app.tasks.get(second.id)).toMatchObject({ state: "cancelled", replaces: first.id });
+});
