@@ -57,6 +57,7 @@ export const CHECK_OF = {
   "signals-unread": "signals",
   "sql-options-missing": "calls",
   "request-stuck": "requests",
+  "feature-too-early": "deploy",
   "damaged-records": "records",
   stranded: "stranded",
   selftest: "selftest",

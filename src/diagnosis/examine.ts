@@ -9,6 +9,7 @@ import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
 import { LAYOUT_MAX, readMeta } from "../task/records/meta.ts";
 import { listenForRecords, recordFindings } from "./damaged-records.ts";
+import { checkDeploy } from "./deploy.ts";
 import { checkWork, type DiagnoseOptions } from "./diagnose.ts";
 import { checkEtcd } from "./etcd.ts";
 import { error, type Finding, ok } from "./finding.ts";
@@ -50,8 +51,9 @@ export async function* examineStore(
 }
 
 /**
- * The findings of `diagnose`, what it found to be fine, and three checks that read too much to run
- * all the time: for damaged records, for stranded tasks, and for times from a wrong clock.
+ * The findings of `diagnose`, what it found to be fine, and the checks that read too much to run
+ * all the time: for damaged records, stranded tasks, times from a wrong clock, and features that an
+ * older process does not know.
  */
 export async function* examineWork(
   app: ExaminedApp,
@@ -74,6 +76,7 @@ export async function* examineWork(
   if ((driver === "embedded" || driver === "memory") && ahead.length === 0) {
     yield ok("clocks", "no clock skew: an embedded store runs on one machine");
   }
+  yield* await checkDeploy(store);
   yield* await checkStranded(store, clock.now());
   yield recordFindings(records, tasks);
 }
