@@ -46,8 +46,8 @@ async function newFeatures(store: Store, workers: readonly LiveWorker[]): Promis
       ...definitions.flatMap(([name, { unique }]) => (Object(unique).replace ? [name] : [])),
       ...replacing.flatMap(({ key }) => parseClaimKey(key)?.name ?? []),
     ],
-    "payloadBytesMax above 1 MiB": workers.flatMap(({ id, payloadBytesMax }) =>
-      payloadBytesMax === undefined ? [] : [`worker ${id}`],
+    "payloadBytesMax above 1 MiB": workers.flatMap(({ id, large }) =>
+      large ? [`worker ${id}`] : [],
     ),
   };
   return Object.entries(users).flatMap(([feature, names]) =>

@@ -6,6 +6,7 @@ import { outside } from "../base/events/outside.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import type { BytesMax } from "../base/values/payload.ts";
+import { allowedBytes, MESSAGE_PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { VERSION } from "../base/version.ts";
 import { openSession } from "../coordination/session.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
@@ -329,6 +330,7 @@ async function beginIncarnation(
     ...(options.release && { release: options.release }),
     ...KNOWLEDGE,
     positions: true,
+    ...(allowedBytes(deps.resultBytesMax) > MESSAGE_PAYLOAD_BYTES_MAX && { large: 1 }),
     ...(options.scale && { scale: options.scale }),
     ...(room.record && { room: room.record }),
   };

@@ -97,6 +97,8 @@ export const WORKER = {
   hanging: "hanging?",
   /** Its running tasks that wait for steps and have no slot, as of a few seconds ago. */
   awake: "awake?",
+  /** 1 if its `payloadBytesMax` is above 1 MiB. */
+  large: "number?",
   /** How many retries it has left to other workers so far. They search when this rises. */
   handoffs: "number?",
   /** Absent: nothing keeps it from starting tasks, or no slot is free. */
