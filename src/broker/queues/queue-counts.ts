@@ -36,17 +36,18 @@ export interface QueueCounts {
   readonly failedExact: boolean;
 }
 
-/** Adds their counts to the views of queues. */
+/** Adds their counts to the views of queues. `most` is a multiple of 1,000, the size of a page. */
 export async function withCounts<View extends { readonly queue: string }>(
   store: Store,
   now: number,
   views: readonly View[],
+  most: number = ENTRIES_MAX,
 ): Promise<(View & QueueCounts)[]> {
   if (views.length === 0) return [];
   const only = views.length === 1 ? views[0]?.queue : undefined;
   const [scheduled, failed] = await Promise.all([
-    countScheduled(store, now),
-    countFailed(store, only),
+    countScheduled(store, now, most),
+    countFailed(store, only, most),
   ]);
   return views.map((view) => ({
     ...view,
@@ -62,7 +63,7 @@ function add(counts: Map<string, number>, queue: string | undefined): void {
 }
 
 /** Skips the rest of a queue with many failures, so that it does not hide the next ones. */
-async function countFailed(store: Store, only: string | undefined) {
+async function countFailed(store: Store, only: string | undefined, most: number) {
   const [reader, counts, cut] = [new PageReader(store), new Map<string, number>(), new Set()];
   const range = failedRange(only);
   let { start } = range;
@@ -72,7 +73,7 @@ async function countFailed(store: Store, only: string | undefined) {
     const last = more ? entries.at(-1)?.key : undefined;
     start = last === undefined ? range.end : afterKey(last);
     const queue = parseFailedKey(last ?? "")?.queue;
-    if (queue === undefined || (counts.get(queue) ?? 0) < ENTRIES_MAX) continue;
+    if (queue === undefined || (counts.get(queue) ?? 0) < most) continue;
     cut.add(queue);
     start = failedRange(queue).end;
   }
@@ -80,12 +81,12 @@ async function countFailed(store: Store, only: string | undefined) {
   return { counts, isExact };
 }
 
-async function countScheduled(store: Store, now: number) {
+async function countScheduled(store: Store, now: number, most: number) {
   const counts = new Map<string, number>();
   // A task that is rescheduled meanwhile may be on two pages.
   const seen = new Set<string>();
   const unplaced: string[] = [];
-  const isWhole = await readDue(store, now, (entry) => {
+  const isWhole = await readDue(store, now, most, (entry) => {
     const id = idOfDueKey(entry.key);
     if (id === undefined || seen.has(id)) return;
     seen.add(id);
@@ -111,18 +112,23 @@ async function countScheduled(store: Store, now: number) {
  * Visits the entries that are due first, and returns whether those were all. The index is by time,
  * so after a crowd it visits a page at each of some later times, where other queues may have tasks.
  */
-async function readDue(store: Store, now: number, visit: (entry: Entry) => void): Promise<boolean> {
+async function readDue(
+  store: Store,
+  now: number,
+  most: number,
+  visit: (entry: Entry) => void,
+): Promise<boolean> {
   const all = dueRange(INSTANT_MS_MAX);
   let read = 0;
   for await (const { entries, more } of pagesOf(new PageReader(store), all)) {
     entries.forEach(visit);
     read += entries.length;
     if (!more) return true;
-    if (read >= ENTRIES_MAX) break;
+    if (read >= most) break;
   }
   for (const minutes of MINUTES_AHEAD) {
     const later = { start: dueRange(now + minutes * 60_000).end, end: all.end };
-    (await new PageReader(store).range(later)).entries.forEach(visit);
+    (await new PageReader(store).range(later, { limit: most / 100 })).entries.forEach(visit);
   }
   return false;
 }

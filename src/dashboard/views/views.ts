@@ -46,13 +46,16 @@ const OVERVIEW: View = {
   },
 };
 
+/** Fewer than `queues.list` counts, because every open page asks again and again. */
+const COUNTED_MAX = 1_000;
+
 /** `GET api/queues` */
 export const QUEUES: View = {
   right: "read",
   fresh: 2_000,
   read: async (deps) => {
     const { queues } = await viewHeldWork(deps.store, deps.now);
-    const rows = await withCounts(deps.store, deps.now, queues);
+    const rows = await withCounts(deps.store, deps.now, queues, COUNTED_MAX);
     return { rows: rows as unknown as QueueList["rows"], ...momentOf(deps) } satisfies QueueList;
   },
 };
