@@ -12,7 +12,7 @@ import { buildRelease } from "../support/releases.ts";
 let old: typeof current & typeof rpc;
 beforeAll(async () => {
   const dist = join(await buildRelease("0.4.0"), "dist");
-  const paths = ["index.js", "kinds/rpc/index.js"];
+  const paths = ["index.js", "tasks/rpc/index.js"];
   old = Object.assign({}, ...(await Promise.all(paths.map((path) => import(join(dist, path))))));
 }, 300_000);
 
@@ -50,7 +50,7 @@ test("doctor: names the Beat and an agent of 0.4.0, and sees replace in a call",
   await app.tasks.enqueue("job", 1, { unique: { key: "k", replace: true } });
   await using before = await old.createApp({ store: storage.open(), ...QUIET });
   before.createBeat().start();
-  const options = { name: "n", address: "127.0.0.1:0", methods: { run }, logger: false } as const;
+  const options = { name: "n", address: "127.0.0.1:0", methods: { run } };
   await using _agent = await old.serveAgent({ store: storage.open(), ...options });
   await expect
     .poll(async () => (await checkDeploy(app.store))[0]?.message, { timeout: 20_000 })
