@@ -1,16 +1,19 @@
 import { expect, expectTypeOf, test, vi } from "vitest";
 import { z } from "zod";
 import { createDeferred } from "../../src/base/async/deferred.ts";
+import { failedAtOncePart } from "../../src/broker/enqueue/enqueue-in-transaction.ts";
 import {
   type App,
   type AppOptions,
   again,
+  BaseTask,
   createApp,
   declareTask,
   defineTask,
   type FailedTask,
   FinalError,
 } from "../../src/index.ts";
+import { partBytes } from "../../src/store/limits.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { testApp } from "../../src/testing/index.ts";
 
@@ -240,4 +243,35 @@ test("onFailed: refuses what cannot work", async () => {
   await expect(
     t.app.tasks.enqueue("etask.onFailed.job", {}).then((task) => t.until(task.result())),
   ).rejects.toThrow("Only the failure");
+});
+
+test("onFailed: a derived task calls the method of its class on the instance", async () => {
+  class Job extends BaseTask<number> {
+    readonly name = "job";
+    readonly #inputs: number[] = [];
+    run = fail;
+    inputs = () => this.#inputs;
+    override onFailed({ input }: FailedTask<number>) {
+      this.#inputs.push(input);
+    }
+  }
+  const job = new Job();
+  const derived = job.derive({ name: "derived" });
+  await using _app = await open({ tasks: [job, derived] });
+  await Promise.all([job.delay(1), derived.delay(2)]);
+  await vi.waitFor(() => expect(job.inputs().toSorted()).toEqual([1, 2]), SOON);
+});
+
+test.for([10, 900_000])("onFailed: runs for a refused call with %i bytes", async (size) => {
+  const sizes: number[] = [];
+  const onFailed = ({ input }: FailedTask<string>) => sizes.push(input.length);
+  await using app = await open({
+    tasks: [defineTask({ name: "job", run: (_: string) => fail(), onFailed })],
+  });
+  const place = { queue: "default", priority: 5, sequence: "0".repeat(26) };
+  const spec = { id: "a", name: "job", ...place, input: "x".repeat(size), createdAt: Date.now() };
+  const part = await failedAtOncePart(app.store, spec, new Error("Refused."), Date.now());
+  expect(partBytes(part)).toBeLessThan(1_000_000);
+  await app.store.commit([part]);
+  await vi.waitFor(() => expect(sizes).toEqual([size]), SOON);
 });
