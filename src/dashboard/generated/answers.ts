@@ -390,6 +390,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       },
       "cancel": {"$ref":"#/components/schemas/CancelView"},
       "parent": {"type":"string"},
+      "hook": {"type":"string"},
+      "hookOf": {"type":"string"},
       "schedule": {
         "type": "object",
         "properties": {"name":{"type":"string"},"tick":{"type":"string","format":"date-time"}},
@@ -457,7 +459,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "resumeAfter": {"type":"integer","format":"int64"},
       "id": {"type":"string"},
       "kind": {"type":"string","enum":["edited","enqueued","progress","removed","state"]},
-      "task": {"$ref":"#/components/schemas/TaskView"}
+      "task": {"$ref":"#/components/schemas/TaskView"},
+      "valuesOmitted": {"type":"boolean"}
     },
     "required": ["revision","resumeAfter","id","kind"]
   },
@@ -1277,7 +1280,10 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
   "LastingFinding": {
     "type": "object",
     "properties": {
-      "code": {"type":"string","enum":["outcome-unknown","replaced-too-late","undo-failed"]},
+      "code": {
+        "type": "string",
+        "enum": ["hook-failed","outcome-unknown","replaced-too-late","undo-failed"]
+      },
       "id": {"type":"string"},
       "name": {"type":"string"},
       "queue": {"type":"string"},
