@@ -320,7 +320,7 @@ test("requests: calls with replace take effect after the commit, in their order"
   await sql("BEGIN");
   const second = await mail.delay("second", { tx, unique });
   const last = await sql(`select etask.enqueue('mail.send', '"last"', $1)`, { unique });
-  expect(await first.state()).toBe("pending");
+  expect((await first.state()).state).toBe("pending");
   await sql("COMMIT");
   await shop.carryOut();
   await shop.work();
