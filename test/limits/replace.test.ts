@@ -15,6 +15,7 @@ interface Post {
 async function setUp() {
   const world = createWorld();
   const log: string[] = [];
+  const hooked: unknown[] = [];
   const pause = (ms: number) => new Promise<void>((resolve) => world.clock.after(ms, resolve));
   const slowly = async (what: string, ms = 2_000) => {
     log.push(`${what} begins`);
@@ -25,6 +26,7 @@ async function setUp() {
   const publish = defineTask({
     name: "publish",
     unique: { key: "post", replace: true },
+    onFailed: ({ error }) => void hooked.push(error.code),
     async run({ text, how }: Post, ctx: TaskContext) {
       if (!how) return void log.push(text);
       if (how === "has a child") return ctx.run(child, undefined);
@@ -45,7 +47,7 @@ async function setUp() {
   const call = (post: Post, options: Parameters<typeof publish.delay>[1] = {}) =>
     world.drive(publish.delay(post, options));
   return {
-    ...{ world, app, log, publish, call, pause },
+    ...{ world, app, log, hooked, publish, call, pause },
     async begin(how: Post["how"] & string, options = {}, padding = "") {
       const task = await call({ text: "A", how, padding }, options);
       await world.until(() => log.length > 0);
@@ -102,6 +104,7 @@ test.each(["deaf", "hangs", "fails to undo"] as const)(
     expect(await lasting()).toContain("replaced-too-late");
     expect(JSON.stringify(await t.app.tasks.why(last.id))).toContain("before its handler");
     expect(t.log).not.toContain("C");
+    await t.world.until(() => t.hooked.includes("REPLACED_TOO_LATE"));
     await t.world.drive(last.retry());
     expect((await t.end(last))?.state).toBe("succeeded");
     expect(await lasting()).not.toContain("replaced-too-late");
