@@ -8,7 +8,7 @@
  * With `--fleet`, both run workers and agents instead (`fleet/`), and with `--requests`, calls in
  * transactions (`requests/`). With `--codec`, the processes of the usual plans have a codec that is
  * slow and fails. With `--tags`, their tasks have tags. `--hooks` runs tasks with `onFailed`
- * (`hooks/`).
+ * (`hooks/`), and `--large` gives some tasks of the usual plans inputs that etcd would refuse.
  *
  * `npm run sim -- --mutations [--only NAME]`: puts known bugs back, one at a time, and runs the
  * plan that must find each; with a name, or a part of one, it also prints the events.
@@ -24,11 +24,10 @@ import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { findingText } from "./oracle/finding.ts";
 import { runReplace } from "./replace/run-replace.ts";
 import { runRequests } from "./requests/run-requests.ts";
-import { addCounts, nothing, type SeedsAnswer, type SeedsTask } from "./seeds-process.ts";
+import { addCounts, nothing, planFor, type SeedsAnswer, type SeedsTask } from "./seeds-process.ts";
 import { minimise } from "./world/minimise.ts";
-import { type Plan, planOf } from "./world/plan.ts";
+import type { Plan } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
-import { taggedPlanOf } from "./world/tags.ts";
 
 const RUNS = 200;
 /** Seeds per process: killed simulated processes stay in memory, about 1.5 MB per seed. */
@@ -51,6 +50,7 @@ const { values, number } = readOptions(import.meta.url, {
   replace: { type: "boolean", default: false },
   codec: { type: "boolean", default: false },
   tags: { type: "boolean", default: false },
+  large: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
   only: { type: "string" },
 });
@@ -68,7 +68,7 @@ process.stdout.write("", () => process.exit());
 
 async function many(first: number, runs: number): Promise<void> {
   const startedAt = performance.now();
-  const { twice, fleet, requests, hooks, replace, codec, tags } = values;
+  const { twice, fleet, requests, hooks, replace, codec, tags, large } = values;
   const answers: SeedsAnswer[] = [];
   const size = Math.min(PROCESS_RUNS, Math.ceil(runs / jobs));
   const firsts = Array.from({ length: Math.ceil(runs / size) }, (_, at) => first + at * size);
@@ -87,6 +87,7 @@ async function many(first: number, runs: number): Promise<void> {
           replace,
           codec,
           tags,
+          large,
         }),
       );
     }
@@ -107,9 +108,8 @@ async function many(first: number, runs: number): Promise<void> {
             : codec
               ? "--codec "
               : "";
-    say(
-      `Replay one with: npm run sim -- ${mode}${tags ? "--tags " : ""}--seed ${all.failures[0]?.seed}`,
-    );
+    const more = `${tags ? "--tags " : ""}${large ? "--large " : ""}`;
+    say(`Replay one with: npm run sim -- ${mode}${more}--seed ${all.failures[0]?.seed}`);
     process.exitCode = 1;
   }
   say(`${all.events} events, ${all.revisions} revisions, ${(all.virtualMs / 3.6e6).toFixed(1)} h`);
@@ -132,9 +132,7 @@ async function one(seed: number): Promise<void> {
         : values.requests
           ? runRequests
           : undefined;
-  const planned = other
-    ? undefined
-    : await runPlan({ ...(values.tags ? taggedPlanOf : planOf)(seed), codec: values.codec });
+  const planned = other ? undefined : await runPlan(planFor(seed, values));
   const report = planned ?? (await (other ?? runFleet)(seed));
   say(`seed ${seed} at ${commit()}: ${report.events} events, digest ${report.digest}`);
   if (report.findings.length === 0) {

@@ -1,10 +1,12 @@
 /** Runs some seeds in a separate process and sends the results. */
+
 import { runFleet } from "./fleet/run-fleet.ts";
 import { runHooks } from "./hooks/run-hooks.ts";
 import { findingText } from "./oracle/finding.ts";
 import { runReplace } from "./replace/run-replace.ts";
 import { runRequests } from "./requests/run-requests.ts";
-import { planOf } from "./world/plan.ts";
+import { withLargeValues } from "./world/large.ts";
+import { type Plan, planOf } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
 import { taggedPlanOf } from "./world/tags.ts";
 
@@ -28,6 +30,14 @@ export interface SeedsTask {
   readonly codec?: boolean;
   /** Give their tasks tags. */
   readonly tags?: boolean;
+  /** Give some of their tasks inputs that etcd would refuse. */
+  readonly large?: boolean;
+}
+
+/** The usual plan of a seed, in these modes. */
+export function planFor(seed: number, modes: Pick<SeedsTask, "codec" | "tags" | "large">): Plan {
+  const plan = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
+  return modes.large ? withLargeValues(plan) : plan;
 }
 
 /** The summed results. */
@@ -61,10 +71,7 @@ export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
         : task.hooks
           ? runHooks
           : task.requests && runRequests;
-    const run = () =>
-      other
-        ? other(seed)
-        : runPlan({ ...(task.tags ? taggedPlanOf : planOf)(seed), codec: task.codec });
+    const run = () => (other ? other(seed) : runPlan(planFor(seed, task)));
     const report = await run();
     add(answer, report);
     const failure =

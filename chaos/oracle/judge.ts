@@ -188,6 +188,7 @@ type CommonInvariant = Exclude<
   | "I19"
   | "P1"
   | "P2"
+  | "V1"
   | OperatorInvariant
   | SagaInvariant
   | RequestInvariant

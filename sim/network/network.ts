@@ -5,7 +5,7 @@
  */
 
 import type { Clock } from "../../src/base/time/clock.ts";
-import { ETCD_LIMITS } from "../../src/store/limits.ts";
+import { type AllLimits, ETCD_LIMITS } from "../../src/store/limits.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Part } from "../../src/store/part.ts";
 import type { LeaseId, PartResult } from "../../src/store/store.ts";
@@ -74,6 +74,8 @@ export class Network {
   usedShare = 0;
   /** Whether users may compact the store. */
   mayCompact = true;
+  /** Told of each commit that a process sends. */
+  onCommit: (parts: readonly Part[]) => void = () => {};
   /** Whether tasks of this world have tags. */
   hasTags = false;
   /** The database in which the store lives, if it has an inbox. */
@@ -83,10 +85,10 @@ export class Network {
   readonly leases: LeaseId[] = [];
   #writer: Writer | undefined;
 
-  constructor(scheduler: Scheduler, chance: Chance) {
+  constructor(scheduler: Scheduler, chance: Chance, limits: AllLimits = ETCD_LIMITS) {
     this.scheduler = scheduler;
     this.chance = chance;
-    this.storage = createMemoryStorage({ clock: this.#serverClock(), limits: ETCD_LIMITS });
+    this.storage = createMemoryStorage({ clock: this.#serverClock(), limits });
   }
 
   /** The writer of the current revision; `undefined` when a lease ends. */

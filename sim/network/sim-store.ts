@@ -43,6 +43,7 @@ interface Request<Answer> {
 /** One process's connection to the store, with all faults on the way. */
 export class SimStore implements Store {
   readonly url: undefined;
+  readonly limits: Store["limits"];
   readonly upkeep: StoreUpkeep;
   readonly inbox: SimInbox | undefined;
   readonly #network: Network;
@@ -56,6 +57,7 @@ export class SimStore implements Store {
     this.#network = network;
     this.#process = process;
     const { storage, database } = network;
+    this.limits = storage.limits;
     const ask: Ask = (what, act) => this.#ask({ what, writes: false, act });
     this.inbox = database && new SimInbox(network, database, process, ask);
     this.upkeep = {
@@ -122,6 +124,7 @@ export class SimStore implements Store {
     const refusal = undeclaredIn(parts);
     // A process would survive the error, so it ends the whole run.
     if (refusal) return new Promise(() => this.#network.scheduler.after(0, () => raise(refusal)));
+    this.#network.onCommit(parts);
     let wasUsed = false;
     const act = (late: boolean) => {
       const results = this.#network.commit(this.#process, parts, late);

@@ -1,6 +1,7 @@
 /** The invariants of the queue; `sim/README.md` describes them, and `chaos/README.md` P1 and P2. */
 export type Invariant =
   | "C1"
+  | "V1"
   | "I1"
   | "I2"
   | "I3"

@@ -24,6 +24,7 @@ import { SimStore } from "../network/sim-store.ts";
 import { defineSagas } from "../sagas/handlers.ts";
 import { defineFlows } from "./flows.ts";
 import { aroundFor, defineTasks } from "./handlers.ts";
+import { SCALED_LIMITS, SCALED_PAYLOAD_BYTES } from "./large.ts";
 import type { Ledger } from "./ledger.ts";
 import { DECLARED } from "./limits.ts";
 
@@ -153,7 +154,10 @@ export class Actor {
     const codec = this.#with.codecOf?.(life);
     process.needsLayout = codec !== undefined || tasks.some(({ limit }) => hasBudget(limit));
     void this.#run(async () => {
-      this.#app = await createApp({ store, tasks, clock, random, beat, codec, logger: false });
+      const isLarge = network.storage.limits.valueBytesMax === SCALED_LIMITS.valueBytesMax;
+      const options = { store, tasks, clock, random, beat, codec, logger: false } as const;
+      const large = isLarge && { payloadBytesMax: SCALED_PAYLOAD_BYTES };
+      this.#app = await createApp({ ...options, ...large });
       program?.opened(this.#app);
       this.#worker = role.kind === "worker" ? this.#app.createWorker(role.options) : undefined;
       await this.#worker?.start();

@@ -211,7 +211,7 @@ export interface Doer {
 /** Executes an act. Refusals of the queue and unanswered requests are expected. */
 export async function perform(act: Act, doer: Doer): Promise<void> {
   try {
-    doer.note(`does ${JSON.stringify(act).replace(PADDING, "…")}`);
+    doer.note(`does ${JSON.stringify(act).replace(/x{100}x*/, "…")}`);
     await performs(act, doer);
   } catch (error) {
     doer.note(`${act.kind}: ${error}`);

@@ -66,6 +66,8 @@ export interface Plan {
   readonly clean: boolean;
   /** Whether all processes have a codec. */
   readonly codec?: boolean | undefined;
+  /** Whether the store and the apps allow larger values than etcd. */
+  readonly large?: boolean;
 }
 
 /**

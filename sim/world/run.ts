@@ -25,6 +25,7 @@ import { Actor, type SimLife } from "./actor.ts";
 import { type Act, type Doer, perform } from "./acts.ts";
 import { codecFor, decodedBatch, plainKeysIn } from "./codec.ts";
 import { Incidents } from "./incidents.ts";
+import { SCALED_LIMITS, sharedLargeKeyIn } from "./large.ts";
 import { Ledger } from "./ledger.ts";
 import { DECLARED, resumeLimits } from "./limits.ts";
 import { isOrdered, type Plan, QUEUES, type Step } from "./plan.ts";
@@ -121,7 +122,12 @@ class World {
     this.#calmAt = calmFrom(plan);
     this.#oracle = new Oracle(this.#ledger, { ordered: isOrdered(plan) });
     this.#scheduler = new Scheduler(chanceFor(seed, "order"), this.#trace);
-    this.#network = new Network(this.#scheduler, chanceFor(seed, "network"));
+    const limits = plan.large ? SCALED_LIMITS : undefined;
+    this.#network = new Network(this.#scheduler, chanceFor(seed, "network"), limits);
+    this.#network.onCommit = (parts) => {
+      const key = plan.large && sharedLargeKeyIn(parts);
+      if (key) this.fail("V1", key, "other parts wait in one commit with this large value");
+    };
     this.#runs = new RunsOracle(this.#oracle, this.#ledger.diary, this.#network);
     const sagas = hasSagas(plan);
     this.#network.hasTags = hasTags(plan) || sagas;
