@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { createDashboard } from "../../src/dashboard/index.ts";
 import { again, createApp, defineSignal, defineTask } from "../../src/index.ts";
@@ -34,9 +35,10 @@ test.each([
   ["embedded", {}],
   ["postgres", { codec }],
 ])(
-  "large: 8 MiB pass through steps, a map, a retry and again on %s",
+  "large: 8 MiB pass through steps, a hook, a retry and again on %s",
   async (kind, options) => {
     const echo = defineTask({ name: "echo", run: (text: string) => text });
+    const hooked = createDeferred<unknown>();
     const go = defineSignal<string>("go");
     const started = defineTask({
       name: "started",
@@ -44,6 +46,7 @@ test.each([
     });
     const flow = defineTask({
       name: "flow",
+      onFailed: ({ input }) => hooked.resolve(input),
       async run(text: string, ctx) {
         if (text[0] === "a") throw new Error("Not this one.");
         if (text[0] === "b") return again(largest("c"));
@@ -66,8 +69,8 @@ test.each([
     expect(await handle.result()).toBe(9 * MIB - 4);
     // The state follows the input in the store, and must be in the same page.
     expect((await app.tasks.get("one"))?.state).toBe("succeeded");
-    const other = await flow.delay("a");
-    await other.settle();
+    const other = await flow.delay(largest("a"));
+    expect(summary(await hooked.promise)).toBe(summary(largest("a")));
     await app.tasks.retry(other.id, { input: largest("b") });
     expect(summary(await app.tasks.handle(other.id).result())).toBe(summary(largest("c")));
   },

@@ -136,7 +136,9 @@ interface Playable {
 }
 
 function isPlayable(given: unknown): given is Playable {
-  const { plan, input: _its, ...rest } = Object(given) as Record<string, unknown>;
+  // First, because the rest of a string or a list has a field for each of its items.
+  if (Object(given).plan === undefined) return false;
+  const { plan, input: _its, ...rest } = given as Record<string, unknown>;
   const parts = Object.keys(Object(plan));
   return PLANS.some((kind) => parts.includes(kind)) && Object.keys(rest).length === 0;
 }
