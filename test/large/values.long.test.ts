@@ -46,7 +46,6 @@ test.each([
     });
     const flow = defineTask({
       name: "flow",
-      onFailed: ({ input }) => hooked.resolve(input),
       async run(text: string, ctx) {
         if (text[0] === "a") throw new Error("Not this one.");
         if (text[0] === "b") return again(largest("c"));
@@ -54,6 +53,7 @@ test.each([
         for await (const echoed of await ctx.map(echo, [kept])) return echoed;
         return undefined;
       },
+      onFailed: ({ input }) => hooked.resolve(input),
     });
     const store = await storeOf(kind);
     await using app = await createApp({
@@ -136,8 +136,8 @@ test("large: no small task shares a commit with a large input or result", async 
 }, 120_000);
 
 test.each([
-  ["embedded", 48, 300],
-  ["postgres", 40, 300],
+  ["embedded", 36, 256],
+  ["postgres", 36, 256],
 ])(
   "large: on %s, %d tasks of 8 MiB are read with a heap of %d MiB",
   async (kind, count, heap) => {
