@@ -53,6 +53,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "enqueue/missing-options",
     "failure",
     "keys/call-keys",
+    "keys/claim-keys",
     "keys/diagnosis-keys",
     "keys/keyspace",
     "keys/names",
