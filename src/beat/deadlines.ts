@@ -29,6 +29,7 @@ import { wakeForMail } from "../broker/moves/signal.ts";
 import { del, keyAbsent, keyUnchanged, type Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
+import { type FindPublished, publishedOnce } from "../task/enqueue/published-definition.ts";
 import { deadlineAgain } from "../task/indexes/deadline-entries.ts";
 import { parseClaimDeadlineKey, parseClaimKey } from "../task/keys/claim-keys.ts";
 import { deadlineRange, mayHaveSteps, parseDeadlineKey } from "../task/keys/keyspace.ts";
@@ -57,7 +58,8 @@ export function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise<void>
     range: deadlineRange,
     timeOf: (key: string) => parseDeadlineKey(key)?.at,
     handle: async (entries: readonly Entry[], now: number) => {
-      const dealtWith = await inLanes(entries, (entry) => judge(beat, entry, now));
+      const find = publishedOnce(beat.store);
+      const dealtWith = await inLanes(entries, (entry) => judge(beat, entry, now, find));
       return dealtWith.every(Boolean);
     },
   };
@@ -65,7 +67,12 @@ export function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise<void>
 }
 
 /** Returns whether the entry was handled; false if the task has just changed. */
-async function judge(beat: BeatDeps, entry: Entry, now: number): Promise<boolean> {
+async function judge(
+  beat: BeatDeps,
+  entry: Entry,
+  now: number,
+  find: FindPublished,
+): Promise<boolean> {
   const { store } = beat;
   const claim = parseClaimDeadlineKey(entry.key);
   if (claim) return judgeClaim(store, entry, claim, now);
@@ -80,7 +87,7 @@ async function judge(beat: BeatDeps, entry: Entry, now: number): Promise<boolean
   // Ending a task may create an entry for the time of its end, which must not be the one deleted
   // here.
   const endsAt = Math.max(now, at + 1);
-  if (overdue) return endOverdue(store, task, overdue, endsAt, [del(entry.key)]);
+  if (overdue) return endOverdue(store, task, overdue, endsAt, find, [del(entry.key)]);
   const ended = task?.state?.steps === 1 && isFinal(task.state.state) && task.state.at === at;
   if (ended) return noteEnd(store, entry, read, at);
   const mailAt = mayHaveSteps(entry.key) ? await wakeForMail(store, read, now) : undefined;

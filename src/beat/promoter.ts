@@ -21,6 +21,7 @@ import { commitEach } from "../coordination/commit-bulk.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
+import { type FindPublished, publishedOnce } from "../task/enqueue/published-definition.ts";
 import { dueRange, dueTime, idOfDueKey } from "../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, isId } from "../task/keys/names.ts";
 import { readOr, readRecords } from "../task/read/task-reader.ts";
@@ -68,10 +69,11 @@ function copyIn(due: Entry, now: number): SpecRecord | undefined {
 }
 
 async function promoteRead(store: Store, dues: readonly Entry[], now: number): Promise<boolean> {
+  const find = publishedOnce(store);
   let done = true;
   for (let index = 0; index < dues.length; index += READS_AT_ONCE) {
     const some = dues.slice(index, index + READS_AT_ONCE);
-    const found = await Promise.all(some.map((due) => partOf(store, due, now)));
+    const found = await Promise.all(some.map((due) => partOf(store, due, now, find)));
     const parts = found.filter((part) => typeof part !== "boolean");
     // Several commits may be needed, because the errors of earlier attempts may be large.
     const applied = await commitEach(store, parts);
@@ -81,7 +83,12 @@ async function promoteRead(store: Store, dues: readonly Entry[], now: number): P
 }
 
 /** The part to commit. If there is none: whether the entry was handled. */
-async function partOf(store: Store, due: Entry, now: number): Promise<Part | boolean> {
+async function partOf(
+  store: Store,
+  due: Entry,
+  now: number,
+  find: FindPublished,
+): Promise<Part | boolean> {
   const read = await readRecords(store, idOfDueKey(due.key) as string);
   const { task, unreadable } = read;
   if (unreadable === "newer" || unreadable === "damaged-state") return true;
@@ -98,7 +105,7 @@ async function partOf(store: Store, due: Entry, now: number): Promise<Part | boo
   }
   if (task) {
     const overdue = overdueState(task, now);
-    if (overdue) return endOverdue(store, task, overdue, now);
+    if (overdue) return endOverdue(store, task, overdue, now, find);
     if (isDeferred(task.state)) return stayDeferredPart(store, task, now);
     return (await sleepOnPart(store, due, task, now)) ?? promotePart(due, task, now);
   }

@@ -9,7 +9,7 @@ import { digestOf } from "../../base/values/digest.ts";
 import { PART_OPS_MAX, partBytes } from "../../store/limits.ts";
 import { put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
-import { readPublished } from "../../task/enqueue/published-definition.ts";
+import { type FindPublished, publishedOnce } from "../../task/enqueue/published-definition.ts";
 import { expiredFailure } from "../../task/failure.ts";
 import { tagWrites, UNINDEXED } from "../../task/indexes/tag-index.ts";
 import { HOOK_ID_PREFIX, hookNameOf } from "../../task/keys/hook-names.ts";
@@ -32,10 +32,11 @@ const TWICE_BYTES_MAX = 400_000;
 export async function withPublishedHook<Task extends { readonly spec: SpecRecord }>(
   store: Store,
   task: Task,
+  find: FindPublished = publishedOnce(store),
 ): Promise<Task> {
   const { spec } = task;
   if (spec.onFailed || spec.hookOf) return task;
-  const published = await readPublished(store, spec.name);
+  const published = await find(spec.name);
   return published?.onFailed ? { ...task, spec: { ...spec, onFailed: 1 } } : task;
 }
 
@@ -46,7 +47,9 @@ export function hookFor(task: IndexedTask, end: StateRecord): SpecRecord | undef
   if (!isWhole(task) || !task.onFailed || task.chunk) return undefined;
   const { id, input, headers, tags, retention } = task;
   const { queue, priority } = positionOf(task, end);
-  const { error = expiredFailure(id), reason = "error" } = end;
+  const { error = expiredFailure(id) } = end;
+  // A refused call may have lost its input.
+  const reason = task.dropped?.includes("the input") ? "invalid" : (end.reason ?? "error");
   const failure =
     end.state === "expired"
       ? ({ reason: "expired", error: expiredFailure(id) } as const)

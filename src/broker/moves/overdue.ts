@@ -12,6 +12,7 @@ import { publish } from "../../base/events/events.ts";
 import type { Part } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
+import type { FindPublished } from "../../task/enqueue/published-definition.ts";
 import type { TaskFailure } from "../../task/failure.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, deadlineOf, hasBegun, isUndoing } from "../../task/records/current.ts";
@@ -95,13 +96,14 @@ export async function endOverdue(
   task: StoredTask,
   overdue: Overdue,
   at: number,
+  find: FindPublished,
   also: Part["writes"] = [],
 ): Promise<boolean> {
   const { queue } = positionOf(task.spec, task.state);
   const { failedMs } = await readRetention(store, task.spec, queue);
   const parent = await readParent(store, task.spec);
   const fails = overdue.to !== "cancelled" || isUndoing(task.state);
-  const ending = fails ? await withPublishedHook(store, task) : task;
+  const ending = fails ? await withPublishedHook(store, task, find) : task;
   const part = overduePart(ending, overdue, { at, failedMs, parent }, also);
   const [result] = await store.commit([await holdingPermits(store, task, part)]);
   if (!result?.applied) return false;

@@ -8,6 +8,7 @@ import type { Guard, Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { DEFAULT_RETENTION } from "../../task/define/enqueue-options.ts";
+import { type FindPublished, publishedOnce } from "../../task/enqueue/published-definition.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
@@ -73,7 +74,8 @@ export class TaskRescue {
 
   /** Decides about each task that still runs under the worker, in the order of `ids`. */
   async judge(ids: readonly string[]): Promise<Rescue[]> {
-    const rescues = await inLanes(ids, (id) => this.#judge(id));
+    const find = publishedOnce(this.#store);
+    const rescues = await inLanes(ids, (id) => this.#judge(id, find));
     return rescues.filter((rescue) => rescue !== undefined);
   }
 
@@ -94,7 +96,7 @@ export class TaskRescue {
     return left.length === 0;
   }
 
-  async #judge(id: string): Promise<Rescue | undefined> {
+  async #judge(id: string, find: FindPublished): Promise<Rescue | undefined> {
     const store = this.#store;
     const { worker, batch, by, since, from, remains, accepted, grace } = this.#facts;
     const read = await readRecords(store, id);
@@ -126,7 +128,7 @@ export class TaskRescue {
     const rescue = (of: StoredTask) => rescuePart(entry, state, of, { ...facts, parent, gotOn });
     const plain = rescue(task);
     const { part: moved, state: next } =
-      plain.state === "failed" ? rescue(await withPublishedHook(store, task)) : plain;
+      plain.state === "failed" ? rescue(await withPublishedHook(store, task, find)) : plain;
     const calls = accepted.some((call) => call.id === id) ? undefined : "none";
     const part = await holdingPermits(store, { ...task, stateRevision: since, calls }, moved);
     return { id, part: state.began && grace ? grace.unlessReclaimed(part) : part, state: next };

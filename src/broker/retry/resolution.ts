@@ -73,7 +73,6 @@ export async function taskResolution(
       ...hooks.writes,
     ],
     warnings: [
-      ...(spec.parent ? [] : hooks.open.map(runningHookWarning)),
       ...(await runningCallWarnings(store, task)),
       ...(ended.undo ? await undoneWarnings(store, task) : []),
     ],
@@ -148,13 +147,6 @@ function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Wri
       const { kind, at, fence } = record;
       return recordWrite(task.id, key, { kind, at, fence, late: 0, askedAfter: START });
     });
-}
-
-function runningHookWarning(hook: string): string {
-  return (
-    `The onFailed hook ${hook} is running, and is told to stop. It may still mark the task as ` +
-    "failed, so check that after it has ended."
-  );
 }
 
 /** A method may continue after its task has failed, and then fail or return another result. */

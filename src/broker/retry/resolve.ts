@@ -37,6 +37,7 @@ import {
   taskResolution,
 } from "./resolution.ts";
 import { planAndRetry, resolveManualRetry } from "./retry.ts";
+import { awaitHooks } from "./stop-hooks.ts";
 
 /** The options of `app.tasks.resolve`. */
 export interface ResolveOptions extends IfRevision {
@@ -70,6 +71,8 @@ interface ResumeFacts extends BeginFacts {
 interface Planned {
   readonly part?: Part;
   readonly plan: Omit<ResolveReceipt, "id" | "revision">;
+  /** The running hooks of a task that has no new run to wait for them. */
+  readonly stopping?: readonly string[];
 }
 
 /** See `app.tasks.resolve`. */
@@ -106,7 +109,7 @@ export async function resolveTask(
   const decide = async (task: StoredTask) => {
     if (given.result !== undefined && given.result !== null)
       requireKey(task.spec, "store a result");
-    const { part, plan } = await planResolve(store, { ...facts, edit }, task, step, given);
+    const { part, ...planned } = await planResolve(store, { ...facts, edit }, task, step, given);
     // A forgotten result cannot be added later.
     if (!("result" in options) && !isUndoing(task.state)) {
       throw new InvalidOptionsError(
@@ -114,15 +117,24 @@ export async function resolveTask(
           "returns nothing; nothing was changed.",
       );
     }
-    return { ...(!dryRun && part && { part }), answer: { plan, name: task.spec.name } };
+    return { ...(!dryRun && part && { part }), answer: { ...planned, name: task.spec.name } };
   };
   const action = { action: "resolve", ...given.resolved, detail: step } as const;
   const { answer, revision } = await actOnTask(store, id, action, decide, options);
-  const { plan, name } = answer;
-  for (const warning of dryRun ? [] : plan.warnings) {
+  const { plan, name, stopping = [] } = answer;
+  const running = dryRun ? stopping : await awaitHooks(store, facts.clock, stopping, revision);
+  const warnings = [...running.map(runningHookWarning), ...plan.warnings];
+  for (const warning of dryRun ? [] : warnings) {
     publish("etask:task:retry-warning", { id, name, warning });
   }
-  return { id, revision, ...plan };
+  return { id, revision, ...plan, warnings };
+}
+
+function runningHookWarning(hook: string): string {
+  return (
+    `The onFailed hook ${hook} has not stopped. It may still mark the task as failed, so check ` +
+    `that after it has ended: etask tasks get ${hook}`
+  );
 }
 
 async function planResolve(
@@ -142,9 +154,9 @@ async function planResolve(
     if (facts.edit.rerun) {
       throw new InvalidOptionsError("rerun needs step, because a resolved task does not resume.");
     }
-    const { guards, writes, warnings } = await taskResolution(store, task, given);
+    const { guards, writes, warnings, stopping = [] } = await taskResolution(store, task, given);
     const part = { guards, writes, witness: taskKey(task.id, "state") };
-    return { part, plan: { reruns: [], keeps: [], warnings: [...warnings] } };
+    return { part, stopping, plan: { reruns: [], keeps: [], warnings: [...warnings] } };
   }
   const workflow = await readFailedWorkflow(store, task);
   const resolution = await stepResolution(store, workflow, requireCause(workflow, name), given);

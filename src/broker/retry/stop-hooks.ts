@@ -5,13 +5,18 @@
  * run is deferred until it has ended (`deferral.ts`). That commit is guarded by the hook, and a
  * retry of the hook by the task, so only one of the two applies.
  */
+import type { Clock } from "../../base/time/clock.ts";
+import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { del, type Part, put } from "../../store/part.ts";
+import { keyRange } from "../../store/range.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { StoreError } from "../../store/store-errors.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
 import { TaskEndedError } from "../../task/failure.ts";
 import { findingKey } from "../../task/keys/diagnosis-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hookOfEnd, isUndoing } from "../../task/records/current.ts";
@@ -22,6 +27,10 @@ import { cancelRunning, cancelWaiting } from "../moves/cancel.ts";
 
 /** Longer than usual, because the new run starts after it even if the hook ignores its signal. */
 const GRACE_MS = 60_000;
+
+/** How long a caller waits for hooks to stop, and how often it checks them. */
+const WAIT_MS = 10_000;
+const POLL_MS = 1_000;
 
 /** The part that stops some hooks, and those that are still open after it. */
 export interface StoppedHooks extends Part {
@@ -62,6 +71,31 @@ export async function openHooks(
   const open: string[] = [];
   for (const hook of await readHooks(store, ids, since)) {
     if (await isOpen(store, hook)) open.push(hook.id);
+  }
+  return open;
+}
+
+/** Waits for cancelled hooks to end, and returns those that may still run. */
+export async function awaitHooks(
+  store: Store,
+  clock: Clock,
+  ids: readonly string[],
+  since: Revision,
+): Promise<readonly string[]> {
+  const end = clock.monotonic() + WAIT_MS;
+  const { signal } = new AbortController();
+  let open = ids;
+  try {
+    while (open[0] !== undefined) {
+      const after = await currentRevision(store);
+      open = await openHooks(store, open, since);
+      if (open[0] === undefined || clock.monotonic() >= end) break;
+      const wait = { after, signal, limit: { clock, ms: POLL_MS } };
+      await untilKeys(store, [keyRange(taskKey(open[0], "state"))], wait, firstChange);
+    }
+  } catch (error) {
+    // The caller's change is committed, so a failed read must not fail the call.
+    if (!(error instanceof StoreError)) throw error;
   }
   return open;
 }

@@ -5,7 +5,7 @@ import type { FailReason } from "../records/entry-records.ts";
 export interface FailedTask<In = unknown> {
   /** The id of the task that has failed. `ctx.id` is that of the hook. */
   readonly id: string;
-  /** As `run` gets it. An input that the schema refuses is passed as it was stored. */
+  /** As `run` gets it. Only if `reason` is `"invalid"` can it be unchecked or missing. */
   readonly input: In;
   /** For an expired task, its code is `TASK_EXPIRED`. */
   readonly error: TaskFailure;

@@ -32,10 +32,11 @@ export function hookTaskOf(task: RegisteredTask | undefined): RegisteredTask | u
     bind: () => () => {},
     run: async ({ uncopied, ...failed }: FailedTask & HookRecord, context: TaskContext<never>) => {
       const stored = uncopied ? await storedInput(context, failed.id) : failed.input;
-      const input = await parseWith(task.input, `input of ${task.name}`, stored).catch(
-        () => stored,
+      const checked = await parseWith(task.input, `input of ${task.name}`, stored).then(
+        (input) => ({ input }),
+        () => ({ input: stored, reason: "invalid" }),
       );
-      const result = await task.onFailed?.({ ...failed, input } as never, context as never);
+      const result = await task.onFailed?.({ ...failed, ...checked } as never, context as never);
       // Nobody reads the result, so it need not be JSON.
       return isSnooze(result) || isRetryAt(result) ? result : undefined;
     },

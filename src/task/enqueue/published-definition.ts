@@ -77,6 +77,19 @@ export async function readPublished(
 
 type Found = PublishedDefinition | undefined;
 
+/** Returns the record of a type. */
+export type FindPublished = (name: string) => Promise<Found>;
+
+/** Reads each type once, on first use. Make one for each batch of tasks, after finding them. */
+export function publishedOnce(store: Store): FindPublished {
+  const reads = new Map<string, Promise<Found>>();
+  return (name) => {
+    const read = reads.get(name) ?? readPublished(store, name);
+    reads.set(name, read);
+    return read;
+  };
+}
+
 /** How long a record, or its absence, is remembered. */
 const KEPT_MS = 1_000;
 const NAMES_MAX = 1_000;

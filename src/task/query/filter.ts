@@ -9,7 +9,8 @@ import {
   requireText,
 } from "../../base/values/options.ts";
 import type { TaskFailure } from "../failure.ts";
-import { requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
+import { hookedType } from "../keys/hook-names.ts";
+import { isTaskName, requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
 import { agentOfTask } from "../nodes/task-agent.ts";
 import type { AtOption } from "../read/as-of.ts";
 import type { StoredTask } from "../read/task-reader.ts";
@@ -102,7 +103,7 @@ export function selectionOf(
   const prefix = prefixOf(filter.prefix);
   const isRoot = rootTestOf(filter);
   const queues = listOf("queue", filter.queue, requireQueue);
-  const names = listOf("name", filter.name, (name) => requireTaskName(name, "name"));
+  const names = listOf("name", filter.name, requireListedName);
   const agents = listOf("agent", filter.agent, (agent) => requireTaskName(agent, "agent"));
   const states = listOf("state", filter.state, (each) => requireOneOf("state", each, TASK_STATES));
   const reasons = listOf("reason", filter.reason, (each) =>
@@ -192,4 +193,10 @@ function factsOf(task: StoredTask, { id, name, queue, state, reason }: TaskView)
   );
   const error = task.state?.error;
   return { id, name, queue, state, reason, error, createdMs: spec.createdAt, changedMs };
+}
+
+/** The name of a hook may be longer than that of any other task. */
+function requireListedName(name: unknown): string {
+  const isHook = typeof name === "string" && isTaskName(hookedType(name));
+  return isHook ? name : requireTaskName(name, "name");
 }

@@ -1,5 +1,7 @@
 /** Checks whether any live worker could take a task. Used by `why`, the diagnosis and the log. */
+
 import { canRun, kindOf } from "../keys/canvas-names.ts";
+import { hookedType } from "../keys/hook-names.ts";
 import { takesFrom } from "../keys/names.ts";
 import { mayTouch, newestFeature } from "../records/may-touch.ts";
 import { positionOf } from "../records/position.ts";
@@ -34,6 +36,14 @@ export function workersFor(
     missing: { code, text, remedy },
   });
   if (serving.length === 0) return lacks("no-worker", `No live worker serves queue ${queue}`);
+  const hooked = hookedType(spec.name);
+  if (knowing.length === 0 && hooked !== undefined) {
+    return lacks(
+      "unknown-kind",
+      `No worker on queue ${queue} has a task ${hooked} with onFailed: deploy the hook, or cancel ` +
+        "this task",
+    );
+  }
   if (knowing.length === 0) {
     return lacks(
       "unknown-kind",
