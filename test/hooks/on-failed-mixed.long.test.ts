@@ -1,6 +1,7 @@
 import { expect, expectTypeOf, test, vi } from "vitest";
 import { z } from "zod";
 import { createDeferred } from "../../src/base/async/deferred.ts";
+import { failedAtOncePart } from "../../src/broker/enqueue/enqueue-in-transaction.ts";
 import { chain } from "../../src/canvas/index.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import {
@@ -187,4 +188,15 @@ test("onFailed: gets an input of 8 MiB from a task with a full log", async () =>
   await job.delay("x".repeat(8_388_000));
   await t.skip("1m");
   expect(sizes).toEqual([8_388_000]);
+});
+
+test("onFailed: the reason is invalid for a refused call that has lost its input", async () => {
+  const { job, calls } = hooked();
+  await using t = await testApp({ tasks: [job] });
+  const now = t.clock.now();
+  const place = { queue: "default", priority: 5, sequence: "0".repeat(26) };
+  const spec = { id: "a", name: "job", ...place, dropped: ["the input"], createdAt: now };
+  await t.app.store.commit([await failedAtOncePart(t.app.store, spec, new Error("No."), now)]);
+  await t.skip("1m");
+  expect(calls).toMatchObject([{ input: undefined, reason: "invalid" }]);
 });
