@@ -200,3 +200,16 @@ test("onFailed: the reason is invalid for a refused call that has lost its input
   await t.skip("1m");
   expect(calls).toMatchObject([{ input: undefined, reason: "invalid" }]);
 });
+
+test("onFailed: a purge of the queue leaves a waiting hook", async () => {
+  const { job, calls } = hooked();
+  await using t = await testApp({ tasks: [job] });
+  await t.app.queues.pause("default");
+  await job.delay(1, { expiresAt: new Date(t.clock.now() + 3_600_000) });
+  await job.delay(2);
+  await t.skip("2h");
+  await t.app.queues.purge("default", { confirm: "default", includeScheduled: true });
+  await t.app.queues.resume("default");
+  await t.skip("1h");
+  expect(calls.map(({ input, reason }) => [input, reason])).toEqual([[1, "expired"]]);
+});

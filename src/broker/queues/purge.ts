@@ -71,7 +71,7 @@ export async function purgeQueue(
     range: readyRange(queue),
     waitingIn: (entry) => {
       const ready = readOr(entry, decodeReady);
-      if (ready && hasFamily(ready, ready)) return undefined;
+      if (ready && (hasFamily(ready, ready) || ready.spec?.hookOf)) return undefined;
       const fresh = ready?.attempt === undefined ? ready?.spec : undefined;
       return ready && { id: ready.id, part: fresh && removeFreshPart(entry, fresh) };
     },
@@ -89,7 +89,7 @@ export async function purgeQueue(
     },
     waitingIn: (entry) => {
       const due = readOr(entry, decodeDue);
-      if (due?.spec && hasFamily(due.spec)) return undefined;
+      if (due?.spec && (hasFamily(due.spec) || due.spec.hookOf)) return undefined;
       // The entry has a copy of the spec only if the task was never moved, so its queue is right.
       if (due?.spec !== undefined && due.spec.queue !== queue) return undefined;
       return due && { id: due.id, part: due.spec && removeFreshPart(entry, due.spec) };
@@ -176,10 +176,11 @@ async function pageAsOf(
   }
 }
 
+/** A hook stays: it belongs to a task that has ended. */
 function waitsIn(queue: string, { spec, state: record }: StoredTask): boolean {
   const { state } = currentState(spec, record);
   const waits = state === "pending" || state === "scheduled";
-  return waits && positionOf(spec, record).queue === queue;
+  return waits && !spec.hookOf && positionOf(spec, record).queue === queue;
 }
 
 function unlessGone(error: unknown): { answer: boolean } {
