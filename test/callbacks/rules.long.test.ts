@@ -150,6 +150,16 @@ test("without a worker at most 100 values wait, and a valid one counts later", a
   expect(await desk.result()).toEqual({ n: 5 });
 });
 
+test("values that fill a page of the store are fewer than 100, and may wait", async () => {
+  await using desk = await openDesk(once);
+  await desk.drive(desk.worker.stop());
+  const value = { n: "x".repeat(250_000) };
+  for (let count = 1; count < 75; count += 1) {
+    const call = desk.sender.callbacks.complete(`${desk.tokens}`, value, { timeout: 1 });
+    expect(await desk.drive(outcomeOf(call))).toBe("WAIT_TIMEOUT");
+  }
+}, 60_000);
+
 test("a sender whose commit is repeated after the worker has answered is told so", async () => {
   await using desk = await openDesk(once);
   const decorate = (store: Store) => {

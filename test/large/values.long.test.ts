@@ -135,7 +135,10 @@ test("large: no small task shares a commit with a large input or result", async 
   expect(shared).toEqual([]);
 }, 120_000);
 
-test.each([["embedded", 36, 256]])(
+test.each([
+  ["embedded", 36, 256],
+  ["postgres", 3, 256],
+])(
   "large: on %s, %d tasks of 8 MiB are read with a heap of %d MiB",
   async (kind, count, heap) => {
     const program = compiledProgram(new URL("./many-program.ts", import.meta.url));

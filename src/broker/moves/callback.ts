@@ -5,6 +5,7 @@
 import { timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../base/time/clock.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
+import { countIn } from "../../store/range.ts";
 import { getSince, StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreBusyError } from "../../store/store-errors.ts";
@@ -65,7 +66,7 @@ export async function sendToCallback(
     const reason = await whyClosed(store, task, wait, at);
     if (reason) throw new CallbackClosedError(reason);
     const signal = { name: callbackSignal(wait), value, id: sequence, asks: true } as const;
-    if ((await store.range(mailRange(id, signal.name), { limit: UNREAD_MAX - 1 })).more) {
+    if ((await countIn(store, mailRange(id, signal.name))) >= UNREAD_MAX) {
       throw new StoreBusyError(
         `${UNREAD_MAX} values for the callback ${own} are waiting for a worker. Try again later.`,
       );

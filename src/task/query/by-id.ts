@@ -1,13 +1,13 @@
 /** Lists tasks in the order of their ids. */
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
-import { inRange, type KeyRange, sizeOf } from "../../store/range.ts";
+import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import { afterTask, TASK_KEYS_MAX, taskKey, tasksRange } from "../keys/keyspace.ts";
 import { requireId } from "../keys/names.ts";
 import { readyRange } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
-import { readTasks, type TasksRead } from "../read/read-tasks.ts";
+import { costOf, readTasks, type TasksRead } from "../read/read-tasks.ts";
 import { listHeld } from "../read/running-view.ts";
 import { joinTask, readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
@@ -15,9 +15,6 @@ import type { IndexPart, Listing } from "./listing.ts";
 
 /** If more tasks than this are pending, a scan of all tasks finds enough of them for a page. */
 const WAITING_MAX = 1_000;
-
-/** Reading this many bytes counts as a key, so that a search among large tasks ends in time. */
-const BYTES_PER_KEY = 16_384;
 
 /** All tasks with the prefix; a cursor is an id. */
 export async function* byId(listing: Listing): AsyncGenerator<IndexPart, void> {
@@ -34,9 +31,9 @@ export async function* byId(listing: Listing): AsyncGenerator<IndexPart, void> {
   // Most tasks have two or three keys, and usually all of them match.
   let most = Math.min(RANGE_LIMIT_MAX, TASK_KEYS_MAX + 3 * limit);
   for (let range: KeyRange | undefined = from; range; most = RANGE_LIMIT_MAX) {
-    const { groups, revision, rest, ...read }: TasksRead = await readTasks(reader, range, most);
-    const bytes = groups.reduce((sum, { entries }) => sum + sizeOf(entries), 0);
-    const keys = Math.max(read.keys, Math.floor(bytes / BYTES_PER_KEY));
+    const read: TasksRead = await readTasks(reader, range, most);
+    const { groups, revision, rest } = read;
+    const keys = costOf(read);
     const listed = groups.flatMap(({ id, entries }) => {
       const task = joinTask(entries, revision);
       return task ? [{ id, cursor: id, task }] : [];

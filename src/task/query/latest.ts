@@ -27,7 +27,7 @@ import { type KeyRange, overlap } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import { tasksRange } from "../keys/keyspace.ts";
 import { sequenceFloor, sequenceTime } from "../keys/ready-keys.ts";
-import { KEYS_READ_MAX, readTasks, type TasksRead } from "../read/read-tasks.ts";
+import { costOf, KEYS_READ_MAX, readTasks, type TasksRead } from "../read/read-tasks.ts";
 import { joinTask, readTask, type StoredTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
 import { rareTasks } from "./by-id.ts";
@@ -176,7 +176,10 @@ async function* backThroughTime(
   }
 }
 
-/** Reads the tasks whose ids have a time in the span; stops early (`cut`) if these are many. */
+/**
+ * Reads the tasks whose ids have a time in the span; stops early (`cut`) if these are many. A large
+ * task counts as many `keys`, or the next span would grow only to be cut and read again.
+ */
 async function readSpan(
   listing: Search,
   runs: readonly Run[],
@@ -189,6 +192,7 @@ async function readSpan(
 ): Promise<{ readonly placed: readonly Placed[]; readonly keys: number; readonly cut: boolean }> {
   const placed: Placed[] = [];
   let keys = 0;
+  let cost = 0;
   for (const run of runs) {
     const [start = "", end = ""] = [span.sinceMs, Math.min(span.untilMs, listing.now)].map(
       (ms) => tasksRange(run.time.floor(ms)).start,
@@ -201,13 +205,14 @@ async function readSpan(
         Math.min(span.keysMax, RANGE_LIMIT_MAX),
       );
       keys += read.keys;
+      cost += costOf(read);
       const much = read.rest !== undefined || keys > span.keysMax;
-      if (much && !span.whole) return { placed, keys, cut: true };
+      if (much && !span.whole) return { placed, keys: cost, cut: true };
       placed.push(...placedIn(listing, read, span.sinceMs));
       range = read.rest;
     }
   }
-  return { placed, keys, cut: false };
+  return { placed, keys: cost, cut: false };
 }
 
 /**

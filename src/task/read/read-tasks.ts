@@ -1,6 +1,6 @@
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import type { RangeSource } from "../../store/page-reader.ts";
-import { afterKey, type KeyRange } from "../../store/range.ts";
+import { afterKey, type KeyRange, sizeOf } from "../../store/range.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { parseTaskKey } from "../keys/keyspace.ts";
 
@@ -8,6 +8,9 @@ import { parseTaskKey } from "../keys/keyspace.ts";
  * Most keys that a listing reads, about: a search for a rare task must not read the whole store.
  */
 export const KEYS_READ_MAX = 20_000;
+
+/** Reading this many bytes counts as a key, so that a search among large tasks ends in time. */
+const BYTES_PER_KEY = 16_384;
 
 /** The records of one task. */
 export interface TaskEntries {
@@ -41,6 +44,12 @@ export async function readTasks(
   const cut = groups.length > 1 ? groups.pop() : undefined;
   const start = cut?.entries[0]?.key ?? afterKey(lastKey);
   return { ...read, rest: { start, end: range.end } };
+}
+
+/** The cost of a read, in keys of the usual size. */
+export function costOf({ groups, keys }: TasksRead): number {
+  const bytes = groups.reduce((sum, { entries }) => sum + sizeOf(entries), 0);
+  return Math.max(keys, Math.floor(bytes / BYTES_PER_KEY));
 }
 
 /**
