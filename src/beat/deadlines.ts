@@ -14,16 +14,15 @@
  *
  * An entry may also name a claim that has expired. That of a throttle is removed. That of a
  * debounce is removed once its task no longer waits, and checked again until then. If a claim has
- * another time by now, there is another entry for that. That of a task with `replace` is removed
- * with its marks once no task holds it.
+ * another time by now, there is another entry for that. That of a task with `replace` is left to
+ * `replaced-claims.ts`.
  *
  * If the process dies, the next leader continues; without any, entries wait.
  */
 
 import { inLanes } from "../base/async/lanes.ts";
 import { holderOf } from "../broker/moves/claim-holder.ts";
-import { claimWrites, DEBOUNCE_POLL_MS, nextCheck } from "../broker/moves/claim-part.ts";
-import { staleMarkDeletes } from "../broker/moves/earlier-holders.ts";
+import { claimWrites, DEBOUNCE_POLL_MS } from "../broker/moves/claim-part.ts";
 import { endOverdue, forceAt, overdueState } from "../broker/moves/overdue.ts";
 import { wakeForMail } from "../broker/moves/signal.ts";
 import { del, keyAbsent, keyUnchanged, type Part } from "../store/part.ts";
@@ -42,12 +41,12 @@ import {
   readRecords,
   type TaskRecords,
 } from "../task/read/task-reader.ts";
-import { currentState } from "../task/records/current.ts";
 import { decodeClaim } from "../task/records/decode.ts";
 import { isNewerRecord } from "../task/records/record-members.ts";
 import { isFinal } from "../task/records/state.ts";
 import { overWrite } from "../task/steps/over.ts";
 import type { BeatDeps } from "./leadership.ts";
+import { judgeReplaced } from "./replaced-claims.ts";
 import { runTimedIndex } from "./timed-index.ts";
 import { checkSignals } from "./unread-signals.ts";
 
@@ -75,7 +74,10 @@ async function judge(
 ): Promise<boolean> {
   const { store } = beat;
   const claim = parseClaimDeadlineKey(entry.key);
-  if (claim) return judgeClaim(store, entry, claim, now);
+  if (claim) {
+    const isUnique = parseClaimKey(claim.claim)?.kind === "unique";
+    return (isUnique ? judgeReplaced : judgeClaim)(store, entry, claim, now);
+  }
   const signalled = idOfSignalCheckKey(entry.key);
   if (signalled !== undefined) return checkSignals(beat, entry, signalled);
   const { id, at = 0 } = parseDeadlineKey(entry.key) ?? {};
@@ -128,15 +130,6 @@ async function judgeClaim(
     const holder = await holderOf(store, found, now);
     if (!holder) writes.push(del(claim));
     else writes.push(...claimWrites(claim, { ...record, until: now + DEBOUNCE_POLL_MS }));
-  }
-  if (parseClaimKey(claim)?.kind === "unique") {
-    const isDue = found && record?.checkAt === at;
-    const holder = isDue && (await holderOf(store, found, now));
-    if (record && holder) {
-      const { dueAt } = holder.task ? currentState(holder.task.spec, holder.task.state) : {};
-      writes.push(...claimWrites(claim, { ...record, checkAt: nextCheck(now, dueAt) }));
-    } else if (isDue) writes.push(del(claim));
-    writes.push(...(await staleMarkDeletes(store, claim, isDue && !holder ? [] : record?.earlier)));
   }
   const [result] = await store.commit([{ guards: asRead, writes }]);
   return result?.applied === true;

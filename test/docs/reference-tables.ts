@@ -13,6 +13,8 @@ import {
 import {
   CELL_REASONS,
   type OptionCall,
+  type OptionRow,
+  SETTING_TABLE,
   type StepWay,
   type TopLevelWay,
 } from "../../src/task/define/option-cells.ts";
@@ -127,16 +129,18 @@ export function waysText(): string {
   const listed = (options: readonly string[]) => options.map((each) => `\`${each}\``).join(", ");
   const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
   const lines = new Map<string, string[]>();
-  for (const option of TASK_OPTIONS as (keyof typeof OPTION_TABLE)[]) {
+  const rows = Object.entries<OptionRow>({ ...OPTION_TABLE, ...SETTING_TABLE });
+  for (const [option, row] of rows.filter(([, { defined }]) => defined !== "refuses")) {
     const cells = ways.map((way) => {
-      const cell = cellOf(OPTION_TABLE[option], way) as string;
+      const cell = cellOf(row, way) as string;
       return notes.includes(cell) ? `${cell.split(":")[0]} (${notes.indexOf(cell) + 1})` : cell;
     });
     lines.set(cells.join(" | "), [...(lines.get(cells.join(" | ")) ?? []), option]);
   }
-  const refused = Object.entries(CALLS).map(([call, name]) =>
-    line([name, listed(optionsWhere(({ given }) => given.delay && !given[call as OptionCall]))]),
-  );
+  const refused = Object.entries(CALLS).map(([call, name]) => {
+    const own = rows.filter(([, { given }]) => given.delay && !given[call as OptionCall]);
+    return line([name, listed(own.map(([option]) => option))]);
+  });
   const changed = listed(optionsWhere(({ given }) => given.change));
   const shared = listed(optionsWhere(({ reaches }) => reaches.parts));
   return [

@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { listen } from "../../src/base/events/events.ts";
 import { operate } from "../../src/dashboard/operate.ts";
 import { prefixRange } from "../../src/store/range.ts";
@@ -125,7 +125,7 @@ test("replace: the verdict lasts while its task waits, and then no key is left",
   expect((await t.end(last))?.error?.code).toBe("REPLACED_TOO_LATE");
   const left = async (prefix: string) => (await t.world.store.range(prefixRange(prefix))).entries;
   expect(await left("replaced/")).toHaveLength(1);
-  await t.world.drive(t.pause(70_000));
+  await t.world.drive(t.pause(90_000));
   expect([...(await left("unique/")), ...(await left("replaced/"))]).toEqual([]);
 });
 
@@ -145,9 +145,96 @@ test("replace: shares its key with plain unique", async () => {
   await t.world.drive(t.pause(100));
   expect((await t.call({ text: "C" }, { unique: "post" })).id).toBe(next.id);
   expect((await t.end(next))?.state).toBe("succeeded");
-  await t.call({ text: "D", how: "deaf" }, { unique: "post" });
-  await t.world.until(() => t.log.includes("D begins"));
-  await expect(t.call({ text: "E" })).rejects.toThrow("was enqueued without replace");
+});
+
+test.each([
+  ["obeys", "succeeded"],
+  ["deaf", "failed"],
+  ["undoes", "succeeded"],
+  ["fails to undo", "failed"],
+] as const)("replace: waits for a holder with plain unique that %s", async (how, state) => {
+  await using t = await setUp();
+  const first = await t.begin(how, { unique: "post" });
+  if (how.includes("undo")) await t.world.drive(first.cancel());
+  const second = await t.call({ text: "B" }, { in: "1h" });
+  await t.end(first);
+  // That end has deleted the key's entry.
+  expect((await t.end(await t.call({ text: "C" })))?.state).toBe(state);
+  expect((await t.end(second))?.state).not.toBe("succeeded");
+  expect(t.log.filter((text) => text.length === 1)).toEqual(state === "failed" ? [] : ["C"]);
+});
+
+test("replace: gets its key back after the end of a holder with plain unique", async () => {
+  await using t = await setUp();
+  const first = await t.begin("obeys", { unique: "post" });
+  const second = await t.call({ text: "B" }, { in: "20s" });
+  await t.end(first);
+  await t.world.drive(t.pause(2_000));
+  expect((await t.call({ text: "C" }, { unique: "post" })).id).toBe(second.id);
+  expect((await t.end(second))?.state).toBe("succeeded");
+  expect((await t.world.store.range(prefixRange("replaced/"))).entries).toEqual([]);
+});
+
+test("replace: a task fails before it is due, and a retry keeps its time", async () => {
+  await using t = await setUp();
+  await t.begin("deaf");
+  const next = await t.call({ text: "B" }, { in: "3d" });
+  const { dueAt } = (await t.app.tasks.get(next.id)) ?? {};
+  await t.world.drive(t.pause(5_000));
+  const error = { code: "REPLACED_TOO_LATE" };
+  expect(await t.app.tasks.get(next.id)).toMatchObject({ state: "failed", attempt: 0, error });
+  await t.world.until(() => t.hooked.includes(error.code));
+  await t.world.drive(next.retry());
+  await t.world.drive(t.pause(5_000));
+  expect(await t.app.tasks.get(next.id)).toMatchObject({ state: "scheduled", dueAt });
+});
+
+test("replace: the last call of a delayMany runs, also after resume", async () => {
+  await using t = await setUp();
+  const { store } = t.world;
+  const commit = store.commit.bind(store);
+  let isBroken = true;
+  vi.spyOn(store, "commit").mockImplementation((parts, ...rest) => {
+    const values = parts.flatMap(({ writes }) => writes.map((write) => Object(write).value ?? ""));
+    const hasB = values.some((value) => Buffer.from(value).includes('"text":"B"'));
+    return isBroken && hasB ? Promise.reject(new Error("Refused.")) : commit(parts, ...rest);
+  });
+  const items = ["A", "B", "C"].map((text) => ({ text }));
+  const cut = await t.world.drive(t.publish.delayMany(items, { in: "5s" })).catch((error) => error);
+  isBroken = false;
+  for (const task of await t.world.drive<{ id: string }[]>(cut.resume())) await t.end(task);
+  expect(t.log).toEqual(["C"]);
+});
+
+test("replace: of twenty competing apps the last one runs, and other keys are left alone", async () => {
+  await using t = await setUp();
+  const long = (end: string) => ({ unique: { key: `${"k".repeat(60)}${end}`, replace: true } });
+  const others = [
+    await t.call({ text: "X" }, { ...long("/x"), in: "5s" }),
+    await t.call({ text: "Y" }, { ...long("y"), in: "5s" }),
+  ];
+  await t.world.drive(t.app.tasks.enqueue("child", undefined, { ...long(""), in: "1h", id: "c" }));
+  const apps = await Promise.all(Array.from({ length: 20 }, () => t.world.app([])));
+  const options = { ...long(""), in: "5s" } as const;
+  const calls = apps.map((app, at) => app.tasks.enqueue("publish", { text: `${at}` }, options));
+  const tasks = await t.world.drive(Promise.all(calls));
+  for (const task of [...tasks, ...others]) await t.end(task);
+  const revisions = tasks.map(({ revision }) => Number(revision));
+  expect(t.log.toSorted()).toEqual([`${revisions.indexOf(Math.max(...revisions))}`, "X", "Y"]);
+  expect((await t.app.tasks.get("c"))?.state).toBe("scheduled");
+});
+
+test("replace: erasing the tasks of a key leaves nothing that names it", async () => {
+  await using t = await setUp();
+  const tags = ["user:1"];
+  await t.begin("deaf", { tags });
+  await t.call({ text: "B" }, { tags, in: "3d" });
+  await t.world.drive(t.pause(5_000));
+  await t.world.drive(t.app.erase({ tag: "user:1" }));
+  for (const prefix of ["unique/", "replaced/", "deadline/"]) {
+    const { entries } = await t.world.store.range(prefixRange(prefix));
+    expect(entries.map(({ key }) => key).filter((key) => key.includes("post"))).toEqual([]);
+  }
 });
 
 test("replace: cancels no task of another tenant", async () => {

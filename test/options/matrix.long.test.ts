@@ -7,19 +7,21 @@ import type { Scene } from "../../src/diagnosis/finding.ts";
 import { checkSqlCalls } from "../../src/diagnosis/sql-calls.ts";
 import { type BaseTask, declareTask, defineTask, type TaskHandle } from "../../src/index.ts";
 import { rpcTask } from "../../src/kinds/rpc/index.ts";
-import { cellOf, OPTION_TABLE, TASK_OPTIONS } from "../../src/task/define/enqueue-options.ts";
-import type { OptionRow } from "../../src/task/define/option-cells.ts";
+import { cellOf, OPTION_TABLE } from "../../src/task/define/enqueue-options.ts";
+import { type OptionRow, SETTING_TABLE } from "../../src/task/define/option-cells.ts";
 import { REFUSED_CALL } from "../../src/task/indexes/refused.ts";
 import { readTask } from "../../src/task/read/task-reader.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import { postgresForFile } from "../support/postgres-harness.ts";
-import { PROBES, type Probe, type Seen } from "./probes.ts";
+import { type Option, PROBES, type Probe, type Seen } from "./probes.ts";
 import { openShop, type Shop, SOON } from "./shop.ts";
 import { go, WAYS, type Way } from "./ways.ts";
 
 const server = postgresForFile();
 
-type Option = keyof typeof OPTION_TABLE;
+const ROWS: Readonly<Record<Option, OptionRow>> = { ...OPTION_TABLE, ...SETTING_TABLE };
+/** The option itself, or the one that a setting belongs to. */
+const fieldOf = (option: Option) => option.split(".")[0] as string;
 
 /** One cell, and what has become of its call. */
 interface Trial {
@@ -44,7 +46,8 @@ function trialOf(way: Way, option: Option, from: Trial["from"]): Trial {
   types += 1;
   // A process warns once for each type, so each cell has its own.
   const name = from === "definition" && option === "isolate" ? "threaded" : `type-${types}-x`;
-  const own = from === "definition" && { ...probe.needs, [option]: probe.defined ?? probe.given };
+  const value = probe.defined ?? probe.given;
+  const own = from === "definition" && { ...probe.needs, [fieldOf(option)]: value };
   const run = (_input: unknown, ctx: Parameters<NonNullable<Probe["run"]>>[0]) => {
     notes.push("called");
     // A task is kept while it has a signal that nobody has read.
@@ -60,11 +63,12 @@ function trialOf(way: Way, option: Option, from: Trial["from"]): Trial {
 }
 
 function trialsOf(way: Way): Trial[] {
-  const options = Object.keys(OPTION_TABLE) as Option[];
+  const options = Object.keys(ROWS) as Option[];
   // The other options of a canvas are its own, and `delay` takes them as for any task.
-  const given = options.filter((of) => way.given !== "canvas" || OPTION_TABLE[of].reaches.parts);
+  const given = options.filter((of) => way.given !== "canvas" || ROWS[of].reaches.parts);
+  const defined = options.filter((of) => ROWS[of].defined !== "refuses");
   return [
-    ...(TASK_OPTIONS as Option[]).map((option) => trialOf(way, option, "definition")),
+    ...defined.map((option) => trialOf(way, option, "definition")),
     ...given.map((option) => trialOf(way, option, "call")),
   ];
 }
@@ -86,7 +90,7 @@ async function call(shop: Shop, way: Way, trial: Trial): Promise<void> {
       : option === "tx" && takesObjects
         ? shop.commit(inTransaction)
         : enqueue(
-            { ...(way.given !== "change" && probe.needs), [option]: probe.given },
+            { ...(way.given !== "change" && probe.needs), [fieldOf(option)]: probe.given },
             probe.flags,
           ));
     if (["step", "canvas"].includes(way.given)) trial.parent = answer as TaskHandle;
@@ -102,7 +106,7 @@ async function look({ app }: Shop, trials: readonly Trial[]): Promise<void> {
     const view = items.find(({ name }) => name === trial.task.name);
     const parent = items.find(({ id }) => id === trial.parent?.id);
     if (!view && parent?.error) trial.refusal = parent.error.message;
-    const { view: field } = OPTION_TABLE[trial.option].reaches;
+    const { view: field } = ROWS[trial.option].reaches;
     const spec = view && !field ? (await readTask(app.store, view.id))?.spec : undefined;
     trial.seen = { view, spec, shown: field && view?.[field], notes: trial.notes };
   }
@@ -130,7 +134,9 @@ function hasSettled(trial: Trial): boolean {
 function observed(trial: Trial, said: readonly string[]): string {
   const { option, refusal, task, probe } = trial;
   const namesOption = (text: string) =>
-    new RegExp(`\\b${option}d?\\b`).test(text.replace(/(Known options|Use one of).*/is, ""));
+    new RegExp(`\\b${fieldOf(option)}d?\\b`).test(
+      text.replace(/(Known options|Use one of).*/is, ""),
+    );
   if (refusal) return namesOption(refusal) ? "refuses" : `fails: ${refusal}`;
   const isWarned = said.some((text) => text.includes(task.name) && namesOption(text));
   if (!applies(trial)) return isWarned ? "warns" : "ignores";
@@ -139,7 +145,7 @@ function observed(trial: Trial, said: readonly string[]): string {
 }
 
 function promised(way: Way, trial: Trial): string {
-  const row: OptionRow = OPTION_TABLE[trial.option];
+  const row = ROWS[trial.option];
   if (trial.from === "call") {
     const isTaken =
       way.given === "canvas" || (row.given[way.given] && (!way.isSql || row.given.remote));

@@ -2,6 +2,7 @@
 import { aborted } from "../../src/base/async/aborted.ts";
 import type { TaskContext, TaskView } from "../../src/index.ts";
 import type { OPTION_TABLE } from "../../src/task/define/enqueue-options.ts";
+import type { SETTING_TABLE } from "../../src/task/define/option-cells.ts";
 import type { SpecRecord } from "../../src/task/records/records.ts";
 import { compiledProgram } from "../support/compiled-program.ts";
 
@@ -39,8 +40,10 @@ const is = (value: unknown) => (seen: Seen) => JSON.stringify(seen.shown) === JS
 const isInAnHour = ({ shown }: Seen) => Math.abs(Number(shown) - Date.parse(LATER)) < 1_200_000;
 const hasNewKey = ({ shown }: Seen) => Object(shown).key === "new";
 
+export type Option = keyof typeof OPTION_TABLE | keyof typeof SETTING_TABLE;
+
 /** A new option does not compile without its probe. Every input is `{ key: "new" }`. */
-export const PROBES: Readonly<Record<keyof typeof OPTION_TABLE, Probe>> = {
+export const PROBES: Readonly<Record<Option, Probe>> = {
   queue: { given: "other", flags: ["--queue", "other"], applies: is("other") },
   priority: { given: 8, flags: ["--priority", "8"], applies: is(8) },
   headers: { given: { a: "b" }, flags: ["--header", "a=b"], applies: is({ a: "b" }) },
@@ -77,6 +80,11 @@ export const PROBES: Readonly<Record<keyof typeof OPTION_TABLE, Probe>> = {
   },
   expiresIn: { given: "1h", flags: ["--expires-in", "1h"], applies: isInAnHour },
   unique: { given: "new", defined: key, flags: ["--unique", "new"], applies: is("new") },
+  "unique.replace": {
+    ...{ given: { key: "new", replace: true }, defined: { key, replace: true } },
+    flags: ["--unique", "new", "--replace"],
+    applies: ({ spec }) => spec?.replace?.key === "new",
+  },
   throttle: {
     ...{ given: { key: "new", per: "1h" }, defined: { key, per: "1h" } },
     ...{ flags: ["--throttle", "new"], applies: hasNewKey },

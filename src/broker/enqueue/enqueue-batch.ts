@@ -117,7 +117,7 @@ export class EnqueueBatch {
 
   async #sendSingly({ one, store }: EnqueueBatchDeps): Promise<EnqueueFailure> {
     let failure: EnqueueFailure;
-    await inLanes(this.#open(), async (index) => {
+    const send = async (index: number) => {
       if (failure) return;
       try {
         this.#receipts.set(index, await one(this.#encoded(index), store));
@@ -127,6 +127,15 @@ export class EnqueueBatch {
         if (error instanceof TaskCancellingError || error instanceof TagMismatchError) return;
         this.#note(index, error instanceof StoreError ? error.applied : "unknown");
       }
+    };
+    // Where the last call wins, none is sent after a failed one, which `resume()` would send later.
+    const latest = new Map<string | undefined, Promise<void>>();
+    await inLanes(this.#open(), (index) => {
+      const spec = this.#spec(index);
+      if (!spec.replace && !spec.debounce) return send(index);
+      const sent = Promise.resolve(latest.get(claimOf(spec))).then(() => send(index));
+      latest.set(claimOf(spec), sent);
+      return sent;
     });
     return failure;
   }

@@ -22,7 +22,7 @@ import { claimOf } from "../../task/define/claim.ts";
 import { requireJoinableById } from "../../task/enqueue/cancelling.ts";
 import { requireSameName } from "../../task/enqueue/same-name.ts";
 import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
-import { holderOf, requireJoinable } from "../moves/claim-holder.ts";
+import { holderOf, requireJoinable, restoredClaim } from "../moves/claim-holder.ts";
 import { debouncePart } from "../moves/debounce.ts";
 import { raisedPart } from "../moves/edit.ts";
 import { type EnqueueExtras, type EnqueueReceipt, enqueuePart, nearlyFull } from "./enqueue.ts";
@@ -57,12 +57,17 @@ export async function enqueueClaimed(
     if (same) await requireSameName(store, spec, same);
     if (same) await requireJoinableById(store, spec, reads);
     if (applied || same) return { id: spec.id, revision, created: applied };
-    // A replacement is also refused if the holder has changed.
+    // A replacement is also refused if the holder has changed, or the entry must be restored.
     const isSameEntry = (entry?.modRevision ?? 0) === seen;
-    if (isSameEntry && (!held || (await store.get(ADMISSION_KEY)))) throw nearlyFull(spec.id);
-    if (spec.replace) held = entry;
+    const isFull = isSameEntry && (!spec.replace || (await store.get(ADMISSION_KEY)));
+    if (isFull) throw nearlyFull(spec.id);
+    if (spec.replace) {
+      held = await restoredClaim(store, claimOf(spec) as string, revision, clock.now());
+      seen = held?.modRevision ?? 0;
+      return AGAIN;
+    }
     const joined =
-      entry && !held && (await join(store, clock.now(), encoded, { entry, revision }, ofEffect));
+      entry && (await join(store, clock.now(), encoded, { entry, revision }, ofEffect));
     if (joined) return joined;
     seen = entry?.modRevision ?? 0;
     return AGAIN;

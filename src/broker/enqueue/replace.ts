@@ -6,28 +6,26 @@
  * they have ended, and its worker checks how they did (`moves/earlier-holders.ts`). No end deletes
  * the entry, because it may name a later task by then; the Beat does.
  */
-import { InvalidOptionsError } from "../../base/errors.ts";
 import { del, type Part, put } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { requireSameTags } from "../../task/enqueue/same-name.ts";
 import { claimDeadlineKey, replacedKey } from "../../task/keys/claim-keys.ts";
-import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { readOr, readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import { decideCancel } from "../moves/cancel.ts";
 import { holderOf, requireReadable } from "../moves/claim-holder.ts";
-import { claimWrites, firstClaim } from "../moves/claim-part.ts";
-import { standingOf } from "../moves/earlier-holders.ts";
+import { claimWrites, earlyCheck, firstClaim } from "../moves/claim-part.ts";
+import { failedAhead, standingsOf } from "../moves/earlier-holders.ts";
 import { enqueuePart } from "./enqueue.ts";
 
 /**
  * The part that replaces whichever task holds `entry`. It reads like {@link enqueuePart}.
  *
  * @throws TagMismatchError (`TAG_MISMATCH`) when the holder may be another tenant's.
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when it has started without `replace`.
  */
 export async function replacePart(
   store: Store,
@@ -41,19 +39,20 @@ export async function replacePart(
   if (holder?.task) await requireSameTags(store, given, holder.task.spec);
   const record = readOr(entry, decodeClaim);
   const last = holder?.id === record?.id ? holder?.task : undefined;
-  const { earlier, settled, inDoubt } = await inheritance(store, entry, record, last);
+  const { earlier, settled, inDoubt } = await inheritance(store, entry, record, last, now);
   const cancel = last && (await cancelPart(store, last, given, now));
   if (last && (!cancel?.hasEnded || last.state?.steps === 1)) earlier.push(last.id);
   const { key } = given.replace as { key: string };
   const spec = { ...given, replace: { key, ...(last && { of: last.id }) } };
   const own = enqueuePart(spec, formOf(spec).encode(spec), modRevision);
+  const soon = (earlier.length > 0 || inDoubt) && { checkAt: earlyCheck(now) };
   const writes = [
     ...(record?.checkAt ? [del(claimDeadlineKey(record.checkAt, claim))] : []),
     ...settled.map((id) => del(replacedKey(claim, id))),
     ...own.writes,
     ...(cancel?.writes ?? []),
     ...(last && !cancel?.hasEnded ? [put(replacedKey(claim, last.id), encodeRecord({}))] : []),
-    ...claimWrites(claim, { ...firstClaim(spec), earlier, ...(inDoubt && { inDoubt }) }),
+    ...claimWrites(claim, { ...firstClaim(spec), ...soon, earlier, ...(inDoubt && { inDoubt }) }),
   ];
   return {
     ...own,
@@ -63,37 +62,28 @@ export async function replacePart(
   };
 }
 
-/** What the new task takes over. A doubt passes only from a task that has not reported it yet. */
+/** What the new task takes over. A doubt passes from a task that waits, or would still wait. */
 async function inheritance(
   store: Store,
-  { key, modRevision }: Entry,
+  entry: Entry,
   record: ClaimRecord | undefined,
   last: StoredTask | undefined,
+  now: number,
 ) {
-  const earlier: string[] = [];
-  const settled: string[] = [];
-  let inDoubt = record?.inDoubt;
-  for (const id of [...(record?.earlier ?? []), ...(record && !last ? [record.id] : [])]) {
-    const standing = await standingOf(store, key, id, modRevision);
-    (standing === "active" ? earlier : settled).push(id);
-    if (standing === "in-doubt") inDoubt ??= id;
-  }
-  return { earlier, settled, inDoubt: last && inDoubt };
+  const ids = [...(record?.earlier ?? []), ...(record && !last ? [record.id] : [])];
+  const found = await standingsOf(store, entry, ids, record);
+  if (last || !record || !found.inDoubt) return found;
+  const { task } = await readRecords(store, record.id);
+  return task && failedAhead(task, now) ? found : { ...found, inDoubt: undefined };
 }
 
 /** Cancels the holder, unless it is stopping already. */
 async function cancelPart(store: Store, holder: StoredTask, next: SpecRecord, at: number) {
-  const { id, state } = holder;
+  const { state } = holder;
   const { unique, ...rest } = holder.spec;
-  // The end of such a task deletes the entry, and its spec cannot be changed any more.
-  if (unique !== undefined && (state?.state === "running" || isUndoing(state))) {
-    throw new InvalidOptionsError(
-      `Task ${id} has the same unique key and is running, but was enqueued without replace. ` +
-        "Nothing was changed. Wait for its end, and pass replace in all calls with this key.",
-    );
-  }
-  const task =
-    unique === undefined ? holder : { ...holder, spec: { ...rest, replace: { key: unique } } };
+  // The spec of a plain task that runs or undoes cannot be changed; see `restoredClaim`.
+  const stays = unique === undefined || state?.state === "running" || isUndoing(state);
+  const task = stays ? holder : { ...holder, spec: { ...rest, replace: { key: unique } } };
   const { part, answer } = await decideCancel(store, task, {
     reason: `Replaced by task ${next.id}`,
     at,

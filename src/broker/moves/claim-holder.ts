@@ -4,15 +4,24 @@
 
 import { RecordMalformedError } from "../../base/errors.ts";
 import { listAll } from "../../coordination/follower.ts";
-import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
-import { requireSince } from "../../store/read-since.ts";
-import type { Entry, Store } from "../../store/store.ts";
+import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
+import { del, type Guard, keyUnchanged, type Part, put } from "../../store/part.ts";
+import { keyRange } from "../../store/range.ts";
+import { getSince, requireSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { StoreBusyError } from "../../store/store-errors.ts";
 import { claimOf, THROTTLE_MS_MAX } from "../../task/define/claim.ts";
 import { limitOnceMore } from "../../task/define/limit-options.ts";
 import { requireNotCancelling } from "../../task/enqueue/cancelling.ts";
 import { requireSameTags, type TaggedCall } from "../../task/enqueue/same-name.ts";
 import { TaskNotUniqueError } from "../../task/failure.ts";
-import { type ClaimKind, claimKey, parseClaimKey } from "../../task/keys/claim-keys.ts";
+import {
+  type ClaimKind,
+  claimCopyKey,
+  claimKey,
+  parseClaimKey,
+  replacedKey,
+} from "../../task/keys/claim-keys.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import {
@@ -26,8 +35,9 @@ import { decodeClaim } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
-import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
+import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { claimWrites } from "./claim-part.ts";
 
 /**
  * The task that holds a claim. `task` is `undefined` for a throttle, which does not depend on its
@@ -81,6 +91,43 @@ async function holderWithId(
   if (mustKeepEntries(read)) return { id, task: undefined, unreadable: `task ${id}` };
   if (!task || claimOf(task.spec) !== entry.key) return undefined;
   return holds(kind, task) ? { id, task } : undefined;
+}
+
+/**
+ * The entry of a key that is used with `replace`, as of `since` or later.
+ *
+ * The end of a task with plain `unique` deletes the entry without a guard, even if that task was
+ * replaced while it ran. So the entry is restored from its copy first. If a plain call has taken
+ * the key meanwhile, its task becomes one more earlier holder.
+ */
+export function restoredClaim(
+  store: Store,
+  claim: string,
+  since: Revision,
+  now: number,
+): Promise<Entry | undefined> {
+  const restore = async (): Promise<Entry | undefined | typeof AGAIN> => {
+    const { entries, revision } = await store.range(keyRange(claimCopyKey(claim)), { limit: 1 });
+    requireSince(since, revision);
+    const [copy] = entries;
+    const entry = await getSince(store, claim, revision);
+    const lost = copy && readOr(copy, decodeClaim);
+    if (!copy || !lost) return entry;
+    const plain = entry && readOr(entry, decodeClaim);
+    if (entry && (!plain || plain.checkAt !== undefined)) return entry;
+    if (entry && !(await holderOf(store, { ...copy, key: claim }, now))) return entry;
+    const earlier = [...new Set([...(lost.earlier ?? []), ...(plain ? [plain.id] : [])])];
+    const mark = plain ? [put(replacedKey(claim, plain.id), encodeRecord({}))] : [];
+    const guards = [
+      keyUnchanged(claim, entry?.modRevision ?? 0),
+      keyUnchanged(copy.key, copy.modRevision),
+    ];
+    const writes = [...claimWrites(claim, { ...lost, earlier }), ...mark];
+    await store.commit([{ guards, writes }]);
+    return AGAIN;
+  };
+  const busy = `The claim ${claim} kept changing. Try again later.`;
+  return untilHeld(restore, () => new StoreBusyError(busy));
 }
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) if the holder could not be read. */
@@ -143,7 +190,7 @@ export async function requireFree(store: Store, spec: SpecRecord, now: number): 
   const key = unique ?? next?.key;
   if (key === undefined) return [];
   const claim = claimKey(next ? "debounce" : "unique", name, key);
-  const entry = await store.get(claim);
+  const entry = await (replace ? restoredClaim(store, claim, 0, now) : store.get(claim));
   const waiting = entry && (await holderOf(store, entry, now));
   // A task that has already started is found here; one that is created later changes the claim.
   const holders = [waiting?.id, ...(next ? await holdersOf(store, next) : [])];

@@ -12,10 +12,10 @@
  * later call replaces them, and Beat removes them (`beat/deadlines.ts`). The same holds for
  * a `unique` task with `replace`; see `enqueue/replace.ts`.
  */
-import { type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
+import { del, type Guard, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import { claimOf } from "../../task/define/claim.ts";
-import { claimDeadlineKey } from "../../task/keys/claim-keys.ts";
+import { claimCopyKey, claimDeadlineKey } from "../../task/keys/claim-keys.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 
 /**
@@ -32,6 +32,7 @@ export interface ClaimAddition {
   readonly otherwise: readonly string[];
 }
 
+const CHECK_MS_MIN = 1_000;
 const CHECK_MS_MAX = 86_400_000;
 const NO_CLAIM: ClaimAddition = { guards: [], writes: [], otherwise: [] };
 const NOTHING = new Uint8Array();
@@ -43,8 +44,11 @@ const NOTHING = new Uint8Array();
 export function claimAddition(spec: SpecRecord, seen: Revision): ClaimAddition {
   const key = claimOf(spec);
   if (key === undefined) return NO_CLAIM;
+  const guards = [keyUnchanged(key, seen)];
+  // The entry may only seem absent; see `restoredClaim`.
+  if (spec.replace && seen === 0) guards.push(keyAbsent(claimCopyKey(key)));
   return {
-    guards: [keyUnchanged(key, seen)],
+    guards,
     writes: claimWrites(key, firstClaim(spec)),
     otherwise: [key],
   };
@@ -53,8 +57,12 @@ export function claimAddition(spec: SpecRecord, seen: Revision): ClaimAddition {
 /** Writes a claim, and the entry by which Beat finds it when it expires. */
 export function claimWrites(key: string, record: ClaimRecord): Write[] {
   const { checkAt, until = checkAt } = record;
-  const entry = put(key, encodeRecord(record));
-  return until === undefined ? [entry] : [entry, put(claimDeadlineKey(until, key), NOTHING)];
+  const value = encodeRecord(record);
+  const writes: Write[] = [put(key, value)];
+  if (until !== undefined) writes.push(put(claimDeadlineKey(until, key), NOTHING));
+  if (checkAt === undefined) return writes;
+  const copy = claimCopyKey(key);
+  return [...writes, record.earlier?.length ? put(copy, value) : del(copy)];
 }
 
 /** The claim of a new task. */
@@ -63,6 +71,11 @@ export function firstClaim(spec: SpecRecord): ClaimRecord {
   if (replace) return { id, checkAt: nextCheck(createdAt, dueAt) };
   if (debounce) return { id, until: (dueAt ?? createdAt) + DEBOUNCE_POLL_MS };
   return throttle ? { id, until: throttle.until } : { id };
+}
+
+/** When the Beat checks a claim whose earlier holders were told to stop at `since`. */
+export function earlyCheck(now: number, since: number = now): number {
+  return now + Math.min(Math.max(Math.round((now - since) / 10), CHECK_MS_MIN), DEBOUNCE_POLL_MS);
 }
 
 /** When the Beat checks the claim of a task with `replace`, which may wait for months. */

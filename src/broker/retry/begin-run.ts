@@ -27,6 +27,7 @@ import { discardedSignals } from "../../task/steps/discarded-signals.ts";
 import { isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { claimAddition } from "../moves/claim-part.ts";
+import { failedAhead } from "../moves/earlier-holders.ts";
 import type { Edit } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
 import { attemptWrite } from "../moves/wait-again.ts";
@@ -58,9 +59,10 @@ export interface BeginFacts {
 export async function beginRun(
   store: Store,
   task: StoredTask,
-  way: Way,
+  given: Way,
   { clock, sequence, dryRun, stopping = [] }: BeginFacts,
 ): Promise<Part> {
+  const way = keepingTime(task, given, clock.now());
   const { id, stateRevision: since } = task;
   const last = { ...task, state: currentState(task.spec, task.state) };
   const hasSteps = last.state.steps === 1;
@@ -100,6 +102,12 @@ export async function beginRun(
       ...parts.flatMap(({ writes }) => writes),
     ],
   });
+}
+
+/** A task that has failed before it was due keeps its time, unless the retry gives another. */
+function keepingTime(task: StoredTask, way: Way, now: number): Way {
+  if (way.is !== "retry" || way.edit.dueAt !== undefined || !failedAhead(task, now)) return way;
+  return { ...way, edit: { ...way.edit, dueAt: task.spec.dueAt as number } };
 }
 
 function keepsPermit(spec: SpecRecord): boolean {

@@ -15,6 +15,7 @@ export const CELL_REASONS = {
   "ignores:manual": "a manual retry is meant to run the task, so nothing may expire or merge it",
   "ignores:id": "the id is given, or follows from that of the schedule or the workflow",
   "ignores:caller": "the caller generates the id, and does not know the prefix",
+  "refuses:cancels": "a signal or a tick must not cancel the task that has the key",
 } as const;
 
 /**
@@ -58,6 +59,22 @@ export type OptionRow = RowOfAny &
     /** A definition cannot have it. */
     | { readonly defined: "refuses"; readonly steps?: undefined }
   );
+
+/** The rows of settings within an option whose cells differ from those of the option. */
+export const SETTING_TABLE: Readonly<Record<"unique.replace", OptionRow>> = {
+  "unique.replace": {
+    given: { delay: 1, remote: 1, cli: 1, start: 0, schedule: 0, step: 0, change: 0 },
+    defined: {
+      start: "refuses:cancels",
+      schedule: "refuses:cancels",
+      byName: "warns:pass",
+      edit: "warns:key",
+      retry: "warns:key",
+    },
+    steps: { run: "warns:join", chunk: "warns:join", part: "warns:join" },
+    reaches: { parts: false, view: false },
+  },
+};
 
 interface RowOfAny {
   /** If a call is given the option, 1: it applies it; 0: it refuses it. */

@@ -10,10 +10,15 @@ import { isFinal } from "../records/state.ts";
 /** Deletes the mark of a task that ends without having done its work. */
 export function markDeletes(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
   if (!isFinal(to.state) || !task.replace) return [];
-  if (to.state === "succeeded" || isInDoubt(to)) return [];
-  // A handler that ignores its cancel goes on, and one with `atMostOnce` was lost with its worker.
-  if (to.cancel?.forced || (from.began && to.by)) return [];
+  if (mayHaveWorked(to, Boolean(from.began))) return [];
   return [del(replacedKey(claimKey("unique", task.name, task.replace.key), task.id))];
+}
+
+/** Whether a task with this end may have done its work. `began`: under `atMostOnce`. */
+export function mayHaveWorked(end: StateRecord, began: boolean): boolean {
+  if (end.state === "succeeded" || isInDoubt(end)) return true;
+  // A handler that ignores its cancel goes on, and one with `atMostOnce` was lost with its worker.
+  return Boolean(end.cancel?.forced || (began && end.by));
 }
 
 /** Whether an end leaves open what the task has done. */

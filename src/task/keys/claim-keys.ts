@@ -23,6 +23,11 @@ export function replacedKey(claim: string, id: string): string {
   return `${PREFIX.replaced}${claim.slice(PREFIX.unique.length)}#${id}`;
 }
 
+/** `replaced/{name}/{key}#`: a copy of the claim's entry, while that lists earlier holders. */
+export function claimCopyKey(claim: string): string {
+  return replacedKey(claim, "");
+}
+
 /** Parses a claim's key; `undefined` for other keys. */
 export function parseClaimKey(
   text: string,

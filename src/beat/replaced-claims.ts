@@ -1,0 +1,75 @@
+/**
+ * Checks the claim of a task with `unique.replace`; see `broker/moves/earlier-holders.ts`.
+ *
+ * The claim is checked often while earlier holders are active, and records how they have ended. If
+ * one may have done the work, a task that still waits fails now, and not days later when it is
+ * due. The claim is removed with its marks once no task needs it.
+ */
+import { holderOf, restoredClaim } from "../broker/moves/claim-holder.ts";
+import { claimWrites, earlyCheck, nextCheck } from "../broker/moves/claim-part.ts";
+import {
+  failedAhead,
+  staleMarkDeletes,
+  standingsOf,
+  tooLate,
+} from "../broker/moves/earlier-holders.ts";
+import { endOverdue } from "../broker/moves/overdue.ts";
+import { del, keyUnchanged } from "../store/part.ts";
+import type { Entry, Store } from "../store/store.ts";
+import { claimOf } from "../task/define/claim.ts";
+import { readOr, readRecords, type StoredTask } from "../task/read/task-reader.ts";
+import { currentState, hasBegun } from "../task/records/current.ts";
+import { decodeClaim } from "../task/records/decode.ts";
+import { isNewerRecord } from "../task/records/record-members.ts";
+import type { ClaimRecord } from "../task/records/records.ts";
+
+/** Handles the entry under `deadline/` that names a claim; false if the claim has just changed. */
+export async function judgeReplaced(
+  store: Store,
+  entry: Entry,
+  { at, claim }: { readonly at: number; readonly claim: string },
+  now: number,
+): Promise<boolean> {
+  const found = await restoredClaim(store, claim, entry.modRevision, now);
+  const record = found && readOr(found, decodeClaim);
+  if (found && !record && isNewerRecord(found.value)) return true;
+  const isDue = found && record?.checkAt === at;
+  const next = isDue ? await advanced(store, found, record, now) : record;
+  const writes = [
+    del(entry.key),
+    ...(await staleMarkDeletes(store, claim, next)),
+    ...(isDue ? (next ? claimWrites(claim, next) : [del(claim)]) : []),
+  ];
+  const guards = [
+    keyUnchanged(entry.key, entry.modRevision),
+    keyUnchanged(claim, found?.modRevision ?? 0),
+  ];
+  const once = [...new Map(writes.map((write) => [write.key, write])).values()];
+  const [result] = await store.commit([{ guards, writes: once }]);
+  return result?.applied === true;
+}
+
+/** Fails the claim's task if it must not start. Returns the next record, if one is needed. */
+async function advanced(store: Store, found: Entry, record: ClaimRecord, now: number) {
+  const { id } = record;
+  const { earlier, inDoubt } = await standingsOf(store, found, record.earlier ?? [], record);
+  const read = await readRecords(store, id);
+  const task = read.task && claimOf(read.task.spec) === found.key ? read.task : undefined;
+  const next = { id, earlier, ...(inDoubt && { inDoubt }) };
+  if (earlier.length > 0) return { ...next, checkAt: earlyCheck(now, task?.spec.createdAt) };
+  if (inDoubt && task && awaitsFirstStart(task)) {
+    const why = "a task that it replaces may have done the work";
+    await endOverdue(store, task, { to: "failed", why, facts: tooLate(id, inDoubt) }, now);
+    return { ...next, checkAt: earlyCheck(now) };
+  }
+  if (task && failedAhead(task, now)) return { ...next, checkAt: nextCheck(now, task.spec.dueAt) };
+  if (!(await holderOf(store, found, now))) return undefined;
+  return { ...next, checkAt: nextCheck(now, task && currentState(task.spec, task.state).dueAt) };
+}
+
+/** A task that a person has retried runs whatever its earlier holders did. */
+function awaitsFirstStart({ spec, state }: StoredTask): boolean {
+  const current = currentState(spec, state);
+  const waits = current.state === "scheduled" || current.state === "pending";
+  return waits && !hasBegun(current) && (current.generation ?? 1) === 1;
+}
