@@ -1,7 +1,8 @@
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { listen } from "../../src/base/events/events.ts";
 import { operate } from "../../src/dashboard/operate.ts";
 import { prefixRange } from "../../src/store/range.ts";
+import type { Store } from "../../src/store/store.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
@@ -101,13 +102,13 @@ test.each(["deaf", "hangs", "fails to undo"] as const)(
     const error = { code: "REPLACED_TOO_LATE", message: expect.stringContaining(first.id) };
     expect(await t.end(last)).toMatchObject({ state: "failed", error });
     const lasting = async () => JSON.stringify(await t.app.findings.list());
-    expect(await lasting()).toContain("replaced-too-late");
+    expect(await lasting()).toContain(`"replaced-too-late","id":"${last.id}"`);
     expect(JSON.stringify(await t.app.tasks.why(last.id))).toContain("before its handler");
     expect(t.log).not.toContain("C");
     await t.world.until(() => t.hooked.includes("REPLACED_TOO_LATE"));
     await t.world.drive(last.retry());
     expect((await t.end(last))?.state).toBe("succeeded");
-    expect(await lasting()).not.toContain("replaced-too-late");
+    expect(await lasting()).not.toContain(last.id);
   },
 );
 
@@ -191,14 +192,17 @@ test("replace: a task fails before it is due, and a retry keeps its time", async
 
 test("replace: the last call of a delayMany runs, also after resume", async () => {
   await using t = await setUp();
-  const { store } = t.world;
-  const commit = store.commit.bind(store);
   let isBroken = true;
-  vi.spyOn(store, "commit").mockImplementation((parts, ...rest) => {
-    const values = parts.flatMap(({ writes }) => writes.map((write) => Object(write).value ?? ""));
-    const hasB = values.some((value) => Buffer.from(value).includes('"text":"B"'));
-    return isBroken && hasB ? Promise.reject(new Error("Refused.")) : commit(parts, ...rest);
-  });
+  const decorate = (store: Store) => {
+    const commit = store.commit.bind(store);
+    store.commit = (parts) => {
+      const writes = parts.flatMap((part) => part.writes).filter((write) => write.op === "put");
+      const hasB = writes.some(({ value }) => Buffer.from(value).includes('"text":"B"'));
+      return isBroken && hasB ? Promise.reject(new Error("Refused.")) : commit(parts);
+    };
+    return store;
+  };
+  await t.world.app([t.publish], { decorate });
   const items = ["A", "B", "C"].map((text) => ({ text }));
   const cut = await t.world.drive(t.publish.delayMany(items, { in: "5s" })).catch((error) => error);
   isBroken = false;

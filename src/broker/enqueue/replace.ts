@@ -10,7 +10,11 @@ import { del, type Part, put } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { requireSameTags } from "../../task/enqueue/same-name.ts";
-import { claimDeadlineKey, replacedKey } from "../../task/keys/claim-keys.ts";
+import {
+  claimDeadlineKey,
+  parseClaimDeadlineKey,
+  replacedKey,
+} from "../../task/keys/claim-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
@@ -49,7 +53,7 @@ export async function replacePart(
   const writes = [
     ...(record?.checkAt ? [del(claimDeadlineKey(record.checkAt, claim))] : []),
     ...settled.map((id) => del(replacedKey(claim, id))),
-    ...own.writes,
+    ...own.writes.filter(({ key }) => parseClaimDeadlineKey(key) === undefined),
     ...(cancel?.writes ?? []),
     ...(last && !cancel?.hasEnded ? [put(replacedKey(claim, last.id), encodeRecord({}))] : []),
     ...claimWrites(claim, { ...firstClaim(spec), ...soon, earlier, ...(inDoubt && { inDoubt }) }),
