@@ -74,10 +74,10 @@ async function judge(
 ): Promise<boolean> {
   const { store } = beat;
   const claim = parseClaimDeadlineKey(entry.key);
-  if (claim) {
-    const isUnique = parseClaimKey(claim.claim)?.kind === "unique";
-    return (isUnique ? judgeReplaced : judgeClaim)(store, entry, claim, now);
+  if (claim && parseClaimKey(claim.claim)?.kind === "unique") {
+    return judgeReplaced(store, entry, claim, now, find);
   }
+  if (claim) return judgeClaim(store, entry, claim, now);
   const signalled = idOfSignalCheckKey(entry.key);
   if (signalled !== undefined) return checkSignals(beat, entry, signalled);
   const { id, at = 0 } = parseDeadlineKey(entry.key) ?? {};

@@ -17,6 +17,7 @@ import { endOverdue } from "../broker/moves/overdue.ts";
 import { del, keyUnchanged } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { claimOf } from "../task/define/claim.ts";
+import type { FindPublished } from "../task/enqueue/published-definition.ts";
 import { readOr, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { currentState, hasBegun } from "../task/records/current.ts";
 import { decodeClaim } from "../task/records/decode.ts";
@@ -29,12 +30,13 @@ export async function judgeReplaced(
   entry: Entry,
   { at, claim }: { readonly at: number; readonly claim: string },
   now: number,
+  find: FindPublished,
 ): Promise<boolean> {
   const found = await restoredClaim(store, claim, entry.modRevision, now);
   const record = found && readOr(found, decodeClaim);
   if (found && !record && isNewerRecord(found.value)) return true;
   const isDue = found && record?.checkAt === at;
-  const next = isDue ? await advanced(store, found, record, now) : record;
+  const next = isDue ? await advanced(store, found, record, now, find) : record;
   const writes = [
     del(entry.key),
     ...(await staleMarkDeletes(store, claim, next)),
@@ -50,7 +52,13 @@ export async function judgeReplaced(
 }
 
 /** Fails the claim's task if it must not start. Returns the next record, if one is needed. */
-async function advanced(store: Store, found: Entry, record: ClaimRecord, now: number) {
+async function advanced(
+  store: Store,
+  found: Entry,
+  record: ClaimRecord,
+  now: number,
+  find: FindPublished,
+) {
   const { id } = record;
   const { earlier, inDoubt } = await standingsOf(store, found, record.earlier ?? [], record);
   const read = await readRecords(store, id);
@@ -59,7 +67,7 @@ async function advanced(store: Store, found: Entry, record: ClaimRecord, now: nu
   if (earlier.length > 0) return { ...next, checkAt: earlyCheck(now, task?.spec.createdAt) };
   if (inDoubt && task && awaitsFirstStart(task)) {
     const why = "a task that it replaces may have done the work";
-    await endOverdue(store, task, { to: "failed", why, facts: tooLate(id, inDoubt) }, now);
+    await endOverdue(store, task, { to: "failed", why, facts: tooLate(id, inDoubt) }, now, find);
     return { ...next, checkAt: earlyCheck(now) };
   }
   if (task && failedAhead(task, now)) return { ...next, checkAt: nextCheck(now, task.spec.dueAt) };

@@ -252,6 +252,14 @@ test("replace: cancels no task of another tenant", async () => {
   expect((await app.tasks.get(id))?.state).toBe("pending");
 });
 
+test("replace: compares the tags of the calls if the definition has none", async () => {
+  await using t = await setUp();
+  await t.call({ text: "A" }, { tags: ["tenant:a"], in: "1h" });
+  const other = t.call({ text: "B" }, { tags: ["tenant:b"] });
+  await expect(other).rejects.toMatchObject({ code: "TAG_MISMATCH" });
+  expect((await t.call({ text: "C" }, { tags: ["tenant:a", "edited"] })).created).toBe(true);
+});
+
 test("replace: is refused with again and in schedules, and over HTTP without cancel", async () => {
   await using t = await setUp();
   const both = { unique: { key: "k", again: true, replace: true } };

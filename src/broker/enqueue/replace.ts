@@ -9,7 +9,7 @@
 import { del, type Part, put } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
-import { requireSameTags } from "../../task/enqueue/same-name.ts";
+import { requireReplaceable } from "../../task/enqueue/same-name.ts";
 import {
   claimDeadlineKey,
   parseClaimDeadlineKey,
@@ -40,7 +40,7 @@ export async function replacePart(
   const { key: claim, modRevision } = entry;
   const holder = await holderOf(store, entry, now);
   if (holder) requireReadable(holder);
-  if (holder?.task) await requireSameTags(store, given, holder.task.spec);
+  if (holder?.task) requireReplaceable(given, holder.task.spec);
   const record = readOr(entry, decodeClaim);
   const last = holder?.id === record?.id ? holder?.task : undefined;
   const { earlier, settled, inDoubt } = await inheritance(store, entry, record, last, now);

@@ -40,6 +40,21 @@ export async function tagMismatch(
     const published = await readPublished(store, task.name);
     if (!(published ? published.tags : call[PRESUMES_TAGS])) return undefined;
   }
+  return mismatchOf(call, task);
+}
+
+/**
+ * A cancel cannot be undone, so here any tag may be the tenant's even if the definition has none.
+ *
+ * @throws TagMismatchError (`TAG_MISMATCH`) if the call may not replace the task.
+ */
+export function requireReplaceable(call: Tagged, task: SpecRecord): void {
+  const isKnown = call.definedTags ?? task.definedTags;
+  const isSame = mayJoin(call, task) && (isKnown || contains(call, task) || contains(task, call));
+  if (!isSame) throw mismatchOf(call, task);
+}
+
+function mismatchOf(call: Tagged, task: SpecRecord): TagMismatchError {
   return new TagMismatchError(
     `Task ${task.id} has the same id or key as this call, but other tags than ` +
       `${JSON.stringify(call.tags ?? [])}. Nothing was enqueued. Make the tenant part of the id ` +
