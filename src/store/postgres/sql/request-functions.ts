@@ -131,6 +131,10 @@ function admitSql(s: string): string {
 function admitReplaceSql(s: string): string {
   return `
   if options->'unique'->'replace' = 'true' then
+    if op = 'signalOrStart' then
+      raise 'signal_or_start cannot be used with unique.replace. Pass a key without replace.'
+        ${INVALID};
+    end if;
     if not exists (select from pg_proc p,
         aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
       where p.pronamespace = '${s}'::regnamespace and p.proname = 'cancel'
