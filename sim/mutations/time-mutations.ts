@@ -126,8 +126,8 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/claim-part.ts",
-        find: "    guards: [keyUnchanged(key, seen)],",
-        replace: "    guards: seen < 0 ? [keyUnchanged(key, seen)] : [],",
+        find: "  const guards = [keyUnchanged(key, seen)];",
+        replace: "  const guards = seen < 0 ? [keyUnchanged(key, seen)] : [];",
       },
     ],
     caughtBy: ["I12"],
