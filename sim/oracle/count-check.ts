@@ -4,7 +4,7 @@ import { withCounts } from "../../src/broker/queues/queue-counts.ts";
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
 import { pagesOf, prefixRange } from "../../src/store/range.ts";
 import type { Entry, Store } from "../../src/store/store.ts";
-import { joinTask } from "../../src/task/read/task-reader.ts";
+import { isBeingRemoved, joinTask } from "../../src/task/read/task-reader.ts";
 import { viewOf } from "../../src/task/read/view.ts";
 import { isUndoing } from "../../src/task/records/current.ts";
 import type { Finding } from "./finding.ts";
@@ -17,7 +17,8 @@ export async function checkCounts(storage: MemoryStorage, now: number): Promise<
   const tasks = [...groupBy(entries, ({ key }) => key.split("#")[0] ?? "").values()].flatMap(
     (own) => {
       const task = joinTask(own, storage.revision);
-      if (!task) return [];
+      // Readers no longer show a task whose removal has begun.
+      if (!task || isBeingRemoved(task)) return [];
       const { queue, state } = viewOf(task);
       return [{ queue, state, isListed: !task.spec.parent || isUndoing(task.state ?? {}) }];
     },
