@@ -2,10 +2,16 @@ import assert from "node:assert/strict";
 import * as limits from "../limits.ts";
 import { del, keyAbsent, keyPresent, type Part, put as putBytes } from "../part.ts";
 import { prefixRange } from "../range.ts";
+import type { Store } from "../store.ts";
 import type { StoreCases } from "./harness.ts";
 import { commitPart, contents, numbered, putValue, refused, write, writes } from "./support.ts";
 
 const { COMMIT_PARTS_MAX, KEY_BYTES_MAX, PAGE_BYTES, PART_OPS_MAX, limitsOf } = limits;
+
+/** What a store must refuse. One that states no limits may wrap any of ours. */
+function upperLimits(store: Store): limits.AllLimits {
+  return store.limits ? limitsOf(store) : limits.LARGE_LIMITS;
+}
 
 /** A part that brings a commit to exactly `bytes` bytes, with at most two values. */
 function partOf(prefix: string, bytes: number): Part {
@@ -72,7 +78,10 @@ export const limitCases: StoreCases = {
     assert.ok(Buffer.from(value).equals(entries[0]?.value ?? new Uint8Array()));
   },
   "limits: a value that is too large is refused": async ({ store }) => {
-    await refused(store, writes(putBytes("a", new Uint8Array(limitsOf(store).valueBytesMax + 1))));
+    await refused(
+      store,
+      writes(putBytes("a", new Uint8Array(upperLimits(store).valueBytesMax + 1))),
+    );
   },
   "limits: a page of large values ends at 16 MiB, and no sooner": async ({ store }) => {
     const { valueBytesMax } = limitsOf(store);
@@ -88,7 +97,8 @@ export const limitCases: StoreCases = {
   "limits: a commit of most bytes is applied, one byte more is refused": async (harness) => {
     const { store } = harness;
     const bytesMax = limitsOf(store).commitBytesMax - 4 * harness.namespaceBytes;
-    await refused(store, partOf("a", 1_000), partOf("b", bytesMax - 999));
+    const tooMany = upperLimits(store).commitBytesMax - 4 * harness.namespaceBytes + 1;
+    await refused(store, partOf("a", 1_000), partOf("b", tooMany - 1_000));
     const results = await store.commit([partOf("a", 1_000), partOf("b", bytesMax - 1_000)]);
     assert.ok(results.every(({ applied }) => applied));
   },
