@@ -1,6 +1,7 @@
 /** Asks the compiler for every function that a program can reach from the package's exports. */
 import { readFileSync } from "node:fs";
 import { API, type Symbol as Named, SignatureKind, SymbolFlags, type Type } from "typescript/sync";
+import { sourceOf } from "../../scripts/build.mjs";
 import { ROOT } from "../../scripts/setup.mjs";
 
 const isOurs = (named: Named | undefined) =>
@@ -54,7 +55,8 @@ export function publicMethods(): Map<string, string[]> {
   const { exports } = JSON.parse(readFileSync(`${ROOT}/package.json`, "utf8"));
   for (const { default: built } of Object.values<{ default?: string }>(exports)) {
     if (built === undefined) continue;
-    const file = program.getSourceFile(built.replace(/^\.\/dist(.*)\.js$/, `${ROOT}/src$1.ts`));
+    const source = sourceOf(built.slice("./dist/".length)).replace(/js$/, "ts");
+    const file = program.getSourceFile(`${ROOT}/src/${source}`);
     const module = file && checker.getSymbolAtLocation(file);
     if (!module) throw new Error(`${built} has no source.`);
     for (const each of checker.getExportsOfModule(module)) {

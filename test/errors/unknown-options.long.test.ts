@@ -218,14 +218,14 @@ const WITHOUT_ROW = {
     TaskContext.log TaskContext.progress TaskHandle.toJSON TaskSteps.now TaskSteps.since
     TestApp.close TestApp.enqueued TestApp.skip TestApp.steps TestApp.until VirtualClock.*
     Callback.result chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze
-    StreamWriter.write`,
+    StreamWriter.write StepFailedError.cause.toString`,
   "is called by a web framework": `
     Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node`,
   "sends its arguments to the server": `
     DashboardClient.act DashboardClient.call DashboardClient.get`,
   "is a callback": `
     BaseTask.mapError BaseTask.methods BaseTask.run ClaimOptions.* IdleOptions.* ManyOptions.*
-    LimitOptions.cost
+    BaseTask.onFailed LimitOptions.cost
     Codec.* Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
     UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work
     BaseTask.tags KeyedOptions.tags encrypt().* db db.* use`,
