@@ -233,6 +233,18 @@ export class Producer {
     return this.#enqueue(encodeSpec(request, facts), store, signal, { ...this.#extras, ofEffect });
   }
 
+  /** @deprecated Use {@link enqueueRequested}, which takes extras in place of a store. */
+  async enqueueOn(
+    on: Store,
+    request: EnqueueRequest,
+    facts: SpecFacts,
+    signal?: SentSignal,
+  ): Promise<EnqueueReceipt> {
+    const { limits } = request.options.settings;
+    if (limits) await this.#limits.use(limits);
+    return this.#enqueue(encodeSpec(request, facts), new BoundedStore(on), signal, this.#extras);
+  }
+
   /**
    * Resolves when the calls of {@link enqueue} and {@link enqueueMany} made so far have settled;
    * `undefined` if they all have. Later calls do not count, and neither does {@link enqueueEach},
