@@ -8,7 +8,12 @@ const ROOT = new URL("../../", import.meta.url);
 const PAGE = new URL("docs/contributing/architecture.md", ROOT);
 const text = readFileSync(PAGE, "utf8");
 /** The guides that are about no feature. */
-const INTRODUCTIONS = ["getting-started.md", "from-bullmq.md", "from-celery.md"];
+const INTRODUCTIONS = [
+  "getting-started.md",
+  "from-bullmq.md",
+  "from-celery.md",
+  "from-temporal.md",
+];
 
 function section(heading: string): string {
   return text.split(`\n## ${heading}\n`)[1]?.split("\n## ")[0] ?? "";

@@ -140,7 +140,7 @@ function QueueFacts({
   stats,
 }: {
   readonly name: string;
-  readonly of: Queue | undefined;
+  readonly of: QueueList["rows"][number] | undefined;
   readonly stats: StatSeries["points"] | undefined;
 }) {
   if (!of)
