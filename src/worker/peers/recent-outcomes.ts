@@ -13,6 +13,8 @@ import { keepsFailing, type OutcomeCounts } from "../../task/records/member-reco
 /** Counts cover the last 20 periods with attempts: 40 s of a busy type, and up to 10 minutes. */
 const PERIOD_MS = 2_000;
 const PERIODS_MAX = 20;
+/** After this many periods without a failure, earlier failures no longer count. */
+const RECOVERED_PERIODS = 10;
 const KEPT_MS = 600_000;
 const REPORT_MS = 10_000;
 const SUBJECTS_MAX = 2_000;
@@ -146,7 +148,10 @@ export class RecentOutcomes {
 
 function countsOf(subject: Subject, now: number): OutcomeCounts | undefined {
   const { name, shares, total, tasks } = subject;
-  const periods = subject.periods.filter(({ at }) => Math.abs(now - at) < KEPT_MS);
+  const kept = subject.periods.filter(({ at }) => Math.abs(now - at) < KEPT_MS);
+  // A worker with fewer attempts would still count an outage that the others have forgotten.
+  const recovered = kept.slice(kept.findLastIndex(({ failed }) => failed > 0) + 1);
+  const periods = recovered.length >= RECOVERED_PERIODS ? recovered : kept;
   const [first] = periods;
   if (!first) return undefined;
   const sum = (end: keyof Tally) => periods.reduce((all, period) => all + period[end], 0);
