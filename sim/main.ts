@@ -24,7 +24,7 @@ import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { findingText } from "./oracle/finding.ts";
 import { runReplace } from "./replace/run-replace.ts";
 import { runRequests } from "./requests/run-requests.ts";
-import { addCounts, nothing, planFor, type SeedsAnswer, type SeedsTask } from "./seeds-process.ts";
+import { addCounts, nothing, planFor, type SeedsAnswer, type SeedsTask } from "./seeds.ts";
 import { minimise } from "./world/minimise.ts";
 import type { Plan } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";

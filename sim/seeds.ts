@@ -1,0 +1,118 @@
+/** Runs some seeds and sums their results. */
+
+import { runFleet } from "./fleet/run-fleet.ts";
+import { runHooks } from "./hooks/run-hooks.ts";
+import { findingText } from "./oracle/finding.ts";
+import { runReplace } from "./replace/run-replace.ts";
+import { runRequests } from "./requests/run-requests.ts";
+import { withLargeValues } from "./world/large.ts";
+import { type Plan, planOf } from "./world/plan.ts";
+import { type Report, runPlan } from "./world/run.ts";
+import { taggedPlanOf } from "./world/tags.ts";
+
+type Counts = Omit<Report, "plan">;
+
+/** The seeds to run: `count` of them, starting with `first`. */
+export interface SeedsTask {
+  readonly first: number;
+  readonly count: number;
+  /** Run each seed twice and compare the events. */
+  readonly twice?: boolean;
+  /** Run fleets of agents instead of the usual plans. */
+  readonly fleet?: boolean;
+  /** Run worlds with requests from transactions instead. */
+  readonly requests?: boolean;
+  /** Run worlds with `onFailed` hooks instead. */
+  readonly hooks?: boolean;
+  /** Run worlds with `unique.replace` instead. */
+  readonly replace?: boolean;
+  /** Give all processes of the usual plans a codec. */
+  readonly codec?: boolean;
+  /** Give their tasks tags. */
+  readonly tags?: boolean;
+  /** Give some of their tasks inputs that etcd would refuse. */
+  readonly large?: boolean;
+}
+
+/** The usual plan of a seed, in these modes. */
+export function planFor(seed: number, modes: Pick<SeedsTask, "codec" | "tags" | "large">): Plan {
+  const plan = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
+  return modes.large ? withLargeValues(plan) : plan;
+}
+
+/** The summed results. */
+export interface SeedsAnswer {
+  runs: number;
+  events: number;
+  revisions: number;
+  tasks: number;
+  takes: number;
+  ends: number;
+  virtualMs: number;
+  readonly faults: Record<string, number>;
+  readonly played: Record<string, number>;
+  readonly failures: Failure[];
+}
+
+/** A seed that broke an invariant. */
+export interface Failure {
+  readonly seed: number;
+  readonly text: string;
+}
+
+/** Runs all seeds of a task. */
+export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
+  const answer = nothing();
+  for (let seed = task.first; seed < task.first + task.count; seed += 1) {
+    const other = task.replace
+      ? runReplace
+      : task.fleet
+        ? runFleet
+        : task.hooks
+          ? runHooks
+          : task.requests && runRequests;
+    const run = () => (other ? other(seed) : runPlan(planFor(seed, task)));
+    const report = await run();
+    add(answer, report);
+    const failure =
+      failureOf(seed, report) ?? (task.twice ? await differs(seed, report, run) : undefined);
+    if (failure) answer.failures.push(failure);
+  }
+  return answer;
+}
+
+/** Sums without any run. */
+export function nothing(): SeedsAnswer {
+  const sums = { runs: 0, events: 0, revisions: 0, tasks: 0, takes: 0, ends: 0, virtualMs: 0 };
+  return { ...sums, faults: {}, played: {}, failures: [] };
+}
+
+const SUMS = ["events", "revisions", "tasks", "takes", "ends", "virtualMs"] as const;
+
+function add(answer: SeedsAnswer, report: Counts): void {
+  answer.runs += 1;
+  for (const sum of SUMS) answer[sum] += report[sum];
+  addCounts(answer.faults, report.faults);
+  addCounts(answer.played, report.played ?? []);
+}
+
+/** Adds counts to their sums. */
+export function addCounts(sums: Record<string, number>, counts: Iterable<[string, number]>): void {
+  for (const [what, count] of counts) sums[what] = (sums[what] ?? 0) + count;
+}
+
+function failureOf(seed: number, { findings }: Counts): Failure | undefined {
+  const [first] = findings;
+  return first && { seed, text: findingText(first) };
+}
+
+/** The same seed must produce exactly the same events. */
+async function differs(
+  seed: number,
+  { digest }: Counts,
+  run: () => Promise<Counts>,
+): Promise<Failure | undefined> {
+  const again = await run();
+  if (again.digest === digest) return undefined;
+  return { seed, text: "two runs of this seed did not do the same" };
+}
