@@ -1,0 +1,138 @@
+/**
+ * The stream of a chat's turn, as its worker writes it and its readers understand it. Its values
+ * are the AI SDK's `UIMessageChunk`s for one assistant message, and the two kinds defined here.
+ * This file runs in browsers and needs nothing of the SDK.
+ */
+
+import type { StreamEvent } from "../task/define/stream.ts";
+
+/** The name of the stream. */
+export const CHAT_STREAM = "chat";
+
+/** A `UIMessageChunk`, as far as it matters here. */
+export interface ChatChunk {
+  readonly type: string;
+  readonly [field: string]: unknown;
+}
+
+/** The payload of an approval's signal. */
+export interface ApprovalAnswer {
+  readonly approved: boolean;
+  readonly reason?: string | undefined;
+}
+
+/** The name of the signal that answers an approval. */
+export const approvalSignal = (approvalId: string): string => `approval-${approvalId}`;
+
+/** Says that the child task of the step with this name answers a tool call. */
+export function childChunk(step: string, toolCallId: string): ChatChunk {
+  return { type: "etask-child", step, toolCallId };
+}
+
+/** At 4 bytes for each character, a piece stays below the 256 KiB of a chunk. */
+const PIECE = /.{1,60000}/gsu;
+
+/** The values to write for a chunk, in order and to one part: itself as JSON, or its pieces. */
+export function piecesOf(chunk: { readonly type: string }): ChatChunk[] {
+  const json = JSON.stringify(chunk);
+  const texts = json.match(PIECE) ?? [];
+  if (texts.length === 1) return [JSON.parse(json)];
+  return texts.map((text, index) => ({
+    type: "etask-piece",
+    text,
+    left: texts.length - index - 1,
+  }));
+}
+
+/** The chunks that build the message as it is after these events. */
+export function chatChunks(events: Iterable<StreamEvent>): ChatChunk[] {
+  const log = new ChatLog();
+  for (const event of events) log.add(event);
+  return log.chunks();
+}
+
+const ENDS_CALL = ["tool-output-available", "tool-output-error", "tool-output-denied"];
+
+/** Turns the events of a turn into chunks for the SDK, which knows neither parts nor children. */
+export class ChatLog {
+  #entries: { readonly part: string; readonly chunk: ChatChunk }[] = [];
+  /** By part: the beginning of a value that is written in pieces. */
+  readonly #pieces = new Map<string, string>();
+  /** By step and part: the text of a child task. */
+  readonly #texts = new Map<string, Map<string, string>>();
+  /** By step: the tool calls that wait for a child task. */
+  readonly #calls = new Map<string, unknown>();
+  /** Whether the reader has a `start-step` whose chunks were all taken back. */
+  #hasEmptyStep = false;
+
+  /**
+   * The chunks that bring a reader of all earlier ones up to date. `undefined` if none can: the SDK
+   * takes back only its last step, so the reader must start again.
+   */
+  add(event: StreamEvent): ChatChunk[] | undefined {
+    if (event.type === "reset") return this.#reset(event.part);
+    const { part, step } = event as { part: string; step?: string };
+    const chunk = this.#whole(part, event.value);
+    if (!chunk) return [];
+    if (step !== undefined) return this.#addText(step, part, chunk);
+    this.#entries.push({ part, chunk });
+    if (chunk.type === "start-step" && this.#hasEmptyStep) {
+      this.#hasEmptyStep = false;
+      return [];
+    }
+    if (chunk.type === "etask-child") {
+      this.#calls.set(String(chunk.step), chunk.toolCallId);
+      return this.#preview(String(chunk.step));
+    }
+    if (ENDS_CALL.includes(chunk.type) && !chunk.preliminary) {
+      for (const [name, id] of this.#calls) if (id === chunk.toolCallId) this.#calls.delete(name);
+    }
+    return [chunk];
+  }
+
+  /** All chunks that still count, from the entry `from` on. */
+  chunks(from = 0): ChatChunk[] {
+    const own = this.#entries.slice(from).map(({ chunk }) => chunk);
+    const previews = [...this.#calls.keys()].flatMap((step) => this.#preview(step));
+    return [...own.filter(({ type }) => type !== "etask-child"), ...previews];
+  }
+
+  #whole(part: string, value: unknown): ChatChunk | undefined {
+    if (typeof value === "string") return { type: "etask-text", delta: value };
+    const chunk = typeof Object(value).type === "string" ? (value as ChatChunk) : undefined;
+    if (chunk?.type !== "etask-piece") return chunk;
+    const json = (this.#pieces.get(part) ?? "") + chunk.text;
+    this.#pieces.set(part, chunk.left ? json : "");
+    return chunk.left ? undefined : JSON.parse(json);
+  }
+
+  #addText(step: string, part: string, { type, delta }: ChatChunk): ChatChunk[] {
+    if (type !== "text-delta" && type !== "etask-text") return [];
+    const texts = this.#texts.get(step) ?? new Map<string, string>();
+    this.#texts.set(step, texts.set(part, (texts.get(part) ?? "") + delta));
+    return this.#preview(step);
+  }
+
+  #preview(step: string): ChatChunk[] {
+    const [toolCallId, texts] = [this.#calls.get(step), this.#texts.get(step)];
+    if (toolCallId === undefined || !texts) return [];
+    const output = [...texts.values()].join("");
+    return [{ type: "tool-output-available", toolCallId, output, preliminary: true }];
+  }
+
+  #reset(part: string): ChatChunk[] | undefined {
+    this.#pieces.delete(part);
+    for (const [step, texts] of this.#texts) if (texts.delete(part)) return this.#preview(step);
+    const first = this.#entries.findIndex((entry) => entry.part === part);
+    if (first < 0) return [];
+    const stepStart = this.#entries.findLastIndex(({ chunk }) => chunk.type === "start-step");
+    const isInLastStep = first >= stepStart && !this.#hasEmptyStep;
+    for (const { part: each, chunk } of this.#entries) {
+      if (each === part && chunk.type === "etask-child") this.#calls.delete(String(chunk.step));
+    }
+    this.#entries = this.#entries.filter((entry) => entry.part !== part);
+    if (!isInLastStep) return undefined;
+    this.#hasEmptyStep = first === stepStart;
+    return [{ type: "reset-step" }, ...this.chunks(first === stepStart ? first : stepStart + 1)];
+  }
+}
