@@ -14,7 +14,7 @@ import {
   tooLate,
 } from "../broker/moves/earlier-holders.ts";
 import { endOverdue } from "../broker/moves/overdue.ts";
-import { del, keyUnchanged } from "../store/part.ts";
+import { del, keyUnchanged, lastWrites } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { claimOf } from "../task/define/claim.ts";
 import type { FindPublished } from "../task/enqueue/published-definition.ts";
@@ -46,8 +46,7 @@ export async function judgeReplaced(
     keyUnchanged(entry.key, entry.modRevision),
     keyUnchanged(claim, found?.modRevision ?? 0),
   ];
-  const once = [...new Map(writes.map((write) => [write.key, write])).values()];
-  const [result] = await store.commit([{ guards, writes: once }]);
+  const [result] = await store.commit([{ guards, writes: lastWrites(writes) }]);
   return result?.applied === true;
 }
 

@@ -73,6 +73,11 @@ export function del(key: string): Write {
   return { op: "delete", key };
 }
 
+/** The last write of each key, because a part may have only one. */
+export function lastWrites(writes: readonly Write[]): Write[] {
+  return [...new Map(writes.map((write) => [write.key, write])).values()];
+}
+
 /** Whether `guard` holds for the current entry at its key. */
 export function guardHolds(
   guard: Guard<unknown>,

@@ -1,4 +1,5 @@
 import { inLanes } from "../../base/async/lanes.ts";
+import { TurnByKey } from "../../base/async/turn-by-key.ts";
 import { commitBulk } from "../../coordination/commit-bulk.ts";
 import type { BoundedStore } from "../../store/bounded-store.ts";
 import type { PartResult } from "../../store/store.ts";
@@ -129,13 +130,11 @@ export class EnqueueBatch {
       }
     };
     // Where the last call wins, none is sent after a failed one, which `resume()` would send later.
-    const latest = new Map<string | undefined, Promise<void>>();
+    const turns = new TurnByKey();
     await inLanes(this.#open(), (index) => {
       const spec = this.#spec(index);
       if (!spec.replace && !spec.debounce) return send(index);
-      const sent = Promise.resolve(latest.get(claimOf(spec))).then(() => send(index));
-      latest.set(claimOf(spec), sent);
-      return sent;
+      return turns.pass(claimOf(spec) ?? "", () => send(index));
     });
     return failure;
   }

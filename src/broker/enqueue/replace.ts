@@ -6,7 +6,7 @@
  * they have ended, and its worker checks how they did (`moves/earlier-holders.ts`). No end deletes
  * the entry, because it may name a later task by then; the Beat does.
  */
-import { del, type Part, put } from "../../store/part.ts";
+import { del, lastWrites, type Part, put } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { requireReplaceable } from "../../task/enqueue/same-name.ts";
@@ -61,8 +61,7 @@ export async function replacePart(
   return {
     ...own,
     guards: [...own.guards, ...(cancel?.guards ?? [])],
-    // The last write of each key counts.
-    writes: [...new Map(writes.map((write) => [write.key, write])).values()],
+    writes: lastWrites(writes),
   };
 }
 
