@@ -46,7 +46,7 @@ export async function managedPlace(): Promise<Place> {
     title: `${await cluster.title()} with a synchronous replica and role timeouts`,
     urlFor: (actor, role) => {
       const user = bounds.size % 2 === 0 ? "patient" : "hasty";
-      bounds.set(actor, CONNECTIONS + LEASE_CONNECTIONS * leaseThreadsOf(role));
+      bounds.set(actor, CONNECTIONS + (holdsLeases(role) ? LEASE_CONNECTIONS : 0));
       return urlOf(cluster, user, { application_name: actor });
     },
     openDirect: () => openStore(direct),
@@ -89,13 +89,9 @@ async function startChecks(cluster: PostgresCluster, bounds: ReadonlyMap<string,
   };
 }
 
-/**
- * A worker's process runs a second worker, for the queue of reruns. A producer has a lease thread
- * because it also takes tasks manually.
- */
-function leaseThreadsOf({ kind }: Role): number {
-  if (kind === "worker") return 2;
-  return kind === "agent" || kind === "producer" ? 1 : 0;
+/** A producer holds a lease because it also takes tasks manually. */
+function holdsLeases({ kind }: Role): boolean {
+  return kind === "worker" || kind === "agent" || kind === "producer";
 }
 
 async function urlOf(

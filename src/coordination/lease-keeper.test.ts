@@ -1,7 +1,11 @@
-import { expect, test } from "vitest";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
 import { systemClock } from "../base/time/clock.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
+import { openStore } from "../store/open-store.ts";
 import { startLeaseKeeper } from "./lease-keeper.ts";
 
 test("a thread that cannot open its store says why, and nobody waits for its end", async () => {
@@ -15,4 +19,22 @@ test("a thread that cannot open its store says why, and nobody waits for its end
   });
   // The time that a living thread gets for its end.
   expect(systemClock.monotonic() - startedAt).toBeLessThan(5_000);
+});
+
+test("a lease that is gone ends no other lease of its thread", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "etask-leases-"));
+  onTestFinished(() => rm(folder, { recursive: true, force: true }));
+  await using store = await openStore(`embedded:${folder}/store`, { inline: true });
+  const keep = async () => {
+    const keeper = await startLeaseKeeper(store, { clock: systemClock, random: systemRandom });
+    const lease = await store.grant(120_000);
+    keeper.keep({ ...lease, ttlMs: 150 }, 0);
+    return { ...keeper, lease, [Symbol.asyncDispose]: keeper.stop };
+  };
+  await using revoked = await keep();
+  await using other = await keep();
+  await store.revoke(revoked.lease.id);
+  await revoked.gone;
+  const goneAt = systemClock.monotonic();
+  await expect.poll(other.lastAnsweredAt).toBeGreaterThan(goneAt);
 });

@@ -8,6 +8,8 @@
  * driver) exists in one thread only, so its leases are renewed there. So are leases that should end
  * when this very thread is blocked.
  *
+ * All leases of an open store share that thread; see `lease-thread-link.ts`.
+ *
  * Renewals are sent three times per TTL. During a store outage the thread keeps trying;
  * `lastAnsweredAt` then ages, and the session decides when to give up.
  *
@@ -16,61 +18,20 @@
  * time.
  */
 
-import type { Worker as Thread } from "node:worker_threads";
 import { createDeferred } from "../base/async/deferred.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { publish } from "../base/events/events.ts";
-import { startThread } from "../base/thread.ts";
-import type { Clock } from "../base/time/clock.ts";
-import { LEASE_TTL_MS_MIN } from "../store/limits.ts";
 import type { Part } from "../store/part.ts";
-import {
-  readPgDefaults,
-  type SentLocation,
-  sendLocation,
-} from "../store/postgres/thread-credentials.ts";
-import {
-  type ClientSettings,
-  POSTGRES_SCHEME,
-  type PostgresLocation,
-} from "../store/postgres/url.ts";
 import type { Lease, Store } from "../store/store.ts";
-import {
-  LeaseLostError,
-  StoreClosedError,
-  StoreRefusedError,
-  StoreUnavailableError,
-} from "../store/store-errors.ts";
-import { isStoreConfig, type StoreConfig, storeLocationOf } from "../store/store-url.ts";
+import { LeaseLostError, StoreClosedError, StoreRefusedError } from "../store/store-errors.ts";
+import { type Renewer, renewInThread } from "./lease-thread-link.ts";
 
-/** Startup timeout of the thread, on top of the store's connection timeout. */
-const READY_MS_MAX = 30_000;
-const STOP_MS_MAX = 5_000;
 /**
  * A gap between renewals counts as an outage above this fraction of the TTL. Any outage that can
  * expire another process's lease with the same TTL causes a longer gap.
  */
 const OUTAGE_GAP = 0.5;
-
-/** The start parameters of the thread. */
-export interface LeaseThreadData {
-  readonly url: string;
-  /** Connection settings, if the URL alone is not enough to open the store. */
-  readonly sent: SentLocation | undefined;
-  readonly pgDefaults: ClientSettings | undefined;
-  readonly board: SharedArrayBuffer;
-}
-
-/** Messages to the thread. */
-export type LeaseThreadMessage =
-  | { readonly keep: Lease; readonly blockedKey: string | undefined }
-  | { readonly pong: true }
-  | { readonly write: Part; readonly written: SharedArrayBuffer }
-  | { readonly stop: true };
-
-/** Messages from the thread: its store is open, the lease is gone, or it asks for a `pong`. */
-export type LeaseThreadAnswer = "ready" | "gone" | "ping";
 
 /** Renews one lease from `keep` until `stop`. */
 export interface LeaseKeeper {
@@ -84,7 +45,7 @@ export interface LeaseKeeper {
   readonly gone: Promise<void>;
   /**
    * Commits synchronously, for a process that is about to exit: returns once the write has landed,
-   * or after `ms`. Does nothing if the lease has no thread of its own.
+   * or after `ms`. Does nothing if the lease is renewed on this thread.
    */
   writeNow(part: Part, ms: number): void;
   /** Stops renewing; the lease then expires unless it is revoked. Idempotent. */
@@ -122,8 +83,8 @@ export class LeaseBoard {
 }
 
 /**
- * Prepares to keep a lease alive, on a thread of its own unless `here`. Resolves when the thread
- * has opened its store, so that a lease granted afterwards is renewed in time.
+ * Prepares to keep a lease alive, on the store's lease thread unless `here`. Resolves when that
+ * thread has opened its store, so that a lease granted afterwards is renewed in time.
  *
  * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when the thread cannot open its store in
  *   time.
@@ -136,9 +97,8 @@ export async function startLeaseKeeper(
   const shared = new SharedArrayBuffer(2 * Float64Array.BYTES_PER_ELEMENT);
   const board = new LeaseBoard(shared);
   const source = here || store.url === undefined ? undefined : (store.config ?? store.url);
-  if (source) await afterEarlierThreads(store);
   const renewer = source
-    ? await renewInThread(source, shared, runtime)
+    ? await renewInThread(store, source, shared, runtime.clock)
     : renewHere(store, board, runtime);
   let stopped: Promise<void> | undefined;
   return {
@@ -161,22 +121,6 @@ export async function startLeaseKeeper(
   };
 }
 
-const hasHadThread = new WeakSet<Store>();
-
-/**
- * While PostgreSQL waits for a lock or a replica, it keeps the connections of a thread that has
- * ended. So that they do not add up, a further thread starts only once a write has succeeded.
- */
-async function afterEarlierThreads(store: Store): Promise<void> {
-  if (!POSTGRES_SCHEME.test(store.url ?? "")) return;
-  if (hasHadThread.has(store)) await store.revoke((await store.grant(LEASE_TTL_MS_MIN)).id);
-  hasHadThread.add(store);
-}
-
-type Renewer = Pick<LeaseKeeper, "gone" | "writeNow" | "stop"> & {
-  keep(lease: Lease, blockedKey?: string): void;
-};
-
 function renewHere(store: Store, board: LeaseBoard, runtime: Runtime): Renewer {
   const ending = new AbortController();
   const gone = createDeferred<void>();
@@ -184,7 +128,7 @@ function renewHere(store: Store, board: LeaseBoard, runtime: Runtime): Renewer {
   return {
     gone: gone.promise,
     keep: (lease) => {
-      running = renewLease(store, lease, board, runtime, ending.signal, gone.resolve);
+      running = renewLease(store, lease, board, runtime, ending.signal, () => gone.resolve());
     },
     writeNow: () => {},
     stop: async () => {
@@ -192,74 +136,6 @@ function renewHere(store: Store, board: LeaseBoard, runtime: Runtime): Renewer {
       await running;
     },
   };
-}
-
-async function renewInThread(
-  store: string | StoreConfig,
-  board: SharedArrayBuffer,
-  { clock }: Runtime,
-): Promise<Renewer> {
-  const url = isStoreConfig(store) ? store.url : store;
-  const postgres = POSTGRES_SCHEME.test(url)
-    ? (storeLocationOf(store) as PostgresLocation)
-    : undefined;
-  const sent = isStoreConfig(store) ? sendLocation(store.location, clock) : undefined;
-  const data: LeaseThreadData = { url, sent, pgDefaults: postgres && readPgDefaults(), board };
-  const thread = startThread("coordination/lease-thread", data, {
-    transferList: sent ? [sent.port] : [],
-    // The application may renew PGPASSWORD.
-    sharesEnv: postgres !== undefined,
-  });
-  const ready = createDeferred<void>();
-  const gone = createDeferred<void>();
-  const ended = new Promise<void>((resolve) => thread.once("exit", () => resolve()));
-  const late = (cause?: unknown) => {
-    const message = "The lease thread could not open the store.";
-    ready.reject(new StoreUnavailableError(message, "no", cause));
-  };
-  const cancel = clock.after(READY_MS_MAX + (postgres?.connectTimeoutMs ?? 0), late);
-  thread.on("message", (answer: LeaseThreadAnswer) => {
-    if (answer === "ready") ready.resolve();
-    else if (answer === "gone") gone.resolve();
-    else if (answer === "ping") thread.postMessage({ pong: true } satisfies LeaseThreadMessage);
-  });
-  // If the thread fails after startup, the session notices the missing renewals.
-  thread.on("error", late);
-  void ended.then(() => late());
-  try {
-    await ready.promise;
-  } catch (error) {
-    await stopThread(thread, ended, clock);
-    throw error;
-  } finally {
-    cancel();
-  }
-  thread.unref();
-  return {
-    gone: gone.promise,
-    keep: (lease, blockedKey) =>
-      thread.postMessage({ keep: lease, blockedKey } satisfies LeaseThreadMessage),
-    writeNow: (part, ms) => {
-      const written = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT);
-      thread.postMessage({ write: part, written } satisfies LeaseThreadMessage);
-      Atomics.wait(new Int32Array(written), 0, 0, ms);
-    },
-    stop: () => stopThread(thread, ended, clock),
-  };
-}
-
-/**
- * Asks the thread to end and waits for it. It is never terminated from outside: a thread stopped in
- * the middle of an embedded transaction would keep the write lock of all processes.
- */
-async function stopThread(thread: Thread, ended: Promise<void>, clock: Clock): Promise<void> {
-  thread.postMessage({ stop: true } satisfies LeaseThreadMessage);
-  const late = createDeferred<void>();
-  const cancel = clock.after(STOP_MS_MAX, late.resolve);
-  thread.ref();
-  await Promise.race([ended, late.promise]);
-  thread.unref();
-  cancel();
 }
 
 /**
@@ -273,7 +149,7 @@ export async function renewLease(
   board: LeaseBoard,
   runtime: Runtime,
   signal: AbortSignal,
-  onGone: () => void,
+  onGone: (isStoreUnusable: boolean) => void,
 ): Promise<void> {
   while (!signal.aborted) {
     const sentAt = runtime.clock.monotonic();
@@ -287,7 +163,7 @@ export async function renewLease(
       // A store that refuses us or is closed will not renew the lease either.
       const isUnusable = error instanceof StoreRefusedError || error instanceof StoreClosedError;
       if (error instanceof LeaseLostError || isUnusable) {
-        onGone();
+        onGone(isUnusable);
         return;
       }
       pauseMs = lease.ttlMs / 20;

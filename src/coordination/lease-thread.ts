@@ -1,6 +1,6 @@
 /**
- * The thread that `lease-keeper.ts` starts: it opens the store again, reports that it is ready,
- * renews the given lease, and ends when told to.
+ * The thread that `lease-thread-link.ts` starts: it opens the store again, reports that it is
+ * ready, renews a lease for each channel that it is given, and ends when told to.
  */
 
 import { parentPort, workerData } from "node:worker_threads";
@@ -12,29 +12,62 @@ import type { Part } from "../store/part.ts";
 import { receiveLocation, setPgDefaults } from "../store/postgres/thread-credentials.ts";
 import type { Lease } from "../store/store.ts";
 import { reportBlockedLoop } from "./blocked-loop.ts";
-import {
-  LeaseBoard,
-  type LeaseThreadAnswer,
-  type LeaseThreadData,
-  type LeaseThreadMessage,
-  renewLease,
-} from "./lease-keeper.ts";
+import { LeaseBoard, renewLease } from "./lease-keeper.ts";
+import type {
+  LeaseAnswer,
+  LeaseChannel,
+  LeaseMessage,
+  LeaseThreadAnswer,
+  LeaseThreadData,
+  LeaseThreadMessage,
+} from "./lease-thread-link.ts";
 
-const port = parentPort;
-if (!port) throw new Error("lease-thread.ts must be run as a worker thread.");
-const { url, sent, pgDefaults, board } = workerData as LeaseThreadData;
-const ending = new AbortController();
-const given = createDeferred<{ keep: Lease; blockedKey: string | undefined } | undefined>();
-let pong = createDeferred<void>();
-port.on("message", (message: LeaseThreadMessage) => {
-  if ("keep" in message) given.resolve(message);
-  else if ("pong" in message) pong.resolve();
-  else if ("write" in message) void write(message.write, new Int32Array(message.written));
-  else {
-    ending.abort();
-    given.resolve(undefined);
-  }
+const parent = parentPort;
+if (!parent) throw new Error("lease-thread.ts must be run as a worker thread.");
+const { url, sent, pgDefaults } = workerData as LeaseThreadData;
+const runtime = { clock: systemClock, random: systemRandom };
+const report = (answer: LeaseThreadAnswer) => parent.postMessage(answer);
+const stopped = createDeferred<void>();
+parent.on("message", (message: LeaseThreadMessage) => {
+  if (message === "stop") stopped.resolve();
+  else void serve(message);
 });
+
+/** Renews the lease of one channel until it is stopped or gone, and then closes the channel. */
+async function serve({ port, board, pgDefaults }: LeaseChannel): Promise<void> {
+  if (pgDefaults) setPgDefaults(pgDefaults);
+  const send = (answer: LeaseAnswer) => port.postMessage(answer);
+  const ending = new AbortController();
+  const given = createDeferred<{ keep: Lease; blockedKey: string | undefined } | undefined>();
+  let pong = createDeferred<void>();
+  port.on("message", (message: LeaseMessage) => {
+    if ("keep" in message) given.resolve(message);
+    else if ("pong" in message) pong.resolve();
+    else if ("write" in message) void write(message.write, new Int32Array(message.written));
+    else {
+      ending.abort();
+      given.resolve(undefined);
+    }
+  });
+  const ping = () => {
+    pong = createDeferred();
+    send("ping");
+    return pong.promise;
+  };
+  const gone = (isStoreUnusable: boolean) => {
+    if (isStoreUnusable) report("unusable");
+    send("gone");
+  };
+  const { keep: lease, blockedKey: key } = (await given.promise) ?? {};
+  if (lease) {
+    const { signal } = ending;
+    const reporting = key && reportBlockedLoop({ store, lease, ...runtime }, key, ping, signal);
+    await renewLease(store, lease, new LeaseBoard(board), runtime, signal, gone);
+    ending.abort();
+    await reporting;
+  }
+  port.close();
+}
 
 /** The caller is blocked until the write has landed or failed. */
 async function write(part: Part, written: Int32Array): Promise<void> {
@@ -43,27 +76,11 @@ async function write(part: Part, written: Int32Array): Promise<void> {
   Atomics.notify(written, 0);
 }
 
-function ping(): Promise<void> {
-  pong = createDeferred();
-  send("ping");
-  return pong.promise;
-}
-
-const send = (answer: LeaseThreadAnswer) => port.postMessage(answer);
 if (pgDefaults) setPgDefaults(pgDefaults);
 const config = sent && { url, location: receiveLocation(sent, systemClock) };
 // The main thread has the store open as well, and maintains it.
 const store = await openStore(config ?? url, { inline: true, tend: false });
-send("ready");
-const { keep: lease, blockedKey } = (await given.promise) ?? {};
-const runtime = { clock: systemClock, random: systemRandom };
-if (lease) {
-  const gone = () => send("gone");
-  const reporting =
-    blockedKey && reportBlockedLoop({ store, lease, ...runtime }, blockedKey, ping, ending.signal);
-  await renewLease(store, lease, new LeaseBoard(board), runtime, ending.signal, gone);
-  ending.abort();
-  await reporting;
-}
+report("ready");
+await stopped.promise;
 await store.close();
-port.close();
+parent.close();

@@ -26,7 +26,7 @@ export class PassingStore implements Store {
 
   /** The undecorated store at the bottom: knowledge about its keys holds for every layer. */
   get origin(): Store {
-    return this.below instanceof PassingStore ? this.below.origin : this.below;
+    return originOf(this.below);
   }
 
   get url(): string | undefined {
@@ -84,4 +84,9 @@ export class PassingStore implements Store {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** `store` without its decorators. */
+export function originOf(store: Store): Store {
+  return store instanceof PassingStore ? store.origin : store;
 }

@@ -84,6 +84,8 @@ async function holdClaim(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
         await pause(runtime, ttlMs / 5, ends);
       }
     });
+    // A renewal would wait for the revocation, and hold up those of other leases.
+    await keeper.stop();
     await store.revoke(lease.id).catch(() => {});
   } finally {
     await keeper.stop();

@@ -55,6 +55,28 @@ describe.concurrent.each(SETUPS)("$name", (setup) => {
     expect(await third.put(new Uint8Array())).toBe(true);
   });
 
+  test("all workers of a store add two connections, also during an outage", async ({ expect }) => {
+    await using db = await setup.start({}, ROOMY);
+    await using proxy = await proxyFor(db.url);
+    await using store = await openStore(`${proxy.url}?connections=${BOUND}`);
+    const job = defineTask({ name: `job.${proxy.endpoint.port}`, run: () => {} });
+    await using app = await createApp({ store, tasks: [job], logger: false });
+    await using other = await createApp({ store, tasks: [job], logger: false });
+    await Promise.all(KEYS.map((_, n) => (n % 2 ? app : other).createWorker().start()));
+    expect(proxy.openCount).toBeLessThanOrEqual(BOUND + 2);
+    const runtime = { clock: systemClock, random: systemRandom };
+    const open = (key: string) =>
+      openSession(store, runtime, { key, value: new Uint8Array(), ttlMs: 2_000 });
+    await using first = await open("first");
+    await loseReplica(db.server);
+    await aborted(first.lost);
+    const opening = Promise.allSettled(KEYS.map(open));
+    await first.close();
+    expect(proxy.openCount).toBeLessThanOrEqual(BOUND + 2);
+    await requireReplica(db.server, "");
+    for (const each of await opening) if (each.status === "fulfilled") await each.value.close();
+  });
+
   test("a locked table fills neither the server nor the room for leases", async ({ expect }) => {
     await using db = await setup.start({}, ROOMY);
     await using store = await openDriverAt(`${db.url}?connections=${BOUND}`);

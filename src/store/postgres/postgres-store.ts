@@ -50,7 +50,7 @@ export interface PostgresStoreOptions extends Partial<Runtime> {
   readonly url?: string;
   /** Whether to end expired leases and take in deposits. Default true. */
   readonly tend?: boolean;
-  /** It only keeps a lease alive, and needs fewer connections. Default false. */
+  /** It only keeps leases alive, and needs fewer connections. Default false. */
   readonly isLeaseThread?: boolean;
 }
 

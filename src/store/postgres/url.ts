@@ -15,7 +15,7 @@ export interface PostgresLocation {
   readonly schema: string;
   /** Host, port and database, for messages. */
   readonly address: string;
-  /** The most connections that the store holds. Each lease thread holds up to two more. */
+  /** The most connections that the store holds. Its lease thread holds up to two more. */
   readonly connectionsMax: number;
   /** The longest wait for a new connection. */
   readonly connectTimeoutMs: number;

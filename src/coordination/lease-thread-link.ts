@@ -1,0 +1,226 @@
+/**
+ * The main thread's side of `lease-thread.ts`.
+ *
+ * An open store has one lease thread for all its leases, so its connections do not grow with the
+ * number of workers. Each lease has a channel of its own, which the thread closes once it has no
+ * call in flight for that lease. The thread ends with its last channel.
+ */
+
+import { MessageChannel, type MessagePort, type Worker as Thread } from "node:worker_threads";
+import { createDeferred } from "../base/async/deferred.ts";
+import { within } from "../base/async/within.ts";
+import { startThread } from "../base/thread.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { LEASE_TTL_MS_MIN } from "../store/limits.ts";
+import type { Part } from "../store/part.ts";
+import { originOf } from "../store/passing-store.ts";
+import {
+  readPgDefaults,
+  type SentLocation,
+  sendLocation,
+} from "../store/postgres/thread-credentials.ts";
+import {
+  type ClientSettings,
+  POSTGRES_SCHEME,
+  type PostgresLocation,
+} from "../store/postgres/url.ts";
+import type { Lease, Store } from "../store/store.ts";
+import { StoreUnavailableError } from "../store/store-errors.ts";
+import { isStoreConfig, type StoreConfig, storeLocationOf } from "../store/store-url.ts";
+
+/** Startup timeout of the thread, on top of the store's connection timeout. */
+const READY_MS_MAX = 30_000;
+const STOP_MS_MAX = 5_000;
+
+/** The start parameters of the thread. */
+export interface LeaseThreadData {
+  readonly url: string;
+  /** Connection settings, if the URL alone is not enough to open the store. */
+  readonly sent: SentLocation | undefined;
+  readonly pgDefaults: ClientSettings | undefined;
+}
+
+/** Gives the thread the channel of one lease. */
+export interface LeaseChannel {
+  readonly port: MessagePort;
+  readonly board: SharedArrayBuffer;
+  /** Sent again, because the application may have changed them since the thread started. */
+  readonly pgDefaults: ClientSettings | undefined;
+}
+
+/** Messages to the thread. */
+export type LeaseThreadMessage = LeaseChannel | "stop";
+
+/** Messages from the thread: its store is open, or refuses it for good. */
+export type LeaseThreadAnswer = "ready" | "unusable";
+
+/** Messages to the thread on the channel of a lease. */
+export type LeaseMessage =
+  | { readonly keep: Lease; readonly blockedKey: string | undefined }
+  | { readonly pong: true }
+  | { readonly write: Part; readonly written: SharedArrayBuffer }
+  | { readonly stop: true };
+
+/** Messages from the thread on that channel: the lease is gone, or it asks for a `pong`. */
+export type LeaseAnswer = "gone" | "ping";
+
+/** Renews one lease; see `LeaseKeeper` for the members. */
+export interface Renewer {
+  readonly gone: Promise<void>;
+  keep(lease: Lease, blockedKey?: string): void;
+  writeNow(part: Part, ms: number): void;
+  stop(): Promise<void>;
+}
+
+/** The latest thread of each undecorated store. */
+const threads = new WeakMap<Store, LeaseThread>();
+
+/**
+ * Joins the lease thread of `store`, or starts one from `source`. Resolves when it is ready.
+ *
+ * @throws StoreError when the thread cannot be started or cannot open its store in time.
+ */
+export function renewInThread(
+  store: Store,
+  source: string | StoreConfig,
+  board: SharedArrayBuffer,
+  clock: Clock,
+): Promise<Renewer> {
+  const origin = originOf(store);
+  const latest = threads.get(origin);
+  const thread = latest?.isJoinable ? latest : new LeaseThread(origin, source, clock, latest);
+  threads.set(origin, thread);
+  return thread.join(board);
+}
+
+/**
+ * One thread and the count of its users. It is never terminated from outside: a thread stopped in
+ * the middle of an embedded transaction would keep the write lock of all processes.
+ */
+class LeaseThread {
+  /** False once the thread is ending, has died, could not start, or is refused by its store. */
+  isJoinable = true;
+  readonly #clock: Clock;
+  readonly #postgres: PostgresLocation | undefined;
+  readonly #ready: Promise<Thread>;
+  /** Resolves when neither this thread nor, on PostgreSQL, an earlier one runs. */
+  #ended: Promise<void>;
+  #users = 0;
+  #waiters = 0;
+
+  constructor(store: Store, source: string | StoreConfig, clock: Clock, earlier?: LeaseThread) {
+    const isPostgres = POSTGRES_SCHEME.test(isStoreConfig(source) ? source.url : source);
+    this.#clock = clock;
+    this.#postgres = isPostgres ? (storeLocationOf(source) as PostgresLocation) : undefined;
+    this.#ended = earlier ? earlier.#ended : Promise.resolve();
+    const turn = isPostgres && earlier ? this.#afterEarlierThread(store) : Promise.resolve();
+    this.#ready = turn.then(() => this.#start(source));
+    this.#ready.catch(() => this.#retire());
+  }
+
+  async join(board: SharedArrayBuffer): Promise<Renewer> {
+    this.#users += 1;
+    const thread = await this.#ready;
+    const { port1: own, port2: port } = new MessageChannel();
+    const send = (message: LeaseMessage) => own.postMessage(message);
+    const gone = createDeferred<void>();
+    own.on("message", (answer: LeaseAnswer) => {
+      if (answer === "gone") gone.resolve();
+      else send({ pong: true });
+    });
+    const closed = new Promise((resolve) => own.once("close", resolve));
+    const left = closed.then(() => this.#leave(thread));
+    own.unref();
+    const pgDefaults = this.#postgres && readPgDefaults();
+    thread.postMessage({ port, board, pgDefaults } satisfies LeaseThreadMessage, [port]);
+    return {
+      gone: gone.promise,
+      keep: (lease, blockedKey) => send({ keep: lease, blockedKey }),
+      writeNow: (part, ms) => {
+        const written = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT);
+        send({ write: part, written });
+        Atomics.wait(new Int32Array(written), 0, 0, ms);
+      },
+      stop: () => {
+        send({ stop: true });
+        return this.#waitFor(thread, left);
+      },
+    };
+  }
+
+  /**
+   * While PostgreSQL waits for a lock or a replica, it keeps the connections of a thread that has
+   * ended. So that they do not add up, a further thread starts only once a write has succeeded.
+   */
+  async #afterEarlierThread(store: Store): Promise<void> {
+    const bounds = { ms: READY_MS_MAX, clock: this.#clock };
+    const hasEnded = this.#ended.then(() => true);
+    if (!(await within(hasEnded, bounds))) {
+      throw new StoreUnavailableError("The previous lease thread has not ended yet.", "no");
+    }
+    await store.revoke((await store.grant(LEASE_TTL_MS_MIN)).id);
+  }
+
+  async #start(source: string | StoreConfig): Promise<Thread> {
+    const postgres = this.#postgres;
+    const url = isStoreConfig(source) ? source.url : source;
+    const sent = isStoreConfig(source) ? sendLocation(source.location, this.#clock) : undefined;
+    const data: LeaseThreadData = { url, sent, pgDefaults: postgres && readPgDefaults() };
+    const thread = startThread("coordination/lease-thread", data, {
+      transferList: sent ? [sent.port] : [],
+      // The application may renew PGPASSWORD.
+      sharesEnv: postgres !== undefined,
+    });
+    this.#ended = new Promise((resolve) => thread.once("exit", () => resolve()));
+    const ready = createDeferred<void>();
+    const fail = (cause?: unknown) => {
+      this.#retire();
+      const message = "The lease thread could not open the store.";
+      ready.reject(new StoreUnavailableError(message, "no", cause));
+    };
+    const cancel = this.#clock.after(READY_MS_MAX + (postgres?.connectTimeoutMs ?? 0), fail);
+    thread.on("message", (answer: LeaseThreadAnswer) => {
+      if (answer === "ready") ready.resolve();
+      else this.#retire();
+    });
+    // If the thread fails after startup, the sessions notice the missing renewals.
+    thread.on("error", fail).once("exit", () => fail());
+    try {
+      await ready.promise;
+    } catch (error) {
+      await this.#waitFor(thread, this.#end(thread));
+      throw error;
+    } finally {
+      cancel();
+    }
+    thread.unref();
+    return thread;
+  }
+
+  async #leave(thread: Thread): Promise<void> {
+    this.#users -= 1;
+    if (this.#users === 0) await this.#end(thread);
+  }
+
+  #end(thread: Thread): Promise<void> {
+    this.#retire();
+    thread.postMessage("stop" satisfies LeaseThreadMessage);
+    return this.#ended;
+  }
+
+  #retire(): void {
+    this.isJoinable = false;
+  }
+
+  /** Waits for `event`, but not for long, and keeps the process alive meanwhile. */
+  async #waitFor(thread: Thread, event: Promise<void>): Promise<void> {
+    const late = createDeferred<void>();
+    const cancel = this.#clock.after(STOP_MS_MAX, late.resolve);
+    this.#waiters += 1;
+    thread.ref();
+    await Promise.race([event, late.promise]);
+    this.#waiters -= 1;
+    if (this.#waiters === 0) thread.unref();
+    cancel();
+  }
+}
