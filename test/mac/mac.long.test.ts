@@ -15,11 +15,11 @@ const FILES = [
   "src/host/meter/own-cpu.test.ts",
   "test/app/first-use.test.ts",
   "test/cli/store.long.test.ts",
-  "test/embedded/store.test.ts",
-  "test/isolation/orphans.test.ts",
+  "test/embedded/store.long.test.ts",
+  "test/isolation/orphans.long.test.ts",
   "test/scenario/stop-signals.test.ts",
   "test/tasks/command.test.ts",
-  "test/tasks/command-stop.test.ts",
+  "test/tasks/command-stop.long.test.ts",
 ];
 /** All but one: on Linux, what a program opens as `/dev/stdin` is in `/proc`. */
 const NAMES = "^(?!.*can open its input and output by their names)";
