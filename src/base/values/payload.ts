@@ -30,6 +30,12 @@ export function allowedBytes(max: BytesMax): number {
   return typeof max === "number" ? max : max.bytes;
 }
 
+/** The bound of a step with `largeResult`: 1 MiB if the store has room for that, or more. */
+export function enlarged(max: BytesMax): BytesMax {
+  if (typeof max === "number") return Math.max(max, MESSAGE_PAYLOAD_BYTES_MAX);
+  return { ...max, bytes: Math.max(max.bytes, Math.min(max.ceiling, MESSAGE_PAYLOAD_BYTES_MAX)) };
+}
+
 function ceilingOf(max: BytesMax): number {
   return typeof max === "number" ? max : max.ceiling;
 }

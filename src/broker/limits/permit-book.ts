@@ -237,6 +237,11 @@ export class PermitBook {
     return limits.map((limit) => this.inForce(limit)).filter(isBudget);
   }
 
+  /** Whether a limit is paused for its key. */
+  isPaused({ name, key }: LimitRecord, now: number): boolean {
+    return pauseOf(this.#settings.of(name).record, key, now) !== undefined;
+  }
+
   /** Whether a task costs more than the whole of this budget. */
   isOverBudget(given: LimitRecord): boolean {
     const limit = this.inForce(given);

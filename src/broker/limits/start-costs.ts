@@ -29,6 +29,8 @@ interface Account {
   /** What `cost` is to become. */
   wanted: number;
   shares: readonly CostShare[];
+  /** The handler has set the cost. */
+  real?: 1 | undefined;
   writing?: Promise<void> | undefined;
 }
 
@@ -36,6 +38,9 @@ interface Account {
 export class StartCosts implements AttemptCosts {
   /** The handler must begin by this time, or its cost does not count long enough. */
   startBy: number | undefined;
+  /** The pools that had no room for the charge. */
+  readonly lacking: string[] = [];
+  readonly #awaited = new Set<string>();
   readonly #writer: BudgetWriter;
   readonly #accounts: readonly Account[];
   readonly #hadSteps: boolean;
@@ -43,15 +48,20 @@ export class StartCosts implements AttemptCosts {
   #hasBegun = false;
 
   /** `charges` are reserved in the writer's book. */
-  constructor(writer: BudgetWriter, task: ReadyRecord, charges: readonly BudgetLimit[]) {
+  constructor(
+    writer: BudgetWriter,
+    task: Pick<ReadyRecord, "steps" | "limits" | "paid">,
+    charges: readonly BudgetLimit[],
+  ) {
     this.#writer = writer;
     this.#hadSteps = task.steps === 1;
     this.#reserved = charges;
     this.#accounts = (task.limits ?? []).flatMap((own): Account[] => {
       const limit = charges.find(({ name }) => name === own.name);
       if (limit) return [{ limit, isNew: true, cost: 0, wanted: limit.cost, shares: [] }];
-      const { cost, shares = [] } = task.paid?.[poolOf(own)] ?? {};
-      return cost === undefined ? [] : [{ limit: own, isNew: false, cost, wanted: cost, shares }];
+      const { cost, shares = [], real } = task.paid?.[poolOf(own)] ?? {};
+      if (cost === undefined) return [];
+      return [{ limit: own, isNew: false, cost, wanted: cost, shares, real }];
     });
   }
 
@@ -71,19 +81,23 @@ export class StartCosts implements AttemptCosts {
 
   /**
    * Charges the reserved costs, dated at least `leadMs` ahead. Returns whether all of them fit. If
-   * not, or if the store throws, call {@link close}.
+   * not, or if the store throws, call {@link close}. Without a `waiter`, they fit into any budget
+   * that is not overdrawn.
    */
-  async charge(waiter: Waiter, leadMs: number): Promise<boolean> {
+  async charge(waiter: Waiter | undefined, leadMs: number): Promise<boolean> {
     const charges = this.#accounts.map(async (account) => {
       const { limit, isNew, wanted } = account;
       if (!isNew) return true;
       const share = await this.#writer.change(limit, (budget) => {
-        if (budget.fitsAt(wanted, waiter) > budget.now) return undefined;
+        if (budget.fitsAt(waiter ? wanted : 0, waiter) > budget.now) return undefined;
         const leastMs = Math.min(LEAD_MS, budget.rate.perMs * LEAD_SHARE);
-        budget.forget(waiter.id);
+        if (waiter) budget.forget(waiter.id);
         return budget.spend(wanted, Math.ceil(budget.now + Math.max(leadMs, leastMs)));
       });
-      if (!share) return false;
+      if (!share) {
+        this.lacking.push(poolOf(limit));
+        return false;
+      }
       Object.assign(account, { cost: wanted, shares: [share] });
       this.startBy = Math.min(this.startBy ?? share[1], share[1]);
       return true;
@@ -99,18 +113,33 @@ export class StartCosts implements AttemptCosts {
 
   set(cost: number, name: string | undefined): boolean {
     const named = this.#accounts.filter(({ limit }) => name === undefined || limit.name === name);
-    for (const account of named) this.#want(account, cost);
+    for (const account of named) {
+      account.real = 1;
+      this.#want(account, cost);
+    }
     return named.length > 0;
   }
 
-  async close(isUnbegun = false): Promise<Paid> {
+  refundEstimate(): void {
+    for (const account of this.#accounts) if (!account.real) this.#want(account, 0);
+  }
+
+  waitFor(pools: readonly string[]): void {
+    for (const pool of pools) this.#awaited.add(pool);
+  }
+
+  async close(isUnbegun = false, isReleased = false): Promise<Paid> {
     this.#unreserve();
     const stays = ({ isNew }: Account) => !isNew || (this.#hasBegun && !isUnbegun);
     for (const account of this.#accounts) if (!stays(account)) this.#want(account, 0);
     await Promise.all(this.#accounts.map(({ writing }) => writing));
-    const paid = this.#accounts.filter(stays);
+    const paysAgain = ({ limit }: Account) => isReleased && this.#awaited.has(poolOf(limit));
+    const paid = this.#accounts.filter((account) => stays(account) && !paysAgain(account));
     return Object.fromEntries(
-      paid.map(({ limit, cost, shares }) => [poolOf(limit), { cost, shares }]),
+      paid.map(({ limit, cost, shares, real }) => [
+        poolOf(limit),
+        { cost, shares, ...(real && { real }) },
+      ]),
     );
   }
 

@@ -46,11 +46,15 @@ export interface AttemptCosts {
   begin(): void;
   /** Sets the real cost for one budget, or for all. Returns whether the task has such a budget. */
   set(cost: number, limit: string | undefined): boolean;
+  /** Refunds the start, because the steps pay for themselves, unless its real cost was set. */
+  refundEstimate(): void;
+  /** Notes the pools of the budgets that keep a step from starting. */
+  waitFor(pools: readonly string[]): void;
   /**
    * Refunds the start if the handler has not begun, or if `isUnbegun`. Returns the payments once
-   * they are stored. Never rejects.
+   * they are stored; if `isReleased`, without those that a step waits for. Never rejects.
    */
-  close(isUnbegun?: boolean): Promise<Paid>;
+  close(isUnbegun?: boolean, isReleased?: boolean): Promise<Paid>;
 }
 
 /** A permit that a worker keeps and lends to one task after the other. */

@@ -162,7 +162,7 @@ export function hasBudget(limits: LimitsOption | undefined): boolean {
 }
 
 /** A cost, rounded up. @throws InvalidOptionsError (`INVALID_OPTIONS`) naming `option`. */
-function requireCost(option: string, cost: unknown): number {
+export function requireCost(option: string, cost: unknown): number {
   if (typeof cost === "number" && cost >= 0 && cost <= COST_MAX) return Math.ceil(cost) || 0;
   throw new InvalidOptionsError(
     `${option} must be a number from 0 to ${COST_MAX}, such as a count of tokens; got ` +

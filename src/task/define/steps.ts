@@ -48,6 +48,13 @@ export interface StepOptions<Out = unknown> extends UndoOptions<Out> {
   readonly retry?: StoredRetryOptions;
   /** The time limits of each try. Replaces the task's own `timeout`. */
   readonly timeout?: Duration | TimeoutOptions;
+  /**
+   * The estimated cost of each try, which is charged to the task's budgets. No try starts while one
+   * of them is overdrawn or paused. Does nothing without a budget.
+   */
+  readonly cost?: number;
+  /** Allows a result of 1 MiB, even if the app's `payloadBytesMax` is less. */
+  readonly largeResult?: boolean;
 }
 
 /** What the function of a step gets. */
@@ -58,6 +65,13 @@ export interface StepContext {
   readonly attempt: number;
   /** Aborts when this try must stop: its time is up, its race is lost, or the task must stop. */
   readonly signal: AbortSignal;
+  /**
+   * Replaces the estimated `cost` of this try, whether it then fails or not, for all budgets of the
+   * task or for the one named `limit`. Does nothing without a budget.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `cost` is a number from 0.
+   */
+  setCost(cost: number, options?: { readonly limit?: string }): void;
 }
 
 /** The winner of a race of named branches, as a union that `name` discriminates. */
@@ -128,7 +142,7 @@ export interface TaskSteps {
   step<Out>(
     name: string,
     work: (step: StepContext) => Out | Directive | Promise<Out | Directive>,
-    options: Pick<StepOptions, "retry" | "timeout"> & UndoIfUnsureOptions<NoInfer<Arrived<Out>>>,
+    options: Omit<StepOptions, keyof UndoOptions> & UndoIfUnsureOptions<NoInfer<Arrived<Out>>>,
   ): Promise<Arrived<Out>>;
   /**
    * Runs a function as a step. Its result is stored, and returned at once when the handler is
@@ -153,7 +167,7 @@ export interface TaskSteps {
     name: string,
     db: TransactionSource<Tx>,
     work: (tx: Tx, step: StepContext) => Out | Directive | PromiseLike<Out | Directive>,
-    options?: Omit<StepOptions<NoInfer<Arrived<Out>>>, "undoIfUnsure">,
+    options?: Omit<StepOptions<NoInfer<Arrived<Out>>>, "undoIfUnsure" | "cost" | "largeResult">,
   ): Promise<Arrived<Out>>;
   /**
    * Waits for several steps, in a list or by name. With many steps, the task wakes far less often

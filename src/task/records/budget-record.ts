@@ -21,6 +21,8 @@ export type CostShare = readonly [slice: number, at: number, cost: number];
 export interface Payment {
   readonly cost: number;
   readonly shares?: readonly CostShare[];
+  /** The handler has set `cost`, so it is no estimate. */
+  readonly real?: 1;
 }
 
 /** The payments of a task, by pool. */

@@ -123,7 +123,8 @@ export class OutcomeRecorder {
     if (run.marked) await run.marked;
     if (stays) return this.#handOver(run, writes, []);
     const { costs } = run.attempt;
-    const paid = costs && (await costs.close(decided.kind === "snoozed" && !!decided.unbegun));
+    const isUnbegun = decided.kind === "snoozed" && !!decided.unbegun;
+    const paid = costs && (await costs.close(isUnbegun, decided.kind === "released"));
     const ending = run.ending();
     let facts = this.#facts(run, writes);
     const state = paid && { ...ending.state, paid: paysAgain(run, decided) ? {} : paid };

@@ -5,6 +5,7 @@ import type { BytesMax } from "../../base/values/payload.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
+import { limitKey } from "../../task/keys/limit-keys.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { AttemptPolicy } from "./attempt-policy.ts";
 import { AttemptSlot } from "./attempt-slot.ts";
@@ -84,6 +85,29 @@ export class AttemptSteps implements StepsHost {
 
   get streams(): StepsHost["streams"] {
     return this.run.streams;
+  }
+
+  get budgets(): StepsHost["budgets"] {
+    const { permits, store, leaseLost } = this.#deps;
+    const budgets = permits.budgetsOf(this.attempt);
+    if (budgets.length === 0) return undefined;
+    // The worker's view may lack a pause or a lower number that was confirmed a moment ago.
+    const refresh = async ({ name }: { readonly name: string }) => {
+      const entry = await this.journal.patiently(() => store.get(limitKey(name)));
+      if (entry) permits.note(new Map([[entry.key, entry]]), entry.modRevision);
+    };
+    return {
+      uncharged: () => permits.unchargedTry(this.attempt),
+      charge: async (cost) => {
+        try {
+          await Promise.all(budgets.map(refresh));
+          return this.isClosed ? undefined : await permits.chargeTry(this.attempt, cost);
+        } catch (error) {
+          if (leaseLost.aborted || this.giveUp.aborted) return undefined;
+          throw error;
+        }
+      },
+    };
   }
 
   get calledAt(): number {

@@ -11,6 +11,7 @@ import type {
   SpecRecord,
   TimeoutRecord,
 } from "../../task/records/records.ts";
+import type { PermitView } from "../take/limits/permit-view.ts";
 import type { NextTaker } from "../take/next-taker.ts";
 import type { QueueSettings } from "../take/queue-settings.ts";
 import type { SlotHandle } from "../take/slot-handle.ts";
@@ -55,6 +56,7 @@ export interface StepsWorker extends Omit<StepsDeps, "store"> {
   readonly awake: AwakeHandlers;
   readonly news: StepNews;
   readonly settings: Pick<QueueSettings, "of">;
+  readonly permits: Pick<PermitView, "budgetsOf" | "chargeTry" | "unchargedTry" | "note">;
   readonly rehearsal: Rehearsal | undefined;
   /** Whether a worker older than 0.5.0 may be live. */
   hasOlderPeers(): boolean;

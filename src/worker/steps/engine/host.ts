@@ -4,6 +4,7 @@ import type { Runtime } from "../../../base/async/loop.ts";
 import type { Wakeup } from "../../../base/async/wakeup.ts";
 import type { IdSource } from "../../../base/time/ids.ts";
 import type { BytesMax } from "../../../base/values/payload.ts";
+import type { TryCosts } from "../../../broker/limits/try-costs.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { Part } from "../../../store/part.ts";
@@ -98,6 +99,14 @@ export interface HostPolicy {
   runs(ownCode: boolean): void;
 }
 
+/** The budgets of a task, as the tries of its steps pay them. */
+export interface HostBudgets {
+  /** Charges a try. Resolves to `undefined` if only another attempt can start it. */
+  charge(cost: number): Promise<TryCosts | undefined>;
+  /** The costs of a try that has begun without an estimate. */
+  uncharged(): TryCosts;
+}
+
 /**
  * How a call of the handler has ended. `stopped`: by a cancel or the total timeout. `retried`: it
  * has failed, and is called again. `paused`: it is called again without having failed.
@@ -131,6 +140,8 @@ export interface StepsHost extends StepsDeps {
   readonly encodedStore?: EncodedStore;
   /** Aborts when the worker has lost its lease. */
   readonly leaseLost?: AbortSignal;
+  /** Set if the task has a budget. */
+  readonly budgets?: HostBudgets | undefined;
   /** Set once the task uses streams. */
   readonly streams?: HostStreams | undefined;
   /** Why the attempt was told to stop. */

@@ -46,6 +46,7 @@ import type { Workflow } from "./workflow.ts";
 
 const RUN_OPTIONS = ["as", ...optionsFor("step")];
 const UNDO_OPTIONS = ["undo", "undoRetry", "undoIfUnsure"];
+const STEP_OPTIONS = ["retry", "timeout", "cost", "largeResult", ...UNDO_OPTIONS];
 const MAP_OPTIONS = [...RUN_OPTIONS, "chunk", "open", "failures"];
 
 /** The options of a step, before they are checked. */
@@ -121,7 +122,10 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
         throw misused('ctx.step takes a name first, as in ctx.step("charge", () => …)', name);
       }
       if (typeof work !== "function") throw misused(`Step ${name}: fn must be a function`, work);
-      requireKnownKeys("ctx.step", options, ["retry", "timeout", ...UNDO_OPTIONS]);
+      requireKnownKeys("ctx.step", options, STEP_OPTIONS);
+      if (typeof (options.largeResult ?? false) !== "boolean") {
+        throw misused(`Step ${name}: largeResult must be true or false`, options.largeResult);
+      }
       const create = (step: Step) => new FunctionWork(step, work, options);
       return steps.request(name, { kind: "function" }, create, { undo: undoIn(name, options) });
     },

@@ -2,9 +2,13 @@
 import { AsyncResource } from "node:async_hooks";
 import { within } from "../../../base/async/within.ts";
 import { InvalidOptionsError } from "../../../base/errors.ts";
+import { publish } from "../../../base/events/events.ts";
+import { enlarged } from "../../../base/values/payload.ts";
+import type { TryCosts } from "../../../broker/limits/try-costs.ts";
+import { realCostOf, requireCost } from "../../../task/define/limit-options.ts";
 import { isAgain, isRetryAt, isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
 import { resolveStoredRetry } from "../../../task/define/retry-policy.ts";
-import type { StepContext, StepOptions } from "../../../task/define/steps.ts";
+import type { StepContext, StepOptions, UndoOptions } from "../../../task/define/steps.ts";
 import { resolveTimeout } from "../../../task/define/timeout.ts";
 import { type AbortReason, briefFailure, type TaskFailure } from "../../../task/failure.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
@@ -71,6 +75,12 @@ export class FunctionWork implements StepWork {
   #unsettled: TaskFailure | undefined;
   /** The lasting refusal of its database that this run has met. */
   #blocked: FailingStep | undefined;
+  /** What its current try has been charged. */
+  #costs: TryCosts | undefined;
+  /** It was told to stop, maybe before its try had begun. */
+  #isCalledOff = false;
+  readonly #cost: number | undefined;
+  readonly #isLarge: boolean;
   readonly #work: Work;
   readonly #tries: Tries;
   /** The async context in which the handler requested it, so that traces work. */
@@ -79,7 +89,7 @@ export class FunctionWork implements StepWork {
   constructor(
     step: Step,
     work: Work,
-    { retry, timeout }: Pick<StepOptions, "retry" | "timeout">,
+    { retry, timeout, cost, largeResult = false }: Omit<StepOptions, keyof UndoOptions>,
     effect?: AtomicEffect,
   ) {
     this.effect = effect;
@@ -87,6 +97,7 @@ export class FunctionWork implements StepWork {
     const { stored, engine, key } = step;
     const { done, error, generation = 1 } = stored?.record ?? {};
     this.#work = work;
+    this.#isLarge = largeResult;
     this.#tries = new Tries(step);
     if (stored && done && !(error && engine.journal.retry?.forgets(key, generation))) {
       this.step.end(stored);
@@ -94,6 +105,7 @@ export class FunctionWork implements StepWork {
     }
     this.#tries.retry = retry && resolveStoredRetry(retry);
     this.#tries.timeout = timeout === undefined ? undefined : resolveTimeout(timeout);
+    this.#cost = cost === undefined ? undefined : requireCost("cost", cost);
     this.#around = new AsyncResource("etask.step");
     this.step.state = this.#tries.resumed(stored?.record);
     if (this.#tries.failed && stored?.record.unsettled) this.#unsettled = stored.record.failure;
@@ -112,10 +124,12 @@ export class FunctionWork implements StepWork {
   }
 
   abort(reason: AbortReason): void {
+    this.#isCalledOff = true;
     this.#tries.abort(reason);
   }
 
   stop(): void {
+    this.#isCalledOff = true;
     this.#tries.stop();
   }
 
@@ -123,8 +137,10 @@ export class FunctionWork implements StepWork {
     const { host, journal, undos } = this.step.engine;
     const since = host.runtime.clock.now();
     this.#blocked = undefined;
+    this.#isCalledOff = false;
     const declared = undos.begins(this.step);
-    if (declared && (await declared.then(() => host.cancel ?? host.isStopping))) {
+    const isStopped = declared && (await declared.then(() => host.cancel ?? host.isStopping));
+    if (isStopped || (this.#cost !== undefined && host.budgets && !(await this.#pay(this.#cost)))) {
       this.step.state = { is: "deferred" };
       return;
     }
@@ -133,6 +149,8 @@ export class FunctionWork implements StepWork {
       (call) => this.effect?.run(this.#effectTry(call)) ?? this.#call(call),
       () => ({}),
     );
+    if (this.#costs) await this.#costs.close();
+    this.#costs = undefined;
     if (end && this.effect) end = await this.#settled(this.effect, end);
     if (end && host.streams) await host.streams.flush();
     if (!end || this.step.engine.isClosed) return;
@@ -152,6 +170,32 @@ export class FunctionWork implements StepWork {
     if (isSnooze(end.value)) return this.#snooze(end.value, since);
     const result = end.value !== undefined && { result: end.value };
     this.step.end(await this.step.save({ ...done, ...result }));
+  }
+
+  /** Charges the next try. Returns whether it may begin. */
+  async #pay(cost: number): Promise<boolean> {
+    const { host } = this.step.engine;
+    const costs = await host.budgets?.charge(cost);
+    if (!costs || this.#isCalledOff || host.cancel || host.isStopping) {
+      await costs?.close();
+      return false;
+    }
+    costs.begin();
+    this.#costs = costs;
+    return true;
+  }
+
+  /** `step.setCost` of the current try. It still works if that try outlasts its time limit. */
+  #costSetter(call: RunningTry): StepContext["setCost"] {
+    const { host } = this.step.engine;
+    let costs = this.#costs;
+    return (given, options) => {
+      const { cost, limit } = realCostOf(given, options);
+      costs ??= host.budgets?.uncharged();
+      if (!call.hasEnded) this.#costs = costs;
+      if (costs?.set(cost, limit) !== false || limit === undefined) return;
+      publish("etask:limit:unknown", { id: host.attempt.id, limit, option: "setCost" });
+    };
   }
 
   #effectTry(call: RunningTry): EffectTry {
@@ -227,6 +271,7 @@ export class FunctionWork implements StepWork {
           return idempotencyKeyOf(spec, { is: "function", step: key });
         },
         attempt: call.attempt,
+        setCost: this.#costSetter(call),
         get signal() {
           return call.signal;
         },
@@ -236,7 +281,8 @@ export class FunctionWork implements StepWork {
     if (isSnooze(returned)) return returned;
     if (isRetryAt(returned)) throw returned;
     if (isAgain(returned)) throw againWithin(this.step.name);
-    return resultOf(`step ${this.step.name} of ${spec.name}`, returned, resultBytesMax);
+    const bytesMax = this.#isLarge ? enlarged(resultBytesMax) : resultBytesMax;
+    return resultOf(`step ${this.step.name} of ${spec.name}`, returned, bytesMax);
   }
 
   /** Does not count as a try. */

@@ -9,6 +9,7 @@
 
 import type { Clock } from "../../../base/time/clock.ts";
 import { hash } from "../../../base/values/hash.ts";
+import type { BudgetLimit } from "../../../broker/limits/budget-book.ts";
 import { BudgetWriter, type BudgetWriterDeps } from "../../../broker/limits/budget-writer.ts";
 import {
   PermitBook,
@@ -17,12 +18,13 @@ import {
   type Supply,
 } from "../../../broker/limits/permit-book.ts";
 import { withCosts } from "../../../broker/limits/permits-of.ts";
+import { chargeTry, reserveTry, type TryCosts } from "../../../broker/limits/try-costs.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { follow } from "../../../coordination/follower.ts";
 import { heartbeatOf } from "../../../coordination/live-watch.ts";
 import { getSince } from "../../../store/read-since.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../../store/store.ts";
-import type { LentPermit } from "../../../task/attempts/attempt.ts";
+import type { Attempt, LentPermit } from "../../../task/attempts/attempt.ts";
 import { nameOfKey } from "../../../task/keys/keyspace.ts";
 import {
   budgetPool,
@@ -184,6 +186,28 @@ export class PermitView {
     const fits = await costs.charge(this.#turns.waiterOf(entry), this.#leadMs);
     this.#notifyBudgets(costs.pools);
     return fits;
+  }
+
+  /** Charges a try of a step; `undefined` if it must wait. Throws what the store does. */
+  chargeTry(attempt: Attempt, cost: number): Promise<TryCosts | undefined> | undefined {
+    const budgets = this.budgetsOf(attempt);
+    if (budgets.some((limit) => this.#book.isPaused(limit, this.#clock.now()))) return undefined;
+    const reserve = () => reserveTry(this.#budgets, budgets, cost);
+    return chargeTry(reserve, attempt, this.#clock, this.#leadMs).finally(() =>
+      this.#notifyBudgets(budgets.map(poolOf)),
+    );
+  }
+
+  /** The costs of a try that has begun without an estimate. */
+  unchargedTry(attempt: Attempt): TryCosts {
+    const costs = reserveTry(this.#budgets, this.budgetsOf(attempt), 0);
+    costs.begin();
+    return costs;
+  }
+
+  /** The budgets of an attempt's task. */
+  budgetsOf({ ready }: Attempt): readonly BudgetLimit[] {
+    return this.#book.budgetsOf(ready.limits ?? []);
   }
 
   /** The pools of which idle tasks have permits that they would give back. */
