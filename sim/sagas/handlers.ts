@@ -17,6 +17,11 @@ export const NOTE: Signal<string, string> = defineSignal<string, string>("note")
 /** The stream to which each try of a function writes its idempotency key. */
 export const OUTPUT = "output";
 
+/** Whether a saga shows the streams of the child with this name or key. */
+export function isShown(step: string): boolean {
+  return !step.endsWith(".1");
+}
+
 const CROWD = 205;
 const TRY_MS: Partial<Record<Try, number>> = { work: 300, dawdle: 3_000, linger: 12_000 };
 const RETRY = { attempts: 2, delay: "300ms" } as const;
@@ -43,7 +48,10 @@ export function defineSagas(clock: Clock, ledger: Ledger, around: Around): BaseT
       const { id, fence, idempotencyKey: key } = ctx;
       const move = input.moves[ledger.diary.tried(id)] ?? "succeed";
       ledger.diary.onWork({ id, fence, kind: "work", key });
-      return around(input, ctx, () => make(move, ctx, clock, PACE));
+      return around(input, ctx, async () => {
+        await ctx.stream(OUTPUT).write(key);
+        return make(move, ctx, clock, PACE);
+      });
     },
   });
   const run = (input: SagaInput, ctx: TaskContext) =>
@@ -92,17 +100,18 @@ function request(scene: Scene, part: SagaPart, as: string): Promise<unknown> {
   const { ctx, variant, saga, leg } = scene;
   const how = { as, queue: ctx.queue };
   const undo = "undo" in part && part.undo ? { undo: undoOf(scene, as, part.undo) } : {};
+  const child = { ...how, ...undo, streams: isShown(as) };
   switch (part.kind) {
     case "function":
       return ctx.step(as, (step) => work(scene, as, part.tries, step), undo);
     case "task":
-      return ctx.run(leg, { n: 0, moves: part.moves, variant }, { ...how, ...undo });
+      return ctx.run(leg, { n: 0, moves: part.moves, variant }, child);
     case "map": {
       const inputs = Array(part.count).fill({ n: 0, moves: part.moves, variant });
       return ctx.map(leg, inputs, { ...how, open: 4 }).then(({ count }) => count);
     }
     case "saga":
-      return ctx.run(saga, { n: 0, moves: [], ...part.program, variant }, { ...how, ...undo });
+      return ctx.run(saga, { n: 0, moves: [], ...part.program, variant }, child);
     case "crowd":
       return ctx.all(Array.from({ length: CROWD }, (_, at) => ctx.step(`${as}-${at}`, () => at)));
     case "sleep":

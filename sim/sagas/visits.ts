@@ -1,6 +1,7 @@
 /** What users do with sagas that takes long, and so happens beside the operations. */
+import type { StreamEvent } from "../../src/index.ts";
 import type { Doer } from "../world/acts.ts";
-import { NOTE, OUTPUT } from "./handlers.ts";
+import { isShown, NOTE, OUTPUT } from "./handlers.ts";
 
 /** An act of a user on a saga. */
 export type Visit = { readonly id: string } & (
@@ -52,17 +53,43 @@ async function complete(id: string, back: number, { app, clock, ledger: { diary 
   diary.count("callback");
 }
 
-async function read(id: string, { app, clock, ledger }: Doer): Promise<void> {
+async function read(id: string, { app, clock, ledger: { diary } }: Doer): Promise<void> {
   const over = new AbortController();
   clock.after(WAIT_MS, () => over.abort());
-  const events = app.tasks.stream<string>(id, OUTPUT, { signal: over.signal });
-  let chunks: { readonly part: string; readonly value: string }[] = [];
-  for await (const event of events) {
-    if (event.type === "chunk") chunks.push(event);
-    else chunks = chunks.filter(({ part }) => part !== event.part);
+  const { signal } = over;
+  const stateOf = async () => JSON.stringify(await app.tasks.get(id));
+  const events: StreamEvent<string>[] = [];
+  // It resumes after its first event, after its second, after its fourth, and so on.
+  for (let ended: string | undefined; ended !== "succeeded"; ) {
+    const reader = app.tasks.stream<string>(id, OUTPUT, { signal, after: events.at(-1)?.cursor });
+    const enough = 2 * events.length;
+    for await (const event of reader) if (events.push(event) >= enough) break;
+    ({ ended } = reader);
+    if (signal.aborted || (ended && ended !== "succeeded")) return;
   }
-  if (events.ended !== "succeeded") return;
-  if (chunks.length > 0) ledger.diary.count("stream");
-  if (new Set(chunks.map(({ value }) => value)).size === chunks.length) return;
-  ledger.diary.onWrong("W14", id, "a reader is left with the output of two tries of one step");
+  const chunks = chunksLeft(events);
+  if (chunks.length > 0) diary.count("stream");
+  if (new Set(chunks).size !== chunks.length) {
+    diary.onWrong("W14", id, "a reader is left with the output of two tries of one step");
+  }
+  const steps = events.flatMap(({ task }) => task.slice(id.length).split("/").slice(1));
+  if (!steps.every(isShown)) diary.onWrong("W14", id, "a reader got a child that is not shown");
+  // An operator may run the task again meanwhile. Then the first reader has more to read.
+  const late: StreamEvent<string>[] = [];
+  const options = { signal, follow: false };
+  for await (const event of app.tasks.stream<string>(id, OUTPUT, options)) late.push(event);
+  const before = await stateOf();
+  const rest = app.tasks.stream(id, OUTPUT, { ...options, after: events.at(-1)?.cursor });
+  for await (const _ of rest) return;
+  if (rest.ended !== "succeeded" || signal.aborted || before !== (await stateOf())) return;
+  const kept = chunksLeft(late);
+  if (chunks.join() === kept.join()) return;
+  diary.onWrong("W14", id, `a live reader is left with ${chunks}, and a late one with ${kept}`);
+}
+
+function chunksLeft(events: readonly StreamEvent<string>[]): string[] {
+  const reset = new Set(events.flatMap(({ type, part }) => (type === "reset" ? part : [])));
+  return events.flatMap((event) =>
+    event.type === "chunk" && !reset.has(event.part) ? `${event.task} ${event.value}` : [],
+  );
 }

@@ -8,13 +8,21 @@ import type { StreamEvent } from "../task/define/stream.ts";
 import { isStreamOffset, parseStreamEntryKey, shiftedOffset } from "../task/keys/stream-keys.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 
+const FORM = /^([^_]+)(?:_([0-9a-z]+)_([0-9a-f]*))?$/;
+
 /**
  * How far a reader has got. As text it is `{stream}-{offset}`, followed by `-{floor}` while the
  * reader is below the floor at which it began: it has seen nothing that was removed before that.
+ * Once the task shows a child, `_{place}_{gaps}` follows; see `shown-reading.ts`.
  */
 export class StreamCursor {
   /** Everything up to here is delivered or skipped. */
   offset = "";
+  /** The same for the children that its task shows. */
+  place = "";
+  /** A digest of what was missing at that place. */
+  gaps = "";
+  readonly #task: string;
   readonly #what: string;
   readonly #stream: string;
   #floor = "";
@@ -25,10 +33,13 @@ export class StreamCursor {
 
   /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `after` is a cursor of this stream. */
   constructor({ id, createRevision }: StoredTask, name: string, after: unknown) {
+    this.#task = id;
     this.#what = `the stream ${name} of task ${id}`;
     this.#stream = digestOf([id, createRevision, name]).slice(0, 12);
-    const [stream, ...offsets] = typeof after === "string" ? after.split("-", 4) : [];
-    const isValid = [1, 2].includes(offsets.length) && offsets.every(isStreamOffset);
+    const [, own, place = "", gaps = ""] = (typeof after === "string" && FORM.exec(after)) || [];
+    const [stream, ...offsets] = own?.split("-", 4) ?? [];
+    const isOffset = (text: string, at: number) => isStreamOffset(text) || (place && !text && !at);
+    const isValid = [1, 2].includes(offsets.length) && offsets.every(isOffset);
     if (after !== undefined && !(isValid && stream === this.#stream)) {
       const whose = isValid ? ", which belongs to another stream or task" : "";
       throw new InvalidOptionsError(
@@ -37,6 +48,7 @@ export class StreamCursor {
       );
     }
     [this.offset = "", this.#floor = ""] = offsets;
+    [this.place, this.gaps] = [place, gaps];
     this.#resumedAt = this.offset;
     this.#lastPart = this.offset;
   }
@@ -72,7 +84,7 @@ export class StreamCursor {
       this.offset = offset;
       if (this.#hidden.has(part)) continue;
       if (part > this.#lastPart) this.#lastPart = part;
-      yield { type: "chunk", value, part, cursor: this.#text };
+      yield { type: "chunk", value, part, task: this.#task, cursor: this.text };
     }
   }
 
@@ -81,10 +93,11 @@ export class StreamCursor {
     if (offset <= this.offset) return;
     this.offset = offset;
     const lastKnown = this.#hidden.has(part) ? this.#resumedAt : this.#lastPart;
-    if (part <= lastKnown) yield { type: "reset", part, cursor: this.#text };
+    if (part <= lastKnown) yield { type: "reset", part, task: this.#task, cursor: this.text };
   }
 
-  get #text(): string {
-    return `${this.#stream}-${this.offset}${this.#floor > this.offset ? `-${this.#floor}` : ""}`;
+  get text(): string {
+    const floor = this.#floor > this.offset ? `-${this.#floor}` : "";
+    return `${this.#stream}-${this.offset}${floor}${this.place && `_${this.place}_${this.gaps}`}`;
   }
 }

@@ -21,11 +21,17 @@ import {
   type StreamReader,
 } from "../task/define/stream.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
-import { streamEntriesRange, streamOffset, streamsPrefix } from "../task/keys/stream-keys.ts";
+import {
+  LINKS,
+  streamEntriesRange,
+  streamOffset,
+  streamsPrefix,
+} from "../task/keys/stream-keys.ts";
 import { type LocateDeps, type Located, locateTask, notFound } from "../task/read/locate-task.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { malformed } from "../task/records/record-members.ts";
 import { type FinalState, isFinal } from "../task/records/state.ts";
+import { OrderedReads, ShownTask } from "../task/steps/shown-tasks.ts";
 import { readAllSteps } from "../task/steps/step-record.ts";
 import {
   decodeStreamEntry,
@@ -34,6 +40,7 @@ import {
   readStreams,
   streamFloor,
 } from "../task/steps/stream-records.ts";
+import { ShownReading } from "./shown-reading.ts";
 import { StreamCursor } from "./stream-cursor.ts";
 import { StreamSubscription, StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
@@ -126,7 +133,7 @@ export async function* streamEvents(
   }
 }
 
-/** The names of the streams that a task has written. @throws TaskNotFoundError */
+/** The names of the streams that a task has written or shows. @throws TaskNotFoundError */
 export async function readStreamNames(deps: LocateDeps, id: string): Promise<string[]> {
   const found = await locateTask(deps, id, readTask);
   if (!found.value) throw notFound(found);
@@ -134,7 +141,10 @@ export async function readStreamNames(deps: LocateDeps, id: string): Promise<str
     deps.store,
     streamsPrefix(found.id, found.value.createRevision),
   );
-  return Object.keys(head?.floors ?? {}).sort();
+  if (!head?.shows) return Object.keys(head?.floors ?? {}).sort();
+  const task = new ShownTask(found.id, found.value);
+  await task.refresh(new OrderedReads(deps.store, found.value.readRevision, (read) => read()));
+  return task.names.sort();
 }
 
 async function patiently<T>(deps: StreamReaderDeps, signal: AbortSignal, read: () => Promise<T>) {
@@ -154,6 +164,10 @@ class StreamReading {
   readonly #news = new StreamSubscription();
   /** As it was last read. */
   #task: StoredTask;
+  /** Set once the task has shown a child. */
+  #shown: ShownReading | undefined;
+  #subscribed: Disposable | undefined;
+  #silences = 0;
   #limit = PAGE_MIN;
   #awaitsEnd = false;
   #failure: unknown;
@@ -183,31 +197,26 @@ class StreamReading {
     }
     const floor = streamFloor(head, this.#name) ?? "";
     this.#news.skipTo(revision);
+    if (head?.shows) this.#showChildren();
     this.#cursor.begin(floor, hidden);
     if (!this.#cursor.isAbove(floor)) throw this.#cursor.tooOld();
   }
 
   async *events(follows: boolean): StreamEvents {
-    const { streams } = this.#deps;
     const news = this.#news;
-    const { start } = streamEntriesRange(this.#prefix, this.#name);
-    let subscribed: Disposable | undefined;
     try {
       for (;;) {
-        if (follows && !this.#end) subscribed ??= streams.subscribe(start, news);
-        const isPage = news.isBehind;
-        for (const entry of isPage ? await this.#nextPage() : news.take()) {
-          for (const event of this.#cursor.eventsOf(entry, await this.#valuesIn(entry))) {
-            this.#signal.throwIfAborted();
-            yield event;
-          }
+        if (follows && !this.#end) this.#subscribed ??= this.#subscribe();
+        for await (const event of this.#nextEvents()) {
+          this.#signal.throwIfAborted();
+          yield event;
         }
         if (news.isBehind) continue;
         if (this.#end || !follows) break;
-        if (subscribed) await this.#untilNews();
+        if (this.#subscribed) await this.#untilNews();
       }
     } finally {
-      subscribed?.[Symbol.dispose]();
+      this.#subscribed?.[Symbol.dispose]();
     }
     for (const [index, part] of (await this.#unsettledParts()).entries()) {
       yield* this.#cursor.resetAt(streamOffset(this.#task.stateRevision, index), part);
@@ -218,6 +227,49 @@ class StreamReading {
   get #end(): FinalState | undefined {
     const state = this.#task.state?.state;
     return state && isFinal(state) ? state : undefined;
+  }
+
+  #subscribe(): Disposable {
+    const own = [this.#name, LINKS].map((name) => streamEntriesRange(this.#prefix, name).start);
+    return this.#deps.streams.subscribe(this.#shown ? [this.#task.id] : own, this.#news);
+  }
+
+  /** From now on it also reads the children, and first from the store. */
+  #showChildren(): void {
+    if (this.#shown) return;
+    const reads = new OrderedReads(this.#deps.streams.store, this.#news.since, (read) =>
+      patiently(this.#deps, this.#signal, read),
+    );
+    const deps = { reads, cursor: this.#cursor, valuesIn: (entry: Entry) => this.#valuesIn(entry) };
+    this.#shown = new ShownReading(deps, this.#task, this.#name);
+    const before = this.#subscribed;
+    this.#subscribed &&= this.#subscribe();
+    before?.[Symbol.dispose]();
+  }
+
+  async *#nextEvents(): AsyncGenerator<StreamEvent, void> {
+    const news = this.#news;
+    const entries = news.isBehind ? await this.#nextPage() : this.#nextNews();
+    const { since } = news;
+    for (const entry of entries) {
+      if (this.#shown) yield* this.#shown.before(entry, Math.max(since, entry.modRevision));
+      yield* this.#cursor.eventsOf(entry, await this.#valuesIn(entry));
+    }
+    // A child may outlive its parent, but the stream ends with the parent.
+    const last = this.#end && this.#task.stateRevision;
+    if (this.#shown && !news.isBehind) yield* this.#shown.rest(since, last);
+  }
+
+  /** The entries of its own stream that the watch has brought. */
+  #nextNews(): readonly Entry[] {
+    const { start } = streamEntriesRange(this.#prefix, this.#name);
+    const entries = this.#news.take();
+    const own = entries.filter(({ key }) => key.startsWith(start));
+    this.#shown?.add(entries, this.#news.since);
+    if (this.#shown || own.length === entries.length) return own;
+    this.#news.skipTo(Math.max(...entries.map(({ modRevision }) => modRevision)));
+    this.#showChildren();
+    return [];
   }
 
   async #nextPage(): Promise<readonly Entry[]> {
@@ -231,7 +283,8 @@ class StreamReading {
     const task = await this.#read((store) => readTask(store, id));
     if (task?.createRevision !== createRevision) throw new TaskNotFoundError(id);
     this.#task = task;
-    if (!cursor.isAbove(streamFloor(head, this.#name) ?? "")) {
+    const isNewlyShown = head?.shows === 1 && !this.#shown;
+    if (isNewlyShown || !cursor.isAbove(streamFloor(head, this.#name) ?? "")) {
       await this.begin();
       return [];
     }
@@ -253,9 +306,14 @@ class StreamReading {
     if (this.#failure) throw this.#failure;
     if (clock.monotonic() - began < SILENCE_MS / 2) return;
     // The watch may have died unnoticed, and no heartbeat is written among the streams.
-    const range = streamEntriesRange(this.#prefix, this.#name, this.#cursor.offset);
-    const { entries } = await this.#read((store) => store.range(range, { limit: 1 }));
-    streams.expect(entries[0]?.modRevision ?? 0);
+    this.#silences += 1;
+    const range =
+      this.#silences % 2 === 0 && !this.#shown
+        ? streamEntriesRange(this.#prefix, LINKS)
+        : streamEntriesRange(this.#prefix, this.#name, this.#cursor.offset);
+    const { entries, revision } = await this.#read((store) => store.range(range, { limit: 1 }));
+    streams.expect(Math.max(entries[0]?.modRevision ?? 0, this.#shown?.latest ?? 0));
+    if (this.#shown) this.#news.skipTo(revision);
   }
 
   async #awaitEnd(): Promise<void> {

@@ -10,7 +10,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { SharedWatch } from "../coordination/shared-watch.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
-import { parseStreamEntryKey, streamsRange } from "../task/keys/stream-keys.ts";
+import { parseStreamEntryKey, streamsRange, taskOfStreamKey } from "../task/keys/stream-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 
 const HELD_BYTES_MAX = 524_288;
@@ -46,6 +46,12 @@ export class StreamSubscription {
   }
 }
 
+function topicsOf(key: string): string[] {
+  const path = taskOfStreamKey(key).split("/");
+  const tasks = path.map((_, index) => path.slice(0, index + 1).join("/"));
+  return [parseStreamEntryKey(key).stream, ...tasks];
+}
+
 /** Runs while there are subscriptions. */
 export class StreamWatch {
   /** The raw store. Each reader decodes its own stream. */
@@ -65,8 +71,9 @@ export class StreamWatch {
       apply: (events) => {
         for (const event of events) {
           if (event.type !== "put") continue;
-          const all = this.#watch.topics.get(parseStreamEntryKey(event.key).stream);
-          for (const subscription of all ?? []) subscription.add(event.entry);
+          for (const topic of topicsOf(event.key)) {
+            for (const one of this.#watch.topics.get(topic) ?? []) one.add(event.entry);
+          }
         }
       },
       skipped: (revision) => {
@@ -75,12 +82,19 @@ export class StreamWatch {
     });
   }
 
-  /** Feeds a subscription with the entries under a prefix, until the result is disposed. */
-  subscribe(stream: string, subscription: StreamSubscription): Disposable {
-    this.#watch.add(stream, subscription);
+  /**
+   * Feeds a subscription until the result is disposed. A topic is the prefix of a stream's entries,
+   * or the id of a task, for all keys of its streams and of those below it.
+   */
+  subscribe(topics: readonly string[], subscription: StreamSubscription): Disposable {
+    for (const topic of topics) this.#watch.add(topic, subscription);
     this.#watch.start(subscription.since);
     subscription.skipTo(this.#watch.position);
-    return { [Symbol.dispose]: () => this.#watch.delete(stream, subscription) };
+    return {
+      [Symbol.dispose]: () => {
+        for (const topic of topics) this.#watch.delete(topic, subscription);
+      },
+    };
   }
 
   /** Replaces the watch if it missed an entry that a reader found after a long silence. */

@@ -43,6 +43,29 @@ export function redactionFor({ rights, user }: Visitor, redact: Redact | undefin
 }
 
 /**
+ * {@link requireUnredacted} for a task and the children that it shows. What is hidden in a child's
+ * own stream is also hidden in its parent's.
+ */
+export function chunkCheck(
+  redaction: Redaction,
+  task: TaskView,
+  find: (id: string) => Promise<TaskView | undefined>,
+): (chunk: unknown, writer: string) => Promise<void> {
+  const own = requireUnredacted(redaction, task);
+  const ofChildren = new Map<string, typeof own>();
+  return async (chunk, writer) => {
+    own(chunk);
+    if (writer === task.id || !redaction.altersInput) return;
+    if (!ofChildren.has(writer)) {
+      const child = await find(writer);
+      if (!child) throw new Forbidden(`Task ${writer} was removed, so its chunks are hidden.`);
+      ofChildren.set(writer, requireUnredacted(redaction, child));
+    }
+    ofChildren.get(writer)?.(chunk);
+  };
+}
+
+/**
  * Returns a check for a task's chunks. A secret may span several chunks, so a stream cannot be
  * redacted piece by piece: it is hidden if `redact` changes the task's input or result, or a chunk
  * in the place of the result.

@@ -25,7 +25,7 @@ import { assetAnswer, readPage } from "./assets.ts";
 import { EventConnections, type LiveSource, lifeMs, liveAnswers, shortLived } from "./live.ts";
 import { openApiDocument } from "./openapi.ts";
 import { operate, operationNamed, type Requester, requireQueueKnown } from "./operate.ts";
-import { requireUnredacted } from "./redaction.ts";
+import { chunkCheck } from "./redaction.ts";
 import { Forbidden, NotFound, refusedWith } from "./refusal.ts";
 import { readBody } from "./request-body.ts";
 import { cursorIn, openFrames, streamFrames } from "./stream-frames.ts";
@@ -126,7 +126,9 @@ export class Responder {
       admit: ({ value: { createRevision } }) => {
         if (createRevision !== task.createRevision) throw new TaskNotFoundError(id);
       },
-      admitChunk: requireUnredacted(this.#viewer.redactionFor(visitor), viewOf(task)),
+      admitChunk: chunkCheck(this.#viewer.redactionFor(visitor), viewOf(task), (child) =>
+        this.#app.tasks.get(child),
+      ),
     });
     const source = shortLived(frames, clock, lifeMs(isWatched));
     return this.#connections.serve(() => openFrames(source, request, reported), isWatched);

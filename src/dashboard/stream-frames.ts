@@ -28,7 +28,7 @@ export interface AskedStream {
   /** Throws unless the sender may read this task. No later task with its id is read. */
   readonly admit: (found: Located<StoredTask>) => void;
   /** Throws unless the sender may read this chunk. */
-  readonly admitChunk?: (value: unknown) => void;
+  readonly admitChunk?: (value: unknown, task: string) => Promise<void>;
 }
 
 /** `open`, the events after the cursor, and `end` once the task has ended. */
@@ -54,8 +54,9 @@ export function streamFrames(app: App, asked: AskedStream): LiveSource<StreamFra
       await whileAvailable(app.store, systemClock, Promise.race([opened.promise, first]));
       yield { type: "open" };
       for (let next = await first; !next.done; next = await events.next()) {
-        if (next.value.type === "chunk") asked.admitChunk?.(next.value.value);
-        yield next.value;
+        const event = next.value;
+        if (event.type === "chunk") await asked.admitChunk?.(event.value, event.task);
+        yield event;
       }
       if (reader.ended && !signal.aborted) yield { type: "end", state: reader.ended };
     } finally {

@@ -86,10 +86,12 @@ export type RaceWinner<Branches extends Readonly<Record<string, () => unknown>>>
 export interface RunOptions extends Pick<DelayOptions, OptionFor<"step">> {
   /** The name of the step. Default: that of the task. */
   readonly as?: string;
+  /** `true`: the readers of a stream of this workflow also get the child's stream of that name. */
+  readonly streams?: boolean;
 }
 
 /** Options of many tasks that run as one step. */
-export interface MapOptions extends RunOptions {
+export interface MapOptions extends Omit<RunOptions, "streams"> {
   /**
    * Number of inputs per task, 1 to 10,000. The task handles them one after the other, as if each
    * had a task of its own; for short work this costs far less. Default 1.

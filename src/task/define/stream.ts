@@ -28,15 +28,21 @@ export interface StreamWriter<Value = unknown> {
   pipe(source: AsyncIterable<Value> | ReadableStream<Value>): Promise<Value[]>;
 }
 
+/** What every event of a stream has. */
+interface StreamEventBase {
+  /** Unique among all tasks whose events the reader gets. */
+  readonly part: string;
+  /** The id of the task that has written the part. */
+  readonly task: string;
+  /** If that is a shown child, or below one: the name of its `ctx.run` in the reader's task. */
+  readonly step?: string;
+  readonly cursor: string;
+}
+
 /** A chunk, or the instruction to drop all chunks of a part. Resume after it with `cursor`. */
 export type StreamEvent<Value = unknown> =
-  | {
-      readonly type: "chunk";
-      readonly value: Value;
-      readonly part: string;
-      readonly cursor: string;
-    }
-  | { readonly type: "reset"; readonly part: string; readonly cursor: string };
+  | (StreamEventBase & { readonly type: "chunk"; readonly value: Value })
+  | (StreamEventBase & { readonly type: "reset" });
 
 /** Which events of a stream to read. */
 export interface StreamOptions {

@@ -3,6 +3,9 @@ import { type KeyRange, prefixRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import { PREFIX } from "./families.ts";
 
+/** The stream whose parts are the links to shown children. No other stream can have this name. */
+export const LINKS = "~shown";
+
 /** The streams of all tasks that have had an id, or of all tasks. */
 export function streamsRange(id?: string): KeyRange {
   return prefixRange(id === undefined ? PREFIX.stream : `${PREFIX.stream}${id}#`);
@@ -11,6 +14,11 @@ export function streamsRange(id?: string): KeyRange {
 /** `stream/{id}#{created}/`: the streams of the task that was created at that revision. */
 export function streamsPrefix(id: string, created: Revision): string {
   return `${PREFIX.stream}${id}#${created}/`;
+}
+
+/** The id of the task to which a key of streams belongs. */
+export function taskOfStreamKey(key: string): string {
+  return key.slice(PREFIX.stream.length, key.indexOf("#"));
 }
 
 /** `…/!`: the head. The key of a part's record is this, followed by the part's id. */
@@ -43,8 +51,12 @@ const COUNT_DIGITS = 8;
  * under which it was written, so an attempt need not find out where the last one stopped.
  */
 export function streamOffset(revision: Revision, count: number): string {
-  const first = revision.toString(36).padStart(REVISION_DIGITS, "0");
-  return first + count.toString(36).padStart(COUNT_DIGITS, "0");
+  return revisionText(revision) + count.toString(36).padStart(COUNT_DIGITS, "0");
+}
+
+/** A revision as text that sorts. */
+export function revisionText(revision: Revision): string {
+  return revision.toString(36).padStart(REVISION_DIGITS, "0");
 }
 
 /** The offset that is `by` events later. */

@@ -8,7 +8,7 @@
  */
 import { listAll } from "../../coordination/follower.ts";
 import { prefixRange } from "../../store/range.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import { streamHeadKey } from "../keys/stream-keys.ts";
 import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";
 import type { SpecRecord } from "../records/records.ts";
@@ -25,6 +25,8 @@ const HEAD = {
   firstRound: "whole",
   /** The `takenAt` of the last attempt that succeeded, and so has reset all that does not count. */
   settledBy: "number?",
+  /** 1: it has shown a child; see `shown-tasks.ts`. */
+  shows: "number?",
 } as const;
 
 /** What holds for all streams of a task. */
@@ -51,7 +53,17 @@ const PART = {
   kept: "number?",
   /** The kept part that it repeats. It is complete once that one is no longer kept. */
   copyOf: "text?",
+  /** In a link: the key and the name of the step whose task it shows. */
+  child: "text?",
+  as: "text?",
 } as const;
+
+/** A part of a shown task, or of one that it shows. */
+export interface PartBelow {
+  readonly name: string;
+  readonly part: string;
+  readonly task: string;
+}
 
 /** Where a handler was when it wrote outside of a step. */
 export interface HandlerPlace {
@@ -67,6 +79,8 @@ export interface HandlerPlace {
 /** The chunks that one piece of work has written to one stream. */
 export interface StreamPartRecord extends RecordOf<typeof PART> {
   readonly place?: HandlerPlace;
+  /** In the link to a forgotten child: the parts that it has shown. */
+  readonly below?: readonly PartBelow[];
 }
 
 /** A batch; with a `count` of 0, a reset. */
@@ -87,6 +101,8 @@ export interface StoredStreams {
   readonly head: StreamHead | undefined;
   readonly headRevision: Revision;
   readonly parts: ReadonlyMap<string, StreamPartRecord>;
+  /** The entries from which the parts were read. */
+  readonly records: ReadonlyMap<string, Entry>;
   readonly revision: Revision;
 }
 
@@ -95,10 +111,12 @@ export async function readStreams(store: Store, prefix: string): Promise<StoredS
   const headKey = streamHeadKey(prefix);
   const { entries, revision } = await listAll(store, prefixRange(headKey));
   const head = entries[0]?.key === headKey ? entries.shift() : undefined;
+  const records = new Map(entries.map((entry) => [entry.key.slice(headKey.length), entry]));
   return {
     head: head && decodeHead(head.value),
     headRevision: head?.modRevision ?? 0,
-    parts: new Map(entries.map(({ key, value }) => [key.slice(headKey.length), decodePart(value)])),
+    parts: new Map([...records].map(([id, { value }]) => [id, decodePart(value)])),
+    records,
     revision,
   };
 }

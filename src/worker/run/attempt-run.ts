@@ -76,6 +76,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   ended: ((end: AttemptReport) => void) | undefined;
   /** Set once the task uses streams. */
   streams: AttemptStreams | undefined;
+  #storedStreams: Promise<AttemptStreams | undefined> | undefined;
   /** Set once it may have called an agent. */
   agentCalls: AttemptCalls | undefined;
   /** An agent has accepted its call, or it has recorded that it begins; see `at-most-once.ts`. */
@@ -180,10 +181,22 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Reads the streams of earlier attempts, and takes back what no longer counts. */
   async recallStreams(): Promise<void> {
-    const streams = new AttemptStreams(this.#deps, this);
-    if (!(await streams.load()) || this.#closed) return;
+    const streams = await this.#loadStreams();
+    if (!streams || this.#closed) return;
     this.streams = streams;
     streams.begin("");
+  }
+
+  /** Takes back the output of shown children, before they are removed. */
+  async forgetShown(isMeant: (step: string) => boolean): Promise<void> {
+    if (this.attempt.state.logged) await (await this.#loadStreams())?.forget(isMeant);
+  }
+
+  #loadStreams(): Promise<AttemptStreams | undefined> {
+    if (this.#storedStreams) return this.#storedStreams;
+    const streams = new AttemptStreams(this.#deps, this);
+    this.#storedStreams = streams.load().then((exist) => (exist ? streams : undefined));
+    return this.#storedStreams;
   }
 
   /** Its streams, from now on; `prefix` is that of the current call of the handler. */

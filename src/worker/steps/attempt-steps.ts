@@ -204,6 +204,14 @@ export class AttemptSteps implements StepsHost {
     return true;
   }
 
+  shows(key: string, name: string, prefix: string): void {
+    this.run.usesStreams(prefix).shows(key, name);
+  }
+
+  forgets(steps: ReadonlyMap<string, unknown>): Promise<void> {
+    return this.run.forgetShown((step) => steps.has(step));
+  }
+
   pauses(error: unknown): void {
     this.#deps.rehearsal?.fail(error);
   }

@@ -34,6 +34,8 @@ export interface StepsRun {
   readonly slot: SlotHandle | undefined;
   readonly timeout: TimeoutRecord | undefined;
   readonly streams: HostStreams | undefined;
+  usesStreams(prefix: string): HostStreams;
+  forgetShown(isMeant: (step: string) => boolean): Promise<void>;
   marks(done: Promise<Attempt | undefined>): Promise<void>;
   lostBy(attempt: Attempt): Promise<boolean>;
   stepsAt(percent: number, goesOn: boolean): boolean;

@@ -31,6 +31,7 @@ import type { HandlerEnd, HostStreams } from "../steps/engine/host.ts";
 import type { Journal } from "../steps/engine/journal.ts";
 import { type Context, currentContext, type Scope } from "../steps/engine/scope.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
+import { addLink, listPartsBelow } from "./shown-children.ts";
 import { type LoggedPart, StreamLog, type StreamLogDeps, type StreamLogRun } from "./stream-log.ts";
 import { trimStreams } from "./stream-tail.ts";
 import { createStreamWriter, refuseLateWrite } from "./stream-writer.ts";
@@ -68,6 +69,8 @@ class HandlerCall {
   readonly reached = new Map<LoggedPart, Scope | undefined>();
   /** The steps that it has received, and after which it has gone on. */
   readonly handled = new Set<string>();
+  /** The names of the steps that it shows, by their keys. */
+  readonly shown = new Map<string, string>();
   delivered: string | undefined;
 
   constructor(input: string) {
@@ -77,6 +80,7 @@ class HandlerCall {
 
 /** The streams of one attempt. */
 export class AttemptStreams implements HostStreams {
+  readonly #deps: StreamsDeps;
   readonly #run: StreamsRun;
   readonly #spec: SpecRecord;
   readonly #round: number;
@@ -88,6 +92,7 @@ export class AttemptStreams implements HostStreams {
   #isClosed = false;
 
   constructor(deps: StreamsDeps, run: StreamsRun) {
+    this.#deps = deps;
     this.#run = run;
     this.#spec = run.spec as SpecRecord;
     this.#round = this.#spec.round ?? 1;
@@ -95,9 +100,10 @@ export class AttemptStreams implements HostStreams {
     this.#log = new StreamLog(deps, run);
   }
 
-  /** Whether the task has written a chunk, in any attempt. */
+  /** Whether the task has written a chunk or shown a child, in any attempt. */
   get exist(): boolean {
-    return Object.keys(this.#log.head.floors).length > 0;
+    const { floors, shows } = this.#log.head;
+    return shows === 1 || Object.keys(floors).length > 0;
   }
 
   /** Reads the parts of earlier attempts. Returns whether the task has streams. */
@@ -119,9 +125,15 @@ export class AttemptStreams implements HostStreams {
     const kept = new Set([...log.parts].flatMap(({ id, state }) => (state === "kept" ? id : [])));
     for (const part of log.parts) {
       const isOld = part.record.round < round && part.state === "kept";
-      if (isOld || kept.has(part.record.copyOf ?? "")) log.reset(part);
+      const { child, copyOf = "" } = part.record;
+      if (isOld || kept.has(copyOf) || (child && isForgotten(this.#spec, child))) log.reset(part);
     }
     return true;
+  }
+
+  /** Called after {@link load}, before the tasks of these forgotten steps are removed. */
+  forget(isMeant: (step: string) => boolean): Promise<void> {
+    return listPartsBelow(this.#deps, this.#run, this.#log, isMeant);
   }
 
   /** Called before each call of the handler, with the prefix of its input. */
@@ -185,6 +197,13 @@ export class AttemptStreams implements HostStreams {
     this.#judge();
   }
 
+  shows(step: string, as: string): void {
+    this.#call.shown.set(step, as);
+    // A replay gets to a failed child before it learns whether the failure was caught.
+    const hasFailed = Boolean(this.#run.journal?.tasks.get(step)?.failed);
+    if (!hasFailed || !this.#linksTo(step).length) this.#link(step, as);
+  }
+
   repeats(step: string): void {
     if (this.#call.hasEnded) return;
     for (const part of this.#parts) if (part.record.step === step) this.#log.reset(part);
@@ -199,7 +218,9 @@ export class AttemptStreams implements HostStreams {
     if (!this.#call.hasEnded) this.#judge(end);
     if (!this.#call.hasEnded && end === "failed" && !this.#isUndoing) {
       const { passed, generation } = this.#run.journal ?? {};
-      this.#restore((step) => passed?.fatal?.[step] === generation, "failed");
+      const isFatal = (step: string) => passed?.fatal?.[step] === generation;
+      this.#restore(isFatal, "failed");
+      for (const [step, as] of this.#call.shown) if (isFatal(step)) this.#link(step, as);
     }
     this.#call.hasEnded = true;
     return this.flush();
@@ -329,12 +350,41 @@ export class AttemptStreams implements HostStreams {
   #judge(end?: HandlerEnd): void {
     const fateOf = fateOfTries(this.#spec, this.#records);
     for (const part of this.#parts) {
-      const { step, fence, place } = part.record;
+      const { step, fence, place, child } = part.record;
+      if (child && !this.#childCounts(child, fateOf(child, fence), end)) this.#log.reset(part);
       if (place && !this.#isUndoing) this.#judgeHandler(part, place, end);
       if (step === undefined) continue;
       const state = this.#stateOfTry(step, fence, fateOf(step, fence), end);
       if (state !== "counts") this.#log.reset(part, state);
     }
+  }
+
+  #linksTo(step: string): LoggedPart[] {
+    return [...this.#log.parts].filter(({ record }) => record.child === step);
+  }
+
+  #link(child: string, as: string): void {
+    const { input, hasEnded } = this.#call;
+    if (this.#linksTo(child).some(({ state }) => state === "counts")) return;
+    const { fence, state } = this.#run.attempt;
+    const fate = fateOfTries(this.#spec, this.#records)(child, fence);
+    if (hasEnded || this.#isVoid(child, fate)) return;
+    const { generation = 1 } = state;
+    addLink(this.#log, { child, as, input, fence, generation, round: this.#round });
+  }
+
+  /** Whether nothing that a child has written counts, whatever the handler does next. */
+  #isVoid(child: string, { is, hasLost }: TryFate): boolean {
+    const isResolved = Boolean(this.#run.journal?.tasks.get(child)?.state?.resolved);
+    return is === "void" || hasLost || isResolved;
+  }
+
+  /** A child resets its own tries. Its parent decides whether the child counts at all. */
+  #childCounts(child: string, fate: TryFate, end?: HandlerEnd): boolean {
+    if (this.#isVoid(child, fate)) return false;
+    const hasSucceeded = this.#run.journal?.tasks.get(child)?.state?.state === "succeeded";
+    if (end === "succeeded") return hasSucceeded && !this.#wasOutrun(child);
+    return hasSucceeded || !this.#call.handled.has(child);
   }
 
   #stateOfTry(step: string, fence: number, fate: TryFate, end?: HandlerEnd): LoggedPart["state"] {

@@ -223,6 +223,11 @@ export class StreamLog {
     await this.flush();
   }
 
+  /** The revision of its last commit. */
+  get revision(): Revision {
+    return this.#revision;
+  }
+
   get #prefix(): string {
     return streamsPrefix(this.#run.attempt.id, this.#created ?? 0);
   }
@@ -288,6 +293,7 @@ export class StreamLog {
         const reset = change.is === "reset" && this.#advance(1);
         part.record = { ...record, ...change.fields, ...(reset && { reset }) };
         if (reset) add(part, reset, encodeRecord({ count: 0 }));
+        if ("below" in change.fields) bytes += JSON.stringify(change.fields).length;
         changed.add(part);
         continue;
       }

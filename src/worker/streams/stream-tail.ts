@@ -10,7 +10,7 @@ const RESETS_MAX = 1_000;
 export function trimStreams(log: StreamLog, round: number, tailBytesMax: number): void {
   const newestFirst = [...log.parts].reverse();
   const earlier = newestFirst.filter(
-    ({ record, state }) => record.round < round && state === "counts",
+    ({ record, state }) => record.round < round && state === "counts" && !record.child,
   );
   let bytes = 0;
   const excess = earlier.find((part, index) => {

@@ -119,6 +119,8 @@ export interface HostStreams {
   requests(): void;
   /** The handler is about to receive the event of this step or race. */
   delivers(key: string): void;
+  /** The task of this step is about to start, or has started, and its streams are to be shown. */
+  shows(key: string, name: string): void;
   /** This function is tried again, now or later. */
   repeats(key: string): void;
   /** Resolves when all chunks so far are stored. Rejects if the attempt has lost its task. */
@@ -162,6 +164,10 @@ export interface StepsHost extends StepsDeps {
   delivers(): void;
   /** Called before an event is delivered. Returns true if the handler is replayed instead. */
   replays?(revision: Revision, isSafe: () => boolean): boolean;
+  /** As {@link HostStreams.shows}, in the call of the handler that has this prefix. */
+  shows?(key: string, name: string, prefix: string): void;
+  /** Awaited before the tasks of forgotten steps are removed. */
+  forgets?(steps: ReadonlyMap<string, unknown>): Promise<void>;
   /** Called when an error pauses the workflow. */
   pauses?(error: unknown): void;
   /** Ends the attempt, and abandons the handler where it waits. */

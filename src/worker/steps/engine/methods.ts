@@ -3,7 +3,12 @@
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { type Instant, instantMs } from "../../../base/time/date.ts";
 import { type Duration, durationMs, TEN_YEARS_MS } from "../../../base/time/duration.ts";
-import { requireKnownKeys, requireNoOptions, shown } from "../../../base/values/options.ts";
+import {
+  requireBoolean,
+  requireKnownKeys,
+  requireNoOptions,
+  shown,
+} from "../../../base/values/options.ts";
 import { secureBytes } from "../../../base/values/random.ts";
 import type { Callback, CallbackOptions } from "../../../task/define/callback.ts";
 import { optionsFor } from "../../../task/define/enqueue-options.ts";
@@ -133,7 +138,8 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       requestTransaction(steps, name, db, work, options),
     run: (given: unknown, input?: unknown, all: RunOptions & GivenOptions = {}) => {
       requireTask("ctx.run", given);
-      requireKnownKeys("ctx.run", all, [...RUN_OPTIONS, ...UNDO_OPTIONS]);
+      requireKnownKeys("ctx.run", all, [...RUN_OPTIONS, "streams", ...UNDO_OPTIONS]);
+      if (all.streams !== undefined) requireBoolean("streams", all.streams);
       const { undo: _undo, undoRetry: _retry, undoIfUnsure: _unsure, ...options } = all;
       const task = withOptions(given as RegisteredTask, options);
       const { as = task.name, ...rest } = options;
@@ -145,7 +151,7 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
     map: (given, inputs, options: MapOptions = {}) => {
       const task = withOptions(requireTask("ctx.map", given), options);
       if (!isSource(inputs)) throw misused("ctx.map takes a list or an iterable of inputs", inputs);
-      requireKnownKeys("ctx.map", options, MAP_OPTIONS);
+      requireMapOptions(options);
       // The map waits for steps among its inputs, even if a replay does not read them again.
       for (const step of Array.isArray(inputs) ? inputs.map(steps.stepOf) : []) {
         if (step) step.isInput = true;
@@ -169,6 +175,16 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
     callback: (name, options = {}) => openCallback(flow, steps, name, options) as Promise<never>,
     since: (name) => flow.since(name),
   } satisfies TaskSteps);
+}
+
+function requireMapOptions(options: MapOptions): void {
+  if (Object(options).streams !== undefined) {
+    throw new InvalidOptionsError(
+      "ctx.map cannot show the streams of its tasks. Start each task with " +
+        "ctx.run(task, input, { as, streams: true }), and await them with ctx.all.",
+    );
+  }
+  requireKnownKeys("ctx.map", options, MAP_OPTIONS);
 }
 
 function requestTransaction(

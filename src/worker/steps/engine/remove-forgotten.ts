@@ -42,6 +42,7 @@ export async function removeForgotten(
   const guards = [attemptHolds(attempt)];
   const kinds = [...forgotten.values()].map(({ record }) => record.kind);
   const hasTasks = kinds.includes("task") || kinds.includes("tasks");
+  if (kinds.includes("task")) await host.forgets?.(forgotten);
   const left = hasTasks ? await removeTasks(host, forgotten) : new Set<string>();
   await refuseAsks(host, attempt, openAsksIn(forgotten));
   const keys = [];

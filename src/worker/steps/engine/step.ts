@@ -37,6 +37,8 @@ export interface Engine {
   readonly journal: Journal;
   readonly history: History;
   readonly loop: StepLoop;
+  /** The keys of its steps begin with this. */
+  readonly prefix: string;
   readonly undos: StepUndos;
   readonly answers: { received(step: Step, signal: string): void };
   /** By key, in the order in which they were requested; without races. */

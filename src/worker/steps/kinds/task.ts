@@ -60,6 +60,8 @@ export class TaskWork implements StepWork {
   hasStarted = false;
   readonly #id: string;
   readonly #task: RegisteredTask;
+  /** The readers of the workflow get its streams. */
+  readonly #isShown: boolean;
   readonly #source: StepSource | undefined;
   /** The request without its input, as of the call. */
   readonly #draft: (() => EnqueueRequest) | undefined;
@@ -79,7 +81,7 @@ export class TaskWork implements StepWork {
     step: Step,
     task: RegisteredTask,
     input: unknown,
-    options: Omit<RunOptions, "as">,
+    { streams = false, ...options }: Omit<RunOptions, "as">,
     source: StepSource | undefined,
   ) {
     this.step = step;
@@ -87,6 +89,7 @@ export class TaskWork implements StepWork {
     const { journal, host } = engine;
     this.#id = childId(host.attempt.id, key);
     this.#task = task;
+    this.#isShown = streams;
     this.#source = source;
     for (const before of source?.steps ?? []) before.step.isInput = true;
     if (!stored || journal.retry) {
@@ -188,6 +191,7 @@ export class TaskWork implements StepWork {
       failed && journal.retry?.forgets(this.step.key, failed.spec.parent?.generation ?? 0);
     this.#failed = reruns ? failed : undefined;
     this.hasStarted = !reruns;
+    if (!reruns) this.#show();
     if (reruns) this.#awaitInput();
     else if (!state || !isFinal(state.state)) this.step.state = { is: "open", seenAt, seenTime };
     else {
@@ -200,6 +204,11 @@ export class TaskWork implements StepWork {
       const position = [revision, this.step.key, 0] as const;
       this.step.state = { is: "ended", position, revision, time: state.at, result };
     }
+  }
+
+  #show(): void {
+    const { engine, key, name } = this.step;
+    if (this.#isShown && !engine.isClosed) engine.host.shows?.(key, name, engine.prefix);
   }
 
   /** Waits for the steps whose results are its input, unless these have been delivered. */
@@ -252,6 +261,7 @@ export class TaskWork implements StepWork {
     const taken = { ...this.step.facts, done: 1, error: idTaken(this.#id), generation };
     const task = newTask(host, childRequest(this.#request, this.#id, input), [mark.write]);
     this.#start = { ...task, mark, taken: journal.draft(this.step.key, taken).write };
+    this.#show();
   }
 
   async #fail(error: TaskFailure): Promise<void> {
@@ -269,6 +279,8 @@ export class TaskWork implements StepWork {
     const { host } = this.step.engine;
     const { steps, ...joined } = this.#source as StepSource;
     if (!waits.isSleep || !this.#request || steps.length > JOIN_MAX) return false;
+    // Only the handler can show it.
+    if (this.#isShown) return false;
     const isUnderWay = (task: TaskWork) =>
       task.step.state.is === "blocked" ? task.#isChained(waits) : task.step.state.is !== "paused";
     if (!steps.every((task) => !task.step.isLost && isUnderWay(task))) return false;

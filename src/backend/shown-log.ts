@@ -1,0 +1,171 @@
+/**
+ * One stream of one shown task, and the places of its events among those of all the others.
+ *
+ * A place is text that sorts: the revision that stored the event, a digest of the links above its
+ * task, and its offset. So all readers find the same order, whenever they read. An event that is
+ * older than a link above it comes right after that link: its place begins with the link's.
+ */
+import { digestOf } from "../base/values/digest.ts";
+import type { Entry, Revision } from "../store/store.ts";
+import { LINKS, parseStreamEntryKey, revisionText } from "../task/keys/stream-keys.ts";
+import type { ShownTask } from "../task/steps/shown-tasks.ts";
+import { type StoredStreams, streamFloor } from "../task/steps/stream-records.ts";
+
+/** Sorts after every place, and after every continuation of one. */
+const END = "~";
+
+/** The reset of a part, for readers that have got to `begins`. */
+export interface ShownReset {
+  readonly place: string;
+  readonly begins: string;
+  readonly part: string;
+  readonly task: string;
+  readonly step: string;
+}
+
+/** Something is no longer stored that a reader between these places needs. */
+export interface Gap {
+  readonly from: string;
+  readonly until: string;
+  readonly what: string;
+}
+
+/** The entries of a stream that one reader has yet to handle. */
+export class ShownLog {
+  readonly of: ShownTask;
+  /** The ids of its parts begin with this: the ids of the links above it. */
+  readonly path: string;
+  /** The step of the reader's task through which it is shown. */
+  readonly step: string;
+  /** The place of its link. None of its events comes earlier. */
+  readonly begins: string;
+  /** Read, but not handled yet. */
+  readonly entries: Entry[] = [];
+  /** The offset up to which it was read. */
+  offset = "";
+  /** The store may have entries that the watch does not bring. */
+  hasMore = false;
+  readonly #above: { readonly log: ShownLog; readonly link: string } | undefined;
+  readonly #name: string;
+  readonly #digest: string;
+  readonly #linkPlace: string;
+  #last = "";
+  #seen: StoredStreams | undefined;
+
+  constructor(of: ShownTask, name: string, above?: { log: ShownLog; link: string }) {
+    this.of = of;
+    this.#name = name;
+    this.#above = above;
+    this.path = above ? `${above.log.path}${above.link}.` : "";
+    this.#digest = digestOf(this.path).slice(0, 10);
+    const link = above?.log.of.link(above.link);
+    this.step = above?.log.step || (link?.as ?? "");
+    this.#linkPlace = above ? above.log.#ownPlace(above.log.#created(above.link), link?.last) : "";
+    this.begins = above ? above.log.#lifted(this.#linkPlace) : "";
+  }
+
+  /** The place of the first reset of a link above it, if there is one. */
+  get ends(): string | undefined {
+    if (!this.#above) return undefined;
+    const { log, link } = this.#above;
+    const revision = log.of.resets.get(link);
+    const own = revision && log.placeOf(revision, log.of.link(link).reset);
+    const outer = log.ends;
+    return own && (outer === undefined || own < outer) ? own : outer;
+  }
+
+  /** The place of its next entry, or a lower one if that is not read yet. */
+  get next(): string {
+    const [entry] = this.entries;
+    if (entry) return this.placeOf(entry.modRevision, parseStreamEntryKey(entry.key).offset);
+    return this.hasMore ? this.#last || this.begins : END;
+  }
+
+  placeOf(revision: Revision, offset?: string): string {
+    return this.#lifted(this.#ownPlace(revision, offset));
+  }
+
+  /** Follows a refresh of its task. Skips the parts that lie wholly before a place. */
+  update(position: string): void {
+    const { streams } = this.of;
+    if (!this.#above || this.ends || streamFloor(streams?.head, this.#name) === undefined) {
+      this.entries.length = 0;
+      this.hasMore = false;
+    } else if (streams !== this.#seen) {
+      this.hasMore = true;
+      for (const [id, { name, last = "" }] of this.#seen ? [] : (streams?.parts ?? [])) {
+        const isPast = this.placeOf(streams?.records.get(id)?.modRevision ?? 0, END) <= position;
+        if (isPast && name === this.#name && last > this.offset) this.offset = last;
+      }
+      this.#seen = streams;
+    }
+  }
+
+  add(entry: Entry): void {
+    const { offset } = parseStreamEntryKey(entry.key);
+    if (offset <= this.offset) return;
+    this.offset = offset;
+    this.entries.push(entry);
+  }
+
+  take(): Entry {
+    this.#last = this.next;
+    return this.entries.shift() as Entry;
+  }
+
+  /** Whether the chunks of one of its parts count, as far as is known. */
+  counts(part: string): boolean {
+    const { head, parts } = this.of.streams ?? {};
+    const record = parts?.get(part);
+    return record !== undefined && !record.reset && record.round >= (head?.firstRound ?? 1);
+  }
+
+  /** The reset of one of its parts at a place. */
+  reset(part: string, place: string): ShownReset {
+    const begins = this.placeOf(this.#created(part));
+    return { place, begins, part: this.path + part, task: this.of.id, step: this.step };
+  }
+
+  /** The resets that follow from the reset of a link above it, unless all are before a place. */
+  resetsAfter(position: string): ShownReset[] {
+    const { ends, begins, step, path } = this;
+    if (!ends || !this.#above || ends + END < position) return [];
+    const placeOf = (part: string) => ends + digestOf(path + part).slice(0, 12);
+    const own = [...(this.of.streams?.parts ?? [])].filter(([, { name }]) => name === this.#name);
+    if (this.of.task) return own.map(([part]) => this.reset(part, placeOf(part)));
+    const { below = [] } = this.#above.log.of.link(this.#above.link);
+    return below
+      .filter(({ name }) => name === this.#name)
+      .map(({ part, task }) => ({ place: placeOf(part), begins, part: path + part, task, step }));
+  }
+
+  get gaps(): Gap[] {
+    const { ends, begins: from, path } = this;
+    const { head, parts } = this.of.streams ?? {};
+    const whole = [{ from, until: (ends ?? "") + END, what: path }];
+    if (this.#above?.log.of.hasLost(this.#above.link)) return whole;
+    // The cursor has the floor of the reader's own task.
+    const names = this.#above ? [LINKS, this.#name] : [LINKS];
+    const floors = names.flatMap((name) => streamFloor(head, name) || []);
+    if (ends) return floors.length > 0 ? whole : [];
+    return floors.map((floor) => {
+      // All that was removed is no younger than the first part above the floor.
+      const first = [...(parts?.keys() ?? [])].find((id) => id > floor);
+      const revision = first ? this.#created(first) : (this.of.streams?.headRevision ?? 0);
+      return { from: "", until: this.#lifted(revisionText(revision + 1)), what: path + floor };
+    });
+  }
+
+  #created(part: string): Revision {
+    return this.of.streams?.records.get(part)?.createRevision ?? 0;
+  }
+
+  #ownPlace(revision: Revision, offset = ""): string {
+    return revisionText(revision) + this.#digest + offset;
+  }
+
+  #lifted(place: string): string {
+    if (!this.#above) return place;
+    return this.#above.log.#lifted(place > this.#linkPlace ? place : this.#linkPlace + place);
+  }
+}

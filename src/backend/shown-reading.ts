@@ -1,0 +1,215 @@
+/**
+ * Merges the streams of shown children into a reader's own (`shown-log.ts` has their order).
+ *
+ * It yields events only up to a revision as of which it knows all tasks: by reading them, or from
+ * the watch. A reader's position among the children is therefore one place, however many they are.
+ */
+import { digestOf } from "../base/values/digest.ts";
+import type { Entry, Revision } from "../store/store.ts";
+import type { StreamEvent } from "../task/define/stream.ts";
+import { TaskNotFoundError } from "../task/failure.ts";
+import {
+  parseStreamEntryKey,
+  revisionText,
+  shiftedOffset,
+  streamEntriesRange,
+  streamHeadKey,
+  taskOfStreamKey,
+} from "../task/keys/stream-keys.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
+import { type OrderedReads, ShownTask } from "../task/steps/shown-tasks.ts";
+import { readStreamHead } from "../task/steps/stream-records.ts";
+import { type Gap, ShownLog, type ShownReset } from "./shown-log.ts";
+import type { StreamCursor } from "./stream-cursor.ts";
+
+/** The children share this many entries for their pages. */
+const PAGES_MAX = 64;
+
+type Events = AsyncGenerator<StreamEvent, void>;
+
+/** Dependencies of a {@link ShownReading}. */
+export interface ShownDeps {
+  readonly reads: OrderedReads;
+  readonly cursor: StreamCursor;
+  valuesIn(entry: Entry): Promise<readonly unknown[]>;
+}
+
+/** The events of the children, for one loop over a stream. */
+export class ShownReading {
+  /** The newest change that it has read from the store. */
+  latest: Revision = 0;
+  readonly #deps: ShownDeps;
+  readonly #name: string;
+  readonly #root: ShownLog;
+  readonly #resumedAt: string;
+  /** The parts of which it has yielded chunks. */
+  readonly #yielded = new Set<string>();
+  /** By their paths. */
+  #logs = new Map<string, ShownLog>();
+  /** Latest first. */
+  #resets: ShownReset[] = [];
+  #gaps: Gap[] = [];
+  /** Every change up to here is read, or has made its task stale. */
+  #known: Revision = 0;
+  #hasStale = true;
+
+  constructor(deps: ShownDeps, task: StoredTask, name: string) {
+    this.#deps = deps;
+    this.#name = name;
+    this.#root = new ShownLog(new ShownTask(task.id, task), name);
+    this.#resumedAt = deps.cursor.place;
+  }
+
+  /** Takes entries from the watch: all that have come after `since` and the last call. */
+  add(entries: readonly Entry[], since: Revision): void {
+    if (this.#known < since) this.#missed(since);
+    const logsOf = new Map<string, ShownLog[]>();
+    for (const log of this.#logs.values()) {
+      logsOf.set(log.of.id, [...(logsOf.get(log.of.id) ?? []), log]);
+    }
+    for (const entry of entries) {
+      this.#known = Math.max(this.#known, entry.modRevision);
+      for (const log of logsOf.get(taskOfStreamKey(entry.key)) ?? []) this.#addTo(log, entry);
+    }
+  }
+
+  /** The events that come before an entry of the reader's own task. */
+  async *before({ key, modRevision }: Entry, since: Revision): Events {
+    if (this.#known < modRevision) this.#missed(since);
+    yield* this.#until(this.#root.placeOf(modRevision, parseStreamEntryKey(key).offset));
+  }
+
+  /** The events that are known, once the reader has all of its own up to `since`. */
+  async *rest(since: Revision, last: Revision = Number.POSITIVE_INFINITY): Events {
+    if (this.#known < since) this.#missed(since);
+    yield* this.#until(revisionText(Math.min(this.#known, last) + 1));
+  }
+
+  #addTo(log: ShownLog, entry: Entry): void {
+    const { prefix } = log.of;
+    if (prefix === undefined || entry.key.startsWith(streamHeadKey(prefix))) {
+      log.of.isStale = true;
+      this.#hasStale = true;
+    } else if (log !== this.#root && !log.hasMore && !log.of.isStale && !log.ends) {
+      if (entry.key.startsWith(streamEntriesRange(prefix, this.#name).start)) log.add(entry);
+    }
+  }
+
+  /** Changes up to this revision may have gone unnoticed. */
+  #missed(revision: Revision): void {
+    this.#known = revision;
+    this.#hasStale = true;
+    for (const log of this.#logs.values()) log.of.isStale ||= !log.of.isComplete;
+    this.#root.of.isStale = true;
+  }
+
+  async *#until(end: string): Events {
+    const { reads } = this.#deps;
+    reads.since = Math.max(reads.since, this.#known);
+    for (;;) {
+      if (this.#hasStale) await this.#refresh();
+      const reset = this.#resets.at(-1);
+      let first: ShownLog | undefined;
+      let place = reset && reset.place < end ? reset.place : end;
+      for (const log of this.#logs.values()) {
+        const { next } = log;
+        if (next < place) [first, place] = [log, next];
+      }
+      if (first?.entries.length) yield* this.#eventsOf(first);
+      else if (first) await this.#readPage(first);
+      else if (place < end) yield* this.#reset(this.#resets.pop() as ShownReset);
+      else return void this.#moveTo(end);
+    }
+  }
+
+  async #refresh(): Promise<void> {
+    const { cursor, reads } = this.#deps;
+    const root = this.#root.of;
+    this.#hasStale = false;
+    if (await root.refresh(reads)) throw new TaskNotFoundError(root.id);
+    const known = this.#logs;
+    this.#logs = new Map([["", this.#root]]);
+    for (const log of this.#logs.values()) {
+      log.update(cursor.place);
+      this.latest = Math.max(this.latest, log.of.streams?.headRevision ?? 0);
+      for (const [link, child] of log.of.children) {
+        const kept = known.get(`${log.path}${link}.`);
+        const below = kept?.of === child ? kept : new ShownLog(child, this.#name, { log, link });
+        this.#logs.set(below.path, below);
+      }
+    }
+    const logs = [...this.#logs.values()];
+    this.#resets = logs
+      .flatMap((log) => log.resetsAfter(cursor.place))
+      .sort((one, other) => (one.place < other.place ? 1 : -1));
+    this.#gaps = logs.flatMap((log) => log.gaps);
+    const gaps = this.#gapsAt(cursor.place);
+    if (gaps !== cursor.gaps && !(cursor.isFresh && this.#isFresh)) throw cursor.tooOld();
+    cursor.gaps = gaps;
+  }
+
+  get #isFresh(): boolean {
+    return this.#resumedAt === "" && this.#yielded.size === 0;
+  }
+
+  async #readPage(log: ShownLog): Promise<void> {
+    const { reads } = this.#deps;
+    const { prefix = "", streams } = log.of;
+    const range = streamEntriesRange(prefix, this.#name, log.offset);
+    const open = [...this.#logs.values()].filter(({ entries }) => entries.length > 0).length;
+    const limit = Math.ceil(PAGES_MAX / (4 + open));
+    const page = await reads.read(
+      (store) => store.range(range, { limit }),
+      ({ revision }) => revision,
+    );
+    // Entries may have been deleted under the page.
+    const head = await reads.read((store) => readStreamHead(store, prefix));
+    if (digestOf(head?.floors) !== digestOf(streams?.head?.floors)) {
+      log.of.isStale = true;
+      this.#hasStale = true;
+      return;
+    }
+    for (const entry of page.entries) log.add(entry);
+    log.hasMore = page.more;
+    this.latest = Math.max(this.latest, page.entries.at(-1)?.modRevision ?? 0);
+  }
+
+  async *#eventsOf(log: ShownLog): Events {
+    const { cursor, valuesIn } = this.#deps;
+    const isPast = log.next <= cursor.place;
+    const entry = log.take();
+    if (isPast) return;
+    const { offset, part: own } = parseStreamEntryKey(entry.key);
+    const last = log.placeOf(entry.modRevision, offset);
+    if (log.of.streams?.parts.get(own)?.reset === offset) yield* this.#reset(log.reset(own, last));
+    const values = log.counts(own) ? await valuesIn(entry) : [];
+    const [part, task, step] = [log.path + own, log.of.id, log.step];
+    for (const [index, value] of values.entries()) {
+      const at = shiftedOffset(offset, index + 1 - values.length);
+      if (!this.#moveTo(log.placeOf(entry.modRevision, at))) continue;
+      this.#yielded.add(part);
+      yield { type: "chunk", value, part, task, step, cursor: cursor.text };
+    }
+  }
+
+  *#reset({ place, begins, part, task, step }: ShownReset): Generator<StreamEvent, void> {
+    if (!this.#moveTo(place)) return;
+    if (!this.#yielded.delete(part) && begins > this.#resumedAt) return;
+    yield { type: "reset", part, task, step, cursor: this.#deps.cursor.text };
+  }
+
+  /** Returns whether the place is new. */
+  #moveTo(place: string): boolean {
+    const { cursor } = this.#deps;
+    if (place <= cursor.place) return false;
+    cursor.place = place;
+    cursor.gaps = this.#gapsAt(place);
+    return true;
+  }
+
+  /** A reader may go on as long as this stays the same: it has never had what is in these gaps. */
+  #gapsAt(place: string): string {
+    const open = this.#gaps.filter(({ from, until }) => from <= place && place < until);
+    return open.length > 0 ? digestOf(open.map(({ what }) => what).sort()).slice(0, 12) : "";
+  }
+}
