@@ -291,4 +291,24 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
       ],
     }),
   },
+  {
+    name: "a child that is shown unasked",
+    bug: "The readers of a workflow get the stream of a child that it has not marked.",
+    source: "considered when shown children were designed",
+    edits: [
+      {
+        file: "src/worker/steps/kinds/task.ts",
+        find: "this.#isShown = streams;",
+        replace: "this.#isShown = true;",
+      },
+    ],
+    caughtBy: ["W14"],
+    when: "No fault: a workflow runs two tasks, and shows only the first.",
+    plan: definePlan({
+      steps: [
+        at(500, enqueue({ stages: [strict(LEG, LEG)] })),
+        { at: 600, actor: "beat", act: { kind: "read", id: "g" } },
+      ],
+    }),
+  },
 ];

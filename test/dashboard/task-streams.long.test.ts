@@ -230,6 +230,35 @@ test("dashboard: a stream needs payloads, and is hidden where redact applies", a
   expect(await (await get({ redact: (each) => each })).text()).toContain('"4242"');
 });
 
+test("a shown child reaches the parent's token, unless redact hides it in the dashboard", async () => {
+  const child = defineTask({
+    name: "child",
+    run: (it: string, ctx) => ctx.stream("answer").write(it),
+  });
+  const parent = defineTask({
+    name: "parent",
+    async run(_: null, ctx) {
+      await ctx.run(child, "private");
+      await ctx.run(child, "shown", { as: "tool", streams: true });
+    },
+  });
+  await using app = await createApp({ store: "memory:", tasks: [parent, child], codec });
+  await app.createWorker().start();
+  await (await parent.delay(null, { id: "a" })).result();
+  const chunksOf = async (response: Promise<Response> | Response) =>
+    ((await (await response).text()).match(/(?<=^data: ).+/gm) ?? [])
+      .map((data) => JSON.parse(data))
+      .slice(1);
+  const all = [{ value: "shown", task: "a/tool", step: "tool" }, { type: "end" }];
+  for (const get of Object.values(ROUTES)) {
+    for (const query of ["", "&poll=1"]) expect(await chunksOf(get(app, query))).toMatchObject(all);
+  }
+  const redact: Redact = (each) => (each.name === "child" ? { ...each, result: "hidden" } : each);
+  expect(await chunksOf(ROUTES.dashboard(app, "", {}, { redact }))).toMatchObject([
+    { status: 403 },
+  ]);
+});
+
 test("dashboard: the task's page and the client follow a stream", async () => {
   const { task, tell } = defineTeller();
   await using served = await serveDashboard([task]);

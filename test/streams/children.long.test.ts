@@ -185,6 +185,20 @@ test("a live reader follows a long loop, and one that has missed too much is tol
   await expect(storedOf(handle, live[1]?.cursor)).rejects.toMatchObject({ code: "HISTORY_LOST" });
 });
 
+test("a reader whose watch has gone silent finds the first child, and follows it", async () => {
+  const { world, store, live } = await start(async (ctx) => {
+    await ctx.sleep("pause", 100);
+    await show(ctx, "a", "a wait b");
+    await ctx.sleep("long", "1d");
+  });
+  store.late = "stream/";
+  const { watchCount } = store;
+  await world.until(() => store.watchCount > watchCount);
+  store.late = undefined;
+  await world.until(() => live.length === 2);
+  expect(brief(live)).toEqual(["a", "b"]);
+});
+
 test("a workflow that shows no child stores no stream", async () => {
   const { world, end } = await start((ctx) => ctx.run(child, "wait", { streams: false }));
   expect(await end()).toEqual([]);

@@ -30,7 +30,7 @@ const LEAVES = [
   "fatal",
   "sleep",
 ] as const;
-const GROUPS = ["sequence", "sequence", "parallel", "race"] as const;
+const GROUPS = ["sequence", "sequence", "parallel", "race", "child", "child"] as const;
 
 interface Node {
   readonly is: (typeof LEAVES)[number] | (typeof GROUPS)[number];
@@ -44,7 +44,7 @@ type Output = string | Output[] | { parallel: Output[] };
 function generate(random: Random, name: string, depth: number): Node {
   const kinds = depth === 0 || (depth < 3 && random.next() < 0.5) ? GROUPS : LEAVES;
   const is = kinds[Math.floor(random.next() * kinds.length)] as Node["is"];
-  const length = kinds === LEAVES ? 0 : is === "sequence" ? 3 : 2;
+  const length = kinds === LEAVES ? 0 : is === "sequence" ? 3 : is === "child" ? 1 : 2;
   const nodes = Array.from({ length }, (_, at) => generate(random, name + at, depth + 1));
   return { is, name, nodes };
 }
@@ -63,7 +63,7 @@ function expectOrder(output: Output, shown: readonly string[]): void {
   expect(places).toEqual(ascending(places));
 }
 
-function defineFlow({ clock, random }: World, rounds: readonly Node[], isFixed: () => boolean) {
+function defineFlows({ clock, random }: World, rounds: readonly Node[], isFixed: () => boolean) {
   let tries = 0;
   const play = async (ctx: TaskContext, node: Node, before = ""): Promise<Output> => {
     const { is, name, nodes } = node;
@@ -81,6 +81,11 @@ function defineFlow({ clock, random }: World, rounds: readonly Node[], isFixed: 
         .stream(text)
         .write(`${name}(${before})`)
         .then(() => `${name}(${before})`);
+    if (is === "child") {
+      const output = await ctx.run(child, nodes[0] as Node, { as: name, streams: true });
+      // `again` forgets the children of its round.
+      return name[0] === rounds.at(-1)?.name ? output : [];
+    }
     if (is === "sleep") return ctx.sleep(name, 70).then(() => []);
     if (is === "parallel") return { parallel: await Promise.all(nodes.map((it) => play(ctx, it))) };
     if (is === "race") {
@@ -98,22 +103,26 @@ function defineFlow({ clock, random }: World, rounds: readonly Node[], isFixed: 
       is === "caught" && error.code === "STEP_FAILED" ? [] : Promise.reject(error),
     );
   };
-  return defineTask({
+  const retry = { attempts: 20, delay: 10, backoff: "constant" } as const;
+  const run = (node: Node, ctx: TaskContext): Promise<Output> => play(ctx, node);
+  const child = defineTask({ name: "child", retry, run });
+  const flow = defineTask({
     name: "flow",
-    retry: { attempts: 20, delay: 10, backoff: "constant" },
+    retry,
     async run(earlier: unknown[], ctx): Promise<unknown> {
       const outputs = [...earlier, await play(ctx, rounds[earlier.length] as Node)];
       return outputs.length < rounds.length ? again(outputs) : outputs;
     },
   });
+  return [flow, child];
 }
 
 /** Starts a worker that loses answers. It dies just before or after a commit, `deaths` times. */
-async function startWorker(world: World, flow: ReturnType<typeof defineFlow>, deaths: number) {
+async function startWorker(world: World, flows: ReturnType<typeof defineFlows>, deaths: number) {
   const { random } = world;
   const store = new TroubledStore(world.storage.open());
   const decorate = () => createResolvingStore(store, world);
-  const app = await world.app([flow], { beat: false, decorate });
+  const app = await world.app(flows, { beat: false, decorate });
   const worker = app.createWorker({ awake: random.next() < 0.5 ? 0 : "1s" });
   await world.drive(worker.start());
   store.trouble = () => {
@@ -147,10 +156,10 @@ test.each(SEEDS)(
     await using world = createWorld(seed);
     const rounds = [...(seed % 4 ? "a" : "ab")].map((name) => generate(world.random, name, 0));
     let retries = 0;
-    const flow = defineFlow(world, rounds, () => retries > 0);
+    const flows = defineFlows(world, rounds, () => retries > 0);
     const app = await world.app();
     app.createBeat().start();
-    let worker = await startWorker(world, flow, seed % 5);
+    let worker = await startWorker(world, flows, seed % 5);
     const handle = await app.tasks.enqueue("flow", []);
     const [live, resumed]: [Event[], Event[]] = [[], []];
     for (; ; retries += 1) {
@@ -162,7 +171,7 @@ test.each(SEEDS)(
         const dead = worker;
         await dropSessions(world, dead.id);
         world.storage.compact(await currentRevision(world.store));
-        worker = await startWorker(world, flow, dead.deaths - 1);
+        worker = await startWorker(world, flows, dead.deaths - 1);
         // It was only cut off, and tries to write the rest.
         dead.store.trouble = undefined;
         dead.store.away = false;
