@@ -24,7 +24,7 @@ export interface AgentArguments extends StoreUse {
 }
 
 /** Serves until a stop signal. Checks all settings and programs before it opens the store. */
-export async function runAgent(
+export async function runRpcAgent(
   cli: Cli,
   given: AgentArguments,
   flags: AgentSettings,

@@ -4,6 +4,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { afterAll, expect, onTestFinished, test } from "vitest";
+import * as agents from "../../src/ai/index.ts";
 import * as canvas from "../../src/canvas/index.ts";
 import * as client from "../../src/client/index.ts";
 import * as codec from "../../src/codec/index.ts";
@@ -25,7 +26,7 @@ import { publicMethods } from "./public-methods.ts";
 
 const EXPORTS = {
   ...{ ...etask, ...canvas, ...client, ...codec, ...dashboard, ...metrics, ...otel, ...probe },
-  ...{ ...embedded, ...etcd, ...postgres, ...command, ...http, ...rpc, ...testing },
+  ...{ ...embedded, ...etcd, ...postgres, ...command, ...http, ...rpc, ...testing, ...agents },
 };
 
 const BAD = { unheardOf: true };
@@ -64,7 +65,8 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["defineSignal defineStream", "go", BAD],
     ["batched", { name: "a", ...BAD }, { size: 2 }, run],
     ["batched", { name: "a" }, { size: 2, ...BAD }, run],
-    ["each", job, BAD],
+    ["each taskTool", job, BAD],
+    ["runAgent", {}, {}, BAD],
     ["commandTask", { name: "a", command: "true", ...BAD }],
     ["commandTask", { name: "a", command: "true" }, BAD],
     ["httpTask", { name: "a", url, ...BAD }],
@@ -218,7 +220,7 @@ const WITHOUT_ROW = {
     TaskContext.log TaskContext.progress TaskHandle.toJSON TaskSteps.now TaskSteps.since
     TestApp.close TestApp.enqueued TestApp.skip TestApp.steps TestApp.until VirtualClock.*
     Callback.result chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze
-    StreamWriter.write StepFailedError.cause.toString`,
+    StreamWriter.write StepFailedError.cause.toString toolCallKey`,
   "is called by a web framework": `
     Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node`,
   "sends its arguments to the server": `

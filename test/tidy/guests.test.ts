@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { importsOf, readSources } from "./sources.ts";
+import { importsOf, readSources, textOf } from "./sources.ts";
 
 /**
  * The heart makes tasks run; its guests show it, watch over it, or are kinds of tasks. What they
@@ -10,7 +10,7 @@ const HEART = [
   ...["store", "coordination", "task", "broker", "backend"],
   ...["host", "schedule", "worker", "beat", "diagnosis"],
 ];
-const GUESTS = ["cli", "dashboard", "kinds", "metrics", "otel", "probe", "testing"];
+const GUESTS = ["ai", "cli", "dashboard", "kinds", "metrics", "otel", "probe", "testing"];
 
 /** The modules of the heart that guests may import, by their folders. */
 const OFFERED: Readonly<Record<string, readonly string[]>> = {
@@ -166,5 +166,16 @@ test("tidy: the client takes only public types from the heart", () => {
   const findings = usesOf(["client"])
     .filter(({ target, value }) => value || !open.has(target))
     .map(({ path, line, target }) => `${path}:${line} imports ${target}`);
+  expect(findings).toEqual([]);
+});
+
+test("tidy: etask/ai takes only public names from the heart", () => {
+  const open = new Set(textOf("src/index.ts").match(/\w+/g));
+  const findings = sources
+    .filter(({ path }) => path.startsWith("src/ai/"))
+    .flatMap(({ text }) => [...text.matchAll(/import (?:type )?\{([^}]+)\} from "\.\.\/(\w+)\//g)])
+    .filter(([, , folder = ""]) => [...HEART, "app"].includes(folder))
+    .flatMap(([, names = ""]) => names.match(/\w+/g) ?? [])
+    .filter((name) => !open.has(name));
   expect(findings).toEqual([]);
 });

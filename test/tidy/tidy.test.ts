@@ -41,7 +41,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ["metrics", "testing", "client"],
   ["otel", "probe"],
   ["dashboard"],
-  ["cli"],
+  ["cli", "ai"],
 ];
 
 /** Packages that only some folders may import, because others are used without them. */
@@ -50,6 +50,7 @@ const PACKAGE_HOMES: Readonly<Record<string, readonly string[]>> = {
   "@grpc/proto-loader": ["src/kinds/rpc/"],
   protobufjs: ["src/store/etcd/", "src/kinds/rpc/"],
   lmdb: ["src/store/embedded/"],
+  ai: ["src/ai/"],
   commander: ["src/cli/"],
   undici: ["src/kinds/http/"],
   "@opentelemetry/api": ["src/otel/"],

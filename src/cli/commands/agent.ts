@@ -71,8 +71,8 @@ export function addAgent(program: Command, cli: Cli): void {
         methods: methodsOf(options),
       };
       // Other commands should not wait for gRPC to load.
-      const { runAgent } = await import("../run-agent.ts");
-      await runAgent(cli, options, flags);
+      const { runRpcAgent } = await import("../run-agent.ts");
+      await runRpcAgent(cli, options, flags);
     });
 }
 

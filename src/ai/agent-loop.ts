@@ -1,0 +1,174 @@
+/**
+ * Runs the SDK's own loop over durable models and tools. The SDK ends its call when a tool needs
+ * approval, so each answer begins another call, which continues where the last one stopped.
+ */
+
+import {
+  type ApprovalRequest,
+  answerTo,
+  approvalIdOf,
+  durablePolicy,
+  requireAnswerable,
+} from "./approvals.ts";
+import { ModelSteps } from "./model-steps.ts";
+import type { AgentResult } from "./options.ts";
+import { LIVE } from "./response.ts";
+import { ai, jsonCopy, type SdkCall, type SdkPart } from "./sdk.ts";
+import { durableRepair, durableTools } from "./tool-steps.ts";
+import type { Turn } from "./turn.ts";
+
+type Step = ai.StepResult<ai.ToolSet>;
+type StepRequest = Parameters<NonNullable<SdkCall["prepareStep"]>>[0];
+
+/** Ends a call once its approved tools have run, because `stopWhen` allows no further step. */
+const STOP = new Error("The stop condition is met.");
+
+/** Settings that the steps apply. The SDK would count replays and waits, or do the work again. */
+const TAKEN_OVER = {
+  ...{ maxRetries: 0, streamRetries: undefined, timeout: undefined, abortSignal: undefined },
+  ...{ experimental_transform: undefined, experimental_toolApprovalSecret: undefined },
+  onError: () => {},
+};
+
+/** The SDK's calls for one turn. */
+export class AgentLoop {
+  /** The chunks of the message, without those of a model call that is not recorded. */
+  readonly chunks: ai.UIMessageChunk[] = [];
+  readonly #turn: Turn;
+  readonly #models: ModelSteps;
+  /** The steps and messages of the calls that have ended. */
+  readonly #steps: Step[] = [];
+  readonly #responses: ai.ModelMessage[] = [];
+  /** The recorded ids of approvals, by the SDK's. */
+  readonly #approvalIds = new Map<string, string>();
+  /** What `prepareStep` passes on from step to step. */
+  #carried: Partial<StepRequest> & { messages: ai.ModelMessage[] };
+  #isStopping = false;
+
+  constructor(turn: Turn) {
+    this.#turn = turn;
+    this.#models = new ModelSteps(turn);
+    this.#carried = { messages: turn.call.messages ?? [] };
+  }
+
+  async run(messageId: string): Promise<Omit<AgentResult<unknown>, "message">> {
+    const turn = this.#turn;
+    const settings = {
+      ...{ ...turn.call, ...TAKEN_OVER, tools: durableTools(turn) },
+      ...{ toolApproval: durablePolicy(turn), repairToolCall: durableRepair(turn) },
+      experimental_download: turn.downloads.note,
+      prepareStep: (request: StepRequest) => this.#prepare(request),
+      stopWhen: ({ steps }: { steps: Step[] }) => this.#stops([...this.#steps, ...steps]),
+    };
+    await this.#show({ type: "start", messageId });
+    for (;;) {
+      const result = ai.streamText({ ...settings, ...this.#carried } as unknown as SdkCall);
+      const requests = await this.#read(result.stream);
+      if (!this.#isStopping) {
+        this.#steps.push(...(await result.steps));
+        this.#responses.push(...(await result.responseMessages));
+      }
+      const last = this.#steps.at(-1) as Step;
+      await this.#show({ type: "finish", finishReason: last.finishReason });
+      if (requests.length === 0 || !canResume(last, requests)) {
+        const isParsed = last.finishReason === "stop" && !this.#isStopping;
+        return this.#result(last, isParsed ? await result.output : undefined);
+      }
+      const content = await turn.ctx.all(requests.map((request) => this.#answer(request)));
+      const answers = { role: "tool", content } as const;
+      this.#responses.push(answers);
+      this.#carried.messages = [...this.#carried.messages, ...last.response.messages, answers];
+      this.#isStopping = await this.#stops(this.#steps);
+    }
+  }
+
+  async #prepare(request: StepRequest) {
+    if (this.#isStopping) {
+      this.#responses.push(...request.responseMessages);
+      throw STOP;
+    }
+    const { prepareStep, messages: initialMessages } = this.#turn.call;
+    const steps = [...this.#steps, ...request.steps];
+    const prepared = await prepareStep?.({
+      ...request,
+      ...{ steps, stepNumber: steps.length, initialMessages },
+      initialInstructions: this.#turn.call.instructions ?? this.#turn.call.system,
+      responseMessages: [...this.#responses, ...request.responseMessages],
+    } as StepRequest);
+    this.#carried = {
+      messages: prepared?.messages ?? request.messages,
+      instructions: prepared?.instructions ?? prepared?.system ?? request.instructions,
+      runtimeContext: prepared?.runtimeContext ?? request.runtimeContext,
+      toolsContext: prepared?.toolsContext ?? request.toolsContext,
+    };
+    return { ...prepared, model: this.#models.durable(prepared?.model ?? request.model) };
+  }
+
+  async #stops(steps: Step[]): Promise<boolean> {
+    const conditions = [this.#turn.call.stopWhen ?? ai.isStepCount(1)].flat();
+    return (await Promise.all(conditions.map((isMet) => isMet({ steps })))).some(Boolean);
+  }
+
+  /** Shows the parts of one call. Resolves to the approvals that a person must answer. */
+  async #read(parts: AsyncIterable<SdkPart>): Promise<ApprovalRequest[]> {
+    const turn = this.#turn;
+    const requests: ApprovalRequest[] = [];
+    for await (let part of parts) {
+      if (part.type === "error" && part.error !== STOP) throw part.error;
+      if (part.type === "error" || part.type === "start" || part.type === "finish") continue;
+      if (part.type === "tool-approval-request" && !part.isAutomatic) {
+        requireAnswerable(turn, part);
+        requests.push(part);
+      }
+      if (part.type === "tool-approval-request" || part.type === "tool-approval-response") {
+        const approvalId = approvalIdOf(turn, part);
+        this.#approvalIds.set(part.approvalId, approvalId);
+        part = { ...part, approvalId };
+      }
+      const chunk = ai.toUIMessageChunk(part, { tools: turn.call.tools ?? {}, sendSources: true });
+      if (chunk) await this.#show(chunk);
+    }
+    return requests;
+  }
+
+  async #show(chunk: ai.UIMessageChunk): Promise<void> {
+    this.chunks.push(chunk);
+    if (!LIVE.test(chunk.type)) await this.#turn.unlessFailed(() => this.#turn.write(chunk));
+  }
+
+  async #answer(request: ApprovalRequest): Promise<ai.ToolApprovalResponse> {
+    const { providerExecuted } = request.toolCall;
+    const answer = await answerTo(this.#turn, request);
+    const response = { type: "tool-approval-response", ...answer, providerExecuted };
+    const approvalId = approvalIdOf(this.#turn, request);
+    await this.#show({ ...response, approvalId } as ai.UIMessageChunk);
+    return { ...response, approvalId: request.approvalId } as ai.ToolApprovalResponse;
+  }
+
+  #result({ text, finishReason }: Step, output: unknown) {
+    const sum = (count: keyof AgentResult["usage"]) =>
+      this.#steps.reduce((total, { usage }) => total + (usage[count] ?? 0), 0);
+    const responseMessages = jsonCopy(this.#responses);
+    for (const part of responseMessages.flatMap<unknown>(({ content }) => content).map(Object)) {
+      part.approvalId &&= this.#approvalIds.get(part.approvalId) ?? part.approvalId;
+    }
+    const [inputTokens, outputTokens] = [sum("inputTokens"), sum("outputTokens")];
+    const usage = { inputTokens, outputTokens, totalTokens: sum("totalTokens") };
+    return { text, output, finishReason, usage, responseMessages };
+  }
+}
+
+/** Approvals cannot help a response that was cut short, or a tool that has no `execute`. */
+function canResume({ content, toolCalls, finishReason }: Step, requests: ApprovalRequest[]) {
+  const handled = new Set(requests.map(({ toolCall }) => toolCall.toolCallId));
+  for (const part of content) {
+    if (part.type === "tool-result" || part.type === "tool-error") handled.add(part.toolCallId);
+    if (part.type === "tool-approval-response" && !part.approved) {
+      handled.add(part.toolCall.toolCallId);
+    }
+  }
+  const isWhole = finishReason === "stop" || finishReason === "tool-calls";
+  return (
+    isWhole && toolCalls.every((call) => call.providerExecuted || handled.has(call.toolCallId))
+  );
+}

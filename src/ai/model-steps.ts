@@ -1,0 +1,96 @@
+/** Makes each call of a model a step. The SDK gets a response only from the step's record. */
+
+import { createHash } from "node:crypto";
+import { systemRandom } from "../base/values/random.ts";
+import { guardedTools } from "./approvals.ts";
+import { tryModel } from "./model-try.ts";
+import { streamOf } from "./response.ts";
+import { ai, type Model, type ModelParams, type ModelPart } from "./sdk.ts";
+import type { ToolCallFacts, Turn } from "./turn.ts";
+
+/** The result of a model call's step. */
+interface ResponseRecord {
+  readonly parts: readonly ModelPart[];
+  /** The ids of its approvals are derived from this. */
+  readonly secret: string;
+  readonly guarded: ToolCallFacts["guarded"];
+}
+
+const RETRIES_DEFAULT = 4;
+const CHARACTERS_PER_TOKEN = 4;
+const ANSWER_TOKENS = 1_000;
+const FILE_TOKENS = 1_500;
+
+/** The model calls of one turn. */
+export class ModelSteps {
+  readonly #turn: Turn;
+  #count = 0;
+  /** How much of the prompt is measured, so that a replay reads each message once. */
+  #measured = { messages: 0, tokens: 0 };
+
+  constructor(turn: Turn) {
+    this.#turn = turn;
+  }
+
+  /** The model as the SDK must call it. */
+  durable(given: ai.LanguageModel): Model {
+    const provider = globalThis.AI_SDK_DEFAULT_PROVIDER ?? ai.gateway;
+    const model = ai.wrapLanguageModel({
+      model: typeof given === "string" ? provider.languageModel(given) : given,
+      middleware: this.#turn.stream === false ? ai.simulateStreamingMiddleware() : [],
+    });
+    return ai.wrapLanguageModel({
+      model,
+      middleware: {
+        wrapStream: ({ params }) => this.#turn.unlessFailed(() => this.#step(model, params)),
+      },
+    });
+  }
+
+  async #step(model: Model, params: ModelParams) {
+    const turn = this.#turn;
+    const { maxRetries = RETRIES_DEFAULT, timeout: limits } = turn.call;
+    const { retry = { attempts: maxRetries + 1 }, estimate = this.#estimate(params) } =
+      turn.options;
+    const timeout = typeof limits === "object" ? (limits.stepMs ?? limits.totalMs) : limits;
+    this.#count += 1;
+    const recorded: unknown = await turn.ctx.step(
+      turn.name("model", this.#count),
+      async (step): Promise<unknown> => ({
+        parts: await tryModel(turn, { model, params, estimate }, step),
+        secret: systemRandom.hex(16),
+        guarded: guardedTools(turn.call),
+      }),
+      { retry, cost: estimate, largeResult: true, ...(timeout !== undefined && { timeout }) },
+    );
+    const { parts, secret, guarded } = recorded as ResponseRecord;
+    for (const part of parts) {
+      if (part.type !== "tool-call" && part.type !== "tool-approval-request") continue;
+      const digest = createHash("sha256").update(secret).update(part.toolCallId).digest("hex");
+      // A provider that asks for approval must get its own id back.
+      const approvalId = part.type === "tool-call" ? digest.slice(0, 32) : part.approvalId;
+      turn.toolCalls.set(part.toolCallId, { approvalId, guarded });
+    }
+    return { stream: streamOf(parts) };
+  }
+
+  #estimate({ prompt, tools, maxOutputTokens = ANSWER_TOKENS }: ModelParams): number {
+    const isLonger = this.#measured.messages > 0 && prompt.length > this.#measured.messages;
+    const { messages, tokens } = isLonger
+      ? this.#measured
+      : { messages: 0, tokens: tokensOf(tools) };
+    this.#measured = { messages: prompt.length, tokens: tokens + tokensOf(prompt.slice(messages)) };
+    return this.#measured.tokens + maxOutputTokens;
+  }
+}
+
+/** A file costs far less than its bytes would as text. */
+function tokensOf(value: unknown = []): number {
+  let files = 0;
+  const json = JSON.stringify(value, (_key, each) => {
+    if (each?.type !== "file") return each;
+    files += 1;
+    return null;
+  });
+  return Math.ceil(json.length / CHARACTERS_PER_TOKEN) + files * FILE_TOKENS;
+}

@@ -1,0 +1,118 @@
+/** What `runAgent` takes and returns. */
+
+import { InvalidOptionsError } from "../base/errors.ts";
+import { durationMs } from "../base/time/duration.ts";
+import { requireInteger, requireKnownKeys, requireText, shown } from "../base/values/options.ts";
+import type { Duration, StoredRetryOptions } from "../index.ts";
+import { defineStream } from "../task/define/stream.ts";
+import { ai, type SdkCall, validated } from "./sdk.ts";
+
+/** Options of {@link runAgent}. */
+export interface RunAgentOptions {
+  /** The prefix of its steps' names; each call in a workflow needs its own. Default `"agent"`. */
+  readonly as?: string;
+  /** The stream for live output. `false`: none, and the model does not stream. Default `"chat"`. */
+  readonly stream?: string | false;
+  /** The retry policy of each model call. Default: the call's `maxRetries`, else 5 attempts. */
+  readonly retry?: StoredRetryOptions;
+  /** The retry policy of each tool call, except for a `taskTool`. Default: no retry. */
+  readonly toolRetry?: StoredRetryOptions;
+  /** An approval without an answer is denied after this time. Default: no limit. */
+  readonly approvalTimeout?: Duration;
+  /** The tokens charged for a model call until its usage is known. Default: from its prompt. */
+  readonly estimate?: number;
+  /** The limit that a 429 or 503 with `Retry-After` pauses; see `FailureHints`. Default `true`. */
+  readonly pausesLimit?: boolean | string;
+  /**
+   * Stores the assistant's message: as a step at the end, or as far as it got if the workflow is
+   * cancelled or fails. It may be called again, so insert or replace by `message.id`.
+   */
+  readonly save?: (message: ai.UIMessage) => unknown;
+}
+
+/** A prompt, or the conversation so far. */
+export type AgentPrompt =
+  | { readonly prompt: string | ai.ModelMessage[]; readonly messages?: never }
+  | { readonly messages: ai.ModelMessage[] | ai.UIMessage[]; readonly prompt?: never };
+
+/** The result of {@link runAgent}: plain data, which a handler may return. */
+export interface AgentResult<Output = string> {
+  /** The text of the model's last response. */
+  readonly text: string;
+  /** What the call's `output` has parsed; `undefined` unless `finishReason` is `"stop"`. */
+  readonly output: Output | undefined;
+  readonly finishReason: ai.FinishReason;
+  /** The sum over all recorded responses. */
+  readonly usage: { inputTokens: number; outputTokens: number; totalTokens: number };
+  /** The messages to append to a history of model messages. */
+  readonly responseMessages: ai.ModelMessage[];
+  /** The message to append to a history of UI messages. */
+  readonly message: ai.UIMessage;
+}
+
+const OPTIONS = [
+  ...["as", "stream", "retry", "toolRetry", "approvalTimeout"],
+  ...["estimate", "pausesLimit", "save"],
+];
+const AGENT_STEPS_DEFAULT = 20;
+const CALLBACK = /^(experimental_)?on[A-Z]/;
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+export function checkOptions(options: RunAgentOptions): void {
+  requireKnownKeys("runAgent", options, OPTIONS);
+  const { as, stream, approvalTimeout, estimate, pausesLimit = true, save } = options;
+  if (as !== undefined) requireText("as", as, 100);
+  if (stream !== undefined && stream !== false) defineStream(stream);
+  if (approvalTimeout !== undefined) {
+    durationMs("approvalTimeout", approvalTimeout, 1, 3_650 * 86_400_000);
+  }
+  if (estimate !== undefined) requireInteger("estimate", estimate, 0, 1e9);
+  if (typeof pausesLimit !== "boolean") requireText("pausesLimit", pausesLimit, 200);
+  if (save !== undefined && typeof save !== "function") {
+    throw new InvalidOptionsError(`save must be a function; got ${shown(save)}.`);
+  }
+}
+
+/** The argument for `streamText`, with the settings of its agent, and with model messages. */
+export async function sdkCallOf(given: object): Promise<SdkCall & { messages: ai.ModelMessage[] }> {
+  const call = "agent" in Object(given) ? await callOfAgent(given) : await converted(given);
+  const { prompt, messages = prompt, ...settings } = call;
+  if (!call.model || !messages || (prompt !== undefined && call.messages)) {
+    throw new InvalidOptionsError(
+      "runAgent needs a model or an agent, and either prompt or messages, as in " +
+        'runAgent(ctx, { model, prompt: "Hello" }).',
+    );
+  }
+  if (call.experimental_steering) {
+    throw new InvalidOptionsError(
+      "runAgent cannot replay experimental_steering. Remove it, and start a new turn instead.",
+    );
+  }
+  if (typeof messages !== "string") return { ...settings, messages };
+  return { ...settings, messages: [{ role: "user", content: messages }] };
+}
+
+async function converted(given: object, tools = Object(given).tools): Promise<SdkCall> {
+  const { messages } = Object(given);
+  const isUi = Array.isArray(messages) && messages.some((message) => "parts" in Object(message));
+  const models = isUi && { messages: await ai.convertToModelMessages(messages, { tools }) };
+  return { ...given, ...models } as SdkCall;
+}
+
+/** Does what a `ToolLoopAgent` does before it calls `streamText`. */
+async function callOfAgent(given: object): Promise<SdkCall> {
+  requireKnownKeys("a call of an agent", given, ["agent", "prompt", "messages", "options"]);
+  const { agent, options, ...prompt } = Object(given);
+  if (!agent?.settings) {
+    throw new InvalidOptionsError(`agent must be a ToolLoopAgent; got ${shown(agent)}.`);
+  }
+  const { settings } = agent;
+  const call = {
+    ...settings,
+    stopWhen: settings.stopWhen ?? ai.isStepCount(AGENT_STEPS_DEFAULT),
+    ...(await converted(prompt, settings.tools)),
+    options: options === undefined ? options : await validated(settings.callOptionsSchema, options),
+  };
+  const callbacks = Object.entries(settings).filter(([name]) => CALLBACK.test(name));
+  return { ...((await settings.prepareCall?.(call)) ?? call), ...Object.fromEntries(callbacks) };
+}

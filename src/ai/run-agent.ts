@@ -1,0 +1,91 @@
+/** `runAgent`: one turn of a model and its tools, as steps of a workflow. */
+
+import type { TaskContext } from "../index.ts";
+import { AgentLoop } from "./agent-loop.ts";
+import { storable } from "./failures.ts";
+import { shownChunks, uiMessageOf } from "./message.ts";
+import {
+  type AgentPrompt,
+  type AgentResult,
+  checkOptions,
+  type RunAgentOptions,
+  sdkCallOf,
+} from "./options.ts";
+import { ai, requireSdk } from "./sdk.ts";
+import { Turn } from "./turn.ts";
+
+type Context = Record<string, unknown>;
+type Output = ai.OutputInterface;
+
+/** What `streamText` takes, except that `messages` may also be UI messages. */
+export type RunAgentCall<
+  Tools extends ai.ToolSet,
+  Runtime extends Context,
+  Out extends Output,
+> = Omit<
+  Parameters<typeof ai.streamText<Tools, Runtime, Out>>[0],
+  "prompt" | "messages" | "tools" | "runtimeContext" | "output"
+> & { tools?: Tools; runtimeContext?: Runtime; output?: Out } & AgentPrompt;
+
+/**
+ * Runs a call of the AI SDK in a workflow. Each call of the model and of a tool is a step, the
+ * output goes live to the task's stream, and the workflow sleeps while a tool awaits approval.
+ *
+ * @throws StepFailedError (`STEP_FAILED`) when a model call has failed and is not retried any more.
+ */
+export function runAgent<
+  Tools extends ai.ToolSet,
+  Runtime extends Context = Context,
+  Out extends Output = ai.OutputInterface<string, string, never>,
+>(
+  ctx: TaskContext,
+  call: RunAgentCall<Tools, Runtime, Out>,
+  options?: RunAgentOptions,
+): Promise<AgentResult<ai.InferGenerateOutput<Out>>>;
+/** The same for a `ToolLoopAgent`. */
+export function runAgent<
+  CallOptions,
+  Tools extends ai.ToolSet,
+  Runtime extends Context,
+  Out extends Output,
+>(
+  ctx: TaskContext,
+  call: AgentPrompt & {
+    readonly agent: ai.ToolLoopAgent<CallOptions, Tools, Runtime, Out>;
+    readonly options?: NoInfer<CallOptions>;
+  },
+  options?: RunAgentOptions,
+): Promise<AgentResult<[Out] extends [never] ? string : ai.InferGenerateOutput<Out>>>;
+export async function runAgent(
+  ctx: TaskContext,
+  call: object,
+  options: RunAgentOptions = {},
+): Promise<AgentResult<unknown>> {
+  checkOptions(options);
+  requireSdk();
+  const turn = new Turn(ctx, await sdkCallOf(call), options);
+  const loop = new AgentLoop(turn);
+  const { save } = options;
+  let isSaved = false;
+  const id = await ctx.step(turn.name("start"), (step) => step.id);
+  const undo = async () => {
+    if (isSaved) return;
+    const chunks = turn.stream ? await shownChunks(ctx, turn.stream, id) : loop.chunks;
+    const message = await uiMessageOf(id, chunks);
+    if (message.parts.some(({ type }) => type !== "step-start" && type !== "custom"))
+      await save?.(message);
+  };
+  // A manual retry repeats an undone step. Nothing waits for this one, so the rest stays as it was.
+  const partial = save && ctx.step(turn.name("partial"), () => {}, { undo, undoIfUnsure: true });
+  partial?.catch(() => {});
+  const result = await turn.watch(loop.run(id)).catch(async (error) => {
+    await turn.call.onError?.({ error });
+    // Callers catch this one by its class, and it has the model's answer instead of the prompt.
+    throw ai.NoObjectGeneratedError.isInstance(error) ? error : storable(error);
+  });
+  const message = await uiMessageOf(id, loop.chunks);
+  await partial;
+  if (save) await ctx.step(turn.name("save"), async () => void (await save(message)));
+  isSaved = true;
+  return { ...result, message };
+}

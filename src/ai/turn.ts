@@ -1,0 +1,66 @@
+/** What the steps of one call of `runAgent` share. */
+
+import { createDeferred } from "../base/async/deferred.ts";
+import { CHAT_STREAM, piecesOf } from "../client/chat-stream.ts";
+import type { TaskContext } from "../index.ts";
+import { Downloads } from "./downloads.ts";
+import type { RunAgentOptions } from "./options.ts";
+import type { SdkCall } from "./sdk.ts";
+
+/** What the record of a response says about each of its tool calls. */
+export interface ToolCallFacts {
+  readonly approvalId: string;
+  /** The tools that had an approval policy then, which a deploy must not change in a replay. */
+  readonly guarded: readonly string[] | "all";
+}
+
+/** One call of `runAgent`. */
+export class Turn {
+  readonly ctx: TaskContext;
+  readonly call: SdkCall;
+  readonly options: RunAgentOptions;
+  readonly stream: string | false;
+  readonly downloads: Downloads;
+  /** By id: the tool calls of the recorded responses. */
+  readonly toolCalls: Map<string, ToolCallFacts> = new Map();
+  readonly #failure = createDeferred<never>();
+  #hasFailed = false;
+
+  constructor(ctx: TaskContext, call: SdkCall, options: RunAgentOptions) {
+    this.ctx = ctx;
+    this.call = call;
+    this.options = options;
+    this.stream = options.stream ?? CHAT_STREAM;
+    this.downloads = new Downloads(call.experimental_download);
+    this.#failure.promise.catch(() => {});
+  }
+
+  /** The name of one of its steps. */
+  name(...parts: (string | number)[]): string {
+    return [this.options.as ?? "agent", ...parts].join(":");
+  }
+
+  /** Writes a chunk to the stream, if there is one. */
+  async write(chunk: { readonly type: string } | undefined): Promise<void> {
+    if (!chunk || this.stream === false) return;
+    const writer = this.ctx.stream(this.stream);
+    await Promise.all(piecesOf(chunk).map((piece) => writer.write(piece)));
+  }
+
+  /** Fails the turn past the SDK, which would tell the model. The caller never continues. */
+  fail(error: unknown): Promise<never> {
+    this.#hasFailed = true;
+    this.#failure.reject(error);
+    return new Promise(() => {});
+  }
+
+  /** Calls `work`, unless the turn has failed. */
+  unlessFailed<Out>(work: () => Promise<Out>): Promise<Out> {
+    return this.#hasFailed ? new Promise(() => {}) : work();
+  }
+
+  /** Settles like `work`, or rejects as soon as the turn fails. */
+  watch<Out>(work: Promise<Out>): Promise<Out> {
+    return Promise.race([work.catch((error) => this.fail(error)), this.#failure.promise]);
+  }
+}
