@@ -173,7 +173,9 @@ test("tidy: etask/ai takes only public names from the heart", () => {
   const open = new Set(textOf("src/index.ts").match(/\w+/g));
   const findings = sources
     .filter(({ path }) => path.startsWith("src/ai/"))
-    .flatMap(({ text }) => [...text.matchAll(/import (?:type )?\{([^}]+)\} from "\.\.\/(\w+)\//g)])
+    .flatMap(({ path }) => [
+      ...textOf(path).matchAll(/import (?:type )?\{([^}]+)\} from "\.\.\/(\w+)\//g),
+    ])
     .filter(([, , folder = ""]) => [...HEART, "app"].includes(folder))
     .flatMap(([, names = ""]) => names.match(/\w+/g) ?? [])
     .filter((name) => !open.has(name));
