@@ -1,5 +1,12 @@
 /** Tool calls as steps and child tasks, their approvals, and the message that is saved. */
-import { convertToModelMessages, dynamicTool, isStepCount, tool, validateUIMessages } from "ai";
+import {
+  convertToModelMessages,
+  dynamicTool,
+  generateText,
+  isStepCount,
+  tool,
+  validateUIMessages,
+} from "ai";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { runAgent, taskTool, toolCallKey } from "../../src/ai/index.ts";
@@ -293,6 +300,59 @@ test("a failed turn saves its part, and a manual retry completes the same messag
   expect(look).toHaveBeenCalledTimes(1);
 });
 
+test("the error of a model that a tool calls is stored without its request", async () => {
+  const script = [calls("ask"), { status: 400, headers: { "x-team": "the-header" } }, DONE];
+  await using turn = await startTurn(script, {
+    call: (model) => ({
+      ...{ model, prompt: "Hi", stopWhen: isStepCount(2) },
+      tools: { ask: toolOf(() => generateText({ model, prompt: "The inner prompt" })) },
+    }),
+  });
+  await turn.result();
+  const stored = JSON.stringify(await turn.t.steps(turn.task));
+  expect(stored).toContain("The mock answers 400.");
+  expect(stored).not.toMatch(/inner prompt|the-header/);
+});
+
+test("a cancel stops a tool, and the model hears nothing of it", async () => {
+  const wait = vi.fn(
+    (_, { abortSignal }: { abortSignal: AbortSignal }) =>
+      new Promise((_done, fail) => abortSignal.addEventListener("abort", fail)),
+  );
+  const call = { tools: { wait: toolOf(wait) } };
+  await using turn = await startTurn([{ text: "Wait.", ...calls("wait") }, DONE], { call });
+  await poll(() => wait).toHaveBeenCalled();
+  await turn.task.cancel();
+  await expect(turn.result()).rejects.toMatchObject({ code: "TASK_CANCELLED" });
+  expect(turn.mock.requests).toHaveLength(1);
+  expect(turn.saved[0]?.parts.slice(1)).toMatchObject([
+    { text: "Wait." },
+    { state: "output-error" },
+  ]);
+});
+
+test("a child task that throws is a tool's error", async () => {
+  const broken = defineTask({ name: "broken", run: () => Promise.reject(new Error("No index")) });
+  const tools = { search: taskTool(broken, { description: "Searches", inputSchema }) };
+  await using turn = await startTurn([calls("search"), DONE], { tasks: [broken], call: { tools } });
+  await turn.result();
+  expect(turn.mock.requests[1]?.text).toContain("No index");
+});
+
+test("a handler can catch a failed turn, and try another model", async () => {
+  await using mock = await startMockApi([{ status: 400 }, DONE]);
+  const model = await modelAt(mock.url, "chat");
+  const ask = defineTask({
+    name: "ask",
+    async run(prompt: string, ctx) {
+      const turn = (as: string) => runAgent(ctx, { model, prompt }, { as, save: () => {} });
+      return (await turn("first").catch(() => turn("second"))).text;
+    },
+  });
+  await using t = await testApp({ tasks: [ask], logger: false });
+  expect(await t.until((await ask.delay("Hi")).result())).toBe("Done");
+});
+
 test("agents run in parallel in one workflow", async () => {
   await using mock = await startMockApi(({ text }) =>
     text.includes("seen") ? { text: text.includes("left") ? "L" : "R" } : calls("look"),
@@ -332,5 +392,6 @@ test("an agent of 100 turns has records and replays of linear size", async () =>
   };
   const [few, many] = [await measure(25), await measure(100)];
   expect(many.bytes).toBeLessThan(few.bytes * 4.2);
-  expect(many.work).toBeLessThan(few.work * 4.2);
+  // A test app replays several times. Quadratic work would be 5,050 calls in one replay.
+  expect(many.work).toBeLessThan(100 * 10);
 }, 120_000);
