@@ -71,7 +71,7 @@ export async function runHandler(
   };
   let percent = 0;
   return runStandalone(alone, async (workflow) => {
-    const streams = new StandaloneStreams(workflow, signal, fields.stream);
+    using streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext = {
       ...place,
       idempotencyKey: idempotencyKeyOf(alone.spec, { is: "task" }),
@@ -101,7 +101,12 @@ export async function runHandler(
         return workflow.call ? signalOf(workflow.call, signal) : signal;
       },
     };
-    const result = await runTask(task, own, context).catch(async (error) => {
+    const handled = async (result: unknown) => {
+      await workflow.host.streams?.requireHandled();
+      return result;
+    };
+    const running = runTask(task, own, context).then(handled);
+    const result = await running.catch(async (error) => {
       await workflow.fails();
       workflow.hasReturned = false;
       workflow.failedBy(error);

@@ -318,3 +318,32 @@ test("tag feed: bad input is named", async () => {
   await expect(requestCancel(url, token, "a" as never)).rejects.toThrow("as { id }");
   await expect(first(followTasks(url, () => "<p>Sign in"))).rejects.toThrow("feed.token()");
 });
+
+test("a task that cannot fit its budget is over-budget, and so is its workflow", async () => {
+  const limit = { across: "llm", key: () => "free", starts: "900/1m", cost: 60 };
+  const call = defineTask({ name: "call", queue: "unserved", limit, run: () => {} });
+  const flow = defineTask({ name: "flow", run: (_, ctx) => ctx.run(call) });
+  await using fed = await serveFeed({ tasks: [call, flow] });
+  const { app, url, feed } = fed;
+  await app.createWorker({ queues: ["default"], awake: 0 }).start();
+  const allow = (starts: string) => app.limits.set("llm", { key: "free", starts });
+  await allow("50/1m");
+  await call.delay(undefined, { id: "call", tags });
+  await flow.delay(undefined, { id: "flow", tags });
+  const list = openList(fed);
+  const pages = ["call", "flow"].map((id) =>
+    collect((signal) => followTask(url, feed.token(id), { signal })),
+  );
+  const statuses = () => [
+    pages.map(({ seen }) => seen.at(-1)?.status),
+    ["call", "flow"].map((id) => list.items()?.find((item) => item.id === id)?.status),
+  ];
+  const over = Array(2).fill(["over-budget", "over-budget"]);
+  await poll(statuses).toEqual(over);
+  await allow("60/1m");
+  await poll(statuses).toEqual(Array(2).fill(["queued", "working"]));
+  await allow("59/1m");
+  await poll(statuses).toEqual(over);
+  for (const id of ["call", "flow"]) await app.tasks.cancel(id);
+  await poll(statuses).toEqual(Array(2).fill(["cancelled", "cancelled"]));
+});

@@ -7,6 +7,7 @@ import { NO_FAULTS } from "../../sim/network/faults.ts";
 import { Network } from "../../sim/network/network.ts";
 import { Actor, type SimLife } from "../../sim/world/actor.ts";
 import { Ledger } from "../../sim/world/ledger.ts";
+import type { StepContext } from "../../src/task/define/steps.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 
 const BUDGET = 90_000;
@@ -18,6 +19,8 @@ interface Call {
   readonly real?: number;
   /** It is a workflow, which sets its real cost after a sleep. */
   readonly sleeps?: boolean;
+  /** It is a workflow with these steps. Those of one list run in parallel. */
+  readonly stages?: readonly (readonly Call[])[];
 }
 
 interface Start extends Call {
@@ -34,14 +37,30 @@ async function simulate(seed: number, queues: readonly string[], concurrency = 8
   const starts: Start[] = [];
   const ended = new Set<string>();
   const program = ({ clock }: SimLife) => {
+    const callModel = async (input: Call, { id, setCost }: StepContext) => {
+      const start: Start = { ...input, id, at: scheduler.now };
+      starts.push(start);
+      await clock.sleep(50);
+      start.setAt = scheduler.now;
+      setCost(input.real ?? input.tokens);
+    };
     const call = defineTask<Call>({
       name: "call",
       limit: { starts: `${BUDGET}/${PERIOD_MS}ms`, cost: ({ tokens }) => tokens },
-      async run(input, { id, sleep, setCost }) {
+      async run(input, ctx) {
+        const { id, setCost } = ctx;
+        if (input.stages) {
+          for (const [stage, calls] of input.stages.entries()) {
+            const step = (each: Call, at: number) =>
+              ctx.step(`${stage}-${at}`, (own) => callModel(each, own), { cost: each.tokens });
+            await ctx.all(calls.map(step));
+          }
+          return void ended.add(id);
+        }
         const resumed = input.sleeps && starts.find((each) => each.id === id);
         const start: Start = resumed || { ...input, id, at: scheduler.now };
         if (!resumed) starts.push(start);
-        await (input.sleeps ? sleep("think", 1_500) : clock.sleep(50));
+        await (input.sleeps ? ctx.sleep("think", 1_500) : clock.sleep(50));
         start.setAt ??= scheduler.now;
         setCost(input.real ?? input.tokens);
         await clock.sleep(20);
@@ -106,6 +125,38 @@ test.each(Array.from({ length: 12 }, (_, at) => at + 1))(
     expect(network.faults.get("dropReply")).toBeGreaterThan(0);
     expect(mostInPeriod(starts)).toBeLessThanOrEqual(BUDGET);
     expect(ended.size).toBe(100);
+  },
+  60_000,
+);
+
+test.each(Array.from({ length: 8 }, (_, at) => at + 1))(
+  "budgets: steps overdraw no period by more than one try, with faults, seed %i",
+  async (seed) => {
+    const world = await simulate(seed, ["a", "a", "b"]);
+    const { scheduler, network, workers, starts, ended, enqueue } = world;
+    const chance = chanceFor(seed, "calls");
+    const tokensMax = 12_000;
+    const call = (): Call => {
+      const tokens = tokensMax - chance.below(4_000);
+      return { tokens, real: chance.pick([tokens, tokens >> 1, 0]) };
+    };
+    const stage = () => Array.from({ length: 1 + chance.below(3) }, call);
+    const input = () => ({ tokens: chance.pick([0, 9_000]), stages: [stage(), stage(), stage()] });
+    for (const queue of ["a", "b"]) enqueue(queue, 6, input);
+    await scheduler.run(1_100);
+    network.rates = { ...NO_FAULTS, ...FAULTS, stale: 0.02, watchLag: 0.1 };
+    for (const worker of workers) {
+      const count = starts.length + 1 + chance.below(15);
+      await scheduler.run(scheduler.now + 20_000, () => starts.length >= count);
+      await scheduler.run(scheduler.now + chance.below(80));
+      worker.kill();
+      scheduler.after(500, () => worker.start());
+    }
+    await scheduler.run(scheduler.now + 10_000);
+    network.rates = NO_FAULTS;
+    await scheduler.run(scheduler.now + 100_000, () => ended.size === 12);
+    expect(mostInPeriod(starts)).toBeLessThanOrEqual(BUDGET + tokensMax);
+    expect(ended.size).toBe(12);
   },
   60_000,
 );

@@ -16,3 +16,21 @@ const retry = { attempts: 2, delay: 1 };
 export const inline = defineTask({ name: "inline", retry, run });
 export const inThread = defineTask({ name: "thread", isolate: "thread", retry, run });
 export const inProcess = defineTask({ name: "process", isolate: "process", retry, run });
+
+/** Writes a chunk that is too large, in a listener whose promise nobody has. */
+function careless(catches: boolean, ctx: TaskContext) {
+  const listener = async () => await ctx.stream("text").write("x".repeat(300_000));
+  void (catches ? listener().catch(() => {}) : listener());
+}
+
+export const carelessThread = defineTask({
+  ...{ name: "careless", isolate: "thread", retry },
+  run: careless,
+});
+
+/** The same in a step. It needs a process of its own, because Vitest hears every rejection. */
+export const carelessStep = defineTask({
+  name: "careless.step",
+  retry,
+  run: (catches: boolean, ctx) => ctx.step("a", () => careless(catches, ctx)),
+});

@@ -6,6 +6,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { Grant } from "./grant.ts";
+import type { BudgetFit } from "./over-budget.ts";
 
 /** A list is sent again with every change, so it leaves out larger results. */
 const LISTED_RESULT_BYTES_MAX = 16_384;
@@ -13,6 +14,7 @@ const LISTED_RESULT_BYTES_MAX = 16_384;
 const TEXTS: Readonly<Record<TaskStatus, string>> = {
   planned: "Starts later",
   queued: "Waiting to start",
+  "over-budget": "Exceeds the budget",
   working: "In progress",
   waiting: "Waiting for a response",
   sleeping: "Continues later",
@@ -32,10 +34,10 @@ export const REQUESTED: FollowedTask = {
 };
 
 /** A followed task. */
-export function followedTask(stored: StoredTask, grant: Grant): FollowedTask {
+export function followedTask(stored: StoredTask, grant: Grant, fit?: BudgetFit): FollowedTask {
   const task = viewOf(stored);
   const { state, progress } = task;
-  const { status } = summaryOf(stored);
+  const status = fit === "over" ? "over-budget" : summaryOf(stored).status;
   const isTimed = status === "planned" || status === "sleeping" || status === "retrying";
   const isReadable = !task.encrypted;
   return {
@@ -51,9 +53,9 @@ export function followedTask(stored: StoredTask, grant: Grant): FollowedTask {
 }
 
 /** A task in the list of a tag. */
-export function listedTask(stored: StoredTask, grant: Grant): ListedTask {
+export function listedTask(stored: StoredTask, grant: Grant, fit: BudgetFit): ListedTask {
   const { id, name, createdAt } = stored.spec;
-  const followed = followedTask(stored, grant);
+  const followed = followedTask(stored, grant, fit);
   const bytes = Buffer.byteLength(JSON.stringify(followed.result ?? null));
   return {
     id,

@@ -18,6 +18,7 @@ import type { LiveSource } from "../live.ts";
 import { streamFrames } from "../stream-frames.ts";
 import { followedTask, REQUESTED } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
+import { budgetFit, withFits } from "./over-budget.ts";
 import { FeedRefusal, feedRefusalOf, streamRefusalOf } from "./refusal.ts";
 
 /**
@@ -71,10 +72,14 @@ async function openStoredStates(
       }
     }
     const exact = requireCovered(grant, id, found);
-    const tasks = isPoll && found.value ? [found.value] : app.services.records(found.id, signal);
-    for await (const task of tasks) {
+    const { store } = app.services;
+    const tasks =
+      isPoll && found.value
+        ? [[found.value, await budgetFit(store, found.value)] as const]
+        : withFits(store, app.services.records(found.id, signal));
+    for await (const [task, fit] of tasks) {
       if (!covers(exact, viewOf(task))) throw new TaskNotFoundError(id);
-      yield followedTask(task, grant);
+      yield followedTask(task, grant, fit);
     }
   };
 }

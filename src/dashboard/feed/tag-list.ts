@@ -1,6 +1,7 @@
 /**
  * One page of a tag's tasks, kept up to date. The tag is watched before its index is read, and a
- * task before its row is read, so no change is missed. A page without changes reads nothing.
+ * task before its row is read, so no change is missed. A page without changes reads nothing,
+ * unless a task may be over its budget.
  */
 
 import type { App } from "../../app/app.ts";
@@ -9,11 +10,12 @@ import { Wakeup } from "../../base/async/wakeup.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import type { FollowedTasks, ListedTask } from "../../client/feed-answers.ts";
-import { readTask } from "../../task/read/task-reader.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { listedTask } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
 import type { ListListener, ListWatch } from "./list-watch.ts";
+import { type BudgetFit, budgetFit, RECHECK_MS } from "./over-budget.ts";
 import { FeedRefusal } from "./refusal.ts";
 
 const LIMIT_DEFAULT = 20;
@@ -33,6 +35,8 @@ export class TagList implements ListListener {
   /** By id, in the page's order; `undefined` if the task has not been read, or is gone. */
   #rows = new Map<string, ListedTask | undefined>();
   readonly #changed = new Set<string>();
+  /** The rows whose status depends on a budget. */
+  readonly #fits = new Map<string, readonly [StoredTask, BudgetFit]>();
   #cursor: string | undefined;
   #isListed = false;
   #failure: { readonly error: unknown } | undefined;
@@ -81,11 +85,25 @@ export class TagList implements ListListener {
         yield { items: [...this.#rows.values()].flatMap((row) => row ?? []), cursor: this.#cursor };
         if (this.#isPoll) return;
         await clock.sleep(PAUSE_MS, signal).catch(() => {});
-        await this.#wakeup.wait(signal);
+        await this.#untilChange(clock, signal);
       }
     } finally {
       signal.removeEventListener("abort", leave);
       leave();
+    }
+  }
+
+  async #untilChange(clock: Clock, signal: AbortSignal): Promise<void> {
+    const hasNews = () => signal.aborted || this.#failure || !this.#isListed || this.#changed.size;
+    for (const id of this.#fits.keys()) if (!this.#rows.has(id)) this.#fits.delete(id);
+    if (this.#fits.size === 0) return this.#wakeup.wait(signal);
+    while (!hasNews()) {
+      await this.#wakeup.waitFor(RECHECK_MS, clock, signal);
+      if (hasNews()) return;
+      await inLanes([...this.#fits], async ([id, [task, before]]) => {
+        const fit = await budgetFit(this.#app.services.store, task).catch(() => before);
+        if (fit !== before) this.#changed.add(id);
+      });
     }
   }
 
@@ -109,7 +127,10 @@ export class TagList implements ListListener {
     await inLanes(stale, async ([id]) => {
       const task = await readTask(this.#app.services.store, id);
       const isOwn = task && covers(this.#grant, viewOf(task));
-      this.#rows.set(id, isOwn ? listedTask(task, this.#grant) : undefined);
+      const fit = isOwn ? await budgetFit(this.#app.services.store, task) : "unaffected";
+      if (task && fit !== "unaffected") this.#fits.set(id, [task, fit]);
+      else this.#fits.delete(id);
+      this.#rows.set(id, isOwn ? listedTask(task, this.#grant, fit) : undefined);
     });
     return [...this.#rows.values()].every(Boolean);
   }

@@ -14,7 +14,8 @@ export interface TaskStream<Value = unknown> {
 export interface StreamWriter<Value = unknown> {
   /**
    * Appends a chunk: JSON of at most 256 KiB. Resolves at once, unless too much is waiting for the
-   * store. The chunk is stored before the result of its step or task.
+   * store. The chunk is stored before the result of its step or task. A refusal that nobody
+   * handles fails that step or task, without a retry.
    *
    * @throws NotJsonError, PayloadTooLargeError; AttemptStaleError once its work has ended.
    */

@@ -20,6 +20,7 @@ export type FinalState = "succeeded" | "failed" | "cancelled" | "expired";
 export type TaskStatus =
   | "planned"
   | "queued"
+  | "over-budget"
   | "working"
   | "waiting"
   | "sleeping"

@@ -109,7 +109,7 @@ export class RunnerContext {
   /** Sends what is left, and ignores all later reports. */
   close(): void {
     this.#closed = true;
-    this.streams.isClosed = true;
+    this.streams.close();
     this.#flush();
   }
 

@@ -3,10 +3,12 @@
  * handler waits until the worker has room. A chunk that the worker refuses fails the attempt.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import { nextTurn, systemClock } from "../../base/time/clock.ts";
 import type { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import type { TaskContext } from "../../task/define/context.ts";
 import { requireStreamName, type StreamWriter } from "../../task/define/stream.ts";
-import { failureOf, rebuildError } from "../../task/failure.ts";
+import { AttemptStaleError, failureOf, rebuildError } from "../../task/failure.ts";
+import { asFinal, Refusals } from "../streams/refusals.ts";
 import { createStreamWriter, refuseLateWrite } from "../streams/stream-writer.ts";
 import type { ChunkReceipt, ChunkReport } from "./protocol.ts";
 
@@ -16,7 +18,8 @@ const MESSAGE_BYTES = 100;
 
 /** The runner's side, for one attempt. */
 export class RunnerStreams {
-  isClosed = false;
+  #isClosed = false;
+  #refusals: Refusals | undefined;
   readonly #send: (report: ChunkReport) => void;
   #bytes = 0;
   #room: Deferred<void> | undefined;
@@ -29,7 +32,7 @@ export class RunnerStreams {
   writer<Value>(stream: unknown, abort: AttemptAbort): StreamWriter<Value> {
     const name = requireStreamName(stream);
     const add = (json: string) => {
-      if (this.isClosed) return refuseLateWrite(name);
+      if (this.#isClosed) return refuseLateWrite(name);
       if (this.#refusal) throw this.#refusal;
       this.#bytes += json.length + MESSAGE_BYTES;
       const waits = this.#bytes >= WINDOW_BYTES && !this.#room;
@@ -37,7 +40,22 @@ export class RunnerStreams {
       this.#send({ kind: "chunk", name, json, waits });
       return this.#room?.promise;
     };
-    return createStreamWriter(name, { add, pipes: () => abort.signal });
+    const refusals = () => {
+      if (this.#isClosed) return undefined;
+      this.#refusals ??= new Refusals();
+      return this.#refusals;
+    };
+    return createStreamWriter(name, { add, refusals, pipes: () => abort.signal });
+  }
+
+  /** Rejects if the handler has not handled a refused write. */
+  async requireHandled(): Promise<void> {
+    await this.#refusals?.requireHandled(systemClock);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#refusals?.close();
   }
 
   receive({ failure }: ChunkReceipt): void {
@@ -53,6 +71,7 @@ export class ChunkRelay {
   readonly #context: TaskContext;
   #send: (receipt: ChunkReceipt) => void;
   #refusal: unknown;
+  #hasPassed = false;
 
   constructor(context: TaskContext, send: (receipt: ChunkReceipt) => void) {
     this.#context = context;
@@ -61,18 +80,22 @@ export class ChunkRelay {
 
   async pass({ name, json, waits }: ChunkReport): Promise<void> {
     if (this.#refusal) return;
+    this.#hasPassed = true;
     try {
       await this.#context.stream(name).write(JSON.parse(json));
       if (waits) this.#send({ kind: "receipt" });
     } catch (error) {
-      this.#refusal ??= error;
+      const isLate = error instanceof AttemptStaleError || error === this.#context.signal.reason;
+      this.#refusal ??= isLate ? error : asFinal(error);
       this.#send({ kind: "receipt", failure: failureOf(error) });
     }
   }
 
   /** Called when the handler has ended. @throws the error of a chunk that was refused. */
-  close(): void {
+  async close(): Promise<void> {
     this.#send = () => {};
+    // The last chunk may have come together with the answer.
+    if (this.#hasPassed) await nextTurn(systemClock);
     if (this.#refusal) throw this.#refusal;
   }
 }

@@ -19,6 +19,7 @@ import { runTask } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { type FailureHints, failureOf, hintsOf, invalidRetryAfter } from "../../task/failure.ts";
 import { inputOf, resultOf } from "../../task/read/task-payloads.ts";
+import { givenTo } from "../steps/engine/loose-failures.ts";
 import { findTask } from "./find-task.ts";
 import { isolatedTask, markRunner } from "./in-runner.ts";
 import type {
@@ -45,11 +46,11 @@ const LOADED = { kind: "loaded" } as const;
 /** Serves requests until the worker ends the runner. */
 export function serveRunner(port: RunnerPort): void {
   markRunner();
-  for (const event of ["uncaughtException", "unhandledRejection"] as const) {
-    process.on(event, (error: unknown) => {
-      port.send({ kind: "crashed", failure: failureOf(error) });
-    });
-  }
+  const crash = (error: unknown) => port.send({ kind: "crashed", failure: failureOf(error) });
+  process.on("uncaughtException", crash);
+  process.on("unhandledRejection", (error, promise) => {
+    if (!givenTo(error)?.forgotten(promise, error)) crash(error);
+  });
   const tasks = new Map<string, RegisteredTask>();
   let current: { abort: AttemptAbort; context: RunnerContext } | undefined;
   const load = async (place: TaskPlace): Promise<RegisteredTask> => {
@@ -94,6 +95,7 @@ async function outcomeOf(
     // The handler may change its input, from which its key is derived.
     const input = await parseWith(task.input, `input of ${call.name}`, copyJson(call.input));
     const result = await runTask(task, input, context.of(call, abort));
+    await context.streams.requireHandled();
     return { kind: "returned", result: returned(result, call) };
   } catch (error) {
     return judged(task, error);

@@ -383,6 +383,7 @@ export class Executor {
       let result = await (place
         ? place.run(spec, context)
         : callHandler(run, input, context, this.#deps.rehearsal));
+      if (run.streams && !spec.chunk) await run.streams.requireHandled();
       if (run.workflow) {
         await run.workflow.returned();
         const cancelled = await lateReturn(run.workflow, result);

@@ -29,8 +29,14 @@ import {
 } from "../../task/steps/stream-records.ts";
 import type { HandlerEnd, HostStreams } from "../steps/engine/host.ts";
 import type { Journal } from "../steps/engine/journal.ts";
-import { type Context, currentContext, type Scope } from "../steps/engine/scope.ts";
+import {
+  type Context,
+  currentContext,
+  type RunningTry,
+  type Scope,
+} from "../steps/engine/scope.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
+import { Refusals } from "./refusals.ts";
 import { addLink, listPartsBelow } from "./shown-children.ts";
 import { type LoggedPart, StreamLog, type StreamLogDeps, type StreamLogRun } from "./stream-log.ts";
 import { trimStreams } from "./stream-tail.ts";
@@ -51,6 +57,8 @@ export interface StreamsRun extends StreamLogRun {
   readonly journal: Journal | undefined;
   /** The signal that a try sees, if that is not its own. */
   signalOfTry?(own: AbortSignal): AbortSignal;
+  /** Called when a write is refused. */
+  refuses?(): void;
 }
 
 type PartWork = Pick<StreamPartRecord, "name" | "step" | "place" | "once">;
@@ -86,10 +94,13 @@ export class AttemptStreams implements HostStreams {
   readonly #round: number;
   readonly #bytesMax: number;
   readonly #log: StreamLog;
+  readonly #clock: StreamsDeps["runtime"]["clock"];
   #call = new HandlerCall("");
   /** At least the size of this round's chunks that count; `Infinity` until it is measured. */
   #bytes = Number.POSITIVE_INFINITY;
   #isClosed = false;
+  /** By try; under `undefined`, those outside of steps. */
+  readonly #refusals = new Map<RunningTry | undefined, Refusals>();
 
   constructor(deps: StreamsDeps, run: StreamsRun) {
     this.#deps = deps;
@@ -97,6 +108,7 @@ export class AttemptStreams implements HostStreams {
     this.#spec = run.spec as SpecRecord;
     this.#round = this.#spec.round ?? 1;
     this.#bytesMax = deps.streamBytesMax ?? STREAM_BYTES_DEFAULT;
+    this.#clock = deps.runtime.clock;
     this.#log = new StreamLog(deps, run);
   }
 
@@ -140,6 +152,7 @@ export class AttemptStreams implements HostStreams {
   begin(input: string): void {
     const call = new HandlerCall(input);
     this.#call = call;
+    this.#forgetRefusals();
     call.hasSteps = [...this.#records.keys()].some((key) => !isRaceKey(key));
     call.hasSteps ||= Boolean(this.#run.workflow?.steps.size);
     for (const part of this.#isUndoing ? [] : this.#parts) {
@@ -167,6 +180,7 @@ export class AttemptStreams implements HostStreams {
     return createStreamWriter(name, {
       add: (json) =>
         own !== this.#call ? refuseLateWrite(name) : this.#add(name, json, context()),
+      refusals: () => (own === this.#call ? this.#refusalsIn(context()) : undefined),
       pipes: () => {
         const call = context()?.call;
         if (call) return this.#run.signalOfTry?.(call.signal) ?? call.signal;
@@ -175,6 +189,14 @@ export class AttemptStreams implements HostStreams {
         return this.#run.signal;
       },
     });
+  }
+
+  get hasNewRefusal(): boolean {
+    return this.#refusals.get(undefined)?.hasNews === true && !this.#isUndoing;
+  }
+
+  requireHandled(call?: RunningTry): Promise<void> | undefined {
+    return this.#refusals.get(call)?.requireHandled(this.#clock);
   }
 
   requests(): void {
@@ -230,6 +252,7 @@ export class AttemptStreams implements HostStreams {
   async close(end: HandlerEnd): Promise<void> {
     const log = this.#log;
     this.#isClosed = true;
+    this.#forgetRefusals();
     if (!this.exist) return;
     const { takenAt: settledBy = 0 } = this.#run.attempt.state;
     if (end === "succeeded") log.head = { ...log.head, settledBy };
@@ -261,6 +284,21 @@ export class AttemptStreams implements HostStreams {
       ({ state, record: { round, input } }) =>
         state !== "reset" && round === this.#round && input === this.#call.input,
     );
+  }
+
+  #refusalsIn(context: Context | undefined): Refusals | undefined {
+    const { call: tried, scope } = context ?? {};
+    if (this.#isClosed || this.#call.hasEnded || tried?.hasEnded || scope?.isLost) return undefined;
+    const work = tried?.isSource ? undefined : tried;
+    const refusals = this.#refusals.get(work) ?? new Refusals(this.#run.attempt);
+    this.#refusals.set(work, refusals);
+    this.#run.refuses?.();
+    return refusals;
+  }
+
+  #forgetRefusals(): void {
+    for (const refusals of this.#refusals.values()) refusals.close();
+    this.#refusals.clear();
   }
 
   #add(name: string, json: string, context: Context | undefined): Promise<void> | undefined {

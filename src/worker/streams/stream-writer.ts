@@ -5,6 +5,7 @@ import { requireNoOptions, shown } from "../../base/values/options.ts";
 import { NotJsonError, payloadOf } from "../../base/values/payload.ts";
 import type { StreamWriter } from "../../task/define/stream.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
+import { harmless, type Refusals } from "./refusals.ts";
 
 const CHUNK_BYTES_MAX = 262_144;
 
@@ -14,6 +15,8 @@ export interface ChunkSink {
   add(json: string): Promise<void> | undefined;
   /** Called when a pipe begins. Returns the signal that ends it. */
   pipes(): AbortSignal;
+  /** The refusals of the work that is writing; `undefined` if that has ended. */
+  refusals?(): Refusals | undefined;
 }
 
 /** Creates the writer of a stream. */
@@ -23,28 +26,30 @@ export function createStreamWriter<Value>(name: string, sink: ChunkSink): Stream
     if (value !== undefined) return sink.add(JSON.stringify(payloadOf(value, rules)));
     throw new NotJsonError(`A chunk of the stream ${name} is undefined. Skip it, or use null.`);
   };
+  const write = (value: unknown) => {
+    try {
+      // A wait fails only if the work has ended, or has lost its task.
+      const room = add(value);
+      return room && harmless(room);
+    } catch (error) {
+      const refused = Promise.reject(error);
+      return sink.refusals?.()?.follow(refused) ?? harmless(refused);
+    }
+  };
   return {
-    write: (value) => {
-      try {
-        return add(value) ?? Promise.resolve();
-      } catch (error) {
-        return Promise.reject(error);
-      }
-    },
+    write: (value) => write(value) ?? Promise.resolve(),
     pipe: async (source, ...extra: []) => {
       requireNoOptions("pipe", extra);
       const signal = sink.pipes();
-      return drain(iteratorOf(source), add, signal);
+      return drain(iteratorOf(source), write, signal);
     },
   };
 }
 
-/** Rejects a write whose work has ended. A callback that ignores the promise does no harm. */
+/** Rejects a write whose work has ended. */
 export function refuseLateWrite(name: string, signal?: AbortSignal): Promise<never> {
   const text = `The stream ${name} was written after its step or attempt had ended.`;
-  const refused = Promise.reject(signal?.reason ?? new AttemptStaleError(text));
-  refused.catch(() => {});
-  return refused;
+  return Promise.reject(signal?.reason ?? new AttemptStaleError(text));
 }
 
 function iteratorOf<Value>(given: unknown): AsyncIterator<Value> {

@@ -15,6 +15,7 @@ import type { Coder } from "../../../task/codec/coder.ts";
 import type { Middleware } from "../../../task/define/middleware.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import type { RetryRecord, SpecRecord, TimeoutRecord } from "../../../task/records/records.ts";
+import type { RunningTry } from "./scope.ts";
 import type { Waits } from "./waits.ts";
 
 /** Shared by all workflows of a worker. */
@@ -115,6 +116,10 @@ export type HandlerEnd = "succeeded" | "failed" | "stopped" | "retried" | "pause
 
 /** What the streams of a task need to know about its steps. */
 export interface HostStreams {
+  /** A write outside of steps was refused, and {@link requireHandled} has not seen that yet. */
+  readonly hasNewRefusal: boolean;
+  /** Rejects if a refused write of this try, or else of the handler, was not handled. */
+  requireHandled(call?: RunningTry): Promise<void> | undefined;
   /** The handler requests a step or a race. Throws if it has used a stream in a wrong way. */
   requests(): void;
   /** The handler is about to receive the event of this step or race. */

@@ -117,6 +117,9 @@ export class Loop implements StepLoop {
     this.#isLooping = true;
     try {
       while (!this.#flow.isClosed) {
+        const { streams } = this.#flow.host;
+        // In a chunk, a refused write fails only its own input, when that has ended.
+        if (streams?.hasNewRefusal && this.#flow.prefix === "") await streams.requireHandled();
         if (this.#hasHandlerActivity) await nextTurn(clock);
         this.#hasHandlerActivity = false;
         if (this.#flow.isClosed || this.#flow.hasReturned) break;

@@ -19,15 +19,15 @@ const loose = new Map<Promise<unknown>, LooseFailures>();
 
 /** The failures delivered to one handler. */
 export class LooseFailures {
-  /** The attempt that runs the handler. */
-  readonly attempt: Attempt;
+  /** The attempt that runs the handler; unknown in an isolated runner. */
+  readonly attempt: Attempt | undefined;
   readonly #loose = new Map<Promise<unknown>, unknown>();
   #given = false;
   #closed = false;
   /** Another attempt calls the handler again and gets the same failures. */
   #goesOn = false;
 
-  constructor(attempt: Attempt) {
+  constructor(attempt: Attempt | undefined) {
     this.attempt = attempt;
   }
 

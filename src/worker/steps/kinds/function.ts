@@ -278,6 +278,8 @@ export class FunctionWork implements StepWork {
       },
       ...tx,
     );
+    const handled = this.step.engine.host.streams?.requireHandled(call);
+    if (handled) await handled;
     if (isSnooze(returned)) return returned;
     if (isRetryAt(returned)) throw returned;
     if (isAgain(returned)) throw againWithin(this.step.name);

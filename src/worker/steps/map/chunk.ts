@@ -145,6 +145,7 @@ async function endOf(
 ): Promise<ChunkItem | { readonly instead: unknown }> {
   try {
     const returned = await run();
+    if (steps.streams) await steps.streams.requireHandled();
     if (steps.workflow) await steps.workflow.returned();
     steps.workflow?.close(false);
     const end = await readOut(returned);

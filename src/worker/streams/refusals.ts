@@ -1,0 +1,99 @@
+/**
+ * Finds the refused writes that a handler has not handled (`docs/reference/stream-rules.md`).
+ *
+ * The promise of such a write, and those derived from it, are followed here and never reach Node as
+ * unhandled. Any other promise that rejects with the error, such as that of an async listener, is
+ * recognized once Node reports it (`loose-failures.ts`).
+ */
+import { type Clock, nextTurn } from "../../base/time/clock.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
+import { givenTo, LooseFailures } from "../steps/engine/loose-failures.ts";
+
+/** A promise that reports its listeners. `await` calls `then` of a subclass, too. */
+class Followed<Value> extends Promise<Value> {
+  heard: (derived: Promise<unknown>) => Promise<unknown> = (derived) => derived;
+
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise;
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: that it is called is what has to be known.
+  override then<Taken = Value, Refused = never>(
+    take?: ((value: Value) => Taken | PromiseLike<Taken>) | null,
+    refuse?: ((error: unknown) => Refused | PromiseLike<Refused>) | null,
+  ): Promise<Taken | Refused> {
+    return this.heard(super.then(take, refuse)) as Promise<Taken | Refused>;
+  }
+}
+
+/** The refused writes of one try of a step, or of one call of a handler. */
+export class Refusals {
+  /** Whether a write was refused since the last check. */
+  hasNews = false;
+  readonly #loose: LooseFailures;
+
+  constructor(attempt?: Attempt) {
+    this.#loose = new LooseFailures(attempt);
+  }
+
+  /** The promise for a write that may be refused. */
+  follow(write: Promise<void>): Promise<void> {
+    this.hasNews = true;
+    let refusal: unknown;
+    const given = write.catch((error) => {
+      refusal = error;
+      this.#loose.gives(error);
+      throw error;
+    });
+    return this.#follow(given, (error) => error === refusal || givenTo(error) === this.#loose);
+  }
+
+  /** @throws the first refusal that nobody has handled, as a final error. */
+  async requireHandled(clock: Clock): Promise<void> {
+    this.hasNews = false;
+    // Node reports unhandled rejections only when no code is running.
+    await nextTurn(clock);
+    try {
+      this.#loose.requireNone();
+    } catch (error) {
+      throw asFinal(error);
+    }
+  }
+
+  /** The work has ended, so its refusals no longer have an effect. */
+  close(): this {
+    this.#loose.close(true);
+    return this;
+  }
+
+  #follow<Value>(source: Promise<Value>, isRefusal: (error: unknown) => boolean): Promise<Value> {
+    const promise = new Followed<Value>((resolve, reject) => source.then(resolve, reject));
+    let isHeard = false;
+    Promise.prototype.then.call(promise, undefined, (error) => {
+      if (isHeard) return;
+      // An error of the user's own callback stays an unhandled one.
+      if (!isRefusal(error)) throw error;
+      this.#loose.forgotten(promise, error);
+    });
+    promise.heard = (derived) => {
+      isHeard = true;
+      this.#loose.markHandled(promise);
+      return this.#follow(derived, isRefusal);
+    };
+    return promise;
+  }
+}
+
+let ended: Refusals | undefined;
+
+/** The promise for a write whose refusal must have no effect unless it is awaited. */
+export function harmless(write: Promise<void>): Promise<void> {
+  ended ??= new Refusals().close();
+  return ended.follow(write);
+}
+
+/** Marks a refusal as final, because a retry would write the same chunk. */
+export function asFinal(error: unknown): unknown {
+  Reflect.set(Object(error), "final", true);
+  return error;
+}
