@@ -48,11 +48,7 @@ export class StartCosts implements AttemptCosts {
   #hasBegun = false;
 
   /** `charges` are reserved in the writer's book. */
-  constructor(
-    writer: BudgetWriter,
-    task: Pick<ReadyRecord, "steps" | "limits" | "paid">,
-    charges: readonly BudgetLimit[],
-  ) {
+  constructor(writer: BudgetWriter, task: Partial<ReadyRecord>, charges: readonly BudgetLimit[]) {
     this.#writer = writer;
     this.#hadSteps = task.steps === 1;
     this.#reserved = charges;

@@ -103,7 +103,7 @@ interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal
   readonly resultBytesMax: BytesMax;
   readonly streamBytesMax: number | undefined;
   readonly slots: Slots;
-  readonly permits: Pick<PermitView, "late" | "back">;
+  readonly permits: Pick<PermitView, "late" | "back"> & StepsWorker["permits"];
   readonly isolation: Isolation;
   /** How long a handler that waits for steps stays awake while nothing moves. */
   readonly awakeMs: number;
