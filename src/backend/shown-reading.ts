@@ -80,9 +80,9 @@ export class ShownReading {
   }
 
   /** The events that are known, once the reader has all of its own up to `since`. */
-  async *rest(since: Revision, last: Revision = Number.POSITIVE_INFINITY): Events {
-    if (this.#known < since) this.#missed(since);
-    yield* this.#until(revisionText(Math.min(this.#known, last) + 1));
+  async *rest(since: Revision, endedAt: Revision | undefined): Events {
+    if (this.#known < since || endedAt) this.#missed(Math.max(this.#known, since));
+    yield* this.#until(revisionText((endedAt ?? this.#known) + 1));
   }
 
   #addTo(log: ShownLog, entry: Entry): void {
@@ -126,7 +126,9 @@ export class ShownReading {
     const { cursor, reads } = this.#deps;
     const root = this.#root.of;
     this.#hasStale = false;
-    if (await root.refresh(reads)) throw new TaskNotFoundError(root.id);
+    await root.refresh(reads);
+    root.settle(this.#known);
+    if (root.isRemoved(this.#known)) throw new TaskNotFoundError(root.id);
     const known = this.#logs;
     this.#logs = new Map([["", this.#root]]);
     for (const log of this.#logs.values()) {

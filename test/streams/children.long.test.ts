@@ -7,9 +7,10 @@ import {
   FinalError,
   type TaskContext,
 } from "../../src/index.ts";
+import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { runHandler, testApp } from "../../src/testing/index.ts";
 import { KEY_A, withKeys } from "../codec/keys.ts";
-import { troubledApp } from "../support/troubled-store.ts";
+import { troubledApp, writtenKeys } from "../support/troubled-store.ts";
 import { createWorld, type World } from "../support/world.ts";
 import { brief, collect, type Event, keysUnder, shownAfter, storedOf, text } from "./support.ts";
 
@@ -62,7 +63,7 @@ async function start(handler: Handler, options: Partial<AppOptions> = {}) {
     }
     return shown;
   };
-  return { world, app, store, handle, live, reading, end };
+  return { world, app, store, writer: writer.store, handle, live, reading, end };
 }
 
 test.each([{}, withKeys(KEY_A)])(
@@ -158,6 +159,51 @@ test("a manual retry resets the children that it forgets, and keeps the others",
   words = "new";
   await world.drive(handle.retry({ from: "b" }));
   expect(await end()).toEqual(["a", "new"]);
+});
+
+test.each([
+  ["job", ["a"]],
+  ["job/b", ["a", "c"]],
+])("a failed child is reset when %s is resolved", async (id, shown) => {
+  const { world, app, reading, end } = await start(async (ctx) => {
+    await show(ctx, "a", "a");
+    await show(ctx, "b", "b below fail");
+    await say(ctx, "c");
+  });
+  await world.drive(reading);
+  await world.drive(app.tasks.resolve(id, { result: "given" }));
+  expect(await end()).toEqual(shown);
+});
+
+test("a reader gets all resets while a forgotten child is partly removed", async () => {
+  const { world, writer, handle, live } = await start(async (ctx, round) => {
+    await (round === 1 ? show(ctx, "a", "a below wait") : ctx.sleep("long", "1d"));
+    return again(2);
+  });
+  writer.trouble = (parts) => {
+    writer.away ||= writtenKeys(parts).includes("task/job/a#spec") && live.length > 0;
+    return writer.away
+      ? { at: "before", error: new StoreUnavailableError("No.", "no") }
+      : undefined;
+  };
+  await world.until(() => writer.away);
+  const events = live.slice(0, 3);
+  expect(brief(events)).toEqual(["a", "g1", "g2"]);
+  await collect(handle.stream(text, { after: events[2]?.cursor, follow: false }), events);
+  expect(shownAfter(events)).toEqual([]);
+  writer.trouble = undefined;
+  writer.away = false;
+});
+
+test("a reader fails if the parent is removed before it has read a child", async () => {
+  const { world, app, handle, reading } = await start((ctx) =>
+    show(ctx, "a", "a").then(() => show(ctx, "b", "b")),
+  );
+  await world.drive(reading);
+  const events = handle.stream(text)[Symbol.asyncIterator]();
+  await events.next();
+  await world.drive(app.tasks.remove("job"));
+  await expect(events.next()).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
 });
 
 test("a cursor from before the first child stays valid", async () => {

@@ -47,7 +47,7 @@ export class OrderedReads {
 /** A task with the children that it shows, as they were last read. */
 export class ShownTask {
   readonly id: string;
-  /** `undefined` if it has not been created yet, or was removed. */
+  /** `undefined` if it has not been created yet, was removed, or its link lists its parts. */
   task: StoredTask | undefined;
   streams: StoredStreams | undefined;
   /** By the ids of their links. */
@@ -76,16 +76,40 @@ export class ShownTask {
     return this.streams?.parts.get(id) as StreamPartRecord;
   }
 
-  /** Reads what is stale, here and below. Returns whether this task was found to be missing. */
+  /** Reads what is stale, here and below. Returns whether a task was found to be missing. */
   async refresh(reads: OrderedReads): Promise<boolean> {
     if (this.isStale) await this.#read(reads);
+    let isMissing = false;
     for (;;) {
       const stale = [...this.children.values()].filter((child) => child.hasStale);
       if (!(await inLanes(stale, (child) => child.refresh(reads))).includes(true)) break;
-      // The parts of a child are listed in its link before it is removed.
+      // The parts of a child are listed in its link before any task below that is removed.
       await this.#read(reads);
+      isMissing = true;
     }
-    return !this.task;
+    return isMissing || !this.task;
+  }
+
+  /**
+   * If it has succeeded without a worker that resets links, as by a resolve or an older version:
+   * takes the links to the children that have not succeeded for reset at its end.
+   * All tasks must be current as of `known`.
+   */
+  settle(known: Revision): void {
+    const { state, stateRevision = 0 } = this.task ?? {};
+    if (!state || !this.#hadSucceeded(known)) return;
+    const isSettled = this.streams?.head?.settledBy === state.takenAt && !state.resolved;
+    for (const [link, { task }] of this.children) {
+      const counts = task ? task.state?.state === "succeeded" : isSettled;
+      if (!counts && !this.resets.has(link)) this.resets.set(link, stateRevision);
+    }
+  }
+
+  /** Whether it is gone, or has succeeded and lacks a child that counts: its removal has begun. */
+  isRemoved(known: Revision): boolean {
+    if (!this.#hadSucceeded(known)) return !this.task;
+    const counts = (link: string) => !this.resets.has(link) && !this.hasLost(link);
+    return [...this.children].some(([link, child]) => counts(link) && child.isRemoved(known));
   }
 
   /** Whether {@link refresh} has something to read. */
@@ -121,6 +145,10 @@ export class ShownTask {
     return all;
   }
 
+  #hadSucceeded(at: Revision): boolean {
+    return this.task?.state?.state === "succeeded" && this.task.stateRevision <= at;
+  }
+
   async #read(reads: OrderedReads): Promise<void> {
     this.isStale = false;
     const before = this.task ?? (await this.#find(reads));
@@ -134,9 +162,12 @@ export class ShownTask {
       before?.state?.state === "succeeded" && this.task?.stateRevision === before.stateRevision;
     const known = this.children;
     this.children = new Map();
-    for (const [id, { child }] of this.streams?.parts ?? []) {
+    for (const [id, { child, below }] of this.streams?.parts ?? []) {
       if (child === undefined) continue;
-      this.children.set(id, known.get(id) ?? new ShownTask(`${this.id}/${child}`, this));
+      const shown = (!below && known.get(id)) || new ShownTask(`${this.id}/${child}`, this);
+      // It may be partly removed, so only the list counts.
+      if (below) Object.assign(shown, { isStale: false, isComplete: true });
+      this.children.set(id, shown);
     }
     for (const id of this.resets.keys()) if (!this.children.has(id)) this.resets.delete(id);
   }

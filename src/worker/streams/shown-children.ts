@@ -30,7 +30,9 @@ export async function listPartsBelow(
   log: StreamLog,
   isMeant: (step: string) => boolean,
 ): Promise<void> {
-  const links = [...log.parts].filter(({ record: { child } }) => child && isMeant(child));
+  const links = [...log.parts].filter(
+    ({ record: { child, below } }) => child && !below && isMeant(child),
+  );
   if (links.length === 0) return;
   await log.flush();
   const reads = new OrderedReads(store, log.revision, (read) =>
