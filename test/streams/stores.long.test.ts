@@ -25,6 +25,27 @@ async function expectWords(store: string, task: typeof inline) {
   expect(await silent.settle()).toMatchObject({ error: { code: "ATTEMPT_TIMEOUT" } });
 }
 
+/** Parallel children, each of which fails once after it has written. */
+async function expectChildren(store: string) {
+  const parent = current.defineTask({
+    name: "parent",
+    async run(_: null, ctx) {
+      await ctx.all([..."abc"].map((as) => ctx.run(inline, 300, { as, streams: true })));
+      await ctx.stream(text).write("last");
+    },
+  });
+  await using app = await current.createApp({ store, tasks: [parent, inline], logger: false });
+  await app.createWorker().start();
+  const handle = await parent.delay(null);
+  const live = await collect(handle.stream(text));
+  const shown = shownAfter(live);
+  expect([shown.length, shown.at(-1)]).toEqual([901, "last"]);
+  expect(await storedOf(handle)).toEqual(shown);
+  const half = live.slice(0, live.length / 2);
+  await collect(handle.stream(text, { after: half.at(-1)?.cursor }), half);
+  expect(shownAfter(half)).toEqual(shown);
+}
+
 test.each([inThread, inProcess])("a handler in a $name writes a stream", (task) =>
   expectWords("memory:", task),
 );
@@ -35,6 +56,7 @@ test.each([
 ] as const)("a stream on %s", async (_, startServer) => {
   await using server = await startServer();
   await expectWords(server.url, inline);
+  await expectChildren(server.url);
 });
 
 test("0.3.0 may retry, run and remove a task that has a stream", async () => {
