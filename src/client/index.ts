@@ -38,6 +38,7 @@ import type { FailedCount, NameList, Overview, QueueList } from "./overview-answ
 import type { TreeAnswer } from "./tree-answer.ts";
 
 export type { TaskState } from "../task/records/state.ts";
+export * from "./chat-transport.ts";
 export type * from "./contract.ts";
 export { RIGHTS } from "./contract.ts";
 export type { FollowOptions } from "./events.ts";

@@ -26,6 +26,15 @@ import { failedAnswer, Responder } from "./responder.ts";
 import { Viewer } from "./viewer.ts";
 
 export {
+  type ChatHandler,
+  type ChatHandlerOptions,
+  createChatHandler,
+  type NewTurn,
+} from "./chat/handler.ts";
+export type { UserMessage, UserPart } from "./chat/message.ts";
+export type { ChatKey, TurnOptions } from "./chat/turns.ts";
+export type { ApprovalOutcome, ToolApproval } from "./feed/approval.ts";
+export {
   createTaskFeed,
   type TaskFeed,
   type TaskFeedOptions,

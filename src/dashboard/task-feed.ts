@@ -19,11 +19,12 @@ import { requireStreamName } from "../task/define/stream.ts";
 import { requireId } from "../task/keys/names.ts";
 import { requireTag } from "../task/tags.ts";
 import { assetAnswer } from "./assets.ts";
+import { type ApprovalOutcome, answerApproval, type ToolApproval } from "./feed/approval.ts";
 import { callbackRoute } from "./feed/callback.ts";
 import { requireOrigins, withCors } from "./feed/cors.ts";
 import { type Grant, signGrant } from "./feed/grant.ts";
 import { ListWatch } from "./feed/list-watch.ts";
-import { cancelCovered, coveredStream } from "./feed/one-task.ts";
+import { approveCovered, cancelCovered, coveredStream } from "./feed/one-task.ts";
 import { feedRefusalOf } from "./feed/refusal.ts";
 import {
   type FeedParts,
@@ -32,7 +33,7 @@ import {
   whileValid,
 } from "./feed/subscriptions.ts";
 import { EventConnections, type LiveSource, shortLived } from "./live.ts";
-import { type NodeRequest, type NodeResponse, serveNode } from "./node-adapter.ts";
+import { type AnswerTo, type NodeRequest, type NodeResponse, serveNode } from "./node-adapter.ts";
 import { cursorIn, openFrames } from "./stream-frames.ts";
 
 /** Options of {@link createTaskFeed}. */
@@ -55,6 +56,8 @@ export interface TokenOptions {
   readonly result?: boolean;
   /** Whether the token also permits cancelling. Default: no. */
   readonly cancel?: boolean;
+  /** Whether the token also permits answering the approvals of tools. Default: no. */
+  readonly approve?: boolean;
   /** The streams that the token opens, or their names. Default: none. */
   readonly streams?: readonly (string | { readonly name: string })[];
 }
@@ -69,6 +72,8 @@ export interface TaskFeed {
    * the top-level tasks of a tag. With `id` and `tag`, it opens that one task if it has the tag.
    */
   token(tasks: TokenScope, options?: TokenOptions): string;
+  /** Answers the approval of a tool from your own code. An approval takes only its first answer. */
+  readonly approve: (taskId: string, approval: ToolApproval) => Promise<ApprovalOutcome>;
   /** For Hono, Next and others that use `fetch` requests and responses. */
   readonly fetch: (request: Request) => Promise<Response>;
   /** For Express, Fastify, Koa and `node:http`. `body` is as for the dashboard. */
@@ -90,6 +95,14 @@ const SCRIPT = "follow-task.js";
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
  */
 export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions): TaskFeed {
+  return openTaskFeed(app, options).feed;
+}
+
+/** A feed, and how it answers a request, for a handler that is built around it. */
+export function openTaskFeed(
+  app: App | Promise<App>,
+  options: TaskFeedOptions,
+): { readonly feed: TaskFeed; readonly answer: AnswerTo } {
   const open = appOnUse("createTaskFeed", app);
   // A wrong option of the app is no fault of the request, and its message is not for a page.
   const appOf = () =>
@@ -114,7 +127,8 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
   const answerTo = async (request: Request, isWatched: boolean): Promise<Response> => {
     const { pathname, searchParams } = new URL(request.url);
     if (pathname.endsWith(`/${SCRIPT}`)) return script(request);
-    if (searchParams.get("action") === "cancel") return cancel(feed, request, searchParams);
+    const action = searchParams.get("action");
+    if (action === "cancel" || action === "approve") return act(action, feed, request);
     return connections.serve(() => openEvents(feed, request, isWatched), isWatched);
   };
   const answer = (request: Request, _own: unknown, isWatched: boolean) => {
@@ -124,15 +138,17 @@ export function createTaskFeed(app: App | Promise<App>, options: TaskFeedOptions
       callback === null ? answerTo(request, isWatched).catch(failed) : complete(callback, request),
     );
   };
-  return {
+  const made: TaskFeed = {
     token: (tasks, given = {}) => {
       // Tasks are dated by the app's clock, which differs from the feed's in tests.
       const now = ("then" in app ? clock : app.services.clock).now();
       return signGrant({ ...scopeOf(tasks, now), ...rightsOf(given, clock) }, secret);
     },
+    approve: async (taskId, approval) => answerApproval(await open(), taskId, approval),
     fetch: (request) => answer(request, undefined, false),
     node: (message, response, body) => serveNode(answer, message, response, body),
   };
+  return { feed: made, answer };
 }
 
 /** What the sender is told of an error. A fault of the server is logged instead. */
@@ -169,11 +185,12 @@ function scopeOf(tasks: TokenScope, now: number): Partial<Grant> {
 }
 
 function rightsOf(given: TokenOptions, clock: Clock): Grant {
-  requireKnownKeys("token", given, ["expiresIn", "result", "cancel", "streams"]);
+  requireKnownKeys("token", given, ["expiresIn", "result", "cancel", "approve", "streams"]);
   return {
     until: clock.now() + durationMs("expiresIn", given.expiresIn ?? "1h", 1_000, 30 * DAY_MS),
     result: requireBoolean("result", given.result ?? false),
     ...(requireBoolean("cancel", given.cancel ?? false) && { cancel: true }),
+    ...(requireBoolean("approve", given.approve ?? false) && { approve: true }),
     ...(given.streams !== undefined && { streams: namesOf(given.streams) }),
   };
 }
@@ -188,15 +205,18 @@ function namesOf(streams: TokenOptions["streams"]): string[] {
   return streams.map(requireStreamName);
 }
 
-async function cancel(feed: FeedParts, request: Request, query: URLSearchParams) {
+async function act(action: "cancel" | "approve", feed: FeedParts, request: Request) {
   if (request.method !== "POST") {
-    return json(405, { message: "Use POST to cancel a task." }, { allow: "POST" });
+    return json(405, { message: `Use POST to ${action} a task.` }, { allow: "POST" });
   }
   const grant = requireGrant(feed, bearerOf(request.headers));
-  return json(200, await cancelCovered(await feed.appOf(), grant, query.get("id")));
+  const [app, id] = [await feed.appOf(), new URL(request.url).searchParams.get("id")];
+  if (action === "cancel") return json(200, await cancelCovered(app, grant, id));
+  return json(200, await approveCovered(app, grant, id, request));
 }
 
-function json(status: number, body: object, headers: Record<string, string> = {}): Response {
+/** An answer that no cache keeps. */
+export function json(status: number, body: object, headers: Record<string, string> = {}): Response {
   return Response.json(body, { status, headers: { ...headers, "cache-control": "no-store" } });
 }
 

@@ -89,6 +89,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   ],
   broker: [
     "limits/limit-view",
+    "moves/accepted-value",
     "retry/plan",
     "nodes/details",
     "nodes/list",

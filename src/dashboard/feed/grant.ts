@@ -15,6 +15,7 @@ export interface Grant {
   readonly until: number;
   readonly result: boolean;
   readonly cancel?: true;
+  readonly approve?: true;
   /** The names of the streams that it opens. */
   readonly streams?: readonly string[];
 }

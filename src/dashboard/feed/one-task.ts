@@ -1,4 +1,4 @@
-/** Follows or cancels one task for the holder of a token. */
+/** Follows, cancels or answers one task for the holder of a token. */
 
 import type { App } from "../../app/app.ts";
 import { undecidedTask, untilDecided } from "../../backend/deposited.ts";
@@ -16,10 +16,11 @@ import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import type { LiveSource } from "../live.ts";
 import { streamFrames } from "../stream-frames.ts";
+import { answerApproval } from "./approval.ts";
 import { followedTask, REQUESTED } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
 import { budgetFit, withFits } from "./over-budget.ts";
-import { FeedRefusal, feedRefusalOf, streamRefusalOf } from "./refusal.ts";
+import { FeedRefusal, feedRefusalOf, readPageBody, streamRefusalOf } from "./refusal.ts";
 
 /**
  * Returns the source of a task's states, which ends with the task. If a request to create or
@@ -159,6 +160,25 @@ export async function cancelCovered(
     return cancel();
   });
   return { outcome };
+}
+
+/** Answers an approval of a task that the grant covers. */
+export async function approveCovered(
+  app: App,
+  grant: Grant,
+  given: string | null,
+  request: Request,
+): Promise<{ readonly outcome: "accepted" }> {
+  if (!grant.approve) {
+    throw new FeedRefusal(403, "The token does not permit approving. It needs { approve: true }.");
+  }
+  const id = idOf(grant, given);
+  const found = await locateTask(app.services, id, readTask, "never");
+  requireCovered(grant, id, found);
+  const outcome = await answerApproval(app, found.id, Object(await readPageBody(request)));
+  if (outcome === "accepted") return { outcome };
+  if (outcome === "unknown") throw new FeedRefusal(404, "The task has no such approval.");
+  throw new FeedRefusal(409, "This approval has another answer, or is no longer open.");
 }
 
 function idOf(grant: Grant, given: string | null): string {

@@ -4,6 +4,7 @@ import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { UnsupportedBodyError } from "../../base/text/body.ts";
 import type { NotFollowed } from "../../client/feed-answers.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
+import { readFormOrJson } from "../request-body.ts";
 
 /** Ends one request of a page with an HTTP status. */
 export class FeedRefusal extends Error {
@@ -18,6 +19,14 @@ export class FeedRefusal extends Error {
 /** The refusal of a token that a page should renew. */
 export function invalidToken(): FeedRefusal {
   return new FeedRefusal(401, "The token is invalid or has expired.");
+}
+
+/** The body of a page's request. @throws FeedRefusal if it is too large. */
+export function readPageBody(request: Request): Promise<unknown> {
+  return readFormOrJson(request).catch((error: unknown) => {
+    const isLarge = isEtaskError(error) && error.code === "PAYLOAD_TOO_LARGE";
+    throw isLarge ? new FeedRefusal(413, error.message) : error;
+  });
 }
 
 /** The error as the reader of a stream is to get it. */

@@ -1,0 +1,115 @@
+/** Keeps a chat on a page equal to the server's: its history, and the turns of other tabs. */
+
+import type { OpenedChat } from "./chat-requests.ts";
+import { pause } from "./events.ts";
+import type { ListedTask } from "./feed-answers.ts";
+
+/** What `useChat` returns, or a `Chat` of the SDK. */
+export interface FollowedChat {
+  readonly id: string;
+  messages: readonly unknown[];
+  setMessages?(messages: never[]): void;
+  resumeStream(): Promise<void>;
+}
+
+/** Options of `follow`. */
+export interface FollowChatOptions {
+  /** Gets the newest turn after each change. Its `statusText` says why an answer has to wait. */
+  readonly onTurn?: (turn: ListedTask | undefined) => void;
+}
+
+/** How a follower reaches its chat. */
+export interface ChatSource {
+  open(signal: AbortSignal): Promise<OpenedChat>;
+  turns(signal: AbortSignal): AsyncIterable<{ readonly items: readonly ListedTask[] }>;
+  /** Whether the page is sending, or is being shown a turn. */
+  isBusy(): boolean;
+  /** Changes whenever the page sends something. */
+  sends(): number;
+}
+
+const RETRY_MS = 5_000;
+
+/** Loads the chat whenever it is outdated and the page is idle. */
+export class ChatFollower {
+  readonly #chat: FollowedChat;
+  readonly #source: ChatSource;
+  readonly #stop = new AbortController();
+  /** The newest turn, as the page knows it. */
+  #known: { readonly id: string; readonly ended: boolean } | undefined;
+  #isOutdated = true;
+  #isLoading = false;
+  #opened: OpenedChat | undefined;
+
+  constructor(chat: FollowedChat, source: ChatSource, { onTurn }: FollowChatOptions) {
+    this.#chat = chat;
+    this.#source = source;
+    void this.update();
+    void this.#watch(onTurn);
+  }
+
+  get signal(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  stop(): void {
+    this.#stop.abort();
+  }
+
+  /** Notes which turn the page has been shown, and whether it has seen its end. */
+  know(id: string, ended: boolean): void {
+    this.#known = { id, ended };
+  }
+
+  /** What was loaded for the `resumeStream` that is beginning. */
+  takeOpened(): OpenedChat | undefined {
+    const opened = this.#opened;
+    this.#opened = undefined;
+    return opened;
+  }
+
+  show({ messages, turn }: OpenedChat): void {
+    if (this.signal.aborted) return;
+    this.#known = turn;
+    if (this.#chat.setMessages) this.#chat.setMessages([...messages] as never[]);
+    else this.#chat.messages = [...messages];
+  }
+
+  /** Loads the chat if that is due. Never rejects: `resumeStream` reports errors to the chat. */
+  async update(isOutdated = false): Promise<void> {
+    this.#isOutdated ||= isOutdated;
+    if (!this.#isOutdated || this.#isLoading || this.#source.isBusy()) return;
+    if (this.signal.aborted) return;
+    this.#isOutdated = false;
+    this.#isLoading = true;
+    const sends = this.#source.sends();
+    const opened = await this.#source.open(this.signal).catch(() => undefined);
+    this.#isLoading = false;
+    if (this.signal.aborted) return;
+    if (this.#source.isBusy() || sends !== this.#source.sends()) return this.update(true);
+    const turn = opened?.turn;
+    const isTold = this.#known?.ended && this.#known.id === turn?.id;
+    if (opened && (!turn || (turn.ended && (!turn.failed || isTold)))) this.show(opened);
+    else {
+      this.#opened = opened;
+      void this.#chat.resumeStream();
+    }
+    return this.update();
+  }
+
+  async #watch(onTurn: FollowChatOptions["onTurn"]): Promise<void> {
+    while (!this.signal.aborted) {
+      try {
+        for await (const { items } of this.#source.turns(this.signal)) {
+          const turn = items.find(({ ended }) => !ended) ?? items[0];
+          void this.update(turn?.id !== this.#known?.id || turn?.ended !== this.#known?.ended);
+          onTurn?.(turn);
+        }
+      } catch {
+        // Loading the chat meets the same refusal, and shows it.
+        void this.update(true);
+        await pause(RETRY_MS, this.signal);
+      }
+    }
+  }
+}

@@ -1,0 +1,244 @@
+/** Connects the AI SDK's `useChat` with `createChatHandler`. It needs nothing of the SDK. */
+
+import { ChatFollower, type FollowChatOptions, type FollowedChat } from "./chat-follower.ts";
+import {
+  askChat,
+  type ChatHeaders,
+  type ChatRequest,
+  type OpenedChat,
+  type StartedTurn,
+} from "./chat-requests.ts";
+import { CHAT_STREAM, type ChatChunk } from "./chat-stream.ts";
+import { TURN_FAILED, TurnView } from "./chat-turn.ts";
+import { checkClientOptions } from "./events.ts";
+import { FollowError, followStream, followTasks } from "./follow-task.ts";
+
+export type { FollowChatOptions, FollowedChat };
+
+/** Options of {@link DurableChatTransport}. */
+export interface DurableChatOptions {
+  /** The address of the server's chat handler, on the page's own origin. */
+  readonly api: string;
+  /** Headers for the handler's `authorize`, if cookies are not enough. */
+  readonly headers?: ChatHeaders | (() => ChatHeaders | Promise<ChatHeaders>);
+}
+
+/** What `useChat` passes with each call. */
+interface ChatCall {
+  readonly chatId: string;
+  readonly abortSignal?: AbortSignal | undefined;
+  readonly headers?: ChatHeaders | undefined;
+  readonly body?: object | undefined;
+}
+
+interface SendCall extends ChatCall {
+  readonly trigger: string;
+  readonly messageId: string | undefined;
+  readonly messages: readonly { id: string; role: string; parts: readonly object[] }[];
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: the SDK's `UIMessageChunk`, whose package is optional
+type ChunkStream = ReadableStream<any>;
+
+/** What is going on in one chat. */
+interface Activity {
+  /** Its requests and views that are in progress. */
+  readonly busy: Set<object>;
+  sends: number;
+  lastSend?: Promise<unknown>;
+  /** The last view. While it waits for an approval, it is not busy but still reads. */
+  lastView?: AbortController;
+  follower?: ChatFollower | undefined;
+}
+
+const NO_REWRITE = "A stored message cannot be edited or regenerated. Send a new message instead.";
+const NO_APPROVAL = "The assistant no longer waits for this approval.";
+
+/**
+ * A transport for `useChat`, whose turns are workflows. Create it once, outside of components.
+ *
+ * ```ts
+ * const chat = useChat({ id, transport });
+ * useEffect(() => transport.follow(chat), [chat.id]);
+ * ```
+ */
+export class DurableChatTransport {
+  /** For the SDK: a resumed turn starts from its beginning. */
+  readonly resumeStreamIsReplay = true;
+  readonly #options: DurableChatOptions;
+  readonly #chats = new Map<string, Activity>();
+
+  constructor(options: DurableChatOptions) {
+    if (typeof options?.api !== "string") {
+      throw new TypeError('DurableChatTransport needs an address, as in { api: "/chat" }.');
+    }
+    checkClientOptions("DurableChatTransport", options, ["api", "headers"]);
+    this.#options = options;
+  }
+
+  /**
+   * Loads the chat's history, resumes its turn, and shows what other tabs send or approve. Returns
+   * a function that disconnects, and cancels nothing.
+   */
+  follow(chat: FollowedChat, options: FollowChatOptions = {}): () => void {
+    checkClientOptions("follow", options, ["onTurn"]);
+    const chatId = chat.id;
+    const activity = this.#activity(chatId);
+    activity.follower?.stop();
+    const source = {
+      open: (abortSignal: AbortSignal) => this.#open({ chatId, abortSignal }),
+      turns: (signal: AbortSignal) =>
+        followTasks(this.#options.api, this.#tokens({ chatId }, signal), { limit: 3, signal }),
+      isBusy: () => activity.busy.size > 0,
+      sends: () => activity.sends,
+    };
+    const follower = new ChatFollower(chat, source, options);
+    activity.follower = follower;
+    return () => {
+      follower.stop();
+      if (activity.follower === follower) activity.follower = undefined;
+    };
+  }
+
+  /** Cancels the chat's turn, which keeps its text. The `stop` of `useChat` only disconnects. */
+  async stop(chatId: string): Promise<void> {
+    await this.#activity(chatId).lastSend?.catch(() => {});
+    await this.#ask({ chatId }, "stop", { body: {} });
+  }
+
+  /** For the SDK: sends the last message, or the user's answers to approvals. */
+  sendMessages(call: SendCall): Promise<ChunkStream> {
+    const activity = this.#activity(call.chatId);
+    const { messages, messageId } = call;
+    const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
+    activity.sends += 1;
+    const sent = this.#whileBusy(activity, () =>
+      message?.role === "assistant" ? this.#approve(call, message) : this.#send(call, message),
+    );
+    activity.lastSend = sent;
+    return sent;
+  }
+
+  /** For the SDK: the turn that is in progress, from its beginning. */
+  reconnectToStream(call: ChatCall): Promise<ChunkStream | null> {
+    const activity = this.#activity(call.chatId);
+    const { sends, follower } = activity;
+    return this.#whileBusy(activity, async () => {
+      const opened = follower?.takeOpened() ?? (await this.#open(call));
+      if (sends !== activity.sends) return null;
+      activity.follower?.show(opened);
+      const { token, turn } = opened;
+      if (turn?.failed) throw new Error(TURN_FAILED);
+      return !turn || turn.ended ? null : this.#view(call, { token, id: turn.id }, turn.answered);
+    });
+  }
+
+  async #send(call: SendCall, message: { id: string } | undefined): Promise<ChunkStream> {
+    const { follower } = this.#activity(call.chatId);
+    if (call.trigger !== "submit-message" || call.messageId !== undefined) {
+      const { messages } = await this.#open(call);
+      if (messages.some(({ id }) => id === message?.id)) {
+        void follower?.update(true);
+        throw new Error(NO_REWRITE);
+      }
+    }
+    const body = { message, body: call.body };
+    return this.#view(call, await this.#ask<StartedTurn>(call, "send", { body }), []);
+  }
+
+  async #approve(call: SendCall, { parts }: SendCall["messages"][number]): Promise<ChunkStream> {
+    const answers = parts.flatMap((part) => {
+      const { state, approval } = part as { state?: string; approval?: ChatChunk };
+      if (state !== "approval-responded" || !approval || approval.isAutomatic) return [];
+      return { id: approval.id, approved: approval.approved, reason: approval.reason };
+    });
+    if (answers.length === 0) throw new Error("Tools run on the server; send a user's message.");
+    const { token, turn } = await this.#open(call);
+    try {
+      if (!turn) throw new FollowError(404, NO_APPROVAL);
+      const query = { action: "approve", id: turn.id };
+      const headers = [{ authorization: `Bearer ${token}` }];
+      for (const body of answers) {
+        // After another answer, the stream shows the one that counts.
+        await askChat(this.#options.api, { query, headers, body }).catch((error) => {
+          if (error.status !== 409) throw error;
+        });
+      }
+    } catch (error) {
+      void this.#activity(call.chatId).follower?.update(true);
+      throw error;
+    }
+    const answered = answers.map(({ id, ...answer }) => {
+      return { type: "tool-approval-response", approvalId: id, ...answer };
+    });
+    return this.#view(call, { token, id: turn.id }, answered, true);
+  }
+
+  #view(call: ChatCall, turn: StartedTurn, answered: readonly ChatChunk[], continues = false) {
+    const activity = this.#activity(call.chatId);
+    const { id, token } = turn;
+    const reading = new AbortController();
+    const { signal } = reading;
+    const disconnect = () => reading.abort();
+    for (const end of [call.abortSignal, activity.follower?.signal]) {
+      if (end?.aborted) disconnect();
+      end?.addEventListener("abort", disconnect, { signal });
+    }
+    activity.busy.add(reading);
+    activity.lastView = reading;
+    activity.follower?.know(id, false);
+    const tokens = this.#tokens(call, signal, token);
+    return new TurnView({
+      events: followStream(this.#options.api, tokens, CHAT_STREAM, { id, signal }),
+      answered,
+      continues,
+      disconnect,
+      isFollowed: () => activity.follower !== undefined,
+      onClosed: () => this.#release(activity, reading),
+      onOutdated: (hasEnded) => {
+        if (hasEnded) activity.follower?.know(id, true);
+        void activity.follower?.update(true);
+      },
+    }).stream;
+  }
+
+  async #whileBusy<Result>(activity: Activity, work: () => Promise<Result>): Promise<Result> {
+    const { lastView } = activity;
+    if (lastView && !activity.busy.has(lastView)) lastView.abort();
+    const mark = {};
+    activity.busy.add(mark);
+    try {
+      return await work();
+    } finally {
+      this.#release(activity, mark);
+    }
+  }
+
+  #release(activity: Activity, mark: object): void {
+    if (activity.busy.delete(mark)) void activity.follower?.update();
+  }
+
+  #activity(chatId: string): Activity {
+    const activity = this.#chats.get(chatId) ?? { busy: new Set(), sends: 0 };
+    this.#chats.set(chatId, activity);
+    return activity;
+  }
+
+  /** Each new token passes `authorize` again. */
+  #tokens(call: ChatCall, signal: AbortSignal, first?: string): () => Promise<string> {
+    const unused = first === undefined ? [] : [first];
+    return async () =>
+      unused.pop() ?? (await this.#ask<StartedTurn>(call, "token", { signal })).token;
+  }
+
+  #open(call: ChatCall): Promise<OpenedChat> {
+    return this.#ask(call, "open", { signal: call.abortSignal });
+  }
+
+  async #ask<Answer>(call: ChatCall, action: string, request: Partial<ChatRequest>) {
+    const { api, headers } = this.#options;
+    const own = typeof headers === "function" ? await headers() : headers;
+    const query = { chat: call.chatId, action };
+    return askChat<Answer>(api, { ...request, query, headers: [own, call.headers] });
+  }
+}

@@ -1,0 +1,77 @@
+/** The turns of a chat: the tasks that have its tag. */
+
+import { createHash } from "node:crypto";
+import type { App } from "../../app/app.ts";
+import { isEtaskError } from "../../base/errors.ts";
+import type { OpenedChat } from "../../client/chat-requests.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { approvalChunks } from "../feed/approval.ts";
+
+/** One chat. Two owners may use the same id. */
+export interface ChatKey {
+  /** What `authorize` has returned. */
+  readonly owner: string;
+  readonly id: string;
+}
+
+/** The options of `delay` that make a task a turn of its chat. */
+export interface TurnOptions {
+  readonly id: string;
+  readonly tags: string[];
+  readonly unique: { readonly key: string; readonly replace: true };
+}
+
+/** Only the newest turn runs, but those that it has replaced may still be stopping. */
+const RECENT = 3;
+const END_WAIT_MS = 15_000;
+
+/** The tag of a chat's turns. A token shows its tag, so it names neither owner nor chat. */
+export function tagOf({ owner, id }: ChatKey): string {
+  return `chat:${hashOf(owner, id)}`;
+}
+
+/** The same message always gives the same task, so a repeated send starts nothing. */
+export function turnOptions(chat: ChatKey, messageId: string): TurnOptions {
+  const tag = tagOf(chat);
+  const id = `turn-${hashOf(tag, messageId)}`;
+  return { id, tags: [tag], unique: { key: tag, replace: true } };
+}
+
+function hashOf(...texts: string[]): string {
+  return createHash("sha256").update(JSON.stringify(texts)).digest("hex").slice(0, 32);
+}
+
+/** The turn that a page should show. */
+export async function newestTurn(app: App, chat: ChatKey): Promise<OpenedChat["turn"]> {
+  const { items } = await app.tasks.list({ tag: tagOf(chat), limit: RECENT });
+  const turn = items.find(({ state }) => !isFinal(state)) ?? items[0];
+  if (!turn) return undefined;
+  const { id, state } = turn;
+  const ended = isFinal(state);
+  const chunks = ended ? [] : await approvalChunks(app, id).catch(unlessRemoved);
+  const answered = chunks?.filter(({ type }) => type === "tool-approval-response") ?? [];
+  return { id, ended, failed: state === "failed" || state === "expired", answered };
+}
+
+/** Cancels the turns that have not ended, and returns their ids. */
+export async function cancelTurns(app: App, chat: ChatKey, except?: string): Promise<string[]> {
+  const { items } = await app.tasks.list({ tag: tagOf(chat), limit: RECENT });
+  const ids = items.filter(({ id, state }) => id !== except && !isFinal(state)).map(({ id }) => id);
+  for (const id of ids) await app.tasks.cancel(id, { by: "chat" }).catch(unlessRemoved);
+  return ids;
+}
+
+/**
+ * Ends the turns before this one. `unique.replace` alone would fail the new turn if the old one
+ * succeeded in spite of the cancel, which in a chat does no harm.
+ */
+export async function endEarlierTurns(app: App, chat: ChatKey, id: string): Promise<void> {
+  const ends = (await cancelTurns(app, chat, id)).map((earlier) =>
+    app.tasks.handle(earlier).settle({ timeout: END_WAIT_MS }),
+  );
+  await Promise.allSettled(ends);
+}
+
+function unlessRemoved(error: unknown): undefined {
+  if (!isEtaskError(error) || error.code !== "TASK_NOT_FOUND") throw error;
+}

@@ -1,0 +1,81 @@
+/** Answers a tool's approval, which a workflow has requested in its chat stream. */
+
+import { isDeepStrictEqual } from "node:util";
+import type { App } from "../../app/app.ts";
+import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
+import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
+import { acceptedValue } from "../../broker/moves/accepted-value.ts";
+import {
+  type ApprovalAnswer,
+  approvalSignal,
+  CHAT_STREAM,
+  type ChatChunk,
+  chatChunks,
+} from "../../client/chat-stream.ts";
+import type { StreamEvent } from "../../task/define/stream.ts";
+
+/** A person's decision, as `addToolApprovalResponse` of the AI SDK takes it. */
+export interface ToolApproval extends ApprovalAnswer {
+  /** The id of the approval. */
+  readonly id: string;
+}
+
+/** `"accepted"` also for a repeat. `"closed"`: another answer counts, or it is too late. */
+export type ApprovalOutcome = "accepted" | "closed" | "unknown";
+
+const ID_LENGTH_MAX = 200;
+const REASON_LENGTH_MAX = 2_000;
+
+/** The requests and responses of approvals that a task has written. */
+export async function approvalChunks(app: App, taskId: string): Promise<ChatChunk[]> {
+  const events: StreamEvent[] = [];
+  for await (const event of app.tasks.stream(taskId, CHAT_STREAM, { follow: false })) {
+    events.push(event);
+  }
+  return chatChunks(events).filter(({ type }) => type.startsWith("tool-approval-"));
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`), TaskNotFoundError (`TASK_NOT_FOUND`) */
+export async function answerApproval(
+  app: App,
+  taskId: string,
+  given: ToolApproval,
+): Promise<ApprovalOutcome> {
+  const { id, ...answer } = requireApproval(given);
+  const chunks = (await approvalChunks(app, taskId)).filter((each) => each.approvalId === id);
+  if (chunks.length === 0) return "unknown";
+  const response = chunks.find(({ type }) => type === "tool-approval-response");
+  const outcomeBeside = (first: unknown) =>
+    isDeepStrictEqual(answerIn(Object(first)), answer) ? "accepted" : "closed";
+  if (response) return outcomeBeside(response);
+  const task = await app.tasks.get(taskId);
+  if (task?.cancel || task?.undoing) return "closed";
+  const name = approvalSignal(id);
+  try {
+    // Of two answers at once, the signal's id lets only the first be stored.
+    const revision = await app.tasks.signal(taskId, name, answer, { id, by: "task feed" });
+    return outcomeBeside(await acceptedValue(app.services.store, taskId, { name, id }, revision));
+  } catch (error) {
+    if (isEtaskError(error) && ["TASK_ENDED", "HISTORY_LOST"].includes(error.code)) return "closed";
+    throw error;
+  }
+}
+
+function answerIn({ approved, reason }: ApprovalAnswer): ApprovalAnswer {
+  return { approved, ...(reason && { reason }) };
+}
+
+function requireApproval(given: ToolApproval): ToolApproval {
+  if (typeof given !== "object" || given === null) {
+    throw new InvalidOptionsError(`An approval is { id, approved, reason? }; got ${shown(given)}.`);
+  }
+  requireKnownKeys("approve", given, ["id", "approved", "reason"]);
+  const { reason = "" } = given;
+  if (typeof reason !== "string" || reason.length > REASON_LENGTH_MAX) {
+    throw new InvalidOptionsError(
+      `reason must be a text of at most ${REASON_LENGTH_MAX} characters; got ${shown(reason)}.`,
+    );
+  }
+  const id = requireText("id", given.id, ID_LENGTH_MAX);
+  return { id, ...answerIn({ approved: requireBoolean("approved", given.approved), reason }) };
+}
