@@ -1,51 +1,42 @@
-/** The web server of a document assistant. docs/guides/assistant.md says how to run it. */
+/** The web server of a chat. docs/guides/assistant.md says how to run it. */
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
+import { build } from "esbuild";
 import { createApp } from "etask";
-import { createTaskFeed } from "etask/dashboard";
+import { createChatHandler } from "etask/dashboard";
 import express from "express";
-import { createTable, insertDocument, pool } from "./documents.ts";
-import { summarize } from "./tasks.ts";
+import { createTable, loadMessages, saveQuestion } from "./history.ts";
+import { answer } from "./tasks.ts";
+
+const PAGE = `<!doctype html><html lang="en"><title>Assistant</title><link rel="icon" href="data:,">
+<meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">
+<style>body { max-width: 40rem; margin: 2rem auto; font-family: system-ui }</style>
+<main></main><script type="module" src="/page.js"></script></html>`;
+
+/** Stands in for your login, which anybody could fake here. Take the owner from a session. */
+function tenantOf(request: Request): string {
+  return request.headers.get("x-tenant") === "globex" ? "globex" : "acme";
+}
 
 await createTable();
-const app = await createApp({ tasks: [summarize] });
-// All instances of your server need the same secret.
-const feed = createTaskFeed(app, { secret: process.env.FEED_SECRET ?? randomUUID() });
+const app = await createApp({ tasks: [answer] });
+const chats = createChatHandler(app, {
+  secret: process.env.FEED_SECRET ?? randomUUID(),
+  authorize: (request) => tenantOf(request),
+  history: (chat) => loadMessages(chat),
+  async start({ chat, message, options }) {
+    await answer.delay({ chat, turn: await saveQuestion(chat, message) }, options);
+  },
+});
 
-/** Stands in for your login. Take the tenant from the user's session, never from a parameter. */
-function tenantOf({ query }: express.Request): string {
-  return query.tenant === "globex" ? "globex" : "acme";
-}
-
-async function upload(tenant: string, body: string): Promise<void> {
-  const estimate = Math.ceil(body.length / 4) + 2_000;
-  const tx = await pool.connect();
-  try {
-    await tx.query("BEGIN");
-    const document = await insertDocument(tx, tenant, body);
-    await summarize.delay({ tenant, document, estimate }, { tx });
-    await tx.query("COMMIT");
-  } catch (error) {
-    await tx.query("ROLLBACK");
-    throw error;
-  } finally {
-    tx.release();
-  }
-}
+const entryPoints = [`${import.meta.dirname}/page.tsx`];
+const { outputFiles } = await build({ entryPoints, bundle: true, write: false, jsx: "automatic" });
 
 const site = express();
-site.use("/progress", feed.node);
-site.get("/token", (request, response) => {
-  const tag = `tenant:${tenantOf(request)}`;
-  const token = feed.token({ tag }, { streams: ["answer"], result: true });
-  response.set("cache-control", "no-store").send(token);
-});
-site.post("/upload", express.text({ limit: "200kb" }), async (request, response) => {
-  if (request.body) await upload(tenantOf(request), request.body);
-  response.sendStatus(request.body ? 204 : 400);
-});
-site.use(express.static(`${import.meta.dirname}/pages`, { extensions: ["html"] }));
+site.use("/chat", chats.node);
+site.get("/page.js", (_, response) => response.type("js").send(outputFiles[0]?.text));
+site.get("/", (_, response) => response.send(PAGE));
 
 const server = site.listen(Number(process.env.PORT ?? 8080), "127.0.0.1");
 await once(server, "listening");
