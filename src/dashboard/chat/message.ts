@@ -32,10 +32,15 @@ export function requireUserMessage(given: unknown): UserMessage {
   if (!Array.isArray(parts) || parts.length === 0 || parts.length > PARTS_MAX) {
     throw wrong("message.parts", `a list of 1 to ${PARTS_MAX} parts`, parts);
   }
+  const checked = parts.map((part, index) => requirePart(`message.parts[${index}]`, part));
+  // A provider may refuse an empty message, and so every later turn of its chat.
+  if (checked.every((part) => part.type === "text" && part.text.trim() === "")) {
+    throw new InvalidOptionsError("The message is empty. Write a text, or attach a file.");
+  }
   return {
     id: requireChatId("message.id", id),
     role,
-    parts: parts.map((part, index) => requirePart(`message.parts[${index}]`, part)),
+    parts: checked,
     ...(metadata !== undefined && { metadata }),
   };
 }

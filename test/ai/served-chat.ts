@@ -1,0 +1,105 @@
+/** A chat handler on a loopback port, with a worker, and tabs that are the SDK's own `Chat`. */
+import { once } from "node:events";
+import type { AddressInfo } from "node:net";
+import * as ai from "ai";
+import express from "express";
+import { DurableChatTransport } from "../../src/client/index.ts";
+import { type ChatHandlerOptions, createChatHandler } from "../../src/dashboard/index.ts";
+import { createApp, defineTask, type TaskContext } from "../../src/index.ts";
+
+export const SECRET = "a secret of at least 32 characters";
+
+/** What a test's turn does. */
+export type Answer = (
+  ctx: TaskContext,
+  turn: { messages: ai.UIMessage[]; save(message: ai.UIMessage): void },
+) => Promise<unknown>;
+
+interface Setup {
+  readonly handler?: Partial<ChatHandlerOptions>;
+  readonly parser?: express.RequestHandler | undefined;
+}
+
+/** Keeps its state as the chat of React does. */
+export class Tab extends ai.AbstractChat<ai.UIMessage> {
+  readonly errors: string[] = [];
+
+  constructor(transport: DurableChatTransport) {
+    const state: ai.ChatState<ai.UIMessage> = {
+      status: "ready",
+      error: undefined,
+      messages: [],
+      pushMessage: (message) => void state.messages.push(message),
+      popMessage: () => void state.messages.pop(),
+      replaceMessage: (index, message) => void state.messages.splice(index, 1, message),
+      snapshot: (value) => structuredClone(value),
+    };
+    const sendAutomaticallyWhen = ai.lastAssistantMessageIsCompleteWithApprovalResponses;
+    const onError = ({ message }: Error) => void this.errors.push(message);
+    super({ id: "c", transport, state, sendAutomaticallyWhen, onError });
+  }
+
+  /** One text for each message. A step's start is "|". */
+  readonly screen = () => this.messages.map(({ parts }) => parts.map(textOf).join(""));
+
+  readonly approvals = () =>
+    (this.lastMessage?.parts ?? []).flatMap((part) =>
+      ai.isToolUIPart(part) && part.state === "approval-requested" ? part.approval.id : [],
+    );
+}
+
+function textOf(part: ai.UIMessage["parts"][number]): string {
+  if (ai.isToolUIPart(part)) return `[${part.output ?? part.state}]`;
+  return part.type === "text" ? part.text : "|";
+}
+
+/** Serves chats whose owner is the header `x-user`. */
+export async function serveChat(answer: Answer, { handler, parser }: Setup = {}) {
+  const rows: { owner: string; question: ai.UIMessage; answer?: ai.UIMessage }[] = [];
+  const messagesOf = (owner: string, before = rows.length) =>
+    rows
+      .slice(0, before)
+      .flatMap((row) => (row.owner === owner ? [row.question, row.answer ?? []].flat() : []));
+  const turn = defineTask({
+    name: "turn",
+    async run(index: number, ctx) {
+      const row = rows[index] as (typeof rows)[number];
+      const save = (message: ai.UIMessage) => void Object.assign(row, { answer: message });
+      await answer(ctx, { messages: [...messagesOf(row.owner, index), row.question], save });
+    },
+  });
+  const app = await createApp({ store: "memory:", tasks: [turn] });
+  await app.createWorker().start();
+  const chats = createChatHandler(app, {
+    secret: SECRET,
+    authorize: (request) => request.headers.get("x-user") ?? false,
+    history: async ({ owner }) => messagesOf(owner),
+    async start({ chat: { owner }, message, options }) {
+      const at = rows.findIndex((row) => row.owner === owner && row.question.id === message.id);
+      await turn.delay(at < 0 ? rows.push({ owner, question: message }) - 1 : at, options);
+    },
+    ...handler,
+  });
+  const site = express();
+  const server = site.use("/chat", parser ?? [], chats.node).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const api = `http://127.0.0.1:${(server.address() as AddressInfo).port}/chat`;
+  const ends: (() => unknown)[] = [];
+  return {
+    ...{ app, api, chats, rows },
+    turns: async () => (await app.tasks.list({ name: "turn" })).items,
+    open({ user = "ada", follows = true } = {}) {
+      const transport = new DurableChatTransport({ api, headers: { "x-user": user } });
+      const tab = new Tab(transport);
+      // As React's StrictMode does.
+      if (follows) transport.follow(tab)();
+      ends.push(follows ? transport.follow(tab) : () => {}, tab.stop);
+      return Object.assign(tab, { cancel: () => transport.stop(tab.id) });
+    },
+    async [Symbol.asyncDispose]() {
+      for (const end of ends) await end();
+      server.close().closeAllConnections();
+      await app.close();
+    },
+  };
+}
