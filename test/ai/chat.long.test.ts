@@ -58,7 +58,11 @@ async function write(ctx: TaskContext, ...chunks: readonly object[]): Promise<vo
   for (const chunk of chunks) await ctx.stream("chat").write(chunk);
 }
 
-const user = (id: string, text = "Hello") => ({ id, role: "user", parts: [{ type: "text", text }] });
+const user = (id: string, text = "Hello") => ({
+  id,
+  role: "user",
+  parts: [{ type: "text", text }],
+});
 
 function post(url: string, body: unknown, headers: Record<string, string> = {}) {
   const all = { "content-type": "application/json", "x-user": "ada", ...headers };
@@ -212,7 +216,9 @@ describe.skipIf(lacksNode)("chat (ai 7 needs Node 22)", { timeout: 60_000 }, () 
     await poll(states).toEqual(["cancelled", "running"]);
     end.resolve();
     await poll(states).toEqual(["cancelled", "succeeded"]);
-    const ids = served.rows.flatMap(({ question, answer }) => [question.id, answer?.id ?? []].flat());
+    const ids = served.rows.flatMap(({ question, answer }) =>
+      [question.id, answer?.id ?? []].flat(),
+    );
     for (const tab of tabs) await poll(() => tab.messages.map(({ id }) => id)).toEqual(ids);
   });
 
@@ -293,34 +299,37 @@ describe.skipIf(lacksNode)("chat (ai 7 needs Node 22)", { timeout: 60_000 }, () 
     expect([other.screen(), (await served.turns())[0]?.cancel]).toEqual([[], undefined]);
   });
 
-  test.for([undefined, express.json({ limit: "9mb" })])("bad requests, parser %#", async (parser) => {
-    await using served = await serveChat(agent(), { parser });
-    const url = `${served.api}?chat=c&action=send`;
-    const message = user("m");
-    const withPart = (part: object) => ({ message: { ...message, parts: [part] } });
-    const file = { type: "file", mediaType: "image/png", url: "https://example.invalid/a.png" };
-    const cases: [number, unknown, Record<string, string>?][] = [
-      [400, {}],
-      [400, { message: { ...message, role: "system" } }],
-      [400, { message: { ...message, id: 7 } }],
-      [400, { message: user("m", " ") }],
-      [400, withPart({ type: "tool-mail", state: "output-available" })],
-      [400, withPart(file)],
-      [403, { message }, { "x-user": "" }],
-      [403, { message }, { "sec-fetch-site": "cross-site" }],
-      [415, { message }, { "content-type": "text/plain" }],
-      [413, { message: user("m", "x".repeat(2_100_000)) }],
-    ];
-    if (!parser) cases.unshift([400, "{"]);
-    for (const [status, body, headers] of cases) {
-      expect((await post(url, body, headers)).status, JSON.stringify(headers)).toBe(status);
-    }
-    expect((await fetch(url)).status).toBe(405);
-    expect(served.rows).toEqual([]);
-    const image = { ...file, url: "data:image/png;base64,AAAA" };
-    expect((await post(url, withPart({ ...image, providerMetadata: {} }))).status).toBe(200);
-    expect(served.rows[0]?.question.parts).toEqual([image]);
-  });
+  test.for([undefined, express.json({ limit: "9mb" })])(
+    "bad requests, parser %#",
+    async (parser) => {
+      await using served = await serveChat(agent(), { parser });
+      const url = `${served.api}?chat=c&action=send`;
+      const message = user("m");
+      const withPart = (part: object) => ({ message: { ...message, parts: [part] } });
+      const file = { type: "file", mediaType: "image/png", url: "https://example.invalid/a.png" };
+      const cases: [number, unknown, Record<string, string>?][] = [
+        [400, {}],
+        [400, { message: { ...message, role: "system" } }],
+        [400, { message: { ...message, id: 7 } }],
+        [400, { message: user("m", " ") }],
+        [400, withPart({ type: "tool-mail", state: "output-available" })],
+        [400, withPart(file)],
+        [403, { message }, { "x-user": "" }],
+        [403, { message }, { "sec-fetch-site": "cross-site" }],
+        [415, { message }, { "content-type": "text/plain" }],
+        [413, { message: user("m", "x".repeat(2_100_000)) }],
+      ];
+      if (!parser) cases.unshift([400, "{"]);
+      for (const [status, body, headers] of cases) {
+        expect((await post(url, body, headers)).status, JSON.stringify(headers)).toBe(status);
+      }
+      expect((await fetch(url)).status).toBe(405);
+      expect(served.rows).toEqual([]);
+      const image = { ...file, url: "data:image/png;base64,AAAA" };
+      expect((await post(url, withPart({ ...image, providerMetadata: {} }))).status).toBe(200);
+      expect(served.rows[0]?.question.parts).toEqual([image]);
+    },
+  );
 
   test("a Web request gets no text of the application's errors", async () => {
     const history = () => Promise.reject(new Error("password"));

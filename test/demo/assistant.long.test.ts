@@ -71,7 +71,9 @@ function userAt(page: Page) {
     },
     /** Waits until the last message has exactly these parts, and its turn this status. */
     async sees(parts: readonly unknown[], status?: string) {
-      await poll(() => page.locator("article").last().locator("p").allTextContents()).toEqual(parts);
+      await poll(() => page.locator("article").last().locator("p").allTextContents()).toEqual(
+        parts,
+      );
       if (status) await poll(() => page.locator("output").textContent()).toBe(status);
     },
     all: () => page.locator("article p").allTextContents(),

@@ -75,6 +75,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["method", { run, ...BAD }],
     ["listAgents", store, BAD],
     ["createDashboard createMetrics createProbe createTaskFeed serveProbe", APP, BAD],
+    ["createChatHandler", APP, BAD],
     ["requestCancel followTask followTasks", url, "token", BAD],
     ["followStream", url, "token", "a", BAD],
     ["openStore", "memory:", BAD],
@@ -200,7 +201,9 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   Beat: [["run start stop", BAD]],
   Agent: [["run stop", BAD]],
   AgentCall: [["endsAgent", BAD]],
-  TaskFeed: [["token", ID, BAD]],
+  TaskFeed: [["token approve", ID, BAD]],
+  ChatHandler: [["approve", ID, BAD]],
+  DurableChatTransport: [["follow", { id: "a" }, BAD]],
   DashboardClient: [
     ["follow", "overview", {}, BAD],
     ["followAll", [], BAD],
@@ -222,7 +225,8 @@ const WITHOUT_ROW = {
     Callback.result chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze
     StreamWriter.write StepFailedError.cause.toString toolCallKey`,
   "is called by a web framework": `
-    Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node`,
+    Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node
+    ChatHandler.fetch ChatHandler.node`,
   "sends its arguments to the server": `
     DashboardClient.act DashboardClient.call DashboardClient.get`,
   "is a callback": `
@@ -279,6 +283,11 @@ const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<vo
     await (await remote.delay()).result();
   },
   TaskFeed: (use, app) => use(dashboard.createTaskFeed(app, { secret })),
+  ChatHandler(use, app) {
+    const [history, start] = [async () => [], async () => {}];
+    return use(dashboard.createChatHandler(app, { secret, authorize: () => "a", history, start }));
+  },
+  DurableChatTransport: (use) => use(new client.DurableChatTransport({ api: url })),
   DashboardClient: (use) => use(client.createClient({ url })),
   async TestApp(use) {
     await using app = await testing.testApp({ tasks: [job] });
