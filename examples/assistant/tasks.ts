@@ -1,7 +1,7 @@
 /** An agent with a tool, a tool that needs approval, and a sub-agent. */
 import { isStepCount, tool } from "ai";
 import { defineTask } from "etask";
-import { idempotencyKeyOf, runAgent, taskTool } from "etask/ai";
+import { toolCallKey, runAgent, taskTool } from "etask/ai";
 import type { ChatKey } from "etask/dashboard";
 import { z } from "zod";
 import { loadMessages, saveAnswer } from "./history.ts";
@@ -27,7 +27,7 @@ const toolsOf = (tenant: string) => ({
     description: "Sends an email.",
     inputSchema: z.object({ to: z.string() }),
     execute({ to }, options) {
-      console.log(`Mail to ${to}, with the key ${idempotencyKeyOf(options)}`);
+      console.log(`Mail to ${to}, with the key ${toolCallKey(options)}`);
       return "Sent";
     },
   }),

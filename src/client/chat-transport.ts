@@ -37,8 +37,8 @@ interface SendCall extends ChatCall {
   readonly messages: readonly { id: string; role: string; parts: readonly object[] }[];
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: the SDK's `UIMessageChunk`, whose package is optional
-type ChunkStream = ReadableStream<any>;
+/** Has the SDK's `UIMessageChunk`s, whose type is in an optional package. `never` fits it. */
+type ChunkStream = ReadableStream<never>;
 
 /** What is going on in one chat. */
 interface Activity {
@@ -199,7 +199,7 @@ export class DurableChatTransport {
         if (hasEnded) activity.follower?.know(id, true);
         void activity.follower?.update(true);
       },
-    }).stream;
+    }).stream as ChunkStream;
   }
 
   async #whileBusy<Result>(activity: Activity, work: () => Promise<Result>): Promise<Result> {

@@ -11,6 +11,7 @@ import { TURN_FAILED } from "../../src/client/chat-turn.ts";
 import { createTaskFeed } from "../../src/dashboard/index.ts";
 import { FinalError, type TaskContext } from "../../src/index.ts";
 import { type Answer, SECRET, serveChat } from "./served-chat.ts";
+import { withProviders } from "./support.ts";
 
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
 const gate = () => createDeferred<void>();
@@ -28,7 +29,7 @@ const textChunks = (delta: string) =>
 /** Says `text`; if the last message is "mail" or "mail mail", it calls that tool so often. */
 function modelOf(text: string, hold?: (said: string) => Promise<unknown> | undefined) {
   return new MockLanguageModelV4({
-    async doStream({ prompt }) {
+    async doStream({ prompt, abortSignal }) {
       const said = prompt.at(-1)?.role === "user" ? JSON.stringify(prompt.at(-1)) : "";
       const calls = (said.match(/mail/g) ?? []).map((toolName, at) => {
         return { type: "tool-call", toolCallId: `call${at}`, toolName, input: "{}" } as const;
@@ -37,6 +38,7 @@ function modelOf(text: string, hold?: (said: string) => Promise<unknown> | undef
       const stream = new ReadableStream({
         async start(out) {
           for (const chunk of calls[0] ? calls : textChunks(text)) out.enqueue(chunk);
+          abortSignal?.addEventListener("abort", () => out.error(abortSignal.reason));
           await hold?.(said);
           out.enqueue({ type: "finish", finishReason, usage });
           out.close();
@@ -70,9 +72,9 @@ function post(url: string, body: unknown, headers: Record<string, string> = {}) 
   return fetch(url, { method: "POST", headers: all, body: text });
 }
 
-const lacksNode = Number.parseInt(process.versions.node, 10) < 22;
+withProviders();
 
-describe.skipIf(lacksNode)("chat (ai 7 needs Node 22)", { timeout: 60_000 }, () => {
+describe("chat", { timeout: 60_000 }, () => {
   test.for([
     ["the last step", "|Kept|Wrong", "|Kept|Right"],
     ["a part within the last step", "|KeptWrong", "|KeptRight"],
@@ -204,7 +206,8 @@ describe.skipIf(lacksNode)("chat (ai 7 needs Node 22)", { timeout: 60_000 }, () 
     await poll(tab.screen).toEqual(["One", "|Hi"]);
     await tab.sendMessage({ text: "Two" });
     await poll(tab.screen).toEqual(["One", "|Hi", "Two", "|Hi"]);
-    expect((await served.turns()).map(({ state }) => state)).toEqual(["succeeded", "cancelled"]);
+    const states = (await served.turns()).map(({ state }) => state);
+    expect(states.sort()).toEqual(["cancelled", "succeeded"]);
   });
 
   test("of two sends at once, one is answered, and both tabs agree", async () => {

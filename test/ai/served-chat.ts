@@ -1,11 +1,15 @@
 /** A chat handler on a loopback port, with a worker, and tabs that are the SDK's own `Chat`. */
 import { once } from "node:events";
+import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import * as ai from "ai";
 import express from "express";
 import { DurableChatTransport } from "../../src/client/index.ts";
 import { type ChatHandlerOptions, createChatHandler } from "../../src/dashboard/index.ts";
 import { createApp, defineTask, type TaskContext } from "../../src/index.ts";
+import { ROOT } from "../tidy/sources.ts";
 
 export const SECRET = "a secret of at least 32 characters";
 
@@ -20,32 +24,29 @@ interface Setup {
   readonly parser?: express.RequestHandler | undefined;
 }
 
-/** Keeps its state as the chat of React does. */
-export class Tab extends ai.AbstractChat<ai.UIMessage> {
-  readonly errors: string[] = [];
+type Chat = ai.AbstractChat<ai.UIMessage>;
 
-  constructor(transport: DurableChatTransport) {
-    const state: ai.ChatState<ai.UIMessage> = {
-      status: "ready",
-      error: undefined,
-      messages: [],
-      pushMessage: (message) => void state.messages.push(message),
-      popMessage: () => void state.messages.pop(),
-      replaceMessage: (index, message) => void state.messages.splice(index, 1, message),
-      snapshot: (value) => structuredClone(value),
-    };
-    const sendAutomaticallyWhen = ai.lastAssistantMessageIsCompleteWithApprovalResponses;
-    const onError = ({ message }: Error) => void this.errors.push(message);
-    super({ id: "c", transport, state, sendAutomaticallyWhen, onError });
-  }
+/** The class behind `useChat`. */
+async function loadChat(): Promise<new (init: ai.ChatInit<ai.UIMessage>) => Chat> {
+  const { resolve } = createRequire(join(ROOT, "test/demo/packages/package.json"));
+  return (await import(pathToFileURL(resolve("@ai-sdk/react")).href)).Chat;
+}
 
-  /** One text for each message. A step's start is "|". */
-  readonly screen = () => this.messages.map(({ parts }) => parts.map(textOf).join(""));
-
-  readonly approvals = () =>
-    (this.lastMessage?.parts ?? []).flatMap((part) =>
-      ai.isToolUIPart(part) && part.state === "approval-requested" ? part.approval.id : [],
-    );
+function tabOf(Chat: Awaited<ReturnType<typeof loadChat>>, transport: DurableChatTransport) {
+  const errors: string[] = [];
+  const sendAutomaticallyWhen = ai.lastAssistantMessageIsCompleteWithApprovalResponses;
+  const onError = ({ message }: Error) => void errors.push(message);
+  const chat = new Chat({ id: "c", transport, sendAutomaticallyWhen, onError });
+  return Object.assign(chat, {
+    errors,
+    cancel: () => transport.stop(chat.id),
+    /** One text for each message. A step's start is "|". */
+    screen: () => chat.messages.map(({ parts }) => parts.map(textOf).join("")),
+    approvals: () =>
+      (chat.lastMessage?.parts ?? []).flatMap((part) =>
+        ai.isToolUIPart(part) && part.state === "approval-requested" ? part.approval.id : [],
+      ),
+  });
 }
 
 function textOf(part: ai.UIMessage["parts"][number]): string {
@@ -80,6 +81,7 @@ export async function serveChat(answer: Answer, { handler, parser }: Setup = {})
     },
     ...handler,
   });
+  const Chat = await loadChat();
   const site = express();
   const server = site.use("/chat", parser ?? [], chats.node).listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -90,11 +92,11 @@ export async function serveChat(answer: Answer, { handler, parser }: Setup = {})
     turns: async () => (await app.tasks.list({ name: "turn" })).items,
     open({ user = "ada", follows = true } = {}) {
       const transport = new DurableChatTransport({ api, headers: { "x-user": user } });
-      const tab = new Tab(transport);
+      const tab = tabOf(Chat, transport);
       // As React's StrictMode does.
       if (follows) transport.follow(tab)();
       ends.push(follows ? transport.follow(tab) : () => {}, tab.stop);
-      return Object.assign(tab, { cancel: () => transport.stop(tab.id) });
+      return tab;
     },
     async [Symbol.asyncDispose]() {
       for (const end of ends) await end();

@@ -5,10 +5,10 @@
 import { cp, readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { beforeAll, describe, expect, test } from "vitest";
-import { installIn } from "../../scripts/setup.mjs";
+import { describe, expect, test } from "vitest";
 import { createApp } from "../../src/index.ts";
 import { type Reply, startMockApi } from "../ai/mock-api.ts";
+import { withProviders } from "../ai/support.ts";
 import { openPage, startBrowser } from "../dashboard/support.ts";
 import { ASSISTANT_GUIDE, readPages } from "../docs/pages.ts";
 import { writeProject } from "../docs/project.ts";
@@ -89,11 +89,9 @@ function held(reply: Reply) {
   return { ...reply, hold, release };
 }
 
-const lacksNode = Number.parseInt(process.versions.node, 10) < 22;
+withProviders();
 
-describe.skipIf(lacksNode)("assistant (ai 7 needs Node 22)", { timeout: 300_000 }, () => {
-  beforeAll(() => installIn(PACKAGES, "the ai package", "--ignore-scripts"), 600_000);
-
+describe("assistant", { timeout: 300_000 }, () => {
   test("it compiles, and its guide quotes it", async () => {
     await using project = await copyExample();
     const path = join(project.folder, "tsconfig.json");

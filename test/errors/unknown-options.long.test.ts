@@ -202,7 +202,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   Agent: [["run stop", BAD]],
   AgentCall: [["endsAgent", BAD]],
   TaskFeed: [["token approve", ID, BAD]],
-  ChatHandler: [["approve", ID, BAD]],
+  "createChatHandler()": [["approve", ID, BAD]],
   DurableChatTransport: [["follow", { id: "a" }, BAD]],
   DashboardClient: [
     ["follow", "overview", {}, BAD],
@@ -223,10 +223,12 @@ const WITHOUT_ROW = {
     TaskContext.log TaskContext.progress TaskHandle.toJSON TaskSteps.now TaskSteps.since
     TestApp.close TestApp.enqueued TestApp.skip TestApp.steps TestApp.until VirtualClock.*
     Callback.result chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze
-    StreamWriter.write StepFailedError.cause.toString toolCallKey`,
+    DurableChatTransport.stop StreamWriter.write StepFailedError.cause.toString toolCallKey`,
   "is called by a web framework": `
     Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node
-    ChatHandler.fetch ChatHandler.node`,
+    createChatHandler().fetch createChatHandler().node`,
+  "is called by the AI SDK": `
+    DurableChatTransport.sendMessages DurableChatTransport.reconnectToStream`,
   "sends its arguments to the server": `
     DashboardClient.act DashboardClient.call DashboardClient.get`,
   "is a callback": `
@@ -283,7 +285,7 @@ const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<vo
     await (await remote.delay()).result();
   },
   TaskFeed: (use, app) => use(dashboard.createTaskFeed(app, { secret })),
-  ChatHandler(use, app) {
+  "createChatHandler()"(use, app) {
     const [history, start] = [async () => [], async () => {}];
     return use(dashboard.createChatHandler(app, { secret, authorize: () => "a", history, start }));
   },
