@@ -46,6 +46,7 @@ async function copyExample() {
 async function startExample(mockApi?: string) {
   const project = await copyExample();
   if (mockApi) await writeFile(join(project.folder, "model.ts"), PROVIDERS);
+  await postgres().sql("DROP TABLE IF EXISTS assistant_turns");
   const store = newStoreIn(postgres().url);
   const programs: Program[] = [];
   const start = (name: string, PORT = "0") => {
