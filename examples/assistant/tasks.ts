@@ -1,7 +1,7 @@
 /** An agent with a tool, a tool that needs approval, and a sub-agent. */
 import { isStepCount, tool } from "ai";
 import { defineTask } from "etask";
-import { toolCallKey, runAgent, taskTool } from "etask/ai";
+import { runAgent, taskTool, toolCallKey } from "etask/ai";
 import type { ChatKey } from "etask/dashboard";
 import { z } from "zod";
 import { loadMessages, saveAnswer } from "./history.ts";

@@ -226,7 +226,7 @@ const WITHOUT_ROW = {
     DurableChatTransport.stop StreamWriter.write StepFailedError.cause.toString toolCallKey`,
   "is called by a web framework": `
     Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node
-    createChatHandler().fetch createChatHandler().node`,
+    ChatHandler.fetch createChatHandler().node`,
   "is called by the AI SDK": `
     DurableChatTransport.sendMessages DurableChatTransport.reconnectToStream`,
   "sends its arguments to the server": `
