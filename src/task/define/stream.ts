@@ -30,7 +30,7 @@ export interface StreamWriter<Value = unknown> {
 }
 
 /** What every event of a stream has. */
-interface StreamEventBase {
+type StreamEventBase = {
   /** Unique among all tasks whose events the reader gets. */
   readonly part: string;
   /** The id of the task that has written the part. */
@@ -38,7 +38,7 @@ interface StreamEventBase {
   /** If that is a shown child, or below one: the name of its `ctx.run` in the reader's task. */
   readonly step?: string;
   readonly cursor: string;
-}
+};
 
 /** A chunk, or the instruction to drop all chunks of a part. Resume after it with `cursor`. */
 export type StreamEvent<Value = unknown> =
