@@ -71,7 +71,7 @@ export async function runHandler(
   };
   let percent = 0;
   return runStandalone(alone, async (workflow) => {
-    using streams = new StandaloneStreams(workflow, signal, fields.stream);
+    const streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext = {
       ...place,
       idempotencyKey: idempotencyKeyOf(alone.spec, { is: "task" }),

@@ -89,6 +89,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   ],
   broker: [
     "limits/limit-view",
+    "limits/over-budget",
     "moves/accepted-value",
     "retry/plan",
     "nodes/details",
@@ -98,6 +99,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "queues/queue-view",
     "queues/startable",
     "queues/work-view",
+    "retry/plan",
     "why/why",
     "why/why-limit",
     "why/why-queue",

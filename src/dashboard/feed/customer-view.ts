@@ -1,12 +1,12 @@
 /** What a customer's page sees of a task. No text of a step, an error or a limit is part of it. */
 
+import type { BudgetFit } from "../../broker/limits/over-budget.ts";
 import type { FollowedTask, ListedTask, TaskStatus } from "../../client/feed-answers.ts";
 import { summaryOf } from "../../task/read/summary.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { Grant } from "./grant.ts";
-import type { BudgetFit } from "./over-budget.ts";
 
 /** A list is sent again with every change, so it leaves out larger results. */
 const LISTED_RESULT_BYTES_MAX = 16_384;

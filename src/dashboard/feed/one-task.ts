@@ -5,6 +5,7 @@ import { undecidedTask, untilDecided } from "../../backend/deposited.ts";
 import { endOfRemoved, type PastEnd } from "../../backend/task-history.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { shown } from "../../base/values/options.ts";
+import { budgetFit, withFits } from "../../broker/limits/over-budget.ts";
 import type { CancelledTask, FollowedTask } from "../../client/feed-answers.ts";
 import type { StreamFrame } from "../../client/followed-stream.ts";
 import { REQUEST_PREFIX } from "../../store/inbox.ts";
@@ -19,7 +20,6 @@ import { streamFrames } from "../stream-frames.ts";
 import { answerApproval } from "./approval.ts";
 import { followedTask, REQUESTED } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
-import { budgetFit, withFits } from "./over-budget.ts";
 import { FeedRefusal, feedRefusalOf, readPageBody, streamRefusalOf } from "./refusal.ts";
 
 /**

@@ -9,13 +9,13 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
+import { type BudgetFit, budgetFit, RECHECK_MS } from "../../broker/limits/over-budget.ts";
 import type { FollowedTasks, ListedTask } from "../../client/feed-answers.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { listedTask } from "./customer-view.ts";
 import { covers, type Grant } from "./grant.ts";
 import type { ListListener, ListWatch } from "./list-watch.ts";
-import { type BudgetFit, budgetFit, RECHECK_MS } from "./over-budget.ts";
 import { FeedRefusal } from "./refusal.ts";
 
 const LIMIT_DEFAULT = 20;

@@ -57,8 +57,6 @@ export interface StreamsRun extends StreamLogRun {
   readonly journal: Journal | undefined;
   /** The signal that a try sees, if that is not its own. */
   signalOfTry?(own: AbortSignal): AbortSignal;
-  /** Called when a write is refused. */
-  refuses?(): void;
 }
 
 type PartWork = Pick<StreamPartRecord, "name" | "step" | "place" | "once">;
@@ -292,7 +290,6 @@ export class AttemptStreams implements HostStreams {
     const work = tried?.isSource ? undefined : tried;
     const refusals = this.#refusals.get(work) ?? new Refusals(this.#run.attempt);
     this.#refusals.set(work, refusals);
-    this.#run.refuses?.();
     return refusals;
   }
 

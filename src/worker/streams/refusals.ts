@@ -9,21 +9,18 @@ import { type Clock, nextTurn } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { givenTo, LooseFailures } from "../steps/engine/loose-failures.ts";
 
-/** A promise that reports its listeners. `await` calls `then` of a subclass, too. */
-class Followed<Value> extends Promise<Value> {
-  heard: (derived: Promise<unknown>) => Promise<unknown> = (derived) => derived;
+/** What a followed promise does with one that is derived from it. */
+const onDerived = new WeakMap<object, (derived: Promise<unknown>) => Promise<unknown>>();
 
-  static override get [Symbol.species](): PromiseConstructor {
-    return Promise;
-  }
-
+/** The prototype of such promises. With another `constructor`, `await` calls `then`, too. */
+const FOLLOWED: object = Object.create(Promise.prototype, {
+  constructor: { value: Object },
   // biome-ignore lint/suspicious/noThenProperty: that it is called is what has to be known.
-  override then<Taken = Value, Refused = never>(
-    take?: ((value: Value) => Taken | PromiseLike<Taken>) | null,
-    refuse?: ((error: unknown) => Refused | PromiseLike<Refused>) | null,
-  ): Promise<Taken | Refused> {
-    return this.heard(super.then(take, refuse)) as Promise<Taken | Refused>;
-  }
+  then: { value: thenOfFollowed },
+});
+
+function thenOfFollowed(this: Promise<unknown>, ...handlers: []): Promise<unknown> | undefined {
+  return onDerived.get(this)?.(Promise.prototype.then.apply(this, handlers));
 }
 
 /** The refused writes of one try of a step, or of one call of a handler. */
@@ -66,21 +63,20 @@ export class Refusals {
     return this;
   }
 
-  #follow<Value>(source: Promise<Value>, isRefusal: (error: unknown) => boolean): Promise<Value> {
-    const promise = new Followed<Value>((resolve, reject) => source.then(resolve, reject));
+  #follow<Value>(promise: Promise<Value>, isRefusal: (error: unknown) => boolean): Promise<Value> {
     let isHeard = false;
-    Promise.prototype.then.call(promise, undefined, (error) => {
+    promise.catch((error) => {
       if (isHeard) return;
       // An error of the user's own callback stays an unhandled one.
       if (!isRefusal(error)) throw error;
       this.#loose.forgotten(promise, error);
     });
-    promise.heard = (derived) => {
+    onDerived.set(promise, (derived) => {
       isHeard = true;
       this.#loose.markHandled(promise);
       return this.#follow(derived, isRefusal);
-    };
-    return promise;
+    });
+    return Object.setPrototypeOf(promise, FOLLOWED);
   }
 }
 

@@ -3,7 +3,6 @@ import { listAll } from "../../coordination/follower.ts";
 import { requireStreamName, type StreamWriter } from "../../task/define/stream.ts";
 import { parseStreamEntryKey, streamsPrefix, streamsRange } from "../../task/keys/stream-keys.ts";
 import { decodeStreamEntry, readStreams } from "../../task/steps/stream-records.ts";
-import { witnessStrays } from "../run/strays.ts";
 import type { HandlerEnd } from "../steps/engine/host.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { AttemptStreams } from "./attempt-streams.ts";
@@ -16,7 +15,6 @@ export class StandaloneStreams {
   readonly #signal: AbortSignal;
   readonly #report: ChunkListener | undefined;
   #streams: AttemptStreams | undefined;
-  #stopListening: (() => void) | undefined;
 
   constructor(workflow: Workflow, signal: AbortSignal, report: ChunkListener | undefined) {
     this.#workflow = workflow;
@@ -27,11 +25,6 @@ export class StandaloneStreams {
   writer<Value>(stream: unknown): StreamWriter<Value> {
     this.#streams ??= this.#open();
     return this.#streams.writer(requireStreamName(stream));
-  }
-
-  /** No more refusals are expected. */
-  [Symbol.dispose](): void {
-    this.#stopListening?.();
   }
 
   /** Reports each chunk that counts, stream by stream. */
@@ -53,11 +46,7 @@ export class StandaloneStreams {
     const { host, journal } = workflow;
     const held = { attempt: host.attempt, lostBy: host.commits.lostBy, lose: () => {} };
     const signalOfTry = (own: AbortSignal) => AbortSignal.any([signal, own]);
-    // Without a worker, nothing else listens for unhandled rejections.
-    const refuses = () => {
-      this.#stopListening ??= witnessStrays(() => {});
-    };
-    const run = { ...held, refuses, signalOfTry, spec: host.spec, signal, workflow, journal };
+    const run = { ...held, signalOfTry, spec: host.spec, signal, workflow, journal };
     const streams = new AttemptStreams(host, run);
     Object.assign(host, { streams });
     streams.begin("");

@@ -4,8 +4,6 @@
  */
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { systemClock } from "../../base/time/clock.ts";
-import { isBudget } from "../../broker/limits/budget-book.ts";
-import { PermitBook } from "../../broker/limits/permit-book.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
 import { LIMITS_RANGE, limitKey } from "../../task/keys/limit-keys.ts";
@@ -14,6 +12,8 @@ import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.t
 import { currentState } from "../../task/records/current.ts";
 import { decodeLimit } from "../../task/records/decode-limit.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
+import { isBudget } from "./budget-book.ts";
+import { PermitBook } from "./permit-book.ts";
 
 /** How often an open feed asks again. */
 export const RECHECK_MS = 2_000;
