@@ -185,6 +185,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["setCost", 1, BAD],
     ["stream", "a", BAD],
   ],
+  StepContext: [["setCost", 1, BAD]],
   StreamWriter: [["pipe", new ReadableStream(), BAD]],
   TaskSteps: [
     ["step", "a", run, BAD],
@@ -275,6 +276,7 @@ const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<vo
   TakenTask: async (use, app) => use(await app.tasks.take(ID)),
   TaskSteps: inHandler,
   TaskContext: inHandler,
+  StepContext: (use) => inHandler((ctx) => Object(ctx).step("a", use)),
   StreamWriter: (use) => inHandler((ctx) => use(Object(ctx).stream("a"))),
   Worker: (use, app) => use(app.createWorker()),
   Beat: (use, app) => use(app.createBeat()),
