@@ -1,7 +1,7 @@
 /** Keeps a chat on a page equal to the server's: its history, and the turns of other tabs. */
 
 import type { OpenedChat } from "./chat-requests.ts";
-import { pauseFor } from "./events.ts";
+import { waitOrAbort } from "./events.ts";
 import type { ListedTask } from "./feed-answers.ts";
 
 /** What `useChat` returns, or a `Chat` of the SDK. */
@@ -108,7 +108,7 @@ export class ChatFollower {
       } catch {
         // Loading the chat meets the same refusal, and shows it.
         void this.update(true);
-        await pauseFor(RETRY_MS, this.signal);
+        await waitOrAbort(RETRY_MS, this.signal);
       }
     }
   }

@@ -1,7 +1,7 @@
 /** What a page asks of the server's chat handler, and what it is told. */
 
 import type { ChatChunk } from "./chat-stream.ts";
-import { pauseFor } from "./events.ts";
+import { waitOrAbort } from "./events.ts";
 import type { NotFollowed } from "./feed-answers.ts";
 import { FollowError } from "./feed-token.ts";
 
@@ -54,7 +54,7 @@ export async function askChat<Answer>(url: string, request: ChatRequest): Promis
       const isFinal = error instanceof FollowError && error.status < 502;
       if (isFinal || (signal ? signal.aborted : tries === TRIES_MAX)) throw error;
     }
-    await pauseFor(Math.min(RETRY_MS_FIRST * 2 ** (tries - 1), RETRY_MS_MAX), signal);
+    await waitOrAbort(Math.min(RETRY_MS_FIRST * 2 ** (tries - 1), RETRY_MS_MAX), signal);
   }
 }
 

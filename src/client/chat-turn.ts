@@ -1,7 +1,7 @@
 /** Shows one turn in `useChat`: a stream of chunks until the turn ends or needs a person. */
 
 import { type ChatChunk, ChatLog } from "./chat-stream.ts";
-import { pauseFor } from "./events.ts";
+import { waitOrAbort } from "./events.ts";
 import type { StreamReader } from "./follow-task.ts";
 
 /** The feed never tells a page the text of an error. */
@@ -98,7 +98,7 @@ export class TurnView {
   /** Joins the deltas that arrive together, so that a reload does not render each word. */
   #send(chunk: ChatChunk): void {
     const last = this.#batch.at(-1);
-    if (!last) void pauseFor(0).then(() => this.#flush());
+    if (!last) void waitOrAbort(0).then(() => this.#flush());
     const isDelta = chunk.type === "text-delta" || chunk.type === "reasoning-delta";
     if (isDelta && last?.type === chunk.type && last.id === chunk.id) {
       this.#batch.splice(-1, 1, { ...last, ...chunk, delta: `${last.delta}${chunk.delta}` });

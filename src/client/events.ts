@@ -73,7 +73,7 @@ export async function* followEvents(
         if (isFinal(error)) throw error;
         onLost?.(error as Error);
       }
-      await pauseFor(Math.max(pauseMs, isPoll ? POLL_MS : 0), round.signal);
+      await waitOrAbort(Math.max(pauseMs, isPoll ? POLL_MS : 0), round.signal);
       pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX);
     } finally {
       clearTimeout(timer);
@@ -84,7 +84,7 @@ export async function* followEvents(
 }
 
 /** Resolves after this time, or when `signal` aborts. */
-export function pauseFor(ms: number, signal?: AbortSignal): Promise<void> {
+export function waitOrAbort(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, ms);
     const end = () => {
