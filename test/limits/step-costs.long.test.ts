@@ -158,3 +158,26 @@ test("largeResult allows 1 MiB for its step alone", async () => {
     await expect(run({ size: 300_000, largeResult: false })).rejects.toThrow("at most 262144");
   }
 });
+
+test("largeResult allows 1 MiB for its child alone, also after a manual retry", async () => {
+  let isBroken = true;
+  const child = defineTask({
+    name: "child",
+    run: (size: number) => (isBroken ? Promise.reject(new Error("Broken")) : "x".repeat(size)),
+  });
+  const task = defineTask({
+    name: "flow",
+    run: async ({ size, largeResult }: { size: number; largeResult: boolean }, ctx) =>
+      (await ctx.run(child, size, { largeResult })).length,
+  });
+  await using t = await testApp({ tasks: [task, child], logger: false });
+  const first = await task.delay({ size: 1_000_000, largeResult: true });
+  await expect(t.until(first.result())).rejects.toThrow("Broken");
+  isBroken = false;
+  await first.retry();
+  expect(await t.until(first.result())).toBe(1_000_000);
+  const run = async (size: number, largeResult: boolean) =>
+    t.until((await task.delay({ size, largeResult })).result());
+  await expect(run(1_100_000, true)).rejects.toThrow("at most 1048576");
+  await expect(run(300_000, false)).rejects.toThrow("at most 262144");
+});

@@ -88,10 +88,12 @@ export interface RunOptions extends Pick<DelayOptions, OptionFor<"step">> {
   readonly as?: string;
   /** `true`: the readers of a stream of this workflow also get the child's stream of that name. */
   readonly streams?: boolean;
+  /** Allows the child an input and a result of 1 MiB, even if `payloadBytesMax` is less. */
+  readonly largeResult?: boolean;
 }
 
 /** Options of many tasks that run as one step. */
-export interface MapOptions extends Omit<RunOptions, "streams"> {
+export interface MapOptions extends Omit<RunOptions, "streams" | "largeResult"> {
   /**
    * Number of inputs per task, 1 to 10,000. The task handles them one after the other, as if each
    * had a task of its own; for short work this costs far less. Default 1.

@@ -245,6 +245,8 @@ export const PARENT = {
    * its idempotency key. Absent: the request carries its id, as those workers would send it.
    */
   keyed: "number?",
+  /** 1: it was started with `largeResult`. */
+  large: "number?",
 } as const;
 
 /**

@@ -47,7 +47,7 @@ export interface IsolatedPlace extends Disposable {
    *
    * @throws an error like the one that the handler threw; RunnerDiedError, MemoryLimitError.
    */
-  run(spec: KeySource, context: TaskContext): Promise<unknown>;
+  run(spec: KeySource, context: TaskContext, resultBytesMax: BytesMax): Promise<unknown>;
 }
 
 /** Dependencies of an {@link Isolation}. */
@@ -59,7 +59,6 @@ interface IsolationDeps {
   readonly sizeMax: number;
   /** Whether the worker is that of a test app. */
   readonly inTest: boolean;
-  readonly resultBytesMax: BytesMax;
 }
 
 interface Isolated {
@@ -128,7 +127,7 @@ export class Isolation {
       throw error;
     }
     return {
-      run: (spec, context) => this.#run(runner, place, spec, context),
+      run: (spec, context, bytesMax) => this.#run(runner, place, spec, context, bytesMax),
       [Symbol.dispose]: leave,
     };
   }
@@ -178,9 +177,9 @@ export class Isolation {
     place: TaskPlace,
     { id, createdAt, sequence, round, newInputs, input }: KeySource,
     context: TaskContext & MayBeKeyed,
+    resultBytesMax: BytesMax,
   ): Promise<unknown> {
     const { queue, priority, headers, tags, attempt, fence, signal, isKeyedStep = false } = context;
-    const { resultBytesMax } = this.#deps;
     const call = {
       ...({ id, createdAt, sequence, round, newInputs, input } as KeySource),
       ...{ queue, priority, headers, tags, attempt, fence, isKeyedStep, resultBytesMax },

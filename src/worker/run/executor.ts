@@ -29,7 +29,7 @@ import { isEtaskError, RecordMalformedError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { copyJson } from "../../base/values/json.ts";
-import type { BytesMax } from "../../base/values/payload.ts";
+import { type BytesMax, enlarged } from "../../base/values/payload.ts";
 import { isBudget } from "../../broker/limits/budget-book.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
@@ -358,7 +358,8 @@ export class Executor {
       const { task } = run;
       if (!task)
         throw new RecordMalformedError(`This worker does not know the task type ${spec.name}.`);
-      const { runtime, isolation, resultBytesMax: max } = this.#deps;
+      const { runtime, isolation, resultBytesMax } = this.#deps;
+      const max = spec.parent?.large ? enlarged(resultBytesMax) : resultBytesMax;
       const held = spec.replace && (await heldByReplaced(run.attempt, spec, this.#deps));
       if (held) return held;
       // A runner checks the input itself.
@@ -381,7 +382,7 @@ export class Executor {
         return await undoAttempt(AttemptContext.workflowOf(context), call, judge);
       }
       let result = await (place
-        ? place.run(spec, context)
+        ? place.run(spec, context, max)
         : callHandler(run, input, context, this.#deps.rehearsal));
       if (run.streams && !spec.chunk) await run.streams.requireHandled();
       if (run.workflow) {

@@ -138,8 +138,9 @@ export function stepMethods(flow: Workflow, substitute?: Substitute): TaskSteps 
       requestTransaction(steps, name, db, work, options),
     run: (given: unknown, input?: unknown, all: RunOptions & GivenOptions = {}) => {
       requireTask("ctx.run", given);
-      requireKnownKeys("ctx.run", all, [...RUN_OPTIONS, "streams", ...UNDO_OPTIONS]);
+      requireKnownKeys("ctx.run", all, [...RUN_OPTIONS, "streams", "largeResult", ...UNDO_OPTIONS]);
       if (all.streams !== undefined) requireBoolean("streams", all.streams);
+      if (all.largeResult !== undefined) requireBoolean("largeResult", all.largeResult);
       const { undo: _undo, undoRetry: _retry, undoIfUnsure: _unsure, ...options } = all;
       const task = withOptions(given as RegisteredTask, options);
       const { as = task.name, ...rest } = options;

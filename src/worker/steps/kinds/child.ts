@@ -43,7 +43,7 @@ export function childId(parent: string, name: string): string {
 export function childDraft(
   task: RegisteredTask,
   host: StepsHost,
-  options: Omit<RunOptions, "as">,
+  { largeResult, ...options }: Omit<RunOptions, "as">,
   isChunk = false,
 ): EnqueueRequest {
   const { priority } = host.attempt.position;
@@ -84,7 +84,8 @@ export function childDraft(
   // Not a promise, because there is no schema.
   const draft = made as EnqueueRequest;
   const settings = withParentTags(draft.options.settings, host.spec);
-  return { ...draft, options: { ...draft.options, settings }, parent: parentRecord(host) };
+  const parent = { ...parentRecord(host), ...(largeResult && { large: 1 }) };
+  return { ...draft, options: { ...draft.options, settings }, parent };
 }
 
 /** Completes a {@link childDraft} with the id, the input and the input's limits, tags and agent. */

@@ -29,7 +29,7 @@ export function redriveChild(
   stepKey: string,
   task: StoredTask,
   { input, limits, tagged, agent, absent }: TakenInput,
-  { options: { expiresAt } }: EnqueueRequest,
+  { options: { expiresAt }, parent: drafted }: EnqueueRequest,
   askedAfter?: Position,
 ): Promise<Revision> {
   const { store, runtime, giveUp } = host;
@@ -48,6 +48,7 @@ export function redriveChild(
   const parent = {
     ...parentRecord(host, repeats ? before : undefined),
     ...(before?.stops && { stops: 1 }),
+    ...(drafted?.large && { large: 1 }),
   };
   const asStep = { parent, ...(expiresAt && { expiresAt }), ...(askedAfter && { askedAfter }) };
   const redrive = async (): Promise<Revision> => {

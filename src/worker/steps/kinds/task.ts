@@ -5,10 +5,12 @@
  * Its input may be the results of other tasks. Then it starts when these have ended, even while the
  * handler sleeps (`broker/moves/next-steps.ts`), if its definition takes inputs as they are.
  */
+
 import { AsyncResource } from "node:async_hooks";
 import { inLanes } from "../../../base/async/lanes.ts";
 import { copyJson } from "../../../base/values/json.ts";
 import { madeNow } from "../../../base/values/made-now.ts";
+import { type BytesMax, enlarged } from "../../../base/values/payload.ts";
 import { encodeSpec } from "../../../broker/enqueue/spec.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
 import { inputFrom } from "../../../broker/moves/next-steps.ts";
@@ -62,6 +64,7 @@ export class TaskWork implements StepWork {
   readonly #task: RegisteredTask;
   /** The readers of the workflow get its streams. */
   readonly #isShown: boolean;
+  readonly #inputBytesMax: BytesMax;
   readonly #source: StepSource | undefined;
   /** The request without its input, as of the call. */
   readonly #draft: (() => EnqueueRequest) | undefined;
@@ -81,7 +84,7 @@ export class TaskWork implements StepWork {
     step: Step,
     task: RegisteredTask,
     input: unknown,
-    { streams = false, ...options }: Omit<RunOptions, "as">,
+    { streams = false, largeResult = false, ...options }: Omit<RunOptions, "as">,
     source: StepSource | undefined,
   ) {
     this.step = step;
@@ -90,12 +93,13 @@ export class TaskWork implements StepWork {
     this.#id = childId(host.attempt.id, key);
     this.#task = task;
     this.#isShown = streams;
+    this.#inputBytesMax = largeResult ? enlarged(host.resultBytesMax) : host.resultBytesMax;
     this.#source = source;
     for (const before of source?.steps ?? []) before.step.isInput = true;
     if (!stored || journal.retry) {
-      this.#draft = madeNow(() => childDraft(task, host, options));
+      this.#draft = madeNow(() => childDraft(task, host, { ...options, largeResult }));
       this.#around = new AsyncResource("etask.step");
-      if (!source) this.#given = madeNow(() => takeInput(task, input, host.resultBytesMax));
+      if (!source) this.#given = madeNow(() => takeInput(task, input, this.#inputBytesMax));
     }
     const { error, generation = 1 } = stored?.record ?? {};
     if (!stored || (error && journal.retry?.forgets(key, generation))) this.#awaitInput();
@@ -217,9 +221,8 @@ export class TaskWork implements StepWork {
     this.step.state = { is: source ? "blocked" : "new" };
     const take = (results: readonly unknown[]) => {
       if (!source || this.step.state.is !== "blocked") return;
-      const { resultBytesMax } = this.step.engine.host;
       this.#given = madeNow(() =>
-        takeInput(this.#task, inputFrom(results, source), resultBytesMax),
+        takeInput(this.#task, inputFrom(results, source), this.#inputBytesMax),
       );
       this.step.state = { is: "new" };
       this.step.engine.loop.wake();
