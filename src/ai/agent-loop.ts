@@ -62,7 +62,8 @@ export class AgentLoop {
     };
     await this.#show({ type: "start", messageId });
     for (;;) {
-      const result = ai.streamText({ ...settings, ...this.#carried } as unknown as SdkCall);
+      const call = { ...settings, ...this.#carried, ...turn.callbacks.after(this.#steps) };
+      const result = ai.streamText(call as unknown as SdkCall);
       const requests = await this.#read(result.stream);
       if (!this.#isStopping) {
         this.#steps.push(...(await result.steps));
@@ -70,9 +71,12 @@ export class AgentLoop {
       }
       const last = this.#steps.at(-1) as Step;
       await this.#show({ type: "finish", finishReason: last.finishReason });
+      await turn.callbacks.idle;
       if (requests.length === 0 || !canResume(last, requests)) {
         const isParsed = last.finishReason === "stop" && !this.#isStopping;
-        return this.#result(last, isParsed ? await result.output : undefined);
+        const whole = this.#result(last, isParsed ? await result.output : undefined);
+        await turn.callbacks.end(this.#steps, whole.responseMessages);
+        return whole;
       }
       const content = await turn.ctx.all(requests.map((request) => this.#answer(request)));
       const answers = { role: "tool", content } as const;
@@ -87,6 +91,7 @@ export class AgentLoop {
       this.#responses.push(...request.responseMessages);
       throw STOP;
     }
+    await this.#turn.callbacks.idle;
     const { prepareStep, messages: initialMessages } = this.#turn.call;
     const steps = [...this.#steps, ...request.steps];
     const prepared = await prepareStep?.({

@@ -4,7 +4,7 @@ import { type ApprovalAnswer, approvalSignal, CHAT_STREAM } from "../client/chat
 import { StepMisusedError } from "../task/define/steps.ts";
 import { storable } from "./failures.ts";
 import { type ai, type SdkCall, validated } from "./sdk.ts";
-import { TOOL_HEADER } from "./tool-steps.ts";
+import { TASK_TOOL_PREFIX } from "./tool-steps.ts";
 import type { ToolCallFacts, Turn } from "./turn.ts";
 
 type Policy = Extract<SdkCall["toolApproval"], (...given: never[]) => unknown>;
@@ -69,9 +69,9 @@ export function approvalIdOf(
 /** @throws StepMisusedError (`STEP_MISUSED`) if nobody could answer the request. */
 export function requireAnswerable(turn: Turn, { toolCall }: ApprovalRequest): void {
   const needs = `The tool ${toolCall.toolName} needs approval`;
-  if (turn.ctx.headers[TOOL_HEADER]) {
+  if (turn.ctx.id.includes(`/${TASK_TOOL_PREFIX}`)) {
     throw new StepMisusedError(
-      `${needs}, but ${turn.ctx.name} runs as a tool itself, where nobody can answer. ` +
+      `${needs}, but ${turn.ctx.name} runs as part of a tool, where nobody can answer. ` +
         "Require the approval for the taskTool instead.",
     );
   }

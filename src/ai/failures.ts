@@ -3,7 +3,7 @@
 import { isEtaskError } from "../base/errors.ts";
 import type { FailureHints } from "../index.ts";
 import { responseError } from "../kinds/http/index.ts";
-import { ai } from "./sdk.ts";
+import { ai, type ModelParams } from "./sdk.ts";
 
 const CAUSES_MAX = 10;
 const NOT_CONNECTED = ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "UND_ERR_CONNECT_TIMEOUT"];
@@ -11,6 +11,13 @@ const NOT_CONNECTED = ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "UND_ERR_CONNEC
 const NOT_SENT = /^AI_(Load|Unsupported|InvalidArgument|InvalidPrompt|NoSuchModel)/;
 /** Codes of etask that describe the work of a tool, and not a fault of the workflow. */
 const TOOL_CODES = /^(FINAL_ERROR|HTTP_|RPC_|COMMAND_)/;
+/** Where the errors of HTTP clients keep the request or the response. */
+const EXCHANGE_FIELDS = ["config", "headers", "options", "request", "response"];
+const CREDENTIALS = /\b(Bearer [\w.~+/=-]+|sk-[\w-]{8,})/g;
+/** Pieces of a text that look the same in JSON, and are too long to be in a message by chance. */
+const QUOTABLE = /[^"\\\n\r\t]{16,32}/g;
+const LABELS = ["type", "toolName", "toolCallId", "providerOptions"];
+const MESSAGE_LENGTH_MAX = 4_096;
 
 /** The error and its causes. */
 function chainOf(error: unknown): Record<string, unknown>[] {
@@ -36,10 +43,32 @@ function bare(error: unknown): Error {
   return Object.assign(copy, { name, code, statusCode: statusOf(error) }, stack && { stack });
 }
 
-/** The error as it may be stored: any error of the SDK loses its prompt and its headers. */
+/** The texts of a message and of its tool calls and results, without files, types and ids. */
+function textsIn(value: unknown): string[] {
+  if (typeof value === "string") return [value];
+  const node = Object(value);
+  if (node.type === "file") return [];
+  return Object.entries(node).flatMap(([key, each]) => (LABELS.includes(key) ? [] : textsIn(each)));
+}
+
+/** A bare copy without what the provider has quoted from the request. */
+function unquoted(error: unknown, { prompt }: ModelParams): Error {
+  const copy = bare(error);
+  let message = copy.message.slice(0, MESSAGE_LENGTH_MAX).replace(CREDENTIALS, "…");
+  for (const text of prompt.flatMap(({ content }) => textsIn(content))) {
+    for (const piece of text.match(QUOTABLE) ?? []) message = message.replaceAll(piece, "…");
+  }
+  message = message.replace(/…+/g, "…");
+  const frames = copy.stack?.replace(copy.message, "").match(/^ +at .*/gm) ?? [];
+  const stack = [`${copy.name}: ${message}`, ...frames].join("\n");
+  return Object.assign(copy, { message, stack });
+}
+
+/** The error as it may be stored: one of the SDK or of an HTTP client loses its request. */
 export function storable(error: unknown): unknown {
-  const isOfSdk = chainOf(error).some((each) => ai.AISDKError.isInstance(each));
-  if (!isOfSdk) return error;
+  const hasRequest = (each: object) =>
+    ai.AISDKError.isInstance(each) || EXCHANGE_FIELDS.some((field) => field in each);
+  if (!chainOf(error).some(hasRequest)) return error;
   const { final, retryAfterMs, pausesLimit } = Object(error);
   return Object.assign(bare(error), { final, retryAfterMs, pausesLimit });
 }
@@ -51,11 +80,16 @@ export function isRejection(error: unknown): boolean {
 }
 
 /** The failure of a try of a model call, with the hints for its retry. */
-export async function modelFailure(error: unknown, pausesLimit: boolean | string): Promise<Error> {
+export async function modelFailure(
+  error: unknown,
+  params: ModelParams,
+  pausesLimit: boolean | string,
+): Promise<Error> {
   if (isEtaskError(error)) return error;
   const { name, isRetryable, responseHeaders, cause } = Object(error);
   const status = statusOf(error);
-  if (status === undefined) return Object.assign(bare(error), { final: NOT_SENT.test(name) });
+  const failure = unquoted(error, params);
+  if (status === undefined) return Object.assign(failure, { final: NOT_SENT.test(name) });
   // The gateway keeps the response in the cause.
   const headers = responseHeaders ?? cause?.responseHeaders ?? {};
   const http = await responseError(new Response(null, { status, headers }), { pausesLimit });
@@ -64,7 +98,7 @@ export async function modelFailure(error: unknown, pausesLimit: boolean | string
     ...(http.retryAfterMs !== undefined && { retryAfterMs: http.retryAfterMs }),
     pausesLimit: http.pausesLimit,
   };
-  return Object.assign(bare(error), hints);
+  return Object.assign(failure, hints);
 }
 
 /** What a tool has thrown, if that is why its step failed; `undefined` for etask's own errors. */

@@ -17,6 +17,8 @@ interface ResponseRecord {
 }
 
 const RETRIES_DEFAULT = 4;
+/** The pauses of the SDK, so that `maxRetries` outlasts as long an outage. */
+const PAUSES = { delay: "2s", jitter: "none" } as const;
 const CHARACTERS_PER_TOKEN = 4;
 const ANSWER_TOKENS = 1_000;
 const FILE_TOKENS = 1_500;
@@ -50,7 +52,7 @@ export class ModelSteps {
   async #step(model: Model, params: ModelParams) {
     const turn = this.#turn;
     const { maxRetries = RETRIES_DEFAULT, timeout: limits } = turn.call;
-    const { retry = { attempts: maxRetries + 1 }, estimate = this.#estimate(params) } =
+    const { retry = { ...PAUSES, attempts: maxRetries + 1 }, estimate = this.#estimate(params) } =
       turn.options;
     const timeout = typeof limits === "object" ? (limits.stepMs ?? limits.totalMs) : limits;
     this.#count += 1;

@@ -61,7 +61,7 @@ export async function tryModel(
   } catch (error) {
     if (state === "unsent" || (state === "sent" && isRejection(error))) step.setCost(0);
     if (caller?.aborted) throw new FinalError("The abortSignal of runAgent was aborted.");
-    throw await modelFailure(failure?.error ?? error, turn.options.pausesLimit ?? true);
+    throw await modelFailure(failure?.error ?? error, params, turn.options.pausesLimit ?? true);
   } finally {
     cancelTimer?.();
     own.abort();

@@ -12,10 +12,13 @@ import {
   sdkCallOf,
 } from "./options.ts";
 import { ai, requireSdk } from "./sdk.ts";
-import { Turn } from "./turn.ts";
+import { stepName, Turn } from "./turn.ts";
 
 type Context = Record<string, unknown>;
 type Output = ai.OutputInterface;
+
+/** A short outage of the database must not lose an answer that is paid for. */
+const SAVE_RETRY = { attempts: 8 };
 
 /** What `streamText` takes, except that `messages` may also be UI messages. */
 export type RunAgentCall<
@@ -63,11 +66,11 @@ export async function runAgent(
 ): Promise<AgentResult<unknown>> {
   checkOptions(options);
   requireSdk();
-  const turn = new Turn(ctx, await sdkCallOf(call), options);
+  const id = await ctx.step(stepName(options, "start"), (step) => step.id);
+  const turn = new Turn(ctx, await sdkCallOf(before(id, call)), options);
   const loop = new AgentLoop(turn);
   const { save } = options;
   let isSaved = false;
-  const id = await ctx.step(turn.name("start"), (step) => step.id);
   const undo = async () => {
     if (isSaved) return;
     const chunks = turn.stream ? await shownChunks(ctx, turn.stream, id) : loop.chunks;
@@ -75,8 +78,9 @@ export async function runAgent(
     if (message.parts.some(({ type }) => type !== "step-start" && type !== "custom"))
       await save?.(message);
   };
+  const undoing = { undo, undoIfUnsure: true, undoRetry: SAVE_RETRY } as const;
   // A manual retry repeats an undone step. Nothing waits for this one, so the rest stays as it was.
-  const partial = save && ctx.step(turn.name("partial"), () => {}, { undo, undoIfUnsure: true });
+  const partial = save && ctx.step(turn.name("partial"), () => {}, undoing);
   partial?.catch(() => {});
   const result = await turn.watch(loop.run(id)).catch(async (error) => {
     await turn.call.onError?.({ error });
@@ -85,7 +89,15 @@ export async function runAgent(
   });
   const message = await uiMessageOf(id, loop.chunks);
   await partial;
-  if (save) await ctx.step(turn.name("save"), async () => void (await save(message)));
+  const store = async () => void (await save?.(message));
+  if (save) await ctx.step(turn.name("save"), store, { retry: SAVE_RETRY });
   isSaved = true;
   return { ...result, message };
+}
+
+/** The call with the history as it was before this turn, which may have saved its message since. */
+function before(id: string, call: object): object {
+  const { messages } = Object(call);
+  const own = Array.isArray(messages) ? messages.findIndex((each) => each?.id === id) : -1;
+  return own < 0 ? call : { ...call, messages: messages.slice(0, own) };
 }

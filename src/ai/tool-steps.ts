@@ -21,8 +21,11 @@ export interface TaskToolOptions<Input, TaskInput> {
   readonly input?: (input: Input) => TaskInput;
 }
 
-/** The header of a task that runs as a tool. */
-export const TOOL_HEADER = "etask-tool";
+/** Begins the step name of a task that runs as a tool, and so is in the ids of all tasks below. */
+export const TASK_TOOL_PREFIX = "tool@";
+
+/** After each such amount of a tool's preliminary output, half as many values are shown. */
+const PREVIEW_CHARACTERS = 131_072;
 
 /** By their `execute`, which a copy of a tool keeps. */
 const TASK_TOOLS = new WeakMap<object, { task: AnyTask; input(given: unknown): unknown }>();
@@ -120,27 +123,38 @@ async function runTool(
   execution: Execution,
 ): Promise<unknown> {
   const { toolCallId } = execution;
-  const name = turn.name("tool", toolName, toolCallId);
   const execute = tool.execute as Execute;
   const child = TASK_TOOLS.get(execute);
   if (child) {
-    await turn.write(childChunk(name, toolCallId));
-    const headers = { [TOOL_HEADER]: "1" };
-    const options = { as: name, headers, streams: turn.stream !== false };
+    const as = TASK_TOOL_PREFIX + turn.name(toolName, toolCallId);
+    await turn.write(childChunk(as, toolCallId));
+    const options = { as, streams: turn.stream !== false, largeResult: true };
     return turn.ctx.run(child.task as BaseTask<unknown, unknown>, child.input(input), options);
   }
-  return toolStep(turn, name, async (step) => {
+  return toolStep(turn, turn.name("tool", toolName, toolCallId), async (step) => {
+    await turn.callbacks.idle;
     const abortSignal = signalOf(turn.call, toolName, step);
     const given = { ...execution, abortSignal, idempotencyKey: step.id };
     const result = execute.call(tool, input, given);
     if (!(Symbol.asyncIterator in Object(result))) return result;
-    let output: unknown;
-    for await (output of result as AsyncIterable<unknown>) {
-      const chunk = { type: "tool-output-available", toolCallId, preliminary: true };
-      await turn.write(jsonCopy({ ...chunk, output: output ?? null }));
-    }
-    return output;
+    return previewed(turn, toolCallId, result as AsyncIterable<unknown>);
   });
+}
+
+/** Resolves to the last value. Each replaces the one before, so all together may fill a stream. */
+async function previewed(turn: Turn, toolCallId: string, values: AsyncIterable<unknown>) {
+  let [written, skipped] = [0, 0];
+  let output: unknown;
+  for await (output of values) {
+    skipped += 1;
+    if (skipped < 2 ** Math.floor(written / PREVIEW_CHARACTERS)) continue;
+    const chunk = { type: "tool-output-available", toolCallId, preliminary: true };
+    const copy = jsonCopy({ ...chunk, output: output ?? null });
+    await turn.write(copy);
+    written += JSON.stringify(copy).length;
+    skipped = 0;
+  }
+  return output;
 }
 
 function signalOf({ abortSignal, timeout }: SdkCall, tool: string, step: StepContext): AbortSignal {

@@ -3,6 +3,7 @@
 import { createDeferred } from "../base/async/deferred.ts";
 import { CHAT_STREAM, piecesOf } from "../client/chat-stream.ts";
 import type { TaskContext } from "../index.ts";
+import { TurnCallbacks } from "./callbacks.ts";
 import { Downloads } from "./downloads.ts";
 import type { RunAgentOptions } from "./options.ts";
 import type { SdkCall } from "./sdk.ts";
@@ -14,6 +15,11 @@ export interface ToolCallFacts {
   readonly guarded: readonly string[] | "all";
 }
 
+/** The name of a step of the turn that has these options. */
+export function stepName({ as = "agent" }: RunAgentOptions, ...parts: (string | number)[]): string {
+  return [as, ...parts].join(":");
+}
+
 /** One call of `runAgent`. */
 export class Turn {
   readonly ctx: TaskContext;
@@ -21,6 +27,7 @@ export class Turn {
   readonly options: RunAgentOptions;
   readonly stream: string | false;
   readonly downloads: Downloads;
+  readonly callbacks: TurnCallbacks;
   /** By id: the tool calls of the recorded responses. */
   readonly toolCalls: Map<string, ToolCallFacts> = new Map();
   readonly #failure = createDeferred<never>();
@@ -32,12 +39,13 @@ export class Turn {
     this.options = options;
     this.stream = options.stream ?? CHAT_STREAM;
     this.downloads = new Downloads(call.experimental_download);
+    this.callbacks = new TurnCallbacks(call);
     this.#failure.promise.catch(() => {});
   }
 
   /** The name of one of its steps. */
   name(...parts: (string | number)[]): string {
-    return [this.options.as ?? "agent", ...parts].join(":");
+    return stepName(this.options, ...parts);
   }
 
   /** Writes a chunk to the stream, if there is one. */

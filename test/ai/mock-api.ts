@@ -17,6 +17,8 @@ export interface Reply {
   readonly usage?: readonly [number, number] | false;
   /** Rejects the request. */
   readonly status?: number;
+  /** The text of its error. */
+  readonly message?: string;
   readonly headers?: Readonly<Record<string, string>>;
   /**
    * What follows the text and the tool calls in place of the end: the response ends, its
@@ -69,7 +71,7 @@ async function send(response: ServerResponse, request: MockRequest, reply: Reply
   const type = streams ? "text/event-stream" : "application/json";
   response.writeHead(status, { "content-type": type, ...reply.headers });
   if (status !== 200) {
-    const error = { type: "mock_error", message: `The mock answers ${status}.` };
+    const error = { type: "mock_error", message: reply.message ?? `The mock answers ${status}.` };
     return void response.end(JSON.stringify({ type: "error", error }));
   }
   const format = FORMATS[request.api];
