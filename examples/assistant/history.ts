@@ -16,14 +16,15 @@ export async function createTable(): Promise<void> {
     question json NOT NULL, answer json, UNIQUE (owner, chat, id))`);
 }
 
-/** Returns the number of its turn, also if it was stored before. */
-export async function saveQuestion(chat: ChatKey, message: UIMessage): Promise<number> {
+/** Returns the number of its turn, also if it was stored before. `regenerate` deletes its answer. */
+export async function saveQuestion(chat: ChatKey, message: UIMessage, regenerate: boolean) {
   const { rows } = await pool.query(
     `INSERT INTO assistant_turns (owner, chat, id, question) VALUES ($1, $2, $3, $4)
-     ON CONFLICT (owner, chat, id) DO UPDATE SET id = $3 RETURNING number`,
-    [chat.owner, chat.id, message.id, message],
+     ON CONFLICT (owner, chat, id) DO UPDATE
+     SET answer = CASE WHEN $5 THEN NULL ELSE assistant_turns.answer END RETURNING number`,
+    [chat.owner, chat.id, message.id, message, regenerate],
   );
-  return rows[0].number;
+  return rows[0].number as number;
 }
 
 /** It is safe to repeat. */

@@ -39,6 +39,9 @@ function Chat({ id }: { id: string }) {
         <button type="button" onClick={stop} disabled={turn?.ended !== false}>
           Stop
         </button>
+        <button type="button" onClick={() => chat.regenerate()} disabled={!chat.messages.length}>
+          Regenerate
+        </button>
       </form>
     </>
   );

@@ -25,8 +25,8 @@ const chats = createChatHandler(app, {
   secret: process.env.FEED_SECRET ?? randomUUID(),
   authorize: (request) => tenantOf(request),
   history: (chat) => loadMessages(chat),
-  async start({ chat, message, options }) {
-    await answer.delay({ chat, turn: await saveQuestion(chat, message) }, options);
+  async start({ chat, message, regenerate, options }) {
+    await answer.delay({ chat, turn: await saveQuestion(chat, message, regenerate) }, options);
   },
 });
 

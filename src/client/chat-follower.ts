@@ -10,6 +10,7 @@ export interface FollowedChat {
   messages: readonly unknown[];
   setMessages?(messages: never[]): void;
   resumeStream(): Promise<void>;
+  clearError?(): void;
 }
 
 /** Options of `follow`. */
@@ -88,6 +89,7 @@ export class ChatFollower {
     if (this.signal.aborted) return;
     if (this.#source.isBusy() || sends !== this.#source.sends()) return this.update(true);
     const turn = opened?.turn;
+    if (turn && this.#known && this.#known.id !== turn.id) this.#chat.clearError?.();
     const isTold = this.#known?.ended && this.#known.id === turn?.id;
     if (opened && (!turn || (turn.ended && (!turn.failed || isTold)))) this.show(opened);
     else {

@@ -51,7 +51,7 @@ interface Activity {
   follower?: ChatFollower | undefined;
 }
 
-const NO_REWRITE = "A stored message cannot be edited or regenerated. Send a new message instead.";
+const NO_EDIT = "A stored message cannot be edited. Send a new message instead.";
 const NO_APPROVAL = "The assistant no longer waits for this approval.";
 
 /**
@@ -135,15 +135,21 @@ export class DurableChatTransport {
 
   async #send(call: SendCall, message: { id: string } | undefined): Promise<ChunkStream> {
     const { follower } = this.#activity(call.chatId);
-    if (call.trigger !== "submit-message" || call.messageId !== undefined) {
-      const { messages } = await this.#open(call);
-      if (messages.some(({ id }) => id === message?.id)) {
-        void follower?.update(true);
-        throw new Error(NO_REWRITE);
+    const regenerates = call.trigger === "regenerate-message";
+    // The id tells a repeated request from a second click.
+    const regeneration = regenerates ? Math.random().toString(36) : undefined;
+    try {
+      if (!regenerates && call.messageId !== undefined) {
+        const { messages } = await this.#open(call);
+        if (messages.some(({ id }) => id === message?.id)) throw new Error(NO_EDIT);
       }
+      const body = { message, body: call.body, regeneration };
+      return this.#view(call, await this.#ask<StartedTurn>(call, "send", { body }), []);
+    } catch (error) {
+      // The SDK has already taken the later messages off the screen.
+      if (regenerates || call.messageId !== undefined) void follower?.update(true);
+      throw error;
     }
-    const body = { message, body: call.body };
-    return this.#view(call, await this.#ask<StartedTurn>(call, "send", { body }), []);
   }
 
   async #approve(call: SendCall, { parts }: SendCall["messages"][number]): Promise<ChunkStream> {

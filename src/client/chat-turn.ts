@@ -5,7 +5,7 @@ import { waitOrAbort } from "./events.ts";
 import type { StreamReader } from "./follow-task.ts";
 
 /** The feed never tells a page the text of an error. */
-export const TURN_FAILED = "The assistant could not finish its answer. Send your message again.";
+export const TURN_FAILED = "The assistant could not finish its answer. Try again.";
 
 const OUTDATED = "The answer has changed. Reload the page.";
 /** Keeps the SDK from answering the end of a stream with another request. */

@@ -8,7 +8,7 @@ import { runAgent } from "../../src/ai/index.ts";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { TURN_FAILED } from "../../src/client/chat-turn.ts";
-import { createTaskFeed } from "../../src/dashboard/index.ts";
+import { type ChatHandlerOptions, createTaskFeed } from "../../src/dashboard/index.ts";
 import { FinalError, type TaskContext } from "../../src/index.ts";
 import { type Answer, SECRET, serveChat } from "./served-chat.ts";
 import { withProviders } from "./support.ts";
@@ -269,11 +269,104 @@ describe("chat", { timeout: 60_000 }, () => {
     expect([(await send()).status, await served.turns()]).toEqual([200, []]);
     const tab = served.open();
     await poll(tab.screen).toEqual(["Hello", "|Hi"]);
-    await tab.regenerate();
-    await poll(tab.screen).toEqual(["Hello", "|Hi"]);
     await tab.sendMessage({ text: "Edited", messageId: "m" });
     await poll(tab.screen).toEqual(["Hello", "|Hi"]);
-    expect(tab.errors).toEqual(Array(2).fill(expect.stringMatching(/cannot be edited/)));
+    expect(tab.errors).toEqual([expect.stringMatching(/cannot be edited/)]);
+  });
+
+  test("regenerate replaces the last answer, also a failed one, and no other", async () => {
+    let tries = 0;
+    await using served = await serveChat(async (ctx, turn) => {
+      const count = await ctx.step("count", () => ++tries);
+      if (count === 1) throw new FinalError("Refused");
+      await agent(modelOf(`Try ${count}`))(ctx, turn);
+    });
+    const [tab, other] = [served.open(), served.open()];
+    await tab.sendMessage({ text: "One" });
+    await poll(() => other.errors).toEqual([TURN_FAILED]);
+    for (const answer of ["|Try 2", "|Try 3"]) {
+      await tab.regenerate();
+      for (const each of [tab, other]) {
+        await poll(() => [each.status, each.screen()]).toEqual(["ready", ["One", answer]]);
+      }
+    }
+    await tab.sendMessage({ text: "Two" });
+    await tab.regenerate({ messageId: tab.messages[1]?.id ?? "" });
+    await poll(tab.screen).toEqual(["One", "|Try 3", "Two", "|Try 4"]);
+    expect(tab.errors).toEqual([TURN_FAILED, expect.stringMatching(/Only the last answer/)]);
+    const again = { message: user(tab.messages[2]?.id ?? "", "Two"), regeneration: "r" };
+    for (const _ of [1, 2]) await post(`${served.api}?chat=c&action=send`, again);
+    expect(await served.turns()).toHaveLength(5);
+  });
+
+  test("a tab drops the error of a turn once a later one has succeeded unseen", async () => {
+    const seen = gate();
+    let waits = false;
+    const authorize: ChatHandlerOptions["authorize"] = async ({ url }) => {
+      if (waits && url.includes("action=open")) await seen.promise;
+      return "ada";
+    };
+    const answer: Answer = (ctx, turn) =>
+      turn.messages.length > 1 ? agent()(ctx, turn) : Promise.reject(new FinalError("Refused"));
+    await using served = await serveChat(answer, { handler: { authorize } });
+    const sender = served.open({ follows: false });
+    await sender.sendMessage({ text: "One" });
+    const tab = served.open();
+    await poll(() => tab.status).toBe("error");
+    waits = true;
+    await sender.sendMessage({ text: "Two" });
+    seen.resolve();
+    await poll(() => [tab.status, tab.screen()]).toEqual(["ready", ["One", "Two", "|Hi"]]);
+  });
+
+  test("a turn that another send starts meanwhile, and that succeeds, fails no other", async () => {
+    const [stored, runs] = [gate(), gate()];
+    const answer: Answer = async (ctx, { messages }) => {
+      await write(ctx, ...textChunks("Hi"));
+      if (messages.length === 1) return;
+      runs.resolve();
+      await new Promise((resolve) => ctx.signal.addEventListener("abort", resolve));
+    };
+    await using served = await serveChat(answer, {
+      async around(delay, index) {
+        stored.resolve();
+        if (index === 0) await runs.promise;
+        await delay();
+      },
+    });
+    const [slow, fast] = [served.open({ follows: false }), served.open({ follows: false })];
+    const sent = slow.sendMessage({ text: "One" });
+    await stored.promise;
+    await Promise.all([sent, fast.sendMessage({ text: "Two" })]);
+    expect([slow.screen(), slow.errors]).toEqual([["One", "Hi"], []]);
+  });
+
+  test("a tab whose turn is removed before it has read it shows the stored answer", async () => {
+    await using served = await serveChat(agent(), {
+      async around(delay) {
+        const task = await delay();
+        await task.settle();
+        await served.app.tasks.remove(task.id);
+      },
+    });
+    const tab = served.open();
+    await tab.sendMessage({ text: "Hello" });
+    await poll(() => [tab.status, tab.screen()]).toEqual(["ready", ["Hello", "|Hi"]]);
+    expect(tab.errors).toEqual([]);
+  });
+
+  test("a tab goes on after the turn that it is reading was cancelled and removed", async () => {
+    await using served = await serveChat(agent());
+    const tab = served.open();
+    await tab.sendMessage({ text: "mail" });
+    const [{ id = "" } = {}] = await served.turns();
+    await served.app.tasks.cancel(id);
+    await served.app.tasks.handle(id).settle();
+    await served.app.tasks.remove(id);
+    await poll(tab.screen).toEqual(["mail", "|[output-error]"]);
+    await tab.sendMessage({ text: "Hello" });
+    await poll(tab.screen).toEqual(["mail", "|[output-error]", "Hello", "|Hi"]);
+    expect(tab.errors).toEqual([]);
   });
 
   test("an expired token is renewed, and two owners' chats do not meet", async () => {
@@ -315,6 +408,7 @@ describe("chat", { timeout: 60_000 }, () => {
         [400, { message: { ...message, role: "system" } }],
         [400, { message: { ...message, id: 7 } }],
         [400, { message: user("m", " ") }],
+        [400, { message, regeneration: true }],
         [400, withPart({ type: "tool-mail", state: "output-available" })],
         [400, withPart(file)],
         [403, { message }, { "x-user": "" }],

@@ -8,7 +8,7 @@ import * as ai from "ai";
 import express from "express";
 import { DurableChatTransport } from "../../src/client/index.ts";
 import { type ChatHandlerOptions, createChatHandler } from "../../src/dashboard/index.ts";
-import { createApp, defineTask, type TaskContext } from "../../src/index.ts";
+import { createApp, defineTask, type TaskContext, type TaskHandle } from "../../src/index.ts";
 import { ROOT } from "../tidy/sources.ts";
 
 export const SECRET = "a secret of at least 32 characters";
@@ -22,6 +22,8 @@ export type Answer = (
 interface Setup {
   readonly handler?: Partial<ChatHandlerOptions>;
   readonly parser?: express.RequestHandler | undefined;
+  /** Runs around the `delay` of each turn. */
+  readonly around?: (delay: () => Promise<TaskHandle<void>>, index: number) => Promise<unknown>;
 }
 
 type Chat = ai.AbstractChat<ai.UIMessage>;
@@ -55,8 +57,9 @@ function textOf(part: ai.UIMessage["parts"][number]): string {
 }
 
 /** Serves chats whose owner is the header `x-user`. */
-export async function serveChat(answer: Answer, { handler, parser }: Setup = {}) {
-  const rows: { owner: string; question: ai.UIMessage; answer?: ai.UIMessage }[] = [];
+export async function serveChat(answer: Answer, setup: Setup = {}) {
+  const { handler, parser, around = (delay) => delay() } = setup;
+  const rows: { owner: string; question: ai.UIMessage; answer?: ai.UIMessage | undefined }[] = [];
   const messagesOf = (owner: string, before = rows.length) =>
     rows
       .slice(0, before)
@@ -75,9 +78,11 @@ export async function serveChat(answer: Answer, { handler, parser }: Setup = {})
     secret: SECRET,
     authorize: (request) => request.headers.get("x-user") ?? false,
     history: async ({ owner }) => messagesOf(owner),
-    async start({ chat: { owner }, message, options }) {
+    async start({ chat: { owner }, message, options, regenerate }) {
       const at = rows.findIndex((row) => row.owner === owner && row.question.id === message.id);
-      await turn.delay(at < 0 ? rows.push({ owner, question: message }) - 1 : at, options);
+      const index = at < 0 ? rows.push({ owner, question: message }) - 1 : at;
+      if (regenerate) rows[index] = { owner, question: message };
+      await around(() => turn.delay(index, options), index);
     },
     ...handler,
   });

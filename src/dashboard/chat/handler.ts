@@ -20,6 +20,7 @@ import {
   cancelTurns,
   endEarlierTurns,
   newestTurn,
+  retryIfReplacedTooLate,
   type TurnOptions,
   tagOf,
   turnOptions,
@@ -29,6 +30,8 @@ import {
 export interface NewTurn {
   readonly chat: ChatKey;
   readonly message: UserMessage;
+  /** Whether the user wants another answer to the chat's last question. Delete the stored one. */
+  readonly regenerate: boolean;
   /** Pass them to `delay`. */
   readonly options: TurnOptions;
   /** The `body` option of `sendMessage`, unchecked. */
@@ -45,7 +48,7 @@ export interface ChatHandlerOptions<Own = OwnRequest> extends Omit<TaskFeedOptio
    */
   authorize(request: Request, own: Own, chatId: string): Owner | Promise<Owner>;
   /** Returns the chat's stored `UIMessage`s, oldest first. */
-  history(chat: ChatKey): Promise<readonly { readonly id: string }[]>;
+  history(chat: ChatKey): Promise<readonly { readonly id: string; readonly role: string }[]>;
   /** Stores the message unless it is stored, and enqueues its turn. It may be called twice. */
   start(turn: NewTurn): Promise<unknown>;
 }
@@ -150,15 +153,23 @@ async function act(action: string, scene: Scene): Promise<object> {
 }
 
 async function send({ app, chat, request, options: given, token }: Scene): Promise<StartedTurn> {
-  const { message: sent, body } = Object(await readPageBody(request));
+  const { message: sent, body, regeneration } = Object(await readPageBody(request));
   const message = requireUserMessage(sent);
-  const options = turnOptions(chat, message.id);
+  const tries = regeneration === undefined ? [] : [requireChatId("regeneration", regeneration)];
+  const options = turnOptions(chat, [message.id, ...tries]);
   const { id } = options;
   if (await app.tasks.get(id)) return { id, token };
-  // The task of an answered message may have been removed.
   const history = await guarded(() => given.history(chat));
-  if (history.slice(0, -1).some((each) => each.id === message.id)) return { id, token };
+  const at = history.findIndex((each) => each.id === message.id);
+  const later = at < 0 ? [] : history.slice(at + 1);
+  const regenerate = at >= 0 && tries.length > 0;
+  // The task of an answered message may have been removed.
+  if (!regenerate && later.length > 0) return { id, token };
+  if (later.some(({ role }) => role === "user")) {
+    throw new FeedRefusal(409, "Only the last answer can be regenerated. Send a new message.");
+  }
   await endEarlierTurns(app, chat, id);
-  await guarded(() => given.start({ chat, message, options, body }));
+  await guarded(() => given.start({ chat, message, options, body, regenerate }));
+  await retryIfReplacedTooLate(app, id);
   return { id, token };
 }

@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import type { App } from "../../app/app.ts";
 import { isEtaskError } from "../../base/errors.ts";
 import type { OpenedChat } from "../../client/chat-requests.ts";
+import { CHAT_STREAM } from "../../client/chat-stream.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { approvalChunks } from "../feed/approval.ts";
 
@@ -24,16 +25,17 @@ export interface TurnOptions {
 /** Only the newest turn runs, but those that it has replaced may still be stopping. */
 const RECENT = 3;
 const END_WAIT_MS = 15_000;
+const START_WAIT_MS = 5_000;
 
 /** The tag of a chat's turns. A token shows its tag, so it names neither owner nor chat. */
 export function tagOf({ owner, id }: ChatKey): string {
   return `chat:${hashOf(owner, id)}`;
 }
 
-/** The same message always gives the same task, so a repeated send starts nothing. */
-export function turnOptions(chat: ChatKey, messageId: string): TurnOptions {
+/** The same ids always give the same task, so a repeated send starts nothing. */
+export function turnOptions(chat: ChatKey, ids: readonly string[]): TurnOptions {
   const tag = tagOf(chat);
-  const id = `turn-${hashOf(tag, messageId)}`;
+  const id = `turn-${hashOf(tag, ...ids)}`;
   return { id, tags: [tag], unique: { key: tag, replace: true } };
 }
 
@@ -70,6 +72,22 @@ export async function endEarlierTurns(app: App, chat: ChatKey, id: string): Prom
     app.tasks.handle(earlier).settle({ timeout: END_WAIT_MS }),
   );
   await Promise.allSettled(ends);
+}
+
+/**
+ * Another send may have started a turn after {@link endEarlierTurns}. If that one succeeds in spite
+ * of its cancel, this one fails without starting, and is retried before its page reads it.
+ */
+export async function retryIfReplacedTooLate(app: App, id: string): Promise<void> {
+  if (!(await app.tasks.get(id))?.replaces) return;
+  const signal = AbortSignal.timeout(START_WAIT_MS);
+  try {
+    for await (const _first of app.tasks.stream(id, CHAT_STREAM, { signal })) return;
+    if ((await app.tasks.get(id))?.error?.code === "REPLACED_TOO_LATE") await app.tasks.retry(id);
+  } catch (error) {
+    const isSuperseded = isEtaskError(error) && error.code === "TASK_NOT_UNIQUE";
+    if (!signal.aborted && !isSuperseded) unlessRemoved(error);
+  }
 }
 
 function unlessRemoved(error: unknown): undefined {
