@@ -140,6 +140,7 @@ describe("assistant", { timeout: 300_000 }, () => {
     const cut = held({ text: "Cut off", fault: "cut" });
     const lost = held({ text: "The sun", fault: "cut" });
     const found = held({ text: "The moon pulls." });
+    const bye = held({ text: "Bye." });
     const slow = held({ text: "Still here." });
     await using api = await startMockApi([
       { text: "Half an", fault: "stall" },
@@ -152,7 +153,8 @@ describe("assistant", { timeout: 300_000 }, () => {
       { text: "Mailed." },
       slow,
       { text: "Keep this", fault: "stall" },
-      { text: "Bye." },
+      { text: "Later." },
+      bye,
     ]);
     await using example = await startExample(api.url);
     const server = example.start("server.ts");
@@ -205,13 +207,18 @@ describe("assistant", { timeout: 300_000 }, () => {
     await first.page.reload();
     await one.sees(["Keep this"], "Cancelled");
     await two.say("Thanks");
+    await bothSee(["Later."], "Done");
+    await one.press("Regenerate");
+    await bothSee(["Bye."], "In progress");
+    expect(await two.all()).not.toContain("Later.");
+    bye.release();
     await bothSee(["Bye."], "Done");
     const all = ["Why tides?", ...whole, "Go on", "Still here.", "More", "Keep this", "Thanks"];
     for (const user of [one, two]) await poll(user.all).toEqual([...all, "Bye."]);
     expect(api.requests.flatMap(({ api, index }) => (api === "anthropic" ? index : []))).toEqual([
       4, 5,
     ]);
-    expect(api.requests).toHaveLength(11);
+    expect(api.requests).toHaveLength(12);
     expect(api.requests.at(-1)?.text).toContain("Keep this");
     const faults = [...first.faults, ...second.faults];
     expect(faults.filter((text) => !text.startsWith("Failed to load resource"))).toEqual([]);
