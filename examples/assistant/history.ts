@@ -16,7 +16,7 @@ export async function createTable(): Promise<void> {
     question json NOT NULL, answer json, UNIQUE (owner, chat, id))`);
 }
 
-/** Returns the number of its turn, also if it was stored before. `regenerate` deletes its answer. */
+/** Returns its turn's number, also if it was stored before. `regenerate` deletes its answer. */
 export async function saveQuestion(chat: ChatKey, message: UIMessage, regenerate: boolean) {
   const { rows } = await pool.query(
     `INSERT INTO assistant_turns (owner, chat, id, question) VALUES ($1, $2, $3, $4)

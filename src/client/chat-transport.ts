@@ -136,18 +136,18 @@ export class DurableChatTransport {
   async #send(call: SendCall, message: { id: string } | undefined): Promise<ChunkStream> {
     const { follower } = this.#activity(call.chatId);
     const regenerates = call.trigger === "regenerate-message";
-    // The id tells a repeated request from a second click.
-    const regeneration = regenerates ? Math.random().toString(36) : undefined;
+    const rewrites = regenerates || call.messageId !== undefined;
     try {
-      if (!regenerates && call.messageId !== undefined) {
-        const { messages } = await this.#open(call);
-        if (messages.some(({ id }) => id === message?.id)) throw new Error(NO_EDIT);
-      }
+      const opened = rewrites ? await this.#open(call) : undefined;
+      const isStored = opened?.messages.some(({ id }) => id === message?.id);
+      if (isStored && !regenerates) throw new Error(NO_EDIT);
+      // It names the turn that it follows, so a repeated request starts no second one.
+      const regeneration = regenerates ? (opened?.turn?.id ?? "none") : undefined;
       const body = { message, body: call.body, regeneration };
       return this.#view(call, await this.#ask<StartedTurn>(call, "send", { body }), []);
     } catch (error) {
       // The SDK has already taken the later messages off the screen.
-      if (regenerates || call.messageId !== undefined) void follower?.update(true);
+      if (rewrites) void follower?.update(true);
       throw error;
     }
   }

@@ -80,13 +80,17 @@ export async function endEarlierTurns(app: App, chat: ChatKey, id: string): Prom
  */
 export async function retryIfReplacedTooLate(app: App, id: string): Promise<void> {
   if (!(await app.tasks.get(id))?.replaces) return;
-  const signal = AbortSignal.timeout(START_WAIT_MS);
+  const late = new AbortController();
+  const { signal } = late;
+  const cancelTimer = app.services.clock.after(START_WAIT_MS, () => late.abort());
   try {
     for await (const _first of app.tasks.stream(id, CHAT_STREAM, { signal })) return;
     if ((await app.tasks.get(id))?.error?.code === "REPLACED_TOO_LATE") await app.tasks.retry(id);
   } catch (error) {
     const isSuperseded = isEtaskError(error) && error.code === "TASK_NOT_UNIQUE";
     if (!signal.aborted && !isSuperseded) unlessRemoved(error);
+  } finally {
+    cancelTimer();
   }
 }
 
