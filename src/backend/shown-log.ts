@@ -50,6 +50,8 @@ export class ShownLog {
   readonly #digest: string;
   readonly #linkPlace: string;
   #last = "";
+  /** Kept, because each event of any child asks all logs for their next places. */
+  #first: { readonly entry: Entry; readonly place: string } | undefined;
   #seen: StoredStreams | undefined;
 
   constructor(of: ShownTask, name: string, above?: { log: ShownLog; link: string }) {
@@ -77,8 +79,12 @@ export class ShownLog {
   /** The place of its next entry, or a lower one if that is not read yet. */
   get next(): string {
     const [entry] = this.entries;
-    if (entry) return this.placeOf(entry.modRevision, parseStreamEntryKey(entry.key).offset);
-    return this.hasMore ? this.#last || this.begins : END;
+    if (!entry) return this.hasMore ? this.#last || this.begins : END;
+    if (this.#first?.entry !== entry) {
+      const place = this.placeOf(entry.modRevision, parseStreamEntryKey(entry.key).offset);
+      this.#first = { entry, place };
+    }
+    return this.#first.place;
   }
 
   placeOf(revision: Revision, offset?: string): string {
@@ -110,6 +116,7 @@ export class ShownLog {
 
   take(): Entry {
     this.#last = this.next;
+    this.#first = undefined;
     return this.entries.shift() as Entry;
   }
 
@@ -146,7 +153,7 @@ export class ShownLog {
     if (this.#above?.log.of.hasLost(this.#above.link)) return whole;
     // The cursor has the floor of the reader's own task.
     const names = this.#above ? [LINKS, this.#name] : [LINKS];
-    const floors = names.flatMap((name) => streamFloor(head, name) || []);
+    const floors = names.map((name) => streamFloor(head, name) ?? "").filter(Boolean);
     if (ends) return floors.length > 0 ? whole : [];
     return floors.map((floor) => {
       // All that was removed is no younger than the first part above the floor.
