@@ -56,6 +56,18 @@ test("the cost that the handler has set stays, also after a sleep", async () => 
   expect(await t.used()).toBe(30);
 });
 
+test("the handler's total is not charged twice after a wait for the budget", async () => {
+  await using t = await open(async (call, ctx) => {
+    await ctx.step("own", () => ctx.setCost(30));
+    await call("a", 150);
+    await call("b", 1);
+    await ctx.sleep("pause", "10s");
+    await ctx.step("more", () => ctx.setCost(35));
+  });
+  await t.until((await t.task.delay()).result());
+  expect([t.starts, await t.used()]).toEqual([["a@0", "b@1"], 6]);
+});
+
 test("each failed try, a step without an estimate and an undo are charged", async () => {
   await using t = await open(async (_, ctx) => {
     await ctx.step("a", (step) => step.setCost(1), { undo: (_, step) => step.setCost(2) });

@@ -8,7 +8,7 @@
 import { publish } from "../../base/events/events.ts";
 import type { AttemptCosts } from "../../task/attempts/attempt.ts";
 import { poolOf } from "../../task/keys/limit-keys.ts";
-import type { CostShare, Paid } from "../../task/records/budget-record.ts";
+import type { CostShare, Paid, Payment } from "../../task/records/budget-record.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 import type { Budget, Waiter } from "./budget.ts";
@@ -31,6 +31,8 @@ interface Account {
   shares: readonly CostShare[];
   /** The handler has set the cost. */
   real?: 1 | undefined;
+  /** The real cost that the workflow had paid before it returned to the budget's line. */
+  readonly earlier: number;
   writing?: Promise<void> | undefined;
 }
 
@@ -54,10 +56,11 @@ export class StartCosts implements AttemptCosts {
     this.#reserved = charges;
     this.#accounts = (task.limits ?? []).flatMap((own): Account[] => {
       const limit = charges.find(({ name }) => name === own.name);
-      if (limit) return [{ limit, isNew: true, cost: 0, wanted: limit.cost, shares: [] }];
+      const earlier = (task.steps && task.paid?.[earlierKey(own)]?.cost) || 0;
+      if (limit) return [{ limit, isNew: true, cost: 0, wanted: limit.cost, shares: [], earlier }];
       const { cost, shares = [], real } = task.paid?.[poolOf(own)] ?? {};
       if (cost === undefined) return [];
-      return [{ limit: own, isNew: false, cost, wanted: cost, shares, real }];
+      return [{ limit: own, isNew: false, cost, wanted: cost, shares, real, earlier }];
     });
   }
 
@@ -111,7 +114,7 @@ export class StartCosts implements AttemptCosts {
     const named = this.#accounts.filter(({ limit }) => name === undefined || limit.name === name);
     for (const account of named) {
       account.real = 1;
-      this.#want(account, cost);
+      this.#want(account, Math.max(0, cost - account.earlier));
     }
     return named.length > 0;
   }
@@ -129,14 +132,16 @@ export class StartCosts implements AttemptCosts {
     const stays = ({ isNew }: Account) => !isNew || (this.#hasBegun && !isUnbegun);
     for (const account of this.#accounts) if (!stays(account)) this.#want(account, 0);
     await Promise.all(this.#accounts.map(({ writing }) => writing));
-    const paysAgain = ({ limit }: Account) => isReleased && this.#awaited.has(poolOf(limit));
-    const paid = this.#accounts.filter((account) => stays(account) && !paysAgain(account));
-    return Object.fromEntries(
-      paid.map(({ limit, cost, shares, real }) => [
-        poolOf(limit),
-        { cost, shares, ...(real && { real }) },
-      ]),
-    );
+    const paid: Record<string, Payment> = {};
+    for (const account of this.#accounts) {
+      const { limit, cost, shares, real } = account;
+      const paysAgain = isReleased && this.#awaited.has(poolOf(limit));
+      const earlier = account.earlier + (paysAgain && real ? cost : 0);
+      if (earlier > 0) paid[earlierKey(limit)] = { cost: earlier };
+      if (paysAgain || !stays(account)) continue;
+      paid[poolOf(limit)] = { cost, shares, ...(real && { real }) };
+    }
+    return paid;
   }
 
   #unreserve(): void {
@@ -168,6 +173,11 @@ export class StartCosts implements AttemptCosts {
     }
     account.writing = undefined;
   }
+}
+
+/** The key of `Account.earlier` among the payments. No pool begins with a space. */
+function earlierKey(limit: LimitRecord): string {
+  return ` ${poolOf(limit)}`;
 }
 
 function withMore(
