@@ -1,10 +1,13 @@
-/** Prints how a step ends whose async listener is refused a write. */
+/** Prints how a step ends whose async listener is refused a write, and a task with a loose pipe. */
 import { runHandler, testApp } from "../../src/testing/index.ts";
-import { carelessStep } from "./tasks.ts";
+import { carelessPipe, carelessStep } from "./tasks.ts";
 
 console.log(await runHandler(carelessStep, false).catch((error) => error.cause.code));
-const t = await testApp({ tasks: [carelessStep], logger: false });
+const t = await testApp({ tasks: [carelessStep, carelessPipe], logger: false });
 for (const catches of [false, true]) {
   console.log((await t.until((await carelessStep.delay(catches)).settle())).state);
 }
+await t.until((await carelessPipe.delay(null)).settle());
+await new Promise((resolve) => setImmediate(resolve));
+console.log("alive");
 await t[Symbol.asyncDispose]();

@@ -114,10 +114,10 @@ test("it fails only its own task of a batch, and its own input of a chunk", asyn
   expect(ends.map(({ state }) => state)).toEqual(["failed", "succeeded"]);
 });
 
-test("a refusal in an async listener ends no process", async () => {
+test("a refusal in an async listener, or a pipe that is cut off, ends no process", async () => {
   const program = compiledProgram(new URL("./careless-program.ts", import.meta.url));
   const { stdout } = await promisify(execFile)(process.execPath, [program]);
-  expect(stdout).toBe("PAYLOAD_TOO_LARGE\nfailed\nsucceeded\n");
+  expect(stdout).toBe("PAYLOAD_TOO_LARGE\nfailed\nsucceeded\nalive\n");
 });
 
 test("an isolated handler fails without a retry, unless it catches the refusal", async () => {

@@ -34,3 +34,14 @@ export const carelessStep = defineTask({
   retry,
   run: (catches: boolean, ctx) => ctx.step("a", () => careless(catches, ctx)),
 });
+
+/** Does not await its pipe, which its timeout then cuts off. */
+export const carelessPipe = defineTask({
+  name: "careless.pipe",
+  timeout: 10,
+  retry: { attempts: 1 },
+  run: (_: null, ctx) => {
+    void ctx.stream("text").pipe(new ReadableStream());
+    return new Promise((resolve) => ctx.signal.addEventListener("abort", resolve));
+  },
+});

@@ -90,7 +90,8 @@ async function drain<Value>(
   let forget = () => {};
   try {
     return await new Promise((resolve, reject) => {
-      forget = onAbort(signal, reject);
+      // Like a late write, a pipe that was cut off has no effect unless it is awaited.
+      forget = onAbort(signal, (reason) => harmless(Promise.reject(reason)).catch(reject));
       copy().then(resolve, reject);
     });
   } catch (error) {
