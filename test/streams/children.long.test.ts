@@ -161,6 +161,18 @@ test("a manual retry resets the children that it forgets, and keeps the others",
   expect(await end()).toEqual(["a", "new"]);
 });
 
+test("a failed child that runs again without the mark is no longer shown", async () => {
+  let streams = true;
+  const { world, handle, live, reading, end } = await start((ctx) =>
+    ctx.run(child, streams ? "a fail" : "hidden wait", { as: "a", streams }),
+  );
+  await world.drive(reading);
+  streams = false;
+  await world.drive(handle.retry());
+  expect(await end()).toEqual([]);
+  expect(brief(live)).toEqual(["a", "reset"]);
+});
+
 test.each([
   ["job", ["a"]],
   ["job/b", ["a", "c"]],

@@ -224,6 +224,11 @@ export class AttemptStreams implements HostStreams {
     if (!hasFailed || !this.#linksTo(step).length) this.#link(step, as);
   }
 
+  hides(step: string): void {
+    if (this.#call.hasEnded || !this.#log.head.shows) return;
+    for (const link of this.#linksTo(step)) this.#log.reset(link);
+  }
+
   repeats(step: string): void {
     if (this.#call.hasEnded) return;
     for (const part of this.#parts) if (part.record.step === step) this.#log.reset(part);

@@ -126,6 +126,8 @@ export interface HostStreams {
   delivers(key: string): void;
   /** The task of this step is about to start, or has started, and its streams are to be shown. */
   shows(key: string, name: string): void;
+  /** The task of this step is not to be shown, although an earlier call may have shown it. */
+  hides(key: string): void;
   /** This function is tried again, now or later. */
   repeats(key: string): void;
   /** Resolves when all chunks so far are stored. Rejects if the attempt has lost its task. */

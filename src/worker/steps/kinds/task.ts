@@ -94,6 +94,7 @@ export class TaskWork implements StepWork {
     this.#task = task;
     this.#isShown = streams;
     this.#inputBytesMax = largeResult ? enlarged(host.resultBytesMax) : host.resultBytesMax;
+    if (!streams) host.streams?.hides(key);
     this.#source = source;
     for (const before of source?.steps ?? []) before.step.isInput = true;
     if (!stored || journal.retry) {
@@ -241,6 +242,8 @@ export class TaskWork implements StepWork {
     const declared = input && undos.begins(this.step);
     if (declared) await declared;
     if (this.#failed) {
+      // An earlier run may have shown it, and that must be taken back before it writes again.
+      if (!this.#isShown) await host.streams?.flush();
       const draft = this.#draft?.() as EnqueueRequest;
       const { askedAfter } = this.step.facts;
       const revision =
