@@ -7,7 +7,9 @@ const t = await testApp({ tasks: [carelessStep, carelessPipe], logger: false });
 for (const catches of [false, true]) {
   console.log((await t.until((await carelessStep.delay(catches)).settle())).state);
 }
-await t.until((await carelessPipe.delay(null)).settle());
+const piping = await carelessPipe.delay(null);
+await t.clock.advance(100);
+await t.until(piping.settle());
 await new Promise((resolve) => setImmediate(resolve));
 console.log("alive");
 await t[Symbol.asyncDispose]();

@@ -42,6 +42,6 @@ export const carelessPipe = defineTask({
   retry: { attempts: 1 },
   run: (_: null, ctx) => {
     void ctx.stream("text").pipe(new ReadableStream());
-    return new Promise((resolve) => ctx.signal.addEventListener("abort", resolve));
+    return new Promise<void>((resolve) => ctx.signal.addEventListener("abort", () => resolve()));
   },
 });

@@ -90,8 +90,11 @@ async function drain<Value>(
   let forget = () => {};
   try {
     return await new Promise((resolve, reject) => {
-      // Like a late write, a pipe that was cut off has no effect unless it is awaited.
-      forget = onAbort(signal, (reason) => harmless(Promise.reject(reason)).catch(reject));
+      forget = onAbort(signal, (reason) => {
+        // As with a late write, this error has no effect unless the pipe is awaited.
+        void harmless(Promise.reject(reason));
+        reject(reason);
+      });
       copy().then(resolve, reject);
     });
   } catch (error) {
