@@ -15,6 +15,8 @@ export interface Finding {
   readonly message: string;
   /** What to do about it. */
   readonly advice?: string;
+  /** The command of the advice, complete and quoted for a POSIX shell; absent if there is none. */
+  readonly command?: string;
   /** The same while the problem lasts, however its numbers change. */
   readonly key?: string;
   /** When the problem began, if that is recorded. */
@@ -39,19 +41,31 @@ export const LATELY_MS = 900_000;
 /** Most findings of one kind. */
 const NAMED_MAX = 20;
 
+/** What to do: words alone, or the result of {@link advise}. */
+export type Advice = string | { readonly advice: string; readonly command: string };
+
+/** Advice that ends with a complete command. Quote free text in it with `shellWord`. */
+export function advise(words: string, command: string): Exclude<Advice, string> {
+  return { advice: `${words} ${command}`.trimStart(), command };
+}
+
+function fieldsOf(advice: Advice): Pick<Finding, "advice" | "command"> {
+  return typeof advice === "string" ? { advice } : advice;
+}
+
 /** Everything is fine. */
 export function ok(check: string, message: string): Finding {
   return { level: "ok", check, message };
 }
 
 /** Worth knowing. */
-export function warning(code: keyof typeof CHECK_OF, message: string, advice: string): Finding {
-  return { level: "warning", check: CHECK_OF[code], code, message, advice };
+export function warning(code: keyof typeof CHECK_OF, message: string, advice: Advice): Finding {
+  return { level: "warning", check: CHECK_OF[code], code, message, ...fieldsOf(advice) };
 }
 
 /** Somebody has to act. */
-export function error(code: keyof typeof CHECK_OF, message: string, advice: string): Finding {
-  return { level: "error", check: CHECK_OF[code], code, message, advice };
+export function error(code: keyof typeof CHECK_OF, message: string, advice: Advice): Finding {
+  return { level: "error", check: CHECK_OF[code], code, message, ...fieldsOf(advice) };
 }
 
 /** The first findings of a long list, and one that counts the others. */
@@ -59,8 +73,8 @@ export function firstFindings(findings: readonly Finding[], noun: string): Findi
   const [next, ...others] = findings.slice(NAMED_MAX);
   if (!next) return [...findings];
   const message = `the same applies to at least ${counted(others.length + 1, `more ${noun}`)}`;
-  const advice = "Fix the ones above, then list the rest: etask doctor";
+  const advice = advise("Fix the ones above, then list the rest:", "etask doctor");
   const { check, code } = next;
-  const rest = { check, ...(code && { code }), message, advice, key: `more ${noun}` };
+  const rest = { check, ...(code && { code }), message, ...advice, key: `more ${noun}` };
   return [...findings.slice(0, NAMED_MAX), { level: "warning", ...rest }];
 }

@@ -61,8 +61,10 @@ export interface WhyReason {
   readonly code: WhyCode;
   /** A sentence. May contain texts of users as they are, such as the message of an error. */
   readonly text: string;
-  /** A command that helps; `undefined` if there is nothing to do. */
+  /** A command that helps, which may have a placeholder; `undefined` if there is nothing to do. */
   readonly remedy: string | undefined;
+  /** A command that runs as it is, quoted for a POSIX shell; absent if there is none. */
+  readonly command?: string;
   /** The limit that keeps it. */
   readonly limit?: WhyLimit;
   /** What it waits for makes no progress: a deadlock, or slots that have not changed hands. */
