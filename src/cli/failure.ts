@@ -34,7 +34,8 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   TASK_ENDED: failed("To see how to run it again: etask tasks why ID"),
   TASK_NOT_ENDED: failed("Only finished tasks can be retried."),
   TASK_NOT_UNIQUE: failed(
-    "Wait for the task that holds the unique key, or cancel it; then try again.",
+    "Wait for the task that holds the unique key, then try again. Cancelling it also frees the " +
+      "key, but gives up its work and runs its undos.",
   ),
   TASK_CANCELLING: failed("Nothing was enqueued. Run etask tasks why ID to follow the other task."),
   TASK_HAS_PARENT: failed("Use the parent task instead. Run etask tasks tree ID to see its steps."),

@@ -15,6 +15,8 @@ export interface Concern {
   readonly text: string;
   readonly since?: string | undefined;
   readonly advice: string | undefined;
+  /** The command of the advice, complete and quoted for a POSIX shell; absent if there is none. */
+  readonly command?: string | undefined;
   /** The part of the page with the details. */
   readonly link: string | undefined;
   /** If it is about tasks: what `why` says of one of them, and its queue. */

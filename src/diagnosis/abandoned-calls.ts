@@ -5,7 +5,7 @@ import { GRACE_MS } from "../broker/why/rules.ts";
 import type { Store } from "../store/store.ts";
 import { isUnderWay, listAcceptances } from "../task/nodes/acceptances.ts";
 import { readTask } from "../task/read/task-reader.ts";
-import { type Finding, warning } from "./finding.ts";
+import { advise, type Finding, warning } from "./finding.ts";
 
 /** Most calls that are checked, the oldest first. */
 const READS_MAX = 200;
@@ -23,6 +23,9 @@ export async function checkAbandonedCalls(store: Store, now: number): Promise<Fi
   const ids = found.flat();
   if (ids.length === 0) return [];
   const text = `the methods of these tasks did not stop on their nodes: ${firstFew(ids, 5)}`;
-  const advice = `End them, or restart their agents. For details: etask tasks why ${ids[0]}`;
+  const advice = advise(
+    "End them on their nodes. Restarting an agent interrupts its other calls too, so drain it first. For details:",
+    `etask tasks why ${ids[0]}`,
+  );
   return [warning("call-abandoned", text, advice)];
 }

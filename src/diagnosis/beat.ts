@@ -1,12 +1,13 @@
 import { ageText } from "../base/time/duration.ts";
 import { fieldsIn } from "../base/values/json.ts";
 import { HEARTBEAT_MS } from "../beat/heartbeat.ts";
+import { BEAT_RESTART } from "../broker/why/rules.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey, LEADER_KEY } from "../task/keys/keyspace.ts";
 import { seconds } from "./clocks.ts";
-import { type Finding, ok, warning } from "./finding.ts";
+import { advise, type Finding, ok, warning } from "./finding.ts";
 
 /** How late a heartbeat may be seen: a busy store, a pause of the leader. */
 const LATE_MS_MAX = 10_000;
@@ -38,7 +39,7 @@ function leaderFinding(leader: Entry | undefined, shownMs: number): Finding {
     return warning(
       "beat-missing",
       "no Beat is running: delayed tasks, schedules and retries will not start",
-      "Start a worker, or run: etask beat",
+      advise("Start a worker, or run:", "etask beat"),
     );
   }
   const who = nameOf(leader);
@@ -53,7 +54,7 @@ function leaderFinding(leader: Entry | undefined, shownMs: number): Finding {
     return warning(
       "beat-silent",
       `${who} is the leader, but its last heartbeat is ${seconds(shownMs)} old by this machine's clock`,
-      "Its clock is behind, or the process is stuck. Compare the clocks, then restart it.",
+      `Its clock is behind, or the process is stuck. Compare the clocks, then ${BEAT_RESTART}`,
     );
   }
   return ok("beat", `${who} is the leader`);

@@ -6,7 +6,7 @@
 
 import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
-import { shellWord } from "../base/text/shell-word.ts";
+import { shellOption, shellWord } from "../base/text/shell-word.ts";
 import { digestOf } from "../base/values/digest.ts";
 import { failureText } from "../task/failure.ts";
 import { MINUTES_KEPT_MS } from "../task/keys/stat-keys.ts";
@@ -18,7 +18,7 @@ import { readReleases } from "../task/read/releases.ts";
 import { viewOf } from "../task/read/view.ts";
 import { keepsFailing, type OutcomeCounts } from "../task/records/member-records.ts";
 import type { KindStatistics } from "../task/records/statistics.ts";
-import { type Finding, type Scene, warning } from "./finding.ts";
+import { type Advice, advise, type Finding, type Scene, warning } from "./finding.ts";
 
 const CLUSTERS_MAX = 10;
 /** Fewer failing tasks may each have a cause of their own. */
@@ -171,21 +171,28 @@ async function findingOf({ store, see }: Scene, cluster: Cluster): Promise<Findi
   const [place, advice] = {
     release: [
       `on release ${subject}`,
-      "Roll it back, or deploy a fix. For its workers, run: etask workers list",
+      advise("Roll it back, or deploy a fix. For its workers, run:", "etask workers list"),
     ],
     worker: [
       `on worker ${placeText(worker)}`,
-      "Stop this worker, so that the others take its tasks. Then check its host and settings.",
+      "Stop this worker, so that the others take its tasks. Then check its host and settings. " +
+        "Queues and task types that only it serves wait meanwhile.",
     ],
     node: [
       `on node ${subject}`,
-      `Keep tasks off it until it is repaired: etask agents drain ${shellWord(subject)}`,
+      advise(
+        "Keep tasks off it until it is repaired. Those that need this node then wait:",
+        `etask agents drain ${shellWord(subject)}`,
+      ),
     ],
     tag: [
       tag === undefined ? "with one tag" : `with the tag ${tag}`,
-      `Check the data and accounts that these tasks share: etask tasks ${tag === undefined ? `get ${tasks[0]}` : `list --tag ${shellWord(tag)}`}`,
+      advise(
+        "Check the data and accounts that these tasks share:",
+        tag === undefined ? `etask tasks get ${tasks[0]}` : `etask tasks list ${shellOption("--tag", tag)}`,
+      ),
     ],
-  }[kind] as [string, string];
+  }[kind] as [string, Advice];
   const share = ({ failed, succeeded }: Tally) =>
     `${failed.toLocaleString("en")} of ${(failed + succeeded).toLocaleString("en")}`;
   const failure =

@@ -16,7 +16,7 @@ import { whileAvailable } from "./availability.ts";
 import { checkBeat } from "./beat.ts";
 import { clockFindings } from "./clocks.ts";
 import { checkClusters } from "./clusters.ts";
-import { error, type Finding, firstFindings, ok } from "./finding.ts";
+import { advise, error, type Finding, firstFindings, ok } from "./finding.ts";
 import { checkLasting } from "./lasting.ts";
 import { checkDownNodes, checkNodes } from "./nodes.ts";
 import { checkStuckRequests } from "./requests.ts";
@@ -84,7 +84,7 @@ export async function outageFindings(
 ): Promise<Finding[]> {
   const isCause = ({ level, code }: Finding) => level === "error" && code !== "postgres-setup";
   const cause = (await checkServers(store, clock)).find(isCause);
-  const advice = "Check the store's servers and the network: etask doctor";
+  const advice = advise("Check the store's servers and the network:", "etask doctor");
   return [{ ...(cause ?? error("store-unavailable", thrown.message, advice)), key: "store" }];
 }
 

@@ -4,6 +4,8 @@ import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
+import { cancelAdvice } from "../broker/why/cancel-advice.ts";
+import { withRemedy } from "../broker/why/reason.ts";
 import { GRACE_MS, OWN_TIME } from "../broker/why/rules.ts";
 import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
 import { reasonsOf } from "../broker/why/why.ts";
@@ -14,7 +16,7 @@ import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { readTimesByType } from "../task/read/usual-times.ts";
 import { viewOf } from "../task/read/view.ts";
-import { type Finding, type Scene, warning } from "./finding.ts";
+import { adviseAs, type Finding, type Scene, warning } from "./finding.ts";
 import { slowdowns } from "./slowdowns.ts";
 
 /** Most running tasks that are read, and most scheduled and waiting ones. */
@@ -72,21 +74,22 @@ async function lateFinding(
   const [reason] = await reasonsOf(store, now, task, see);
   if (!reason) return [];
   const rule = OWN_TIME[code];
+  const cancel = rule.cancels && (await cancelAdvice(store, task));
   const oldest = `${own.length > 1 ? "the oldest " : ""}for ${ageText(now - since)}`;
   const message = [
     `${subjectOf(own.length, spec.name, more)} ${rule.says}, ${oldest}`,
     basis,
     ...(spec.unique === undefined ? [] : ["Calls with the same unique key start no new task"]),
     reason.text.replace(/^(It )?/, (it) => `Task ${id}${it ? "" : ":"} `),
+    ...(cancel?.cautions ?? []),
   ].join(". ");
-  const remedy = rule.cancels
-    ? `etask tasks cancel ${id}`
-    : (reason.remedy ?? `etask tasks why ${id}`);
+  const remedy = cancel?.command ?? (reason.remedy ? reason : `etask tasks why ${id}`);
+  const advised = withRemedy(reason, remedy);
   return [
     {
-      ...warning(rule.code, message, `${rule.advice} ${remedy}`),
+      ...warning(rule.code, message, adviseAs(rule.advice, advised)),
       ...{ key: `${rule.code} ${spec.name}`, since: new Date(since) },
-      ...{ task: id, queue: viewOf(task).queue, reason: { ...reason, remedy } },
+      ...{ task: id, queue: viewOf(task).queue, reason: advised },
     },
   ];
 }

@@ -12,7 +12,7 @@ import { listenForRecords, recordFindings } from "./damaged-records.ts";
 import { checkDeploy } from "./deploy.ts";
 import { checkWork, type DiagnoseOptions } from "./diagnose.ts";
 import { checkEtcd } from "./etcd.ts";
-import { error, type Finding, ok } from "./finding.ts";
+import { advise, error, type Finding, ok } from "./finding.ts";
 import { checkPostgres } from "./postgres.ts";
 import { checkDisk } from "./servers.ts";
 import { checkSpace } from "./space.ts";
@@ -104,5 +104,11 @@ async function checkStranded(store: Store, now: number): Promise<Finding[]> {
   const count = `${complete ? "" : "at least "}${counted(tasks.length, "task")}`;
   const ids = tasks.map(({ id }) => id);
   const message = `${count} cannot start because of a missing index entry: ${firstFew(ids, 3)}`;
-  return [error("stranded", message, "See what a repair would do: etask store repair --dry-run")];
+  return [
+    error(
+      "stranded",
+      message,
+      advise("See what a repair would do:", "etask store repair --dry-run"),
+    ),
+  ];
 }

@@ -42,14 +42,21 @@ export const LATELY_MS = 900_000;
 const NAMED_MAX = 20;
 
 /** What to do: words alone, or the result of {@link advise}. */
-export type Advice = string | { readonly advice: string; readonly command: string };
+export type Advice = string | Pick<Finding, "advice" | "command">;
 
 /** Advice that ends with a complete command. Quote free text in it with `shellWord`. */
 export function advise(words: string, command: string): Exclude<Advice, string> {
   return { advice: `${words} ${command}`.trimStart(), command };
 }
 
-function fieldsOf(advice: Advice): Pick<Finding, "advice" | "command"> {
+/** Advice that ends with the remedy of a reason, and has its command. */
+export function adviseAs(words: string | undefined, { remedy, command }: WhyReason): Advice {
+  const advice = [words, remedy].filter(Boolean).join(" ");
+  return { ...(advice && { advice }), ...(command && { command }) };
+}
+
+/** The fields of a finding that hold its advice. */
+export function adviceFields(advice: Advice): Pick<Finding, "advice" | "command"> {
   return typeof advice === "string" ? { advice } : advice;
 }
 
@@ -60,12 +67,12 @@ export function ok(check: string, message: string): Finding {
 
 /** Worth knowing. */
 export function warning(code: keyof typeof CHECK_OF, message: string, advice: Advice): Finding {
-  return { level: "warning", check: CHECK_OF[code], code, message, ...fieldsOf(advice) };
+  return { level: "warning", check: CHECK_OF[code], code, message, ...adviceFields(advice) };
 }
 
 /** Somebody has to act. */
 export function error(code: keyof typeof CHECK_OF, message: string, advice: Advice): Finding {
-  return { level: "error", check: CHECK_OF[code], code, message, ...fieldsOf(advice) };
+  return { level: "error", check: CHECK_OF[code], code, message, ...adviceFields(advice) };
 }
 
 /** The first findings of a long list, and one that counts the others. */

@@ -4,7 +4,7 @@ import { failureText } from "../task/failure.ts";
 import { findingsIn, type StoredFinding } from "../task/indexes/lasting-findings.ts";
 import { findingRange } from "../task/keys/diagnosis-keys.ts";
 import { viewOf } from "../task/read/view.ts";
-import { error, type Finding, type Scene } from "./finding.ts";
+import { advise, error, type Finding, type Scene } from "./finding.ts";
 
 const READS_MAX = 200;
 const NAMED_MAX = 5;
@@ -12,22 +12,26 @@ const NAMED_MAX = 5;
 const WORDS = {
   "undo-failed": {
     what: "could not be undone",
-    advice: "Fix the cause, then run the remaining undos again: etask tasks retry",
+    advice: "Fix the cause, then run the remaining undos again:",
+    command: (id: string) => `etask tasks retry ${id}`,
     ifRemoved: "Undo its steps yourself",
   },
   "replaced-too-late": {
     what: "did not start, because a replaced task may have done the work",
-    advice: "Check what the replaced task did. To run the new one anyway: etask tasks retry",
+    advice: "Check what the replaced task did. To run the new one anyway:",
+    command: (id: string) => `etask tasks retry ${id}`,
     ifRemoved: "Check what the replaced task did",
   },
   "outcome-unknown": {
     what: "ended with an unknown outcome",
-    advice: "Check what it did, then retry or resolve it: etask tasks why",
+    advice: "Check what it did, then retry or resolve it:",
+    command: (id: string) => `etask tasks why ${id}`,
     ifRemoved: "Check what it did",
   },
   "hook-failed": {
     what: "could not complete onFailed",
-    advice: "Fix the cause, then run the hook again: etask tasks retry",
+    advice: "Fix the cause, then run the hook again:",
+    command: (id: string) => `etask tasks retry ${id}`,
     ifRemoved: "Do the work of the hook yourself",
   },
 };
@@ -42,20 +46,22 @@ export async function checkLasting(scene: Scene): Promise<Finding[]> {
     const named = newest.map((each) => findingOf(scene, each));
     if (own.length === named.length) return named;
     const tasks = `${more ? "at least " : ""}${counted(own.length - named.length, "more task")}`;
-    const rest = error(code, `${tasks} ${WORDS[code].what}`, "etask findings list");
+    const rest = error(code, `${tasks} ${WORDS[code].what}`, advise("", "etask findings list"));
     return [...named, { ...rest, key: code }];
   });
 }
 
 function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
   const { code, id, name, queue, at, task } = found;
-  const { what, advice, ifRemoved } = WORDS[code];
+  const { what, advice, command, ifRemoved } = WORDS[code];
   const failure = task && see(viewOf(task)).error;
   const why = task ? (failure ? `: ${failureText(failure)}` : "") : ", and has been removed since";
   const message = `task ${id} (${name}) ${what}. It failed ${ageText(now - at)} ago${why}`;
-  const remedy = task ? advice : `${ifRemoved}, then run: etask findings dismiss`;
+  const remedy = task
+    ? advise(advice, command(id))
+    : advise(`${ifRemoved}, then run:`, `etask findings dismiss ${id}`);
   return {
-    ...error(code, message, `${remedy} ${id}`),
+    ...error(code, message, remedy),
     ...{ key: `${code} ${id} ${at}`, since: new Date(at), queue, dismiss: id },
     ...(task && { task: id }),
   };

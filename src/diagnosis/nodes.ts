@@ -6,7 +6,7 @@ import { isDown, listAcceptances } from "../task/nodes/acceptances.ts";
 import { downNodeAdvice, listNodePermits } from "../task/nodes/node-permits.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
-import { error, type Finding, firstFindings, ok, warning } from "./finding.ts";
+import { advise, error, type Finding, firstFindings, ok, warning } from "./finding.ts";
 
 /** Reports nodes that are unreachable, drained or not recording their calls. */
 export async function checkNodes(
@@ -40,10 +40,16 @@ export async function checkNodes(
       error("agents-unreachable", text, "Check the agent's advertise option and the firewall."),
     );
   }
-  if (nodes.some(({ drain }) => drain)) {
+  const drained = nodes.find(({ drain }) => drain);
+  if (drained) {
     const text = `these nodes are drained, so their tasks are waiting: ${namesOf(({ drain }) => drain)}`;
+    const resume = `etask agents resume ${drained.name}`;
     findings.push(
-      warning("nodes-drained", text, "When maintenance is done, run: etask agents resume NAME"),
+      warning(
+        "nodes-drained",
+        text,
+        advise("When its maintenance is done, resume each node, as in:", resume),
+      ),
     );
   }
   if (live.some(({ recordsCalls }) => !recordsCalls)) {
@@ -70,7 +76,9 @@ export async function checkDownNodes(store: Store): Promise<Finding[]> {
     const counts =
       limits.size > 0 ? `, and holds permits of these limits: ${firstFew([...limits], 5)}` : "";
     const text = `node ${node} did not come back after a task took it down${counts}`;
-    return { ...error("node-not-back", text, downNodeAdvice(node)), key: `down ${node}` };
+    // The command shows the tasks that forgetting the node would cancel.
+    const advice = { advice: downNodeAdvice(node), command: `etask agents get ${node}` };
+    return { ...error("node-not-back", text, advice), key: `down ${node}` };
   });
   return firstFindings(findings, "node");
 }

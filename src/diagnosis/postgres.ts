@@ -79,7 +79,7 @@ export function postgresProblems(report: PostgresState): Finding[] {
       warning(
         "postgres-long-transaction",
         message,
-        `End it, or run: SELECT pg_terminate_backend(${pid})`,
+        `End it. To roll back its work instead, run: SELECT pg_terminate_backend(${pid})`,
       ),
     );
   }

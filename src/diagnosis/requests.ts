@@ -5,7 +5,7 @@ import { requestIn } from "../broker/requests/request-record.ts";
 import { REQUEST_PREFIX } from "../store/inbox.ts";
 import { isId } from "../task/keys/names.ts";
 import { parseRequestKey, REQUEST_LEADER_KEY, REQUESTS_RANGE } from "../task/keys/request-keys.ts";
-import { error, type Finding, type Scene } from "./finding.ts";
+import { advise, error, type Finding, type Scene } from "./finding.ts";
 
 /** Most requests that are examined, the oldest first. */
 const REQUESTS_MAX = 10;
@@ -32,6 +32,9 @@ export async function checkStuckRequests({ store, now }: Scene): Promise<Finding
     `${isId(id) ? id : "unknown"}, was made ${ageText(now - at)} ago`;
   const cure = leader ? "Check the workers' logs, and the keys of their codec" : "Start a worker";
   const name = REQUEST_PREFIX + parseRequestKey(key).place;
-  const advice = `${cure}. Or give up that request: etask tasks remove ${name}`;
+  const advice = advise(
+    `${cure}. Or give up that request, although its transaction has committed:`,
+    `etask tasks remove ${name}`,
+  );
   return [{ ...error("request-stuck", message, advice), key: "requests", since: new Date(at) }];
 }

@@ -6,7 +6,7 @@ import { ageText } from "../base/time/duration.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
 import type { ScheduleRecord, SkipReason } from "../schedule/schedule-record.ts";
-import { type Finding, LATELY_MS, type Scene, warning } from "./finding.ts";
+import { type Advice, advise, type Finding, LATELY_MS, type Scene, warning } from "./finding.ts";
 
 const OVERLAP = "Its previous run had not ended";
 
@@ -33,11 +33,12 @@ export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> 
 }
 
 /** The last run may not even have started, so its own reason comes first. */
-function overlapAdvice(runs: ScheduleRecord["runs"]): string {
-  return (
+function overlapAdvice(runs: ScheduleRecord["runs"]): Advice {
+  const fix =
     "Fix what holds up its last run. If runs are just slow, schedule them less often or change " +
-    `the overlap option. For the cause, run: etask tasks why ${runs.at(-1)?.id ?? "ID"}`
-  );
+    "the overlap option.";
+  const last = runs.at(-1);
+  return last ? advise(`${fix} For the cause, run:`, `etask tasks why ${last.id}`) : fix;
 }
 
 function problemOf(
@@ -49,17 +50,18 @@ function problemOf(
       kind: "late" | "behind" | "skips" | "dropped",
       since: number,
       message: string,
-      advice: string,
+      advice: Advice,
     ]
   | undefined {
   if (nextTick !== undefined && now - nextTick >= GRACE_MS) {
     const late = `has not started the run that was due ${ageText(now - nextTick)} ago`;
-    if (!paused) return ["late", nextTick, `${late}. No Beat has handled it`, "etask beat"];
+    if (!paused)
+      return ["late", nextTick, `${late}. No Beat has handled it`, advise("", "etask beat")];
     return [
       "late",
       nextTick,
       `${late}. It is paused${byWhom(paused)}`,
-      `etask schedules resume ${name}`,
+      advise("", `etask schedules resume ${name}`),
     ];
   }
   if (paused) return undefined;
@@ -84,6 +86,6 @@ function problemOf(
     "dropped",
     declared.droppedAt,
     "was removed from the code but is still running",
-    `If you renamed or removed it on purpose, run: etask schedules remove ${name}`,
+    advise("If you renamed or removed it on purpose, run:", `etask schedules remove ${name}`),
   ];
 }

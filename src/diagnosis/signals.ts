@@ -4,7 +4,7 @@ import { counted } from "../base/text/counted.ts";
 import { whyUnread } from "../broker/why/why-unread.ts";
 import { UNREAD_RANGE } from "../task/keys/signal-keys.ts";
 import { readOutline } from "../task/read/outline.ts";
-import { type Finding, type Scene, warning } from "./finding.ts";
+import { advise, type Finding, type Scene, warning } from "./finding.ts";
 
 /** Most tasks that are examined. */
 const TASKS_MAX = 50;
@@ -21,7 +21,10 @@ export async function checkUnreadSignals({ store }: Scene): Promise<Finding[]> {
     const { task, reason } = own[0];
     const tasks = `${more ? "at least " : ""}${counted(own.length, `${name} task`)}`;
     const why = reason.text.replace(/^It /, () => `Task ${task.id} `);
-    const advice = `Check why the handler did not wait for them: etask tasks why ${task.id}`;
+    const advice = advise(
+      "Check why the handler did not wait for them:",
+      `etask tasks why ${task.id}`,
+    );
     const finding = warning("signals-unread", `${tasks} left signals unread. ${why}`, advice);
     return { ...finding, key: `signals ${name}`, task: task.id, reason };
   });

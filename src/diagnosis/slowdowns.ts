@@ -1,4 +1,5 @@
 /** Finds task types whose attempts still end, but take many times longer than before. */
+import { shellWord } from "../base/text/shell-word.ts";
 import { ageText } from "../base/time/duration.ts";
 import {
   PRESENT_MS,
@@ -8,7 +9,7 @@ import {
   topBucket,
 } from "../task/read/usual-times.ts";
 import { OTHERS, TimeCounter } from "../task/records/statistics.ts";
-import { type Finding, warning } from "./finding.ts";
+import { advise, type Finding, warning } from "./finding.ts";
 
 const FACTOR = 10;
 /** Shorter attempts are never slow. */
@@ -32,7 +33,10 @@ export function slowdowns(types: TimesByType, now: number): Finding[] {
     if (!isUnusual(sumOf(periods.slice(from)), sumOf(before))) return [];
     const usual = usualMs < 1_000 ? `${Math.ceil(usualMs)}ms` : ageText(usualMs);
     const message = `${name} tasks have become slower: they take ${ageText(ms)} instead of ${usual}`;
-    const advice = `Check the services that they call, and the last deploy: etask tasks list --name ${name}`;
+    const advice = advise(
+      "Check the services that they call, and the last deploy:",
+      `etask tasks list --name ${shellWord(name)}`,
+    );
     const since = new Date((periods[from] ?? last).at);
     return { ...warning("slowdown", message, advice), key: `slowdown ${name}`, since };
   });

@@ -8,8 +8,8 @@ const WATCHFUL_SHARE = 0.5;
 
 const ADVICE =
   "Running tasks can finish. Space is freed automatically as finished tasks are removed and history is " +
-  "compacted. To speed this up, remove tasks, shorten retention, set keep limits on queues, or raise the " +
-  "quota. If the database file itself is at the quota, defragment each member.";
+  "compacted. To speed this up, raise the quota. Or remove finished tasks, shorten retention or set keep " +
+  "limits on queues, which deletes results, and failed tasks that could be retried. If the database file itself is at the quota, defragment each member.";
 
 /**
  * Checks whether the store accepts new tasks, how full it is, and who compacts it if the Beat may

@@ -10,7 +10,7 @@ import { firstFew } from "../base/text/first-few.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { ageText } from "../base/time/duration.ts";
 import { digestOf } from "../base/values/digest.ts";
-import { because, type HeldTasks, type WhyReason } from "../broker/why/reason.ts";
+import { because, type HeldTasks, template, type WhyReason } from "../broker/why/reason.ts";
 import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
@@ -37,7 +37,16 @@ import { viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { tasksAbove } from "../task/steps/above.ts";
 import { checkDurations } from "./durations.ts";
-import { type Finding, LATELY_MS, type Scene } from "./finding.ts";
+import { endedAdvice } from "./ended-advice.ts";
+import {
+  type Advice,
+  adviceFields,
+  advise,
+  adviseAs,
+  type Finding,
+  LATELY_MS,
+  type Scene,
+} from "./finding.ts";
 import { type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
 
 /** Most agents, queues with failed tasks, and groups of ended tasks that are examined. */
@@ -57,7 +66,7 @@ interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
   readonly since?: Date;
   /** Replaces the words of the rule. */
   readonly waitFor?: string;
-  readonly advice?: string | undefined;
+  readonly advice?: Advice | undefined;
   readonly idle?: boolean;
   readonly isError?: boolean;
 }
@@ -87,13 +96,15 @@ async function findingOf({ store, now }: Scene, group: Group): Promise<Finding[]
   const workflow = top === undefined ? undefined : await readTask(store, top);
   const late = workflow ? `${workflow.spec.name} is late: ` : "";
   const why = reason.text.replace(/^It /, () => `Task ${first} `);
-  const advice = [group.advice ?? rule.advice, reason.remedy].filter(Boolean).join(" ");
+  const ofRule = rule.command
+    ? advise(rule.advice ?? "", rule.command)
+    : adviseAs(rule.advice, reason);
   return [
     {
       level: rule.isError || group.isError ? "error" : "warning",
       check: rule.check,
       message: `${late}${groupText(group, waitFor, now)}. ${why}`,
-      ...(advice && { advice }),
+      ...adviceFields(group.advice ?? ofRule),
       // With the key of a paused limit, because that is what "Resume" acts on.
       key: JSON.stringify([
         waitFor ?? reason.code,
@@ -143,7 +154,8 @@ async function queued({ now }: Scene, { queues }: HeldWork): Promise<Group[]> {
   const names = [...new Set(left.map(({ queue }) => queue))];
   if (names.length < 2) return mergeHeld(all, now);
   const text = `No live worker serves these queues: ${firstFew(names, 5)}`;
-  const reason = because("no-worker", text, `etask worker --app FILE --queue ${names.join(" ")}`);
+  const remedy = template(`etask worker --app FILE --queue ${names.join(" ")}`);
+  const reason = because("no-worker", text, remedy);
   const together = (each: (typeof all)[number]) =>
     left.includes(each)
       ? { ...each, reason, waitFor: "a worker", idle: false, subject: "false" }
@@ -282,10 +294,15 @@ async function ended(scene: Scene): Promise<Group[]> {
     const inOrder = own.toSorted((a, b) => a.at - b.at);
     const [oldest, newest] = [inOrder[0], inOrder.at(-1)];
     if (!oldest || !newest) return [];
-    const { id: first, name, subject, advice } = newest;
+    const { id: first, name, subject, isUnknown } = newest;
     const counts = { count: own.length, atLeast: own.some(({ more }) => more) };
-    const group = { ...counts, names: [name], subject, advice, first, since: new Date(oldest.at) };
-    return explained(scene, "failures", group, because(newest.code, "It has been removed since"));
+    const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at) };
+    const ifRemoved = because(newest.code, "It has been removed since");
+    return (await explained(scene, "failures", group, ifRemoved)).map((found) => {
+      const check = "Retry only those that had no effect. Check each, as in:";
+      const ofOne = isUnknown ? adviseAs(check, found.reason) : undefined;
+      return { ...found, advice: endedAdvice(inOrder, found.reason) ?? ofOne };
+    });
   });
   return groups.flat();
 }
@@ -299,6 +316,5 @@ function endOf(entry: Entry, more: boolean) {
   const code = failed ? ("failed" as const) : ("expired" as const);
   const isUnknown = letter?.error.code === "OUTCOME_UNKNOWN";
   const subject = `${name} ${isUnknown ? "unknown" : (letter?.reason ?? code)}`;
-  const advice = isUnknown ? "Retry only those that had no effect. Check each, as in:" : undefined;
-  return { ...place, name, code, more, subject, advice };
+  return { ...place, name, code, more, subject, isUnknown, reason: letter?.reason };
 }

@@ -3,13 +3,14 @@ import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import type { QueueLoad } from "../broker/queues/queue-view.ts";
 import { listLostWorkers } from "../broker/queues/worker-view.ts";
+import { RESTART_HITS } from "../broker/why/rules.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { BLOCKED_RANGE } from "../task/keys/diagnosis-keys.ts";
 import { placeText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readNamed } from "../task/read/task-reader.ts";
 import { decodeBlocked } from "../task/records/decode-members.ts";
-import { type Finding, LATELY_MS, ok, type Scene, warning } from "./finding.ts";
+import { advise, type Finding, LATELY_MS, ok, type Scene, warning } from "./finding.ts";
 
 const PAUSE_MS_LONG = 86_400_000;
 
@@ -22,7 +23,8 @@ export function workerFinding(workers: readonly LiveWorker[]): Finding {
   const stuck = working.filter(({ hanging = 0 }) => hanging > 0).map(placeText);
   if (stuck.length > 0) {
     const text = "handlers are still running after their attempts ended, and hold worker slots on";
-    return warning("handlers-hanging", `${text} ${firstFew(stuck, 5)}`, "Restart these workers.");
+    const advice = `Restart these workers, one at a time: ${RESTART_HITS}.`;
+    return warning("handlers-hanging", `${text} ${firstFew(stuck, 5)}`, advice);
   }
   const hosts = new Set(working.map(({ host }) => host)).size;
   return ok("workers", `${counted(working.length, "live worker")} on ${counted(hosts, "host")}`);
@@ -42,7 +44,8 @@ export async function checkBlockedWorkers(
       `the event loop of worker ${placeText(worker)} has been blocked for ${ageText(now - at)}. ` +
       `It takes no tasks${ids.length > 0 ? `, and holds these: ${firstFew(ids, 3)}` : ""}`;
     const advice =
-      "If it does not recover, kill its process with SIGKILL, which releases its tasks. " +
+      "If it does not recover, kill its process with SIGKILL, which interrupts all its tasks: " +
+      "they run again, or with atMostOnce fail with an unknown outcome. " +
       "Give tasks that compute for long the options isolate and timeout.";
     return {
       ...warning("worker-blocked", message, advice),
@@ -63,7 +66,8 @@ export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]
     lost.length === 1
       ? `worker ${last.name} was lost ${ago} ago with ${tasks}`
       : `${lost.length} workers were lost with ${tasks}, most recently ${last.name}, ${ago} ago`;
-  const advice = `Check its log and its host's memory. For its tasks, run: etask tasks why ${last.tasks[0] ?? "ID"}`;
+  const look = last.tasks[0] ? `etask tasks why ${last.tasks[0]}` : "etask workers lost";
+  const advice = advise("Check its log and its host's memory. For its tasks, run:", look);
   return [
     { ...warning("worker-lost", message, advice), key: "lost", since: (lost.at(-1) ?? last).at },
   ];
@@ -73,6 +77,6 @@ export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]
 export function forgottenPause({ queue, paused, waiting }: QueueLoad, now: number): Finding[] {
   if (!paused || waiting > 0 || now - paused.at.getTime() < PAUSE_MS_LONG) return [];
   const message = `queue ${queue} has been paused for ${ageText(now - paused.at.getTime())}`;
-  const finding = warning("pause-forgotten", message, `etask queues resume ${queue}`);
+  const finding = warning("pause-forgotten", message, advise("", `etask queues resume ${queue}`));
   return [{ ...finding, key: `paused ${queue}`, since: paused.at, queue }];
 }

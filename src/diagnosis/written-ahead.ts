@@ -1,12 +1,12 @@
 /** Names what a clock that was ahead has postponed, each with the command that corrects it. */
 
-import { shellWord } from "../base/text/shell-word.ts";
+import { shellOption, shellWord } from "../base/text/shell-word.ts";
 import { isFromAhead } from "../base/time/clock.ts";
 import { ageText, durationText } from "../base/time/duration.ts";
 import { schedulesFromAhead, tasksFromAhead } from "../beat/written-ahead.ts";
 import type { LimitView } from "../broker/limits/limit-view.ts";
 import type { Store } from "../store/store.ts";
-import { type Finding, firstFindings, warning } from "./finding.ts";
+import { advise, type Finding, firstFindings, warning } from "./finding.ts";
 
 /** If this machine's clock is behind, the commands would make things start early. */
 const IF_RIGHT = "If this machine's clock is correct,";
@@ -31,9 +31,15 @@ async function taskFindings(store: Store, now: number): Promise<Finding[]> {
       `task ${id} seems to have been delayed by a clock that was ahead: it will be at least ` +
         `${ageText(aheadMs)} late`,
       delayMs === undefined
-        ? "A workflow's sleep cannot be rescheduled. If it cannot wait, cancel it and enqueue it again: " +
-            `etask tasks cancel ${id}`
-        : `${IF_RIGHT} reschedule it: etask tasks edit ${id} --in ${durationText(delayMs)}`,
+        ? advise(
+            "A workflow's sleep cannot be rescheduled, so let it wake late. If you cancel it and " +
+              "enqueue it again, its undos run and all its steps are repeated. To see them:",
+            `etask tasks tree ${id}`,
+          )
+        : advise(
+            `${IF_RIGHT} reschedule it:`,
+            `etask tasks edit ${id} --in ${durationText(delayMs)}`,
+          ),
     ),
   );
 }
@@ -53,13 +59,13 @@ function pauseFindings(limits: readonly LimitView[], now: number): Finding[] {
   return limits.flatMap(({ limit: name, paused }) =>
     paused.flatMap(({ key, at, until }) => {
       if (!until || !isFromAhead(at.getTime(), now)) return [];
-      const which = key === undefined ? name : `${name} --key ${shellWord(key)}`;
+      const which = key === undefined ? name : `${name} ${shellOption("--key", key)}`;
       const what = key === undefined ? `limit ${name}` : `key ${shellWord(key)} of limit ${name}`;
       return warning(
         "written-ahead",
         `${what} seems to have been paused by a clock that was ahead: the pause lasts ` +
           `until ${until.toISOString()}`,
-        `${IF_RIGHT} end the pause: etask limits resume ${which}`,
+        advise(`${IF_RIGHT} end the pause:`, `etask limits resume ${which}`),
       );
     }),
   );

@@ -248,8 +248,8 @@ export class TaskHasParentError extends EtaskError {
 
   constructor(id: string, parent: string) {
     super(
-      `Task ${id} is a step of task ${parent}. Retry or remove that task instead; steps that ` +
-        "succeeded are not run again. Nothing was changed.",
+      `Task ${id} is a step of task ${parent}. Retry that task instead; steps that succeeded ` +
+        "are not run again. Removing that task deletes all its steps. Nothing was changed.",
     );
     this.parent = parent;
   }

@@ -1,6 +1,6 @@
 import { actOrSay } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
-import { Answer, Command, Heading, Table } from "../parts/basics.tsx";
+import { Answer, CommandTemplate, Heading, Table } from "../parts/basics.tsx";
 import { JSON_VALUE, TEXT } from "../parts/field-types.ts";
 import { type Field, FieldForm, type Values } from "../parts/fields.tsx";
 import { durationText } from "../parts/time.tsx";
@@ -113,7 +113,7 @@ function Enqueue({ name, isKnown }: { readonly name: string; readonly isKnown: b
         <p class="note warn">
           This dashboard does not have the definition of {name}, so the task will not get the queue
           or the limits set there, and its input is not checked. To apply them, run{" "}
-          <Command text="etask dashboard --app FILE" />
+          <CommandTemplate text="etask dashboard --app FILE" />
         </p>
       )}
       <FieldForm id="enqueue" fields={fields} yes="Enqueue" save={save} />

@@ -53,8 +53,8 @@ function Status({ of: node }: { readonly of: Node }) {
       {unreachable && <p class="note bad">Workers cannot reach it. {unreachable}</p>}
       {state === "off" && (
         <p class="note">
-          If it will not return, cancel its tasks and free its permits:{" "}
-          <Command text={`etask agents forget ${name}`} />
+          If it will not return, free its permits and cancel its tasks, which can fail their
+          workflows: <Command text={`etask agents forget ${name}`} />
         </p>
       )}
       {may("pause") && node.recordsCalls && <DrainButtons of={node} />}

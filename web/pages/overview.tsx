@@ -3,7 +3,7 @@ import type { Concern } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
-import { Answer, Command, Heading, Tile } from "../parts/basics.tsx";
+import { Answer, Command, CommandTemplate, Heading, Tile } from "../parts/basics.tsx";
 import { confirmWith } from "../parts/confirm.tsx";
 import { Help } from "../parts/help.tsx";
 import { Renew, type Standing, useStill } from "../parts/still.tsx";
@@ -51,7 +51,7 @@ export function OverviewPage() {
         isEmpty={({ queues }) => queues.length === 0}
         empty={
           <>
-            No queues yet. The first task creates one: <Command text="etask enqueue NAME" />
+            No queues yet. The first task creates one: <CommandTemplate text="etask enqueue NAME" />
           </>
         }
       >
@@ -96,7 +96,8 @@ function keyOf({ key, text }: Concern): string {
 function ConcernRow({ of: { item, isGone } }: { readonly of: Standing<Concern> }) {
   const { level, text, advice, link, reason, queue = "", dismiss } = item;
   const [what, why] = shortId(text).split(/(?<=\.) (.*)/s);
-  const [, words = advice, command] = /^(.*?)\b(etask [a-z].*)$/s.exec(advice ?? "") ?? [];
+  const { command } = item;
+  const words = command && advice?.endsWith(command) ? advice.slice(0, -command.length) : advice;
   return (
     <li class={isGone ? "outdated" : level}>
       <div>

@@ -1,7 +1,7 @@
 import type { Overview, QueueList, StatSeries } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
-import { Answer, Command, Heading, Table } from "../parts/basics.tsx";
+import { Answer, CommandTemplate, Heading, Table } from "../parts/basics.tsx";
 import { confirm, REASON } from "../parts/confirm.tsx";
 import { Help, ReasonText } from "../parts/help.tsx";
 import { Numbers } from "../parts/numbers.tsx";
@@ -175,7 +175,7 @@ function QueueFacts({
       {workers === 0 && waiting > 0 && !paused && (
         <p class="note bad">
           No worker serves this queue. Start one:{" "}
-          <Command text={`etask worker --app FILE --queue ${name}`} />
+          <CommandTemplate text={`etask worker --app FILE --queue ${name}`} />
         </p>
       )}
       {held.filter(isNews).map(({ reason, count, atLeast, first, since, waitFor }) => (

@@ -1,7 +1,7 @@
 import type { ScheduleList } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
-import { Answer, Command, Heading, State, Table } from "../parts/basics.tsx";
+import { Answer, CommandTemplate, Heading, State, Table } from "../parts/basics.tsx";
 import { confirm, REASON } from "../parts/confirm.tsx";
 import { Json } from "../parts/json.tsx";
 import { PauseButtons } from "../parts/pause-buttons.tsx";
@@ -23,7 +23,7 @@ export function SchedulesPage() {
         empty={
           <>
             No schedules yet. Create one:{" "}
-            <Command text="etask schedules create NAME --task TASK --every 1h" />
+            <CommandTemplate text="etask schedules create NAME --task TASK --every 1h" />
           </>
         }
       >

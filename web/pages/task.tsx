@@ -407,7 +407,8 @@ function TaskActions({
   };
   const cancel = async () => {
     const title = `Cancel ${name} ${shortId(id)}?`;
-    const text = state === "running" ? "Its handler is asked to stop." : "It will not run.";
+    const own = state === "running" ? "Its handler is asked to stop." : "It will not run.";
+    const text = hasSteps ? `${own} All its steps are stopped, and their undos run.` : own;
     const reason = await confirm({
       ...{ title, text, field: REASON },
       ...{ yes: "Cancel task", no: "Don’t cancel" },

@@ -1,6 +1,6 @@
 import type { TaskRow, TaskTab } from "../../src/client/index.ts";
 import { meant } from "../names.ts";
-import { Answer, Command, Heading } from "../parts/basics.tsx";
+import { Answer, CommandTemplate, Heading } from "../parts/basics.tsx";
 import { Filters, PerhapsGone, SEARCHED, Searching, tasksText } from "../parts/filters.tsx";
 import { Renew, type StillRow, useStillTasks } from "../parts/still.tsx";
 import { TaskTable } from "../parts/task-table.tsx";
@@ -110,7 +110,7 @@ export function Tasks({
             </>
           ) : (
             <>
-              {empty} {tab === "recent" && <Command text="etask enqueue NAME" />}
+              {empty} {tab === "recent" && <CommandTemplate text="etask enqueue NAME" />}
             </>
           )
         }

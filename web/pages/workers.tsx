@@ -1,7 +1,7 @@
 import type { LostWorkerRow, WorkerRow } from "../../src/client/index.ts";
 import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
-import { Answer, Command, Heading, State, Table } from "../parts/basics.tsx";
+import { Answer, CommandTemplate, Heading, State, Table } from "../parts/basics.tsx";
 import { Ago, durationText, Since } from "../parts/time.tsx";
 import { slotsInUse } from "../slots.ts";
 import { linkTo } from "../state.ts";
@@ -22,7 +22,7 @@ export function WorkersPage() {
           <>
             {rows.length === 0 ? (
               <p class="note bad">
-                No worker is running. Start one: <Command text="etask worker --app FILE" />
+                No worker is running. Start one: <CommandTemplate text="etask worker --app FILE" />
               </p>
             ) : (
               <>

@@ -112,6 +112,15 @@ export function Command({ text }: { readonly text: string }) {
   );
 }
 
+/** A command with a placeholder. It would not run as it is, so it has no copy button. */
+export function CommandTemplate({ text }: { readonly text: string }) {
+  return (
+    <span class="command">
+      <code>{text}</code>
+    </span>
+  );
+}
+
 /** Copies a text to the clipboard. */
 export function Copy({
   text,

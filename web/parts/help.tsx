@@ -3,7 +3,7 @@ import type { TaskAnswer } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { linkTo, may, past } from "../state.ts";
-import { Command } from "./basics.tsx";
+import { Command, CommandTemplate } from "./basics.tsx";
 import { confirmWith } from "./confirm.tsx";
 import { COUNT, type FieldType, RATE } from "./field-types.ts";
 import { confirmResume, resume } from "./resume.ts";
@@ -34,7 +34,7 @@ export function Help({
   /** Whether no other button can take its place, so that it need not ask before it acts. */
   readonly staysInPlace?: boolean;
 }) {
-  const { code, remedy, limit } = of;
+  const { code, remedy, command, limit } = of;
   if (past.value !== undefined) return null;
   if (limit?.more && may("configure")) {
     return (
@@ -55,7 +55,12 @@ export function Help({
   }
   // The page of the task has a button for it.
   if (/^etask tasks retry \S+$/.test(remedy ?? "") && may("retry")) return null;
-  return remedy?.startsWith("etask ") ? <Command text={remedy} /> : null;
+  return (
+    <>
+      {command && <Command text={command} />}
+      {remedy && remedy !== command && <CommandTemplate text={remedy} />}
+    </>
+  );
 }
 
 async function raise({ text, limit }: Reason): Promise<void> {

@@ -38,14 +38,17 @@ import { currentRevision } from "../../task/read/current-revision.ts";
 import { readRecords, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { markErasure } from "../../task/removal/erasures.ts";
+import { tasksAbove } from "../../task/steps/above.ts";
 import { requireTag } from "../../task/tags.ts";
 import { isolatedTask } from "../../worker/isolation/in-runner.ts";
 import { attemptHere } from "../../worker/run/strays.ts";
 import { refusedWithTag, requestsWithTag, type TaggedRequest } from "./erase-requests.ts";
 import { type Calls, eraseTask, whyKept } from "./erase-task.ts";
+import { otherWorkflowAdvice } from "./other-workflow.ts";
 import {
   type EraseOptions,
   type EraseReport,
+  type LeftAdvice,
   type LeftItem,
   type LeftReason,
   leftItem,
@@ -92,6 +95,8 @@ class Erasure {
   /** Removed trees whose results of transactional steps are not blanked yet. */
   readonly #trees: ErasedTree[] = [];
   readonly #sql: string[] = [];
+  /** By the ids of the workflows without the tag that have steps with it. */
+  readonly #advice = new Map<string, LeftAdvice>();
   /** Tasks from after this revision are new arrivals. */
   #begin: Revision = 0;
   /** The top-level task from which the call comes. */
@@ -257,7 +262,7 @@ class Erasure {
           requested.delete(task.id);
           const why = this.#whySpared(task) ?? (await whyKept(this.#store, task, calls));
           if (dryRun && (why ?? "running") === "running") this.#report.removed += 1;
-          else this.#leave("task", task.id, why ?? "running");
+          else this.#leave("task", task.id, why ?? "running", await this.#adviceOnStep(task));
         }
       }
     }
@@ -265,6 +270,15 @@ class Erasure {
       if (dryRun && !byUndo) this.#report.removed += 1;
       else this.#leave("task", id, byUndo ? "enqueued-by-undo" : "new-arrival");
     }
+  }
+
+  async #adviceOnStep({ spec }: StoredTask): Promise<LeftAdvice | undefined> {
+    const [root] = tasksAbove(spec);
+    if (root === undefined || this.#report.left.length >= LEFT_MAX) return undefined;
+    const advice =
+      this.#advice.get(root) ?? (await otherWorkflowAdvice(this.#store, root, this.#options.tag));
+    this.#advice.set(root, advice);
+    return advice;
   }
 
   #leave(...item: Parameters<typeof leftItem>): void {

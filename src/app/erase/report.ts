@@ -33,6 +33,8 @@ export interface LeftItem {
   readonly reason: LeftReason;
   /** The reason in words, and what to do. */
   readonly text: string;
+  /** The command with which the text ends; absent if there is none. */
+  readonly command?: string;
 }
 
 /** The result of `app.erase`. */
@@ -58,26 +60,60 @@ export interface EraseReport {
   readonly historyUntil: Date | undefined;
 }
 
-const TEXTS: Readonly<Record<LeftReason, string>> = {
-  running: "It, a step or an undo has not ended. Erase again later, or ask: etask tasks why ID",
-  "key-missing":
-    "Its undos wait for a key. Restore the key, or give them up: etask tasks cancel ID --grace 0",
-  caller: "It has called erase. Erase again from elsewhere, or wait for the end of its retention.",
-  "undo-failed":
-    "An undo has failed; etask tasks tree ID shows which. Retry the task that has it, or undo " +
-    "the step yourself and remove this task.",
-  "outcome-unknown": "It or a step was interrupted. Check what it did, then remove it.",
-  finding:
-    "It is gone, but its failure needs a person. Check it, then run: etask findings dismiss ID",
-  "enqueued-by-undo":
-    "An undo has enqueued it. Erase again once it has succeeded; if it fails, retry or remove it.",
-  "new-arrival": "It was created during the erasure. Stop what creates it, and erase again.",
-  declared: "An app declares it, and would create it again. Remove it from the code.",
-  "other-workflow": "It is a step of a workflow without the tag. Remove that workflow.",
-  unreadable: "It is damaged, or was written by a newer etask. Run: etask doctor",
+/** What to do, and the command that follows these words. */
+export type LeftAdvice = readonly [words: string, command?: string];
+
+const ADVICE: Readonly<Record<LeftReason, (id: string) => LeftAdvice>> = {
+  running: (id) => [
+    "It, a step or an undo has not ended. Erase again later, or ask:",
+    `etask tasks why ${id}`,
+  ],
+  "key-missing": (id) => [
+    "Its undos wait for a key. Restore the key. Or give up all its remaining undos, also those " +
+      "of steps with other tags:",
+    `etask tasks cancel ${id} --grace 0`,
+  ],
+  caller: () => [
+    "It has called erase. Erase again from elsewhere, or wait for the end of its retention.",
+  ],
+  "undo-failed": (id) => [
+    "An undo has failed. Retry the task that has it. Or undo the step yourself and remove this " +
+      "task, which gives up all its remaining undos. To see them:",
+    `etask tasks tree ${id}`,
+  ],
+  "outcome-unknown": (id) => [
+    "It or a step was interrupted. Check what it did, then remove it with all its steps. See:",
+    `etask tasks why ${id}`,
+  ],
+  finding: (id) => [
+    "It is gone, but its failure needs a person. Check it, then run:",
+    `etask findings dismiss ${id}`,
+  ],
+  "enqueued-by-undo": () => [
+    "An undo has enqueued it. Erase again once it has succeeded. If it fails, retry it: removing " +
+      "it leaves that undo incomplete.",
+  ],
+  "new-arrival": () => [
+    "It was created during the erasure. Stop what creates it, and erase again.",
+  ],
+  declared: () => ["An app declares it, and would create it again. Remove it from the code."],
+  "other-workflow": () => [
+    "It is a step of a workflow without the tag. Wait until that has ended.",
+  ],
+  unreadable: () => ["It is damaged, or was written by a newer etask. Run:", "etask doctor"],
 };
 
 /** Describes what is left. */
-export function leftItem(kind: LeftItem["kind"], id: string, reason: LeftReason): LeftItem {
-  return { kind, id, reason, text: TEXTS[reason] };
+export function leftItem(
+  kind: LeftItem["kind"],
+  id: string,
+  reason: LeftReason,
+  [words, command]: LeftAdvice = ADVICE[reason](id),
+): LeftItem {
+  return {
+    kind,
+    id,
+    reason,
+    ...(command ? { text: `${words} ${command}`, command } : { text: words }),
+  };
 }

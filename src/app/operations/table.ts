@@ -190,7 +190,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Explains why a task is not running, or how it ended.",
     right: "payloads",
     args: TASK,
-    returns: "{ reasons }, each with a code, a text and a remedy.",
+    returns: "{ reasons }, each with a code, a text, a remedy and maybe a command.",
     run: async ({ services: { store } }, { id }, { clock, redact }) => {
       const why = await findWhy({ store, clock }, id, redact);
       return why.reasons[0].code === "unknown" ? noTask(id) : why;

@@ -10,6 +10,11 @@ export function shellWord(text: string): string {
   return `$'${Array.from(text, escaped).join("")}'`;
 }
 
+/** An option with its value, which stays that even if it looks like another option. */
+export function shellOption(flag: string, value: string): string {
+  return `${flag}${value.startsWith("-") ? "=" : " "}${shellWord(value)}`;
+}
+
 function escaped(character: string): string {
   if (printable(character) === character) return character.replace(/['\\]/, "\\$&");
   const bytes = new TextEncoder().encode(character);

@@ -1,5 +1,5 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { shellWord } from "../../base/text/shell-word.ts";
+import { shellOption } from "../../base/text/shell-word.ts";
 import type { Store } from "../../store/store.ts";
 import { BUDGET_LAYOUT, numberText } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
@@ -43,5 +43,5 @@ export class BudgetCheck {
 
 /** The option of a command that names a limit's key, with a space before it. */
 export function keyOption(key: string | undefined): string {
-  return key === undefined ? "" : ` --key ${shellWord(keyText(key))}`;
+  return key === undefined ? "" : ` ${shellOption("--key", keyText(key))}`;
 }

@@ -102,7 +102,8 @@ export function editPart(task: StoredTask, edit: Edit, at: number, hasSteps = fa
   if (edit.input !== undefined && hasSteps) {
     throw new TaskRunningError(
       `Task ${task.id} has already run steps with its current input, so the input cannot be ` +
-        "changed. Cancel it and enqueue a new task; nothing was changed.",
+        "changed. Let it end. If you cancel it and enqueue a new task, its undos run and its " +
+        "steps are repeated; nothing was changed.",
     );
   }
   const moves = edit.dueAt !== undefined && wasNeverReady(task.spec, current);

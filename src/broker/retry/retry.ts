@@ -122,6 +122,6 @@ function replayPausedPart(task: StoredTask, edit: Edit, now: number): Part {
   if (option === undefined) return editPart(task, { dueAt: now, ...edit }, now);
   throw new InvalidOptionsError(
     `Task ${task.id} is paused and has not ended, so a retry only replays it. Retry it without ` +
-      `${option}, or cancel it first; nothing was changed.`,
+      `${option}, or cancel it first, which runs its undos; nothing was changed.`,
   );
 }

@@ -13,6 +13,13 @@ export const IDLE_MS = 3_600_000;
 /** Slots that have not changed hands for this long count as stalled. */
 export const STALL_MS = 45_000;
 
+/** Whom else the restart of a worker hits. */
+export const RESTART_HITS = "a restart interrupts its other tasks if they outlast its drain time";
+/** The same for a Beat, which mostly runs in a worker. */
+export const BEAT_RESTART =
+  "restart it, but only while the store takes writes: if it runs in a worker, that loses the " +
+  "results it holds, and its running tasks may be interrupted.";
+
 /** When and how tasks with the same reason are reported. */
 export interface Rule {
   /** The check of `etask doctor` that reports them. */
@@ -27,6 +34,8 @@ export interface Rule {
   readonly isOfQueue?: true;
   /** What helps, before the command of the reason. */
   readonly advice?: string;
+  /** For a reason that has no command. */
+  readonly command?: string;
 }
 
 const MISSING = { isError: true, afterMs: 0 } as const;
@@ -120,7 +129,8 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     ...QUEUE,
     isOfQueue: true,
     waitFor: (queue) => `their turn in queue ${queue}`,
-    advice: "Add workers, or look for one that takes nothing: etask workers list",
+    advice: "Add workers, or look for one that takes nothing:",
+    command: "etask workers list",
   },
   "limit-paused": {
     check: "limits",
@@ -148,7 +158,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   "agent-busy": {
     ...AGENT,
     afterMs: BACKLOG_MS,
-    advice: "Raise the agent's callsMax, or end the calls that occupy it.",
+    advice: "Raise the agent's callsMax. Ending the calls that occupy it fails their attempts.",
   },
   "retry-later": {
     check: "retries",
@@ -169,7 +179,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     waitFor: () => "a process that has the key",
     advice: "Once it has the key, they resume within 30 seconds, or at once with:",
   },
-  due: { ...OVERDUE, advice: "The Beat is behind or stuck. Check its log, then restart it." },
+  due: { ...OVERDUE, advice: `The Beat is behind or stuck. Check its log, then ${BEAT_RESTART}` },
   "no-beat": OVERDUE,
   "beat-outdated": OVERDUE,
   "worker-gone": {

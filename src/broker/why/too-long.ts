@@ -14,7 +14,8 @@ import {
 import { loopRound } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
-import { stalled, type WhyReason } from "./reason.ts";
+import { cancelAdvice } from "./cancel-advice.ts";
+import { stalled, type WhyReason, withRemedy } from "./reason.ts";
 import { OWN_TIME, STALL_MS } from "./rules.ts";
 
 /** Fewer successes can only lengthen the time that a task is given. */
@@ -103,21 +104,22 @@ export async function behind(
   const types = await readTimesByType(store, now);
   const hung = await inLanes(tasks.slice(0, HOLDERS_MAX), async ({ id }) => {
     const task = await readTask(store, id);
-    if (!task) return false;
+    if (!task) return undefined;
     const { name, warnMs } = task.spec;
     const ms = warnMs ?? OWN_TIME.running.factor * usualTime(types, name, "ran").ms;
-    return now - lastProgressAt(task) >= Math.max(STALL_MS, ms);
+    return now - lastProgressAt(task) >= Math.max(STALL_MS, ms) ? task : undefined;
   });
-  if (hung.includes(false)) return reason;
-  const { id } = tasks[0];
+  if (!hung[0] || hung.includes(undefined)) return reason;
+  const { id } = hung[0];
+  const { cautions, command } = await cancelAdvice(store, hung[0]);
   const others = tasks.length === 1 ? "has" : `and ${tasks.length - 1} more have`;
   const evidence = `Task ${id} ${others} been running for ${ageText(leastMs)}`;
-  return stalled(insteadOfRaising(reason, `etask tasks cancel ${id}`), evidence);
+  return stalled(insteadOfRaising(reason, command), [evidence, ...cautions].join(". "));
 }
 
 /** Replaces the offer to raise a limit. */
 export function insteadOfRaising(reason: WhyReason, remedy: string): WhyReason {
-  if (!reason.limit) return { ...reason, remedy };
+  if (!reason.limit) return withRemedy(reason, remedy);
   const { more: _more, ...limit } = reason.limit;
-  return { ...reason, remedy, limit };
+  return withRemedy({ ...reason, limit }, remedy);
 }

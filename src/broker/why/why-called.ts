@@ -27,7 +27,7 @@ import {
 import type { AgentRecord } from "../../task/records/member-records.ts";
 import { type NodeCall, readRecordedCalls } from "../nodes/calls.ts";
 import { listNodes, type NodeState } from "../nodes/list.ts";
-import { because, stalled, type WhyReason } from "./reason.ts";
+import { because, type Remedy, stalled, template, type WhyReason } from "./reason.ts";
 
 const REMEDY = "etask agents list";
 
@@ -45,13 +45,12 @@ export async function whyCalled(
   const running =
     after && (await store.get(agentKey(after))) && (await readRecordedCalls(store, after));
   if (!running) return whyAtAgent(store, now, only, seen);
-  const [name, shown] =
-    seen.waitsFor === undefined ? ["its agent", "NAME"] : [`agent ${only}`, only];
+  const name = seen.waitsFor === undefined ? "its agent" : `agent ${only}`;
   const own = running.filter(({ id }) => id === seen.id);
   return whyBusy(
     `It is waiting for an earlier call to end on ${name}`,
     own,
-    `etask agents get ${shown}`,
+    atAgent("get", only, seen),
     now,
   );
 }
@@ -126,7 +125,7 @@ async function whyAtAgent(
     const old = isTooOld ? "is too old for whileDrained, and " : "";
     const by = byWhom(readOr(drain, decodeDrain) ?? {});
     const text = `It is waiting for ${name}, which ${old}is drained${by}`;
-    return because("agent-drained", text, `etask agents resume ${shows ? calls : "NAME"}`);
+    return because("agent-drained", text, atAgent("resume", calls, seen));
   }
   const cut = report && readOr(report, decodeUnreachable);
   if (cut && cut.incarnation === agent?.incarnation) {
@@ -139,7 +138,7 @@ async function whyAtAgent(
     const text = `It is waiting for ${name}, which ${busyText(agent, free, seen)}`;
     const occupants = await readRecordedCalls(store, calls);
     const inTheWay = occupants.filter(({ id }) => free === 0 || id === seen.id);
-    return whyBusy(text, inTheWay, `etask agents get ${shows ? calls : "NAME"}`, now);
+    return whyBusy(text, inTheWay, atAgent("get", calls, seen), now);
   }
   const [away, restart] = await Promise.all([
     store.get(awayKey(calls)),
@@ -159,8 +158,14 @@ async function whyAtAgent(
   return because("agent-away", `It is waiting for ${name}, ${where}${until}`, `${REMEDY} --all`);
 }
 
+/** A reader who may not see the agent's name gets the list of agents. */
+function atAgent(verb: "get" | "resume", name: string, { waitsFor }: TaskView): Remedy {
+  if (waitsFor === undefined) return template(`etask agents ${verb} NAME`, REMEDY);
+  return `etask agents ${verb} ${name}`;
+}
+
 /** Names the calls that are in the way, first of all one that should have stopped. */
-function whyBusy(text: string, calls: readonly NodeCall[], remedy: string, now: number): WhyReason {
+function whyBusy(text: string, calls: readonly NodeCall[], remedy: Remedy, now: number): WhyReason {
   if (calls.length === 0) return because("agent-busy", text);
   const hung = calls.find(({ status }) => status === "abandoned");
   if (!hung) {
@@ -170,7 +175,8 @@ function whyBusy(text: string, calls: readonly NodeCall[], remedy: string, now: 
   return stalled(
     because("agent-busy", text, remedy),
     `The method of task ${hung.id} has been running for ${age}, ` +
-      "although its attempt has ended. End it on the node, or restart the agent",
+      "although its attempt has ended. End it on the node, or restart the agent, which " +
+      "interrupts its other calls unless you drain the node first",
   );
 }
 

@@ -16,6 +16,7 @@ import { pauseOf } from "../limits/pauses.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { holdersOf, type LimitHolder } from "./limit-holders.ts";
 import { because, stalled, type WhyLimit, type WhyReason } from "./reason.ts";
+import { RESTART_HITS } from "./rules.ts";
 import { behind, insteadOfRaising } from "./too-long.ts";
 import { CircleSearch } from "./why-circle.ts";
 
@@ -28,8 +29,9 @@ interface Limited {
 }
 
 const DEADLOCK =
-  "Deadlock: the tasks holding this limit are waiting for this task. Raise the limit or cancel " +
-  "one of them, and give steps a different limit than their parent tasks";
+  "Deadlock: the tasks holding this limit are waiting for this task. Raise the limit, and " +
+  "give steps a different limit than their parent tasks. Cancelling a holder also helps, but " +
+  "stops its other steps and runs its undos";
 
 /** The limits that keep a task from starting, with a remedy for each. */
 export async function whyLimited(
@@ -64,7 +66,7 @@ export async function whyLimited(
       }
       if (await circle.shuts(limit, id)) return stalled(full, DEADLOCK);
       if (holders[0]?.hangsIn) {
-        const advice = "If the handler does not return, restart that worker to free the permit";
+        const advice = `If the handler does not return, restart that worker to free the permit (${RESTART_HITS})`;
         return stalled(insteadOfRaising(full, "etask workers list"), advice);
       }
       const holding = running.filter((task) => holders.some((each) => each.id === task.id));

@@ -1,6 +1,6 @@
 /** Checks the advice to retry a task against the plan of that retry. */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { shellWord } from "../../base/text/shell-word.ts";
+import { shellOption } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { TaskNotUniqueError } from "../../task/failure.ts";
@@ -12,7 +12,7 @@ import { isPaused } from "../../task/steps/paused.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
 import { olderWorkersWarning, planRetry } from "../retry/plan.ts";
-import type { WhyReason } from "./reason.ts";
+import { template, type WhyReason, withRemedy } from "./reason.ts";
 
 /** Replaces a remedy that is a plain retry, if that cannot work or needs a person's decision. */
 export function withRetryAdvice(
@@ -26,7 +26,7 @@ export function withRetryAdvice(
     const advice = reason.remedy === retry ? await adviceFor(store, now, task, retry) : undefined;
     if (!advice) return reason;
     const sentences = [reason.text, ...advice.sentences].map((text) => text.replace(/\.$/, ""));
-    return { ...reason, text: sentences.join(". "), remedy: advice.remedy };
+    return withRemedy({ ...reason, text: sentences.join(". ") }, advice.remedy);
   });
   return Promise.all(checked);
 }
@@ -63,7 +63,7 @@ async function adviceByPlan(store: Store, now: number, task: StoredTask, retry: 
   const { id, spec, state } = task;
   if (state?.error?.code === "INVALID_INPUT" && state.steps !== 1) {
     const sentences = ["A retry needs a valid input, unless the task's schema has changed"];
-    return { sentences, remedy: `${retry} --input JSON` };
+    return { sentences, remedy: template(`${retry} --input JSON`, `etask tasks get ${id}`) };
   }
   if (state?.state === "cancelled" && spec.ending) {
     const sentences = ["The cancel is complete. Retry it only if its work is wanted after all"];
@@ -88,7 +88,7 @@ async function adviceByPlan(store: Store, now: number, task: StoredTask, retry: 
       `otherwise it needs new results, from ${shown(needsFrom)} or an earlier step. ` +
       "That repeats the step and all later ones, with their effects";
     const all = new Set([same, ...sentences, ...fromThere.warnings, act]);
-    const remedy = `${retry} --from ${shellWord(needsFrom)} --dry-run`;
+    const remedy = `${retry} ${shellOption("--from", needsFrom)} --dry-run`;
     return { sentences: [...all], remedy };
   }
   if (sentences.length === 0) return undefined;

@@ -9,7 +9,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import type { FailingStep } from "../../task/records/records.ts";
 import { readJournal } from "../../task/steps/step-record.ts";
-import { because, type See, type WhyReason } from "./reason.ts";
+import { because, type See, template, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
 
@@ -51,7 +51,7 @@ export async function whyRunning(
     const next = others
       ? `another worker ${verb[0]} within seconds`
       : `no other worker is running to ${verb[1]}`;
-    const remedy = others ? undefined : "etask worker --app FILE";
+    const remedy = others ? undefined : template("etask worker --app FILE");
     reasons.push(
       because("worker-gone", `Its worker ${state?.worker} is gone, and ${next}`, remedy),
     );

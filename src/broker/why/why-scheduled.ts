@@ -1,4 +1,5 @@
 import { firstFew } from "../../base/text/first-few.ts";
+import { shellWord } from "../../base/text/shell-word.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { failureText } from "../../task/failure.ts";
@@ -14,7 +15,7 @@ import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { openSteps } from "../retry/deferral.ts";
 import { openHooks } from "../retry/stop-hooks.ts";
-import { because, type WhyReason } from "./reason.ts";
+import { because, template, type WhyReason } from "./reason.ts";
 import { whyCalled } from "./why-called.ts";
 
 /** Precedes the refusal that a transactional step waits out. */
@@ -108,7 +109,12 @@ async function whyDeferred(
   const why = isUndoing(step.state) ? await whyStep(step) : undefined;
   const doing = why ? `is undoing its steps. ${why.text}` : "is being cancelled";
   const text = `It starts when these tasks of its earlier run have ended${due}: ${names}. ${step.id} ${doing}`;
-  return because("earlier-steps", text, why?.remedy ?? `etask tasks why ${step.id}`, why?.limit);
+  return because(
+    "earlier-steps",
+    text,
+    why?.remedy ? why : `etask tasks why ${step.id}`,
+    why?.limit,
+  );
 }
 
 const OPEN_STEPS_READ = 100;
@@ -138,10 +144,11 @@ export async function whySteps(
     ...(signals.some(isCallbackSignal) ? ["a call with the token of its callback"] : []),
     ...(until === undefined ? [] : [`a timer in ${ageText(until - now)}`]),
   ];
+  const tree = `etask tasks tree ${id}`;
   const remedy =
     signal === undefined
-      ? `etask tasks tree ${id}`
-      : `etask tasks signal ${id} ${signal} --value JSON`;
+      ? tree
+      : template(`etask tasks signal ${id} ${shellWord(signal)} --value JSON`, tree);
   const waits = `${IN_PROGRESS}is waiting for step ${waitsFor}`;
   const isOpen = task && !isFinal(currentState(task.spec, task.state).state);
   const why = isOpen && wakes.length === 1 ? await whyStep?.(task) : undefined;
@@ -149,7 +156,7 @@ export async function whySteps(
   const text = why.text.startsWith(IN_PROGRESS)
     ? `${waits}, which ${why.text.slice(IN_PROGRESS.length)}`
     : `${waits}: ${why.text.charAt(0).toLowerCase()}${why.text.slice(1)}`;
-  return because("steps", text, why.remedy ?? remedy, why.limit);
+  return because("steps", text, why.remedy ? why : remedy, why.limit);
 }
 
 function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: string): WhyReason {

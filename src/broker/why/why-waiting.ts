@@ -23,8 +23,8 @@ import { sampleLines } from "../limits/line-sample.ts";
 import { mayStartAt } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import { holdersOf } from "./limit-holders.ts";
-import { because, stalled, type WhyReason } from "./reason.ts";
-import { STALL_MS } from "./rules.ts";
+import { because, stalled, template, type WhyReason } from "./reason.ts";
+import { RESTART_HITS, STALL_MS } from "./rules.ts";
 import { behind } from "./too-long.ts";
 import { whyLimited } from "./why-limited.ts";
 
@@ -133,7 +133,8 @@ async function busyReason(
   const places = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
   const whose = counted(workers.length, "worker");
   const text = `All slots are busy: ${counted(places, "slot")} on ${whose}${hangingText(workers)}${before}`;
-  const reason = because("places-taken", text, `etask worker --app FILE --queue ${queue}`);
+  const remedy = template(`etask worker --app FILE --queue ${queue}`, "etask workers list");
+  const reason = because("places-taken", text, remedy);
   return behind(store, reason, theirs, now);
 }
 
@@ -170,7 +171,7 @@ function hangingText(workers: readonly LiveWorker[]): string {
   const count = stuck.reduce((sum, { hanging = 0 }) => sum + hanging, 0);
   const where = stuck.map((worker) => `on ${placeText(worker)}`);
   const whose = `${count} held by handlers still running after their attempts ended`;
-  return `, ${whose}: restart the worker ${firstFew(where, 3)}`;
+  return `, ${whose}: restart the worker ${firstFew(where, 3)} (${RESTART_HITS})`;
 }
 
 function strictReason(queue: string, first: string): WhyReason {

@@ -7,7 +7,7 @@
  */
 
 import { firstFew } from "../../base/text/first-few.ts";
-import { shellWord } from "../../base/text/shell-word.ts";
+import { shellOption } from "../../base/text/shell-word.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../../task/failure.ts";
@@ -23,7 +23,7 @@ import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
 import { readPassed, readRaces, type StepRecord } from "../../task/steps/step-record.ts";
 import { undosIn } from "../../task/steps/undo.ts";
 import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
-import { because, type See, type TaskWhy, type WhyReason } from "./reason.ts";
+import { because, type See, type TaskWhy, template, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
@@ -52,7 +52,8 @@ export async function findWhy(
   const text = isServed
     ? "A request for it has committed, and waits for a worker to carry it out"
     : "A request for it has committed, and waits: no worker is running to carry it out";
-  const request = because("requested", text, isServed ? "etask doctor" : "etask worker --app FILE");
+  const remedy = isServed ? "etask doctor" : template("etask worker --app FILE");
+  const request = because("requested", text, remedy);
   if (why.state === undefined) return { ...why, reasons: [request] };
   return {
     ...why,
@@ -176,7 +177,7 @@ async function whyUnknown(store: Store, task: StoredTask): Promise<readonly WhyR
   const parent = task.spec.parent && (await readTask(store, task.spec.parent.id));
   if (parent && parent.state?.state !== "failed") return [];
   if (state.error?.code === "OUTCOME_UNKNOWN") {
-    return [state.steps === 1 ? workflowAdvice(id) : advice(`task ${id}`, id)];
+    return [state.steps === 1 ? workflowAdvice(id) : advice(id, id)];
   }
   const workflow = await readFailedWorkflow(store, task);
   const step = workflow.causes.find(({ tasks }) => isOutcomeUnknown(tasks[0]?.state?.error));
@@ -187,20 +188,22 @@ async function whyUnknown(store: Store, task: StoredTask): Promise<readonly WhyR
     return [because("outcome-unknown", text, `etask tasks retry ${root} --dry-run`)];
   }
   if (child.state?.error?.code !== "OUTCOME_UNKNOWN") return whyUnknown(store, child);
-  const { text, remedy } = advice(`task ${child.id}`, `${id} --step ${shellWord(step.name)}`);
-  if (!task.spec.ending) return [because("outcome-unknown", text, remedy)];
+  const reason = advice(child.id, `${id} ${shellOption("--step", step.name)}`);
+  if (!task.spec.ending) return [reason];
   const check = "Steps were undone, so check the plan, then run the command without --dry-run";
-  return [because("outcome-unknown", `${text}. ${check}`, `${remedy} --dry-run`)];
+  return [{ ...reason, text: `${reason.text}. ${check}`, remedy: `${reason.remedy} --dry-run` }];
 }
 
 function workflowAdvice(id: string): WhyReason {
   const text =
     `Check what the interrupted step of task ${id} did. A retry repeats that step and continues. ` +
     "If you resolve the task instead, its remaining steps never run";
-  return because("outcome-unknown", text, `etask tasks resolve ${id} --result JSON --dry-run`);
+  const resolve = `etask tasks resolve ${id} --result JSON --dry-run`;
+  return because("outcome-unknown", text, template(resolve, `etask tasks tree ${id}`));
 }
 
-function advice(subject: string, target: string): WhyReason {
-  const text = `Check what ${subject} did. Retry only if it had no effect; otherwise resolve it`;
-  return because("outcome-unknown", text, `etask tasks resolve ${target} --result JSON`);
+function advice(id: string, target: string): WhyReason {
+  const text = `Check what task ${id} did. Retry only if it had no effect; otherwise resolve it`;
+  const resolve = `etask tasks resolve ${target} --result JSON`;
+  return because("outcome-unknown", text, template(resolve, `etask tasks get ${id}`));
 }

@@ -81,7 +81,7 @@ function upgradeLines(result: LayoutUpgrade | undefined): string[] {
   return [
     `Nothing was changed, because these processes do not read layout ${to}:`,
     ...older.map(({ kind, name, host }) => `  ${kind} ${name} on ${host}`),
-    "Upgrade them, then try again. For a node that is gone for good: etask agents forget NAME",
+    "Upgrade them, then try again. To drop a node that is gone for good, and cancel its tasks: etask agents forget NAME",
   ];
 }
 

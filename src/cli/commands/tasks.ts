@@ -76,8 +76,8 @@ function printOne({ output, clock }: Cli, task: TaskView): void {
 }
 
 function printWhy({ output }: Cli, { reasons }: TaskWhy): void {
-  for (const { text, remedy } of reasons) {
+  for (const { text, remedy, command } of reasons) {
     output.line(`${text}.`);
-    if (remedy !== undefined) output.line(`  ${remedy}`);
+    for (const line of new Set([command, remedy])) if (line) output.line(`  ${line}`);
   }
 }

@@ -42,6 +42,7 @@ function concernOf(finding: Finding): Concern {
   const link = example ?? page ?? (subject ? subject.map(encodeURIComponent).join("/") : "health");
   return {
     ...{ key, level: level === "error" ? "error" : "warning", check, text, advice, link },
+    ...(finding.command && { command: finding.command }),
     ...{ since: since?.toISOString(), reason, queue, dismiss },
   };
 }

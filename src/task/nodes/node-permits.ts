@@ -64,15 +64,19 @@ export async function listNodePermits(store: Store, node?: string): Promise<Node
 
 /** The two ways to free the permits of a node that is down. */
 export function downNodeAdvice(node: string): string {
-  return `Start its agent again or, if the node is gone for good, run: etask agents forget ${node}`;
+  return `Start its agent again. ${forgetAdvice(node)}`;
 }
 
 /** Says which node holds a permit, and how it is freed. */
 export function nodePermitText({ node, task, overdue }: NodePermit): string {
   const holds = `Node ${node} holds the permit of ${task}`;
   if (overdue) return `${holds}, because it did not come back. ${downNodeAdvice(node)}`;
+  return `${holds} until its method has ended or it is back from its reboot. ${forgetAdvice(node)}`;
+}
+
+function forgetAdvice(node: string): string {
   return (
-    `${holds} until its method has ended or it is back from its reboot. If the node is ` +
-    `gone for good, run: etask agents forget ${node}`
+    "Forgetting the node cancels all its tasks, which can fail their workflows and run their " +
+    `undos. If it is gone for good, run: etask agents forget ${node}`
   );
 }

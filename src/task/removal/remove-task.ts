@@ -41,8 +41,10 @@ export async function removeTask(
     if (steps !== 1) return { part: removePart(task), answer: task };
     const revision = isFinal(state) ? await removeWorkflow(store, task) : undefined;
     if (revision !== undefined) return { answer: { ...task, readRevision: revision } };
+    const undoes = task.state?.undo ? " and undo the finished ones, for every tenant" : "";
     throw new TaskRunningError(
-      `Task ${id} has unfinished steps. Cancel it, then remove it once they have ended.`,
+      `Task ${id} has unfinished steps. Remove it once they have ended. A cancel would stop all ` +
+        `its steps${undoes}. To see them: etask tasks tree ${id}`,
     );
   };
   try {

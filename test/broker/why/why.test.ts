@@ -281,7 +281,7 @@ test("why: handlers that hang in all slots of a worker are named with it", async
   const workers = await readWorkers(world.store);
   expect(workerFinding(workers)).toMatchObject({
     level: "warning",
-    advice: "Restart these workers.",
+    advice: expect.stringMatching(/^Restart these workers.*interrupts its other tasks/),
   });
   for (const end of ends) end();
   await world.until(() => ends.length === 3);

@@ -1,0 +1,27 @@
+/** Says whom else the cancel of a task hits, wherever that cancel is the remedy. */
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Store } from "../../store/store.ts";
+import { readOutline } from "../../task/read/outline.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { tasksAbove } from "../../task/steps/above.ts";
+
+/** If the cancel may run undos, which cannot be taken back, the command only shows the steps. */
+export async function cancelAdvice(
+  store: Store,
+  task: StoredTask,
+): Promise<{ readonly cautions: readonly string[]; readonly command: string }> {
+  const { id, spec, state } = task;
+  const cancel = `etask tasks cancel ${id}`;
+  const above = tasksAbove(spec);
+  const cautions = [
+    ...(state?.steps === 1 ? [`Cancelling ${id} also stops its unfinished steps`] : []),
+    ...(above[0] ? [`Cancelling ${id} fails workflow ${above[0]}, unless that handles it`] : []),
+  ];
+  const tree = [...(await inLanes(above, (each) => readOutline(store, each))), task];
+  const undoing = tree.find((each) => each?.state?.undo);
+  if (!undoing) return { cautions, command: cancel };
+  const undos =
+    `Workflow ${undoing.id} then undoes its finished steps, for every tenant that has one, so ` +
+    `check them first. To cancel anyway, run "${cancel}"`;
+  return { cautions: [...cautions, undos], command: `etask tasks tree ${undoing.id}` };
+}
