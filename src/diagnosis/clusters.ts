@@ -189,7 +189,9 @@ async function findingOf({ store, see }: Scene, cluster: Cluster): Promise<Findi
       tag === undefined ? "with one tag" : `with the tag ${tag}`,
       advise(
         "Check the data and accounts that these tasks share:",
-        tag === undefined ? `etask tasks get ${tasks[0]}` : `etask tasks list ${shellOption("--tag", tag)}`,
+        tag === undefined
+          ? `etask tasks get ${tasks[0]}`
+          : `etask tasks list ${shellOption("--tag", tag)}`,
       ),
     ],
   }[kind] as [string, Advice];

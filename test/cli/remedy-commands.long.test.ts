@@ -3,12 +3,11 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
-import ts from "typescript";
 import { expect, test, vi } from "vitest";
 import { shellOption } from "../../src/base/text/shell-word.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
-import { createApp, defineLimit, defineSignal, defineTask } from "../../src/index.ts";
+import { createApp, defineSignal, defineTask } from "../../src/index.ts";
 import { createWorld } from "../support/world.ts";
 import { makePlace, PROCESSES_MS } from "./command.ts";
 import { allCommands, withinAt } from "./within.ts";
@@ -58,22 +57,12 @@ function sampleOf(part: string): string {
 
 /** Every text in a file that begins as a command, with samples for its variables. */
 function commandsIn(path: string): string[] {
-  const file = ts.createSourceFile(path, readFileSync(path, "utf8"), ts.ScriptTarget.Latest, true);
-  const found: string[] = [];
-  const visit = (node: ts.Node): void => {
-    if (ts.isCallExpression(node) && node.expression.getText().endsWith(".startsWith")) return;
-    if (ts.isStringLiteralLike(node)) found.push(node.text);
-    if (ts.isTemplateExpression(node)) {
-      const spans = node.templateSpans.map(
-        ({ expression, literal }) => sampleOf(expression.getText()) + literal.text,
-      );
-      found.push(node.head.text + spans.join(""));
-    }
-    ts.forEachChild(node, visit);
-  };
-  visit(file);
-  const groups = [...allCommands().keys()].filter((words) => words.split(" ").length === 2);
-  return found.filter((text) => groups.some((group) => `${text} `.startsWith(`${group} `)));
+  const code = readFileSync(path, "utf8").replace(/^\s*(\/?\*|\/\/).*$|startsWith\(.*?\)/gm, "");
+  const texts = code.match(/"etask [^"]*"|`(etask |\$\{retry\})(\$\{[^}]*\}|[^`])*`/g) ?? [];
+  const found = texts.map((text) =>
+    text.slice(1, -1).replace(/\$\{([^}]*)\}/g, (_, part) => sampleOf(part)),
+  );
+  return found.filter((text) => !text.startsWith("etask ignores "));
 }
 
 // The source is read, so that the command of a new code is covered without being listed here.
@@ -89,8 +78,7 @@ test("commands: the command line accepts the command of every finding and reason
 
 test.each(AWKWARD)("commands: the key or tag %j stays one argument", async (key) => {
   await using world = createWorld();
-  const limit = defineLimit({ name: "mail", running: 1 });
-  const send = defineTask({ name: "send", limit: { use: limit, key: () => key }, run: () => {} });
+  const send = defineTask({ name: "mail", limit: { running: 1, key: () => key }, run: () => {} });
   const app = await world.app([send]);
   await app.createWorker({ statistics: false }).start();
   await app.limits.pause("mail", { key });
@@ -160,7 +148,8 @@ test("commands: unknown outcomes are listed, never retried together", async () =
   for (const id of ["a", "b"]) await pay.delay(undefined, { id });
   await world.clock.advance("1s");
   await world.drive(worker.stop());
-  const { command } = (await diagnose(app.store, world.clock)).find(({ code }) => code === "failed") ?? {};
+  const { command } =
+    (await diagnose(app.store, world.clock)).find(({ code }) => code === "failed") ?? {};
   expect(command).toMatch(/^etask tasks failed /);
   expect(await parse(command)).toMatchObject({ name: expect.anything(), error: "OUTCOME_UNKNOWN" });
 });
@@ -169,8 +158,11 @@ test("advice: a cancel that would undo other tenants' steps says so, and is not 
   await using world = createWorld();
   const tags = (tenant: string) => [`tenant:${tenant}`];
   const charge = defineTask({ name: "charge", tags, run: () => {} });
-  const settled = Promise.withResolvers<void>();
-  const settle = defineTask({ name: "settle", warnAfter: "5s", run: () => settled.promise });
+  let finish = () => {};
+  const settled = new Promise<void>((resolve) => {
+ finish = resolve;
+});
+  const settle = defineTask({ name: "settle", warnAfter: "5s", run: () => settled });
   const monthly = defineTask({
     name: "monthly",
     async run(tenants: string[], ctx) {
@@ -196,7 +188,7 @@ test("advice: a cancel that would undo other tenants' steps says so, and is not 
       command: "etask tasks tree m",
     },
   ]);
-  settled.resolve();
+  finish();
   await world.drive(handle.result());
   expect(await erase()).toMatchObject([
     { text: expect.stringContaining("tenant:b"), command: "etask tasks remove m" },

@@ -16,7 +16,7 @@ export const STALL_MS = 45_000;
 /** Whom else the restart of a worker hits. */
 export const RESTART_HITS = "a restart interrupts its other tasks if they outlast its drain time";
 /** The same for a Beat, which mostly runs in a worker. */
-export const BEAT_RESTART =
+export const BEAT_RESTART: string =
   "restart it, but only while the store takes writes: if it runs in a worker, that loses the " +
   "results it holds, and its running tasks may be interrupted.";
 
