@@ -160,8 +160,8 @@ test("advice: a cancel that would undo other tenants' steps says so, and is not 
   const charge = defineTask({ name: "charge", tags, run: () => {} });
   let finish = () => {};
   const settled = new Promise<void>((resolve) => {
- finish = resolve;
-});
+    finish = resolve;
+  });
   const settle = defineTask({ name: "settle", warnAfter: "5s", run: () => settled });
   const monthly = defineTask({
     name: "monthly",
