@@ -537,6 +537,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       },
       "text": {"type":"string"},
       "remedy": {"type":"string"},
+      "command": {"type":"string"},
       "limit": {"$ref":"#/components/schemas/WhyLimit"},
       "stalled": {"type":"boolean"}
     },
@@ -846,7 +847,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "unreadable"
         ]
       },
-      "text": {"type":"string"}
+      "text": {"type":"string"},
+      "command": {"type":"string"}
     },
     "required": ["kind","id","reason","text"]
   },

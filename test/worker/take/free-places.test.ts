@@ -40,6 +40,7 @@ test("free slots: a worker says that it starts nothing beside a suspect, and so 
       code: "held-back",
       text: `It is waiting for a worker that is allowed to start it: worker ${worker.id} ${says}`,
       remedy: "etask workers list",
+      command: "etask workers list",
     },
   ]);
   calls[2]?.end.resolve("done");
