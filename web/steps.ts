@@ -9,6 +9,8 @@ export interface Part {
   readonly kind: TreeStep["kind"];
   /** The id of its task, if it is one. */
   readonly id: string | undefined;
+  /** The nodes of its task and of that task's steps. */
+  readonly nodes?: string | undefined;
   /** Determines its shape and colour; the word is always shown, too. */
   readonly state: TaskState;
   readonly word: string;
@@ -35,9 +37,11 @@ export interface Part {
 /** The task itself as a part, with its steps. */
 export function partOf({ task, steps, unread }: TreeBranch, name = task.id): Part {
   const { id, state, asleep, tries = [], createdAt, startedAt, finishedAt, error } = task;
-  const word = asleep ? "in progress" : state === "pending" ? "waiting" : state;
+  const waits = state === "pending" || task.waitsForNode;
+  const word = asleep ? "in progress" : waits ? "waiting" : state;
   return {
     ...{ id, name, kind: "task", many: undefined, unread, tries, ref: id },
+    nodes: task.nodes ?? task.waitsForNode,
     state: asleep ? "running" : state,
     word: task.hasLateResult ? `${word}, has a late result` : word,
     from: Date.parse(createdAt),

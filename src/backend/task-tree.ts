@@ -334,6 +334,8 @@ function stateOf({ stored: { spec, state } }: Node): TaskState {
 /** Lower for tasks that should be shown first. */
 function interest(node: Node): number {
   const state = stateOf(node);
-  if (state === "succeeded") return 2;
-  return isFinal(state) ? 0 : 1;
+  if (state === "succeeded") return 3;
+  if (isFinal(state)) return 0;
+  // In a rollout, the few items under way must not be hidden by those that wait for their turn.
+  return state === "running" || node.below.length > 0 ? 1 : 2;
 }

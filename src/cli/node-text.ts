@@ -38,7 +38,7 @@ export function printNode({ output, clock }: Cli, node: NodeDetails): void {
     },
     LABEL_WIDTH,
   );
-  if (node.moreWaiting) output.note(`More tasks may be waiting: etask tasks list --agent ${name}`);
+  if (node.moreWaiting) output.note(`More tasks may be waiting: etask tasks list --node ${name}`);
   if (node.calls.some(({ status }) => status === "abandoned")) {
     output.note("An abandoned call keeps its slot until its method ends or the agent restarts.");
   }
@@ -54,7 +54,7 @@ export function printForgotten(
   if (kept > 0) {
     output.line(
       `Kept ${counted(kept, "task")} for the next node of this name. ` +
-        `To cancel: etask tasks cancel --agent ${name}`,
+        `To cancel: etask tasks cancel --node ${name}`,
     );
   }
 }

@@ -7,6 +7,7 @@ import { ageText, durationText } from "../base/time/duration.ts";
 import type { ActionLog, AttemptView, TaskFailure, TaskView } from "../index.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import { failureText } from "../task/failure.ts";
+import { awaitedNodeText } from "../task/nodes/node-names.ts";
 import type { Facts, Output } from "./output.ts";
 
 /** A table of tasks, at most {@link TABLE_WIDTH} characters wide unless ids or tags are long. */
@@ -24,7 +25,12 @@ export function taskTable(tasks: readonly TaskView[], now: number): [string[], s
   );
   const used = widths.reduce((sum, width) => sum + width + 2, 0);
   const room = Math.max(DETAIL_WIDTH_MIN, TABLE_WIDTH - used);
-  const details = tasks.map((task) => shortened(detailOf(task, now), room));
+  const details = tasks.map((task) => {
+    const [node, detail] = [nodeText(task), detailOf(task, now)];
+    // The node is never cut off.
+    const width = Math.max(room, node.length + 3);
+    return shortened([node, detail].filter(Boolean).join(": "), width);
+  });
   const tags = tasks.map((task) => shortened(tagWords(task.tags).join(" "), TAGS_WIDTH_MAX));
   const last = tags.some(Boolean) ? ["DETAIL", "TAGS"] : ["DETAIL"];
   const whole = rows.map((row, index) => [...row, details[index] ?? "", tags[index] ?? ""]);
@@ -41,6 +47,13 @@ const DETAIL_WIDTH_MIN = 24;
 const TAGS_WIDTH_MAX = 60;
 const LABEL_WIDTH = 11;
 
+function nodeText(task: TaskView): string {
+  const { node, agent, state } = task;
+  if (task.waitsForNode) return `waits for ${awaitedNodeText(task)}`;
+  const isThere = node === agent && state !== "pending" && state !== "scheduled";
+  return node ? `${isThere ? "at" : "for"} ${node}` : "";
+}
+
 /** The most useful detail for a task's state: why it failed, its progress, or when it runs. */
 function detailOf(task: TaskView, now: number): string {
   const { state, progress, dueAt, error, waitsFor, cancel } = task;
@@ -49,7 +62,7 @@ function detailOf(task: TaskView, now: number): string {
   switch (state) {
     case "running":
     case "succeeded":
-      return [done, task.agent && `at ${task.agent}`].filter((text) => text).join(" ");
+      return done ?? "";
     case "scheduled": {
       const when = [done, dueAt && fromNow(dueAt, now)].filter((text) => text !== undefined);
       return [when.join(", "), why].filter((text) => text).join(": ");
@@ -117,6 +130,7 @@ function fateOf({ progress, error, cancel, ...task }: TaskView): Facts {
       `the ${task.lateResult.agent ? "agent's method" : "handler"} returned ` +
         `${jsonText(task.lateResult.result) ?? "nothing"}`,
     worker: task.worker,
+    node: task.node === task.agent ? undefined : task.node,
     agent: task.agent,
     generation: task.generation === 1 ? undefined : String(task.generation),
     round: task.round?.toString(),

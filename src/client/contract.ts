@@ -51,6 +51,10 @@ export interface TaskRow {
   readonly attempt: number;
   /** The agent that runs it, or ran it last. */
   readonly agent?: string | undefined;
+  /** The node that it is meant for, runs on, or has ended on. */
+  readonly node?: string | undefined;
+  /** The name or the labels of the node that it waits for, as text. */
+  readonly waitsForNode?: string | undefined;
   readonly tags?: readonly string[] | undefined;
   readonly idle: boolean;
   /** In percent. */
@@ -80,6 +84,7 @@ export interface TaskQuery {
   /** One, or any of several. */
   readonly queue?: string | readonly string[] | undefined;
   readonly name?: string | readonly string[] | undefined;
+  readonly node?: string | readonly string[] | undefined;
   readonly agent?: string | readonly string[] | undefined;
   /** Only top-level tasks with this tag. An empty or `undefined` one is refused. */
   readonly tag?: string;

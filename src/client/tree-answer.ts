@@ -18,7 +18,10 @@ export type TreeTask = Pick<
   | "startedAt"
   | "finishedAt"
   | "error"
+  | "waitsForNode"
 > & {
+  /** The first nodes of the task and of its steps, as text. */
+  readonly nodes?: string | undefined;
   /** A result arrived after the task had ended. */
   readonly hasLateResult?: true;
   /** When it entered its queue. `startedAt` is its first start. */

@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import { copyJson } from "../base/values/json.ts";
 import { shown } from "../base/values/options.ts";
 import type { TaskFailure, TaskView } from "../index.ts";
+import { awaitedNodeText } from "../task/nodes/node-names.ts";
 import { withoutPayloads } from "../task/read/without-payloads.ts";
 import type { Visitor } from "./access.ts";
 import { Forbidden } from "./refusal.ts";
@@ -115,7 +116,11 @@ function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskVi
       result: redact({ ...task, result: cut.lateResult.result }, user).result,
     },
   };
-  return { ...cut, error, attempts, ...late };
+  // A `redact` that hides the agent of a task also hides its node before the call.
+  const node = cut.node ?? awaitedNodeText(cut);
+  const hidesNode = node !== undefined && redact({ ...task, agent: node }, user).agent !== node;
+  const hidden = hidesNode && { node: undefined, waitsForNode: undefined };
+  return { ...cut, error, attempts, ...late, ...hidden };
 }
 
 /** A `redact` that cleans messages would miss a secret in the fields of an error. */

@@ -97,7 +97,8 @@ test("openapi: a route names every right that it needs", () => {
   expect(routeOf("tasks.ask").description).toBe('Needs the rights "edit" and "payloads".');
   expect(routeOf("schedules.create").security).toEqual([{ token: ["schedules", "enqueue"] }]);
   expect(routeOf("tasks.retryMany").description).toBe(
-    'Needs the right "retry". Also needs "payloads" for filter.agent. Also needs "edit" for ' +
+    'Needs the right "retry". Also needs "payloads" for filter.node, filter.agent. ' +
+      'Also needs "edit" for ' +
       "change.input, change.queue, change.priority, change.in, change.at.",
   );
   expect(routeOf("tasks.enqueue").description).toContain('"configure"');

@@ -59,6 +59,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "keys/names",
     "keys/signal-keys",
     "nodes/acceptances",
+    "nodes/node-names",
     "nodes/node-selector",
     "nodes/nodes",
     "nodes/search-acceptances",

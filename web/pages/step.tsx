@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
 import { ask } from "../answers.ts";
 import { shortId } from "../ids.ts";
+import { NodesOf } from "../parts/counts.tsx";
 import { download } from "../parts/download.ts";
 import { Json } from "../parts/json.tsx";
 import { clockText, durationText, present } from "../parts/time.tsx";
@@ -40,7 +41,10 @@ export function StepDetails({
   return (
     <section class="step-details" aria-label="Step details" tabIndex={-1} ref={box}>
       <div class="heading">
-        <h3>{shortId(part.name)}</h3>
+        <h3>
+          {shortId(part.name)}
+          <NodesOf of={part} />
+        </h3>
         <button type="button" onClick={close}>
           Close
         </button>

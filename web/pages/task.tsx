@@ -355,7 +355,8 @@ function Facts({
     deadline: task.deadlineAt && <Ago at={task.deadlineAt} />,
     priority: task.priority,
     worker: task.worker,
-    agent: task.agent,
+    node: task.node && <a href={linkTo("node", task.node)}>{task.node}</a>,
+    agent: task.agent === task.node ? undefined : task.agent,
     begins: task.atMostOnce && "at most once",
     "late result":
       task.lateResult && (JSON.stringify(task.lateResult.result) ?? "returned").slice(0, 500),

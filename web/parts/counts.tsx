@@ -19,6 +19,11 @@ export function AllOfMany({ of: { counts = {}, prefix } }: { readonly of: Many }
   );
 }
 
+/** The nodes of a part, after its name. */
+export function NodesOf({ of: { nodes } }: { readonly of: Part }) {
+  return nodes ? <span class="on-nodes"> {nodes}</span> : null;
+}
+
 /** Many tasks: their number by state, some examples, and a link to all. */
 export function Counts({
   of: many,
@@ -45,12 +50,13 @@ export function Counts({
           </li>
         ))}
       </ul>
-      <details>
+      <details open={examples.some(({ nodes }) => nodes)}>
         <summary>Show tasks</summary>
         <ul class="plain">
-          {examples.map(({ name, id = "", state, word }) => (
-            <li key={id}>
-              <a href={linkToTask(id)}>{name}</a> <span class={`state ${state}`}>{word}</span>
+          {examples.map((part) => (
+            <li key={part.id}>
+              <a href={linkToTask(part.id ?? "")}>{part.name}</a>
+              <NodesOf of={part} /> <span class={`state ${part.state}`}>{part.word}</span>
             </li>
           ))}
         </ul>

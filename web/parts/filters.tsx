@@ -26,7 +26,7 @@ export function Filters({
     ...(withQueue ? [["queue", "Queue"]] : []),
     ...(withName ? [["name", "Task"]] : []),
     ["tag", "Tag"],
-    // The page of a node links here.
+    ...(query.has("node") ? [["node", "Node"]] : []),
     ...(query.has("agent") ? [["agent", "Agent"]] : []),
     ...(searches
       ? [

@@ -12,7 +12,7 @@ import {
   stagesOf,
   triesOf,
 } from "../steps.ts";
-import { Counts } from "./counts.tsx";
+import { Counts, NodesOf } from "./counts.tsx";
 import { durationText, present } from "./time.tsx";
 
 /** Draws the steps of a task. */
@@ -60,6 +60,7 @@ function Step({ of: part }: { readonly of: Part }) {
       >
         <p class="name">
           {id === undefined ? name : <a href={linkToTask(id)}>{name}</a>}
+          <NodesOf of={part} />
           {KIND_NAMES[kind] && <span class="faint">{KIND_NAMES[kind]}</span>}
         </p>
         <p>

@@ -36,6 +36,7 @@ export function TaskTable({
   const chosen = useSignal<ReadonlySet<string>>(new Set());
   const there = rows.filter(isThere);
   const picked = there.filter(({ id }) => chosen.value.has(id));
+  const withNode = rows.some(({ node, waitsForNode }) => node ?? waitsForNode);
   const acts =
     past.value === undefined &&
     (["cancel", "retry", "remove", "edit"] as const).some((right) => may(right));
@@ -86,7 +87,8 @@ export function TaskTable({
                 />,
               ]
             : []),
-          ...["State", "Task", "Id", "Queue", tab === "scheduled" ? "Due" : "When"],
+          ...["State", "Task", "Id", "Queue", ...(withNode ? ["Node"] : [])],
+          tab === "scheduled" ? "Due" : "When",
           tab === "workflows" ? "Waiting for" : "Input or error",
         ]}
       >
@@ -95,6 +97,7 @@ export function TaskTable({
             key={row.id}
             of={row}
             tab={tab}
+            withNode={withNode}
             isChosen={chosen.value.has(row.id)}
             choose={acts ? choose : undefined}
           />
@@ -107,15 +110,17 @@ export function TaskTable({
 function Row({
   of: row,
   tab,
+  withNode,
   isChosen,
   choose,
 }: {
   readonly of: StillRow;
   readonly tab: TaskTab;
+  readonly withNode: boolean;
   readonly isChosen: boolean;
   readonly choose: ((id: string) => void) | undefined;
 }) {
-  const { id, name, state, asleep, attempt, agent } = row;
+  const { id, name, state, asleep, attempt } = row;
   const isOpen = openTask() === id;
   return (
     <tr
@@ -152,8 +157,8 @@ function Row({
       <td class="queue">
         {row.queue}
         {attempt > 1 && <span class="faint"> #{attempt}</span>}
-        {agent !== undefined && <span class="faint"> at {agent}</span>}
       </td>
+      {withNode && <NodeCell of={row} />}
       <td class="when">
         <When of={row} />
       </td>
@@ -161,6 +166,15 @@ function Row({
         <About of={row} tab={tab} />
       </td>
     </tr>
+  );
+}
+
+function NodeCell({ of: { node, waitsForNode } }: { readonly of: StillRow }) {
+  return (
+    <td class="on">
+      {waitsForNode && <span class="faint">waits for </span>}
+      {node ? <a href={linkTo("node", node)}>{node}</a> : waitsForNode}
+    </td>
   );
 }
 

@@ -4,7 +4,7 @@ import { useMemo } from "preact/hooks";
 import { shortId } from "../ids.ts";
 import { type Phase, phasesOf } from "../phases.ts";
 import { choosing, isHere, KIND_NAMES, keyOf, linkToTask, type Part, triesOf } from "../steps.ts";
-import { AllOfMany } from "./counts.tsx";
+import { AllOfMany, NodesOf } from "./counts.tsx";
 import { Took } from "./graph.tsx";
 import { clockText, durationText, present } from "./time.tsx";
 
@@ -106,8 +106,9 @@ function Line({
   const { name, kind, id, state, word, from, error, many } = part;
   return (
     <tr {...choosing(part)} aria-current={depth > 0 && isHere(part) ? "true" : undefined}>
-      <th scope="row" style={{ "--depth": depth }} title={name}>
+      <th scope="row" style={{ "--depth": depth }} title={`${name} ${part.nodes ?? ""}`.trim()}>
         {id === undefined ? name : <a href={linkToTask(id)}>{shortId(name)}</a>}
+        <NodesOf of={part} />
         <span class="faint">
           {" "}
           {many ? <AllOfMany of={many} /> : triesOf(part) || KIND_NAMES[kind]}

@@ -99,11 +99,15 @@ export const WATCH_FILTER: InputFields = {
   roots: field("boolean", "only top-level tasks, without the steps of workflows"),
 };
 
+/** The node of a task follows from its input. */
+const NODE_NAMES = { list: true, right: "payloads" } as const;
+
 const NAMED: InputFields = {
   ...WATCH_FILTER,
   queue: textField("queue", "only tasks in this queue", { list: true }),
   name: textField("task", "only tasks with this name", { list: true }),
-  agent: textField("name", "only tasks for this agent", { list: true, right: "payloads" }),
+  node: textField("name", "only tasks that wait for this node, run on it or ran on it", NODE_NAMES),
+  agent: textField("name", "like node, but only a task's last attempt counts", NODE_NAMES),
   error: textField("name", "only tasks whose last error has this name or code"),
 };
 

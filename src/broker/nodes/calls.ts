@@ -2,9 +2,9 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Store } from "../../store/store.ts";
 import { type Acceptance, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
-import { agentRunning } from "../../task/nodes/task-agent.ts";
 import { readRestart } from "../../task/read/live-agents.ts";
 import { listHeld } from "../../task/read/running-view.ts";
+import { agentRunning } from "../../task/read/task-agent.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import type { TaskState } from "../../task/records/state.ts";

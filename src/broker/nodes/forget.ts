@@ -18,10 +18,10 @@ import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
 import { drainKey, forgottenNodeKey, nodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
 import { isOfEdition, listAcceptances } from "../../task/nodes/acceptances.ts";
-import { agentOfTask } from "../../task/nodes/task-agent.ts";
 import { actOnMany, type ManyReport } from "../../task/query/act-on-many.ts";
 import { selectionOf } from "../../task/query/filter.ts";
 import { listRestarts } from "../../task/read/live-agents.ts";
+import { agentOfTask } from "../../task/read/task-agent.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { editionOf } from "../../task/records/current.ts";
 import { encodeRecord } from "../../task/records/records.ts";
@@ -70,7 +70,7 @@ export async function forgetNode(
   if (!(await writeIfOff(store, name, keys.map(del))).applied) {
     throw new InvalidOptionsError(
       `Node ${name} came back while it was being forgotten. It stays registered, but its tasks ` +
-        `may have been cancelled or failed. To see them, run: etask tasks list --agent ${name}`,
+        `may have been cancelled or failed. To see them, run: etask tasks list --node ${name}`,
     );
   }
   return keepTasks ? { cancelled: 0, kept: done, ids } : { cancelled: done, kept: skipped, ids };

@@ -10,8 +10,8 @@ import { dueRange } from "../../task/keys/keyspace.ts";
 import { readyRange } from "../../task/keys/ready-keys.ts";
 import { readLabelLines, selects } from "../../task/nodes/node-selector.ts";
 import { readKnownNodes } from "../../task/nodes/nodes.ts";
-import { agentOfTask } from "../../task/nodes/task-agent.ts";
 import { listLiveAgents, readExpected, readLine } from "../../task/read/live-agents.ts";
+import { agentOfTask } from "../../task/read/task-agent.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { decodeDue, decodeReady } from "../../task/records/decode.ts";
@@ -39,7 +39,7 @@ export interface NodeWaiter {
 export interface NodeWaiters {
   /** At most 100, by priority and age. */
   readonly waiting: readonly NodeWaiter[];
-  /** There may be more, which `app.tasks.list({ agent })` finds. */
+  /** There may be more, which `app.tasks.list({ node })` finds. */
   readonly moreWaiting: boolean;
 }
 

@@ -30,7 +30,9 @@ export interface DeadLetterFilter extends RootFilter {
   readonly error?: string;
   /** The name of the task. */
   readonly name?: string;
-  /** The agent that they were meant for, or one of these. */
+  /** A node that they were meant for or have run on, or one of these. */
+  readonly node?: string | readonly string[];
+  /** Like `node`, but only the last attempt of a task counts. Prefer `node`. */
   readonly agent?: string | readonly string[];
   /** The prefix of their ids. */
   readonly prefix?: string;
@@ -59,7 +61,8 @@ export interface DeadLetterPage {
 
 /** The options of {@link DeadLetterFilter}. */
 export const FILTER_OPTIONS: readonly string[] = [
-  ...["queue", "reason", "error", "name", "prefix", "since", "until", "agent", "tag", "roots"],
+  ...["queue", "reason", "error", "name", "prefix", "since", "until"],
+  ...["node", "agent", "tag", "roots"],
 ];
 
 /** Lists failed tasks by queue, the oldest failure first. With a tag, the newest task is first. */
@@ -70,7 +73,7 @@ export async function listDeadLetters(
 ): Promise<DeadLetterPage> {
   requireKnownKeys("tasks.failed", options, [...FILTER_OPTIONS, "limit", "cursor", "at"]);
   const query = { store, clock, ...selectionOf(options, clock.now()), ...pagingOf(options) };
-  const needsTasks = options.agent !== undefined || options.roots;
+  const needsTasks = (options.node ?? options.agent) !== undefined || options.roots;
   const read = query.tag ? taggedLettersOf : needsTasks ? checkedLettersOf : lettersOf;
   const { items, cursor, revision } = await read(query);
   return { letters: items, cursor, revision };

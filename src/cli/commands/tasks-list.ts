@@ -41,6 +41,7 @@ export const LIST_COMMANDS: Presentations = {
       "--latest",
       "--tag tenant:acme --state failed",
       "--latest --contains A-19",
+      "--latest --node node-7",
       "--latest --state failed expired --since 2h",
       "--prefix node-7/ --until 2030-01-31T09:00Z",
       "--state running --at 5m",

@@ -4,6 +4,7 @@ import { printable } from "../../base/text/printable.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { StepView, TaskTree, TryView, WholeTree } from "../../index.ts";
 import { failureText } from "../../task/failure.ts";
+import { nodesText } from "../../task/nodes/node-names.ts";
 import { isFinal, TASK_STATES } from "../../task/records/state.ts";
 import type { Cli } from "../cli.ts";
 import type { Presentation } from "../operation-commands.ts";
@@ -11,7 +12,7 @@ import type { Colour, Output } from "../output.ts";
 
 const NOTES = `
 Steps are listed in the order they started. For a step with many tasks, failed tasks come first,
-then unfinished ones.
+then unfinished ones. Brackets name the nodes of a task and of its steps.
 `;
 
 const LOSER_CONTINUES =
@@ -21,7 +22,7 @@ const LOSER_CONTINUES =
 export const SHOW_TREE: Presentation = { notes: NOTES, examples: ["order-7"], render: printTree };
 
 function printTree({ output, clock }: Cli, tree: WholeTree): void {
-  output.paintedLine(`${printable(tree.task.id)}  ${taskText(output, tree, clock.now())}`);
+  output.paintedLine(`${titleOf(tree.task.id, tree)}  ${taskText(output, tree, clock.now())}`);
   for (const line of stepLines(output, tree, clock.now())) output.paintedLine(line);
   if (tree.partial) output.note("The tree is too large: some tasks are not shown.");
 }
@@ -34,14 +35,14 @@ function stepLines(output: Output, tree: TaskTree, now: number): string[] {
     ...tryLines(output, tree.task.attempts, now),
     ...steps.map((step) => {
       const passed = step.instead === undefined ? "" : `; replaced by ${step.instead}`;
-      const own = `${printable(step.name)}  ${stepText(output, step, now)}${printable(passed)}`;
-      const [only] = step.tasks;
+      const only = step.kind === "task" ? step.tasks[0] : undefined;
+      const own = `${titleOf(step.name, only)}  ${stepText(output, step, now)}${printable(passed)}`;
       // A single task shares the line of its step.
-      if (step.kind === "task" && only) return [own, ...stepLines(output, only, now)];
+      if (only) return [own, ...stepLines(output, only, now)];
       const some = step.tasks.map((task) => {
         const name = task.task.id.slice(task.task.id.lastIndexOf("/") + 1);
         return [
-          `${printable(name)}  ${taskText(output, task, now)}`,
+          `${titleOf(name, task)}  ${taskText(output, task, now)}`,
           ...stepLines(output, task, now),
         ];
       });
@@ -50,6 +51,11 @@ function stepLines(output: Output, tree: TaskTree, now: number): string[] {
     ...left,
     ...(loserContinues ? [[LOSER_CONTINUES]] : []),
   ]);
+}
+
+function titleOf(name: string, tree: TaskTree | undefined): string {
+  const nodes = tree && nodesText(tree);
+  return printable(nodes ? `${name} [${nodes}]` : name);
 }
 
 /** One line for each try, if there was more than one or another is due. */

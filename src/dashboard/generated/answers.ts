@@ -380,6 +380,17 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "progress": {"$ref":"#/components/schemas/ProgressView"},
       "worker": {"type":"string"},
       "agent": {"type":"string"},
+      "node": {"type":"string"},
+      "waitsForNode": {
+        "anyOf": [
+          {
+            "type": "object",
+            "properties": {"labels":{"type":"object","additionalProperties":{"type":"string"}}},
+            "required": ["labels"]
+          },
+          {"type":"string"}
+        ]
+      },
       "result": {},
       "lateResult": {"type":"object","properties":{"agent":{"type":"string"},"result":{}}},
       "resolved": {"$ref":"#/components/schemas/ResolvedView"},

@@ -1,6 +1,7 @@
 import { shortened } from "../../base/text/printable.ts";
 import type { TaskRow } from "../../client/contract.ts";
 import type { TaskFailure, TaskView } from "../../index.ts";
+import { awaitedNodeText } from "../../task/nodes/node-names.ts";
 import type { ViewDeps } from "./view.ts";
 
 const INPUT_SHOWN_MAX = 200;
@@ -14,6 +15,8 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
   return {
     ...{ id, name, queue, priority, state, attempt, worker, revision },
     agent: task.agent,
+    node: task.node,
+    waitsForNode: awaitedNodeText(task),
     tags: task.tags?.length ? task.tags : undefined,
     idle: task.when === "idle",
     progress: task.progress?.percent,

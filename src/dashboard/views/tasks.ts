@@ -150,7 +150,8 @@ const ORDERS: Readonly<Record<TaskTab, TaskOrder>> = {
   ...({ workflows: "workflows", failed: "failed", all: "id" } as const),
 };
 const TABS = Object.keys(ORDERS) as readonly TaskTab[];
-const FILTERS = ["prefix", "queue", "name", "agent", "state", "error", "since", "until", "tag"];
+const BY_NODE = ["node", "agent"];
+const FILTERS = ["prefix", "queue", "name", ...BY_NODE, "state", "error", "since", "until", "tag"];
 
 /** The tabs that take the tasks of a tag from its index, each with the test for its own. */
 const IN_TAB: Readonly<Partial<Record<TaskTab, Query["fits"]>>> = {
@@ -170,9 +171,8 @@ function listTab(deps: ViewDeps, tab: TaskTab, asked: Asked): Promise<TabPage> {
 }
 
 function filterOf({ query, payloads }: ViewDeps): TaskFilter {
-  if (query.getAll("agent").some(Boolean) && !payloads) {
-    throw new Forbidden("The filter agent needs the right payloads.");
-  }
+  const byNode = BY_NODE.find((name) => query.getAll(name).some(Boolean));
+  if (byNode && !payloads) throw new Forbidden(`The filter ${byNode} needs the right payloads.`);
   const given = FILTERS.flatMap((name) => {
     // An empty tag is kept, so that it is refused.
     const values = query.getAll(name).filter((value) => value !== "" || name === "tag");

@@ -8,6 +8,7 @@ import type {
 } from "../../client/tree-answer.ts";
 import type { StepView, TaskTree, TaskView, TryView } from "../../index.ts";
 import { requireId } from "../../task/keys/names.ts";
+import { nodesText } from "../../task/nodes/node-names.ts";
 import { storeAsOf } from "../../task/read/as-of.ts";
 import { NotFound } from "../refusal.ts";
 import { rowOf, shortError } from "./task-row.ts";
@@ -62,7 +63,8 @@ function branchOf(tree: TaskTree, whole: ReadonlySet<TaskTree>, deps: ViewDeps):
   };
 }
 
-function taskOf({ task, queuedAt, startedAt }: TaskTree, deps: ViewDeps): TreeTask {
+function taskOf(tree: TaskTree, deps: ViewDeps): TreeTask {
+  const { task, queuedAt, startedAt } = tree;
   const { id, name, state, asleep, attempt, progress, error, ...row } = rowOf(task, deps);
   const { createdAt, finishedAt } = row;
   const times = {
@@ -76,7 +78,20 @@ function taskOf({ task, queuedAt, startedAt }: TaskTree, deps: ViewDeps): TreeTa
   );
   const tries = isRepeated && { tries: task.attempts.map((each) => tryOf(each, task, deps)) };
   const late = task.lateResult && ({ hasLateResult: true } as const);
-  return { id, name, state, asleep, attempt, progress, error, ...times, ...late, ...tries };
+  const where = { nodes: nodesText(tree, deps.redact), waitsForNode: row.waitsForNode };
+  return {
+    id,
+    name,
+    state,
+    asleep,
+    attempt,
+    progress,
+    error,
+    ...where,
+    ...times,
+    ...late,
+    ...tries,
+  };
 }
 
 function tryOf(

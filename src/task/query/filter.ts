@@ -11,12 +11,12 @@ import {
 import type { TaskFailure } from "../failure.ts";
 import { hookedType } from "../keys/hook-names.ts";
 import { isTaskName, requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
-import { agentOfTask } from "../nodes/task-agent.ts";
 import type { AtOption } from "../read/as-of.ts";
+import { agentOfTask } from "../read/task-agent.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import type { TaskView } from "../read/view.ts";
 import { FAIL_REASONS, type FailReason } from "../records/entry-records.ts";
-import { TASK_STATES, type TaskState } from "../records/state.ts";
+import { isFinal, TASK_STATES, type TaskState } from "../records/state.ts";
 import { requireTag } from "../tags.ts";
 
 /** Selects top-level tasks. */
@@ -35,7 +35,12 @@ export interface TaskFilter extends RootFilter {
   readonly queue?: string | readonly string[];
   /** Only tasks with this name, or one of these. */
   readonly name?: string | readonly string[];
-  /** Only tasks that are meant for this agent, run on it or have ended on it; or one of these. */
+  /**
+   * Only tasks that are meant for this node, run on it, or have ended after an attempt on it; or on
+   * one of these. An unfinished task that may go to another node is not selected.
+   */
+  readonly node?: string | readonly string[];
+  /** Like `node`, but only the last attempt of a task counts. Prefer `node`. */
   readonly agent?: string | readonly string[];
   /** Only tasks in this state, or in one of these. */
   readonly state?: TaskState | readonly TaskState[];
@@ -85,8 +90,8 @@ export interface Selection {
 
 /** The fields of {@link TaskFilter}. */
 export const FILTERS: readonly string[] = [
-  ...["prefix", "queue", "name", "state", "error", "reason", "since", "until", "agent"],
-  ...["tag", "roots"],
+  ...["prefix", "queue", "name", "state", "error", "reason", "since", "until", "node"],
+  ...["agent", "tag", "roots"],
 ];
 
 /**
@@ -104,6 +109,7 @@ export function selectionOf(
   const isRoot = rootTestOf(filter);
   const queues = listOf("queue", filter.queue, requireQueue);
   const names = listOf("name", filter.name, requireListedName);
+  const nodes = listOf("node", filter.node, (node) => requireTaskName(node, "node"));
   const agents = listOf("agent", filter.agent, (agent) => requireTaskName(agent, "agent"));
   const states = listOf("state", filter.state, (each) => requireOneOf("state", each, TASK_STATES));
   const reasons = listOf("reason", filter.reason, (each) =>
@@ -125,6 +131,7 @@ export function selectionOf(
   const queue = queues?.length === 1 ? queues[0] : undefined;
   const fits = (task: StoredTask, view: TaskView) =>
     matches(factsOf(task, view)) &&
+    (nodes?.some((node) => belongsTo(node, view)) ?? true) &&
     (agents?.includes(agentOfTask(task) ?? "") ?? true) &&
     (isRoot?.(view) ?? true) &&
     also(task, view);
@@ -180,6 +187,11 @@ function listOf<T>(
   if (!Array.isArray(given)) return [requireOne(given)];
   if (given.length > 0) return given.map((each) => requireOne(each));
   throw new InvalidOptionsError(`${option} must not be empty; omit it to select all.`);
+}
+
+/** Cancelling the tasks of a broken node must not stop those that have moved on to another. */
+function belongsTo(name: string, { node, state, attempts }: TaskView): boolean {
+  return node === name || (isFinal(state) && attempts.some(({ agent }) => agent === name));
 }
 
 /** The time of a change is that of the last write about the task, by the writer's clock. */

@@ -49,7 +49,7 @@ export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Pa
   running: longestRunningFirst,
   workflows: oldestWorkflowFirst,
   failed: newestFailureFirst,
-  /** Failed tasks by queue, the oldest failure first. The index applies all filters but `agent`. */
+  /** Failed tasks by queue, the oldest failure first. The index knows no nodes and no parents. */
   letters: (listing) =>
     inKeyOrder(listing, failedRange(listing.queue), (entry) => {
       const letter = readLetter(entry);

@@ -3,6 +3,7 @@ import type { Revision } from "../../store/store.ts";
 import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
+import type { AgentChoice } from "../keys/names.ts";
 import { currentState, deadlineOf, hookOfEnd, isUndoing, loopRound } from "../records/current.ts";
 import type { FailReason, LateResult } from "../records/entry-records.ts";
 import type {
@@ -17,6 +18,7 @@ import type {
 } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
 import { type SummedRecords, summaryOf } from "./summary.ts";
+import { nodeFieldsOf } from "./task-agent.ts";
 
 /** Settings that a task and a schedule's tasks have in common. */
 export interface SettingsView {
@@ -81,6 +83,10 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly worker: string | undefined;
   /** The agent that has it, or had it last; may be missing for the first second of a call. */
   readonly agent?: string | undefined;
+  /** The node that it is meant for, runs on, or has ended on. */
+  readonly node?: string | undefined;
+  /** Set while it waits for a node to be up or have room: its name, or the labels that it needs. */
+  readonly waitsForNode?: AgentChoice | undefined;
   /** The return value of the handler, if the task succeeded. */
   readonly result: unknown;
   /** What its handler, or its method at an agent, returned after the task had already ended. */
@@ -208,6 +214,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     progress: progressView(progress, current),
     worker: current.worker,
     agent: agentOf(progress, current),
+    ...nodeFieldsOf({ spec, state, progress }),
     result: shownPayload(current.result),
     ...resolvedOf(current),
     ...(progress?.late && { lateResult: lateView(progress.late) }),
