@@ -31,11 +31,13 @@ async function taskFindings(store: Store, now: number): Promise<Finding[]> {
       `task ${id} seems to have been delayed by a clock that was ahead: it will be at least ` +
         `${ageText(aheadMs)} late`,
       delayMs === undefined
-        ? advise(
-            "A workflow's sleep cannot be rescheduled, so let it wake late. If you cancel it and " +
-              "enqueue it again, its undos run and all its steps are repeated. To see them:",
-            `etask tasks tree ${id}`,
-          )
+        ? {
+            advice:
+              "A workflow's sleep cannot be rescheduled, so let it wake late. Cancelling it and " +
+              "enqueuing it again runs its undos and repeats its steps. If it cannot wait: " +
+              `etask tasks cancel ${id}`,
+            command: `etask tasks tree ${id}`,
+          }
         : advise(
             `${IF_RIGHT} reschedule it:`,
             `etask tasks edit ${id} --in ${durationText(delayMs)}`,

@@ -139,6 +139,20 @@ test("commands: that of 15 failures retries those and no others", async () => {
   expect(items.map(({ id }) => id).sort()).toEqual(ids.toSorted());
 });
 
+test("commands: that of expired tasks retries all of them", async () => {
+  await using place = await makePlace();
+  const late = defineTask({ name: "late", run: () => {} });
+  const command = await place.within(async ({ store }) => {
+    await using app = await createApp({ store, tasks: [late], logger: false });
+    await app.queues.pause("default");
+    await app.createWorker().start();
+    for (const id of ["a", "b"])
+      await (await late.delay(undefined, { id, expiresIn: 50 })).settle();
+    return (await diagnose(store, systemClock)).find(({ code }) => code === "expired")?.command;
+  });
+  expect(await withinAt(place.store, ...split(command))).toMatchObject({ stdout: "a\nb" });
+});
+
 test("commands: unknown outcomes are listed, never retried together", async () => {
   await using world = createWorld();
   const pay = defineTask({ name: "pay", atMostOnce: true, run: () => new Promise(() => {}) });
