@@ -55,6 +55,44 @@ async function openShop(store) {
   return { app, resize, mail, fulfil };
 }
 
+/** Starts the agents of three racks, and returns them with a function that begins a rollout. */
+async function openRacks(store) {
+  const { createApp } = await import("../dist/index.js");
+  const { rpcTask, serveAgent } = await import("../dist/tasks/rpc/index.js");
+  const tasks = ["disk.format", "disk.scrub", "node.reboot"].map((name) =>
+    rpcTask({ name, method: name, queue: "nodes", agent: ({ node }) => node }),
+  );
+  const work = ({ percent }, call) => {
+    call.progress(percent);
+    return sleep(60_000, undefined, { signal: call.signal });
+  };
+  const agents = new Map();
+  const reboot = async ({ node }, call) => {
+    await call.endsAgent({ within: "10m" });
+    agents.get(node).stop();
+  };
+  const methods = { "disk.format": work, "disk.scrub": work, "node.reboot": reboot };
+  for (const rack of ["a", "b", "c"]) {
+    for (const name of [1, 2, 3, 4, 5].map((n) => `store-${rack}${n}`)) {
+      const labels = { rack, role: "storage" };
+      agents.set(name, await serveAgent({ store, name, labels, methods, drain: 0 }));
+    }
+  }
+  const app = await createApp({ store, tasks, logger: false });
+  const roll = async () => {
+    await app.createWorker({ queues: ["nodes"], drain: 0 }).start();
+    await app.enqueue("disk.format", { node: "store-a1", percent: 64 });
+    await app.enqueue("disk.scrub", { node: "store-b4", percent: 23 });
+    await app.enqueue("disk.scrub", { node: "store-c1", percent: 88 });
+    for (const node of ["store-a3", "store-b2"]) await app.enqueue("node.reboot", { node });
+    await app.agents.drain("store-a5", { by: "anna", reason: "replacing a disk" });
+    await agents.get("store-c4").stop();
+    await sleep(10_000);
+  };
+  const close = () => Promise.all([app.close(), ...[...agents.values()].map((a) => a.stop())]);
+  return { roll, close };
+}
+
 /** Writes the statistics of the last hour, as its workers would have done. */
 async function writeHour({ store }) {
   const [{ minuteStatKey, releaseKey }, { Statistics }, { encodeRecord }] = await Promise.all(
@@ -91,6 +129,7 @@ await runMain(async () => {
   const server = createServer(dashboard.node);
   await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
   const browser = await chromium.launch({ executablePath: path });
+  let racks;
   try {
     await app.createWorker({ concurrency: 6, queues: ["default", "mail"], drain: 0 }).start();
     const people = Array.from({ length: 60 }, (_, n) => ({ to: `customer-${n}@example.org` }));
@@ -100,6 +139,7 @@ await runMain(async () => {
     await order.result();
     const files = Array.from({ length: 14 }, (_, n) => ({ file: `cat-${n}.jpg` }));
     const [first] = await resize.delayMany(files);
+    racks = await openRacks(app.store);
     await sleep(12_000);
     const page = await browser.newPage();
     await mkdir(FOLDER, { recursive: true });
@@ -108,7 +148,9 @@ await runMain(async () => {
       ["overview", "overview", 900, "light"],
       ["task", `task/${first.id}`, 675, "light"],
       ["workflow", `task/${order.id}?steps=timeline`, 675, "dark"],
+      ["nodes", "nodes", 560, "light"],
     ]) {
+      if (name === "nodes") await racks.roll();
       await page.setViewportSize({ width: WIDTH, height });
       await page.emulateMedia({ colorScheme });
       await page.goto(`http://127.0.0.1:${port}/#/${hash}`);
@@ -122,6 +164,7 @@ await runMain(async () => {
     await browser.close();
     server.closeAllConnections();
     server.close();
+    await racks?.close();
     await app.close();
     await rm(folder, { recursive: true, force: true });
   }

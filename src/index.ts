@@ -69,6 +69,7 @@ export type {
   NodeState,
   NodeView,
 } from "./broker/nodes/list.ts";
+export type { NodeReboot } from "./broker/nodes/reboots.ts";
 export type { NodeWaiter, NodeWaiters } from "./broker/nodes/waiting.ts";
 export type {
   DeadLetter,

@@ -62,6 +62,8 @@ function secondaryPage(page: string, name: string) {
       return <pages.WorkersPage />;
     case "worker":
       return <pages.WorkerPage id={name} />;
+    case "nodes":
+      return <pages.NodesPage />;
     case "node":
       return <pages.NodePage name={name} />;
     case "kinds":

@@ -3,15 +3,26 @@ import { byWhom } from "../base/text/by-whom.ts";
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
-import type { ForgetNodeReport, NodeDetails } from "../index.ts";
+import type { ForgetNodeReport, NodeDetails, NodeView } from "../index.ts";
 import type { Cli } from "./cli.ts";
 
 const LABEL_WIDTH = 13;
+
+/** The state of a node for people, who must not take a rebooting node for a dead one. */
+export function stateText({ state, reboot, drain }: NodeView, now: number): string {
+  if (!reboot) return state === "off" && drain ? "off, drained" : state;
+  const { since, until, overdue } = reboot;
+  const left = until.getTime() - now;
+  const due = left > 0 ? `due back in ${ageText(left)}` : `due back ${ageText(-left)} ago`;
+  const what = overdue ? "off after a reboot" : `rebooting for ${ageText(now - since.getTime())}`;
+  return `${what}, ${due}${drain ? ", drained" : ""}`;
+}
 
 /** Prints a node with its calls, waiting tasks and permits. */
 export function printNode({ output, clock }: Cli, node: NodeDetails): void {
   const { name, state, offSince, drain } = node;
   const age = (since: Date) => ageText(clock.now() - since.getTime());
+  const plain = offSince ? `${state} for ${age(offSince)}` : state;
   const calls = node.calls.map((call) => {
     const task = `${call.name ?? "task"}, ${call.state ?? "removed"}`;
     return `${call.id} (${task}): call ${call.status}, started ${age(call.startedAt)} ago`;
@@ -27,7 +38,7 @@ export function printNode({ output, clock }: Cli, node: NodeDetails): void {
   output.facts(
     {
       name,
-      state: offSince ? `${state} for ${age(offSince)}` : state,
+      state: node.reboot ? stateText(node, clock.now()) : plain,
       host: node.host || undefined,
       labels: Object.entries(node.labels).map(([label, value]) => `${label}=${value}`),
       drained: drain && `${age(drain.at)} ago${byWhom(drain)}`,

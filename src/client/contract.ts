@@ -227,6 +227,8 @@ export interface WorkerList extends ShownMoment {
 /** A node as from `app.agents.get`. */
 export interface NodeAnswer extends ShownMoment {
   readonly node: Arrived<NodeDetails>;
+  /** Its agent, if that is live. */
+  readonly agent?: AgentRow;
 }
 
 /** A group of tasks with similar failures. */

@@ -34,6 +34,7 @@ import type {
 } from "./contract.ts";
 import { type Connect, checkClientOptions, type FollowOptions, followEvents } from "./events.ts";
 import { type FollowFromOptions, readerOfFrames, type StreamFrame } from "./followed-stream.ts";
+import type { NodeList, NodeQuery } from "./node-answer.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
 import type { TreeAnswer } from "./tree-answer.ts";
 
@@ -43,6 +44,7 @@ export type * from "./contract.ts";
 export { RIGHTS } from "./contract.ts";
 export type { FollowOptions } from "./events.ts";
 export * from "./follow-task.ts";
+export type * from "./node-answer.ts";
 export type * from "./overview-answer.ts";
 export type * from "./tree-answer.ts";
 export type * from "./worker-answer.ts";
@@ -78,7 +80,8 @@ export interface DashboardAnswers {
   readonly limit: readonly [query: AtQuery & { readonly name: string }, answer: LimitAnswer];
   readonly schedules: readonly [query: AtQuery, answer: ScheduleList];
   readonly schedule: readonly [query: AtQuery & { readonly name: string }, answer: ScheduleAnswer];
-  readonly workers: readonly [query: AtQuery, answer: WorkerList];
+  readonly workers: readonly [query: AtQuery & { readonly nodes?: boolean }, answer: WorkerList];
+  readonly nodes: readonly [query: AtQuery & NodeQuery, answer: NodeList];
   readonly node: readonly [query: AtQuery & { readonly name: string }, answer: NodeAnswer];
   readonly kinds: readonly [query: AtQuery, answer: KindList];
   readonly names: readonly [query: AtQuery, answer: NameList];

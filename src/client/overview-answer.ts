@@ -36,12 +36,15 @@ export interface Overview extends ShownMoment {
   readonly workers: number;
   readonly scheduled: number;
   readonly failed: number;
+  /** Absent if the store has no nodes. */
+  readonly nodes?: { readonly total: number; readonly rebooting: number; readonly down: number };
   readonly queues: readonly QueueRow[];
 }
 
-/** How many failed tasks there are. */
+/** What the navigation needs: how many failed tasks there are, and whether there are nodes. */
 export interface FailedCount extends ShownMoment {
   readonly failed: number;
+  readonly hasNodes?: boolean;
 }
 
 /** A queue, and what has kept its tasks for more than 10 seconds; the worst first. */

@@ -255,6 +255,7 @@ const REQUESTS: Readonly<Record<Right, readonly (readonly [name: string, body?: 
       "queues",
       "limits",
       "workers",
+      "nodes",
       "schedules",
       "kinds",
       "stats",

@@ -65,6 +65,7 @@ const PAGES = [
     "schedule/nightly",
     "workers",
     "worker/gone",
+    "nodes",
     "kinds",
     "health",
   ],

@@ -30,20 +30,6 @@ describe("workers", () => {
   });
   afterAll(() => browser.close());
 
-  test("a node is drained and resumed", async () => {
-    await using served = await serveDashboard([]);
-    const { store } = served.app;
-    await using _agent = await serveAgent({ store, name: "node-1", methods: { check: () => 1 } });
-    await using watched = await openPage(browser, `${served.url}#/workers`);
-    const { page } = watched;
-    await page.getByRole("button", { name: "Drain node-1" }).click();
-    await page.getByRole("row", { name: /node-1 drained/ }).waitFor();
-    await page.evaluate(axe.source);
-    expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
-    await page.getByRole("button", { name: "Resume node-1" }).click();
-    await page.getByRole("row", { name: /node-1 open/ }).waitFor();
-  });
-
   test("the page of a node shows its calls, waiting tasks and permits", async () => {
     const limit = { across: "disks", running: 2 };
     const format = rpcTask<string>({
@@ -61,7 +47,7 @@ describe("workers", () => {
     await format.delay("node-1", { id: "sda" });
     await format.delay("node-1", { id: "sdb", in: "1h" });
     await format.delay("node-2", { id: "sdc", in: "1h" });
-    await using watched = await openPage(browser, `${served.url}#/workers`);
+    await using watched = await openPage(browser, `${served.url}#/nodes`);
     const { page } = watched;
     await page.getByRole("link", { name: "node-1" }).click();
     for (const name of [/sda format .*running running/, /sdb format 5 until/, /sda disks/]) {

@@ -1,10 +1,10 @@
 import type { NodeAnswer } from "../../src/client/index.ts";
+import { act } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { Answer, Command, Heading, State, Table } from "../parts/basics.tsx";
-import { Ago, dateText } from "../parts/time.tsx";
+import { Ago, Clock, dateText } from "../parts/time.tsx";
 import { linkTo, may } from "../state.ts";
-import { DrainButtons } from "./agents.tsx";
 
 type Node = NodeAnswer["node"];
 
@@ -15,9 +15,9 @@ export function NodePage({ name }: { readonly name: string }) {
     <>
       <Heading>Node {name}</Heading>
       <Answer of={shown}>
-        {({ node }) => (
+        {({ node, agent }) => (
           <>
-            <Status of={node} />
+            <Status of={node} agent={agent} />
             <h2>Calls</h2>
             <Calls calls={node.calls} />
             <h2>Waiting tasks</h2>
@@ -35,14 +35,28 @@ export function NodePage({ name }: { readonly name: string }) {
   );
 }
 
-function Status({ of: node }: { readonly of: Node }) {
-  const { name, state, host, drain, unreachable } = node;
+function Status({ of: node, agent }: { readonly of: Node; readonly agent: NodeAnswer["agent"] }) {
+  const { name, state, host, drain, unreachable, reboot } = node;
+  const isRebooting = reboot?.overdue === false;
   const labels = Object.entries(node.labels).map(([label, value]) => `${label}=${value}`);
   return (
     <>
       <p>
-        The node is {state}. <span class="faint">{[host, ...labels].join(" · ")}</span>
+        The node is {isRebooting ? "rebooting" : state}.{" "}
+        <span class="faint">{[host, ...labels].join(" · ")}</span>
       </p>
+      {agent && (
+        <p class="faint">
+          Its agent started <Ago at={agent.startedAt} /> at <code>{agent.address}</code>, with the
+          methods {agent.methods.join(", ")}.
+        </p>
+      )}
+      {reboot && (
+        <p class={reboot.overdue ? "note bad" : "note warn"}>
+          Its reboot began <Ago at={reboot.since} />. It {reboot.overdue ? "was" : "is"} due back by{" "}
+          <Clock at={reboot.until} />.
+        </p>
+      )}
       {drain && (
         <p class="note warn">
           Drained <Ago at={drain.at} />
@@ -51,7 +65,7 @@ function Status({ of: node }: { readonly of: Node }) {
         </p>
       )}
       {unreachable && <p class="note bad">Workers cannot reach it. {unreachable}</p>}
-      {state === "off" && (
+      {state === "off" && !isRebooting && (
         <p class="note">
           If it will not return, free its permits and cancel its tasks, which can fail their
           workflows: <Command text={`etask agents forget ${name}`} />
@@ -133,5 +147,29 @@ function TaskCell({ id }: { readonly id: string }) {
     <th scope="row">
       <a href={linkTo("task", id)}>{shortId(id)}</a>
     </th>
+  );
+}
+
+/** Side by side, so that somebody else's drain does not turn a click into a resume. */
+function DrainButtons({ of: { name: agent, drain } }: { readonly of: Node }) {
+  return (
+    <span class="actions">
+      <button
+        type="button"
+        aria-label={`Drain ${agent}`}
+        disabled={Boolean(drain)}
+        onClick={() => act({ action: "drainAgent", agent }, "drained")}
+      >
+        Drain
+      </button>
+      <button
+        type="button"
+        aria-label={`Resume ${agent}`}
+        disabled={!drain}
+        onClick={() => act({ action: "resumeAgent", agent }, "resumed")}
+      >
+        Resume
+      </button>
+    </span>
   );
 }

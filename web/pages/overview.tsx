@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import type { Concern } from "../../src/client/index.ts";
+import type { Concern, Overview } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
@@ -18,7 +18,7 @@ export function OverviewPage() {
     <>
       <Heading>Overview</Heading>
       <Answer of={overview}>
-        {({ concerns, waiting, running, slots, scheduled, failed, workers }) => (
+        {({ concerns, waiting, running, slots, scheduled, failed, workers, nodes }) => (
           <>
             <Concerns of={concerns} />
             <div class="tiles">
@@ -40,6 +40,7 @@ export function OverviewPage() {
               />
               <Tile name="Failed" value={failed} link={linkTo("errors")} />
               <Tile name="Workers" value={workers} link={linkTo("workers")} />
+              {nodes && <NodesTile of={nodes} />}
             </div>
           </>
         )}
@@ -59,6 +60,15 @@ export function OverviewPage() {
       </Answer>
     </>
   );
+}
+
+function NodesTile({
+  of: { total, rebooting, down },
+}: {
+  readonly of: Required<Overview>["nodes"];
+}) {
+  const more = [rebooting && `${rebooting} rebooting`, down && `${down} down`].filter(Boolean);
+  return <Tile name="Nodes" value={total} more={more.join(", ")} link={linkTo("nodes")} />;
 }
 
 /** The worst first, as they were when the page was opened: each keeps its place and its button. */

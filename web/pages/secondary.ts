@@ -8,6 +8,7 @@ export { HealthPage } from "./health.tsx";
 export { KindPage, KindsPage } from "./kinds.tsx";
 export { LimitPage, LimitsPage } from "./limits.tsx";
 export { NodePage } from "./node.tsx";
+export { NodesPage } from "./nodes.tsx";
 export { QueueSettings, SettingsFacts } from "./queue-settings.tsx";
 export { Resolve } from "./resolve.tsx";
 export { RetryFrom } from "./retry-from.tsx";

@@ -5,20 +5,19 @@ import { Answer, CommandTemplate, Heading, State, Table } from "../parts/basics.
 import { Ago, durationText, Since } from "../parts/time.tsx";
 import { slotsInUse } from "../slots.ts";
 import { linkTo } from "../state.ts";
-import { Agents } from "./agents.tsx";
 
 /** A worker is slow from this many times the others' running time on. */
 const SLOW = 2;
 
-/** The live workers, those that were lost, and the agents. */
+/** The live workers, and those that were lost. */
 export function WorkersPage() {
-  const workers = useAnswer("workers", {});
+  const workers = useAnswer("workers", { nodes: false });
   const versions = new Set(workers.answer?.rows.map(({ version }) => version));
   return (
     <>
       <Heading>Workers</Heading>
       <Answer of={workers}>
-        {({ rows, lost = [], agents, nodes = [] }) => (
+        {({ rows, lost = [] }) => (
           <>
             {rows.length === 0 ? (
               <p class="note bad">
@@ -39,7 +38,6 @@ export function WorkersPage() {
               </p>
             )}
             {lost.length > 0 && <LostWorkers rows={lost} />}
-            {nodes.length > 0 && <Agents nodes={nodes} agents={agents} />}
           </>
         )}
       </Answer>
@@ -171,7 +169,7 @@ function Became({ of: { became, count } }: { readonly of: LostWorkerRow }) {
 
 /** One worker, by its id: what it runs, and how it does beside the others. */
 export function WorkerPage({ id }: { readonly id: string }) {
-  const workers = useAnswer("workers", {});
+  const workers = useAnswer("workers", { nodes: false });
   const live = workers.answer?.rows.find((row) => row.id === id);
   const lost = workers.answer?.lost?.find((row) => row.id === id);
   return (

@@ -84,11 +84,13 @@ export function Tile({
   name,
   value,
   of,
+  more,
   link,
 }: {
   readonly name: string;
   readonly value: number;
   readonly of?: number;
+  readonly more?: string;
   readonly link: string;
 }) {
   return (
@@ -98,6 +100,7 @@ export function Tile({
         {value.toLocaleString("en")}
         {of === undefined ? null : <small> / {of.toLocaleString("en")}</small>}
       </span>
+      {more && <span class="name">{more}</span>}
     </a>
   );
 }

@@ -85,7 +85,7 @@ export function Filters({
 }
 
 /** Keeps what somebody is typing, however often the list below it changes. */
-function Field({ name, label }: { readonly name: string; readonly label: string }) {
+export function Field({ name, label }: { readonly name: string; readonly label: string }) {
   const set = route.value.query.get(name) ?? "";
   const [field, change] = useState({ set, typed: set });
   if (field.set !== set) change({ set, typed: set });

@@ -32,7 +32,8 @@ const PAGES: readonly (readonly [
   ["queues", "Queues", "q", ["queue"]],
   ["limits", "Limits", "l", ["limit"]],
   ["schedules", "Schedules", "s", ["schedule"]],
-  ["workers", "Workers", "w", ["worker", "node"]],
+  ["workers", "Workers", "w", ["worker"]],
+  ["nodes", "Nodes", "n", ["node"]],
   ["kinds", "Task types", "k", ["kind"]],
   ["health", "Health", "h", []],
 ];
@@ -40,9 +41,10 @@ const PAGES: readonly (readonly [
 /** Wraps a page in its frame. */
 export function Shell({ children }: { readonly children: ComponentChildren }) {
   useKeys();
-  const failed = useAnswer("failed", refusal.value ? undefined : {}).answer?.failed ?? 0;
+  const { failed = 0, hasNodes } = useAnswer("failed", refusal.value ? undefined : {}).answer ?? {};
   if (refusal.value) return <Door />;
   const { page } = route.value;
+  const pages = PAGES.filter(([each]) => each !== "nodes" || hasNodes || page === each);
   return (
     <>
       <button type="button" class="skip" onClick={skip}>
@@ -58,7 +60,7 @@ export function Shell({ children }: { readonly children: ComponentChildren }) {
         <Theme />
       </header>
       <nav class="pages" aria-label="Pages">
-        {PAGES.map(([each, name, , of]) => (
+        {pages.map(([each, name, , of]) => (
           <a
             key={each}
             href={linkTo(each)}

@@ -1,12 +1,14 @@
 /** The calls that occupy a node. */
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Store } from "../../store/store.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
 import { type Acceptance, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { readRestart } from "../../task/read/live-agents.ts";
-import { listHeld } from "../../task/read/running-view.ts";
 import { agentRunning } from "../../task/read/task-agent.ts";
-import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { listHeld, RUNNING_READS_MAX } from "../../task/read/running-view.ts";
+import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
+import { decodeProgress } from "../../task/records/decode.ts";
 import type { TaskState } from "../../task/records/state.ts";
 
 /** A method that has started on a node, and has not ended as far as the store knows. */
@@ -62,4 +64,35 @@ export async function readNodeCalls(store: Store, agent: string): Promise<NodeCa
     return [{ id, name: task.spec.name, state: "running", status: "running", startedAt }];
   });
   return [...recorded, ...others.flat()];
+}
+
+/** A call in brief: its node, its task, and when it began. */
+export interface CallOfNode {
+  readonly agent: string;
+  readonly id: string;
+  readonly at: number;
+}
+
+/** The calls of all nodes, the oldest first. Not `complete` if too many tasks run to check all. */
+export async function readCallsOfNodes(
+  store: Store,
+): Promise<{ readonly calls: ReadonlyMap<string, CallOfNode[]>; readonly complete: boolean }> {
+  const [accepted, held] = await Promise.all([listAcceptances(store), listHeld(store)]);
+  const recorded = accepted
+    .filter(isUnderWay)
+    .map(({ agent, id, record }) => ({ agent, id, at: record.at }));
+  const running = new Set(held);
+  for (const { id } of recorded) running.delete(id);
+  const others = await inLanes([...running].slice(0, RUNNING_READS_MAX), async (id) => {
+    // Most tasks call no node, and their inputs may be large.
+    const progress = await store.get(taskKey(id, "progress"));
+    const task = progress && readOr(progress, decodeProgress)?.agent && (await readTask(store, id));
+    const agent = task && agentRunning(task);
+    return agent && task.state ? [{ agent, id, at: task.state.takenAt ?? task.state.at }] : [];
+  });
+  const calls = new Map<string, CallOfNode[]>();
+  for (const call of [...recorded, ...others.flat()].sort((a, b) => a.at - b.at)) {
+    if (!calls.get(call.agent)?.push(call)) calls.set(call.agent, [call]);
+  }
+  return { calls, complete: running.size <= RUNNING_READS_MAX };
 }

@@ -3,7 +3,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
-import { AWAY_RANGE } from "../../task/keys/keyspace.ts";
+import { AGENTS_RANGE, AWAY_RANGE } from "../../task/keys/keyspace.ts";
 import { requireLabels, requireTaskName } from "../../task/keys/names.ts";
 import { DRAINS_RANGE, NODES_RANGE, UNREACHABLE_RANGE } from "../../task/keys/node-keys.ts";
 import { type AgentRecord, listLiveAgents } from "../../task/read/live-agents.ts";
@@ -14,6 +14,7 @@ import {
   decodeNode,
   decodeUnreachable,
 } from "../../task/records/decode-members.ts";
+import { type NodeReboot, readReboots } from "./reboots.ts";
 
 /**
  * `draining`: it is drained and still has calls. `leaving`: its agent is stopping. `unreachable`:
@@ -30,6 +31,8 @@ export interface NodeView {
   readonly host: string;
   /** Since when it is off, if a Beat saw it go. */
   readonly offSince: Date | undefined;
+  /** Set from the announcement of a reboot until the node is back, whatever its `state`. */
+  readonly reboot: NodeReboot | undefined;
   /** Set while it is drained, also if it is off. */
   readonly drain: NodeDrain | undefined;
   /** Why a worker cannot reach it. */
@@ -57,13 +60,17 @@ export async function listNodes(store: Store, options: ListNodesOptions = {}): P
   const wanted = Object.entries(requireLabels("labels", options.labels ?? {}));
   // Live agents first: one that goes meanwhile is then in both lists, not in neither.
   const live = await listLiveAgents(store);
-  const [away, known, drains, reports] = await Promise.all([
+  const [away, known] = await Promise.all([
     readNamed(store, AWAY_RANGE, decodeAway),
     readNamed(store, NODES_RANGE, decodeNode),
-    readNamed(store, DRAINS_RANGE, decodeDrain),
-    readNamed(store, UNREACHABLE_RANGE, decodeUnreachable),
   ]);
   const names = [...new Set([...live.keys(), ...away.keys(), ...known.keys()])].sort();
+  if (names.length === 0) return [];
+  const [drains, reports, reboots] = await Promise.all([
+    readNamed(store, DRAINS_RANGE, decodeDrain),
+    readNamed(store, UNREACHABLE_RANGE, decodeUnreachable),
+    readReboots(store, live, away),
+  ]);
   const nodes = names.map((name): NodeView => {
     const [agent, gone, drain, report] = [
       live.get(name),
@@ -76,12 +83,21 @@ export async function listNodes(store: Store, options: ListNodesOptions = {}): P
     return {
       ...{ name, state: stateOf(agent, drain !== undefined, isCut), labels, host },
       offSince: !agent && gone ? new Date(gone.since) : undefined,
+      reboot: reboots.get(name),
       drain: drain && { at: new Date(drain.at), by: drain.by, reason: drain.reason },
       unreachable: isCut ? `From ${report.from}: ${report.error}` : undefined,
       recordsCalls: agent ? agent.records === true : known.has(name),
     };
   });
   return nodes.filter(({ labels }) => wanted.every(([name, value]) => labels[name] === value));
+}
+
+/** Whether any node is known. */
+export async function hasNodes(store: Store): Promise<boolean> {
+  for (const range of [NODES_RANGE, AGENTS_RANGE, AWAY_RANGE]) {
+    if ((await store.range(range, { limit: 1 })).entries.length > 0) return true;
+  }
+  return false;
 }
 
 function stateOf(agent: AgentRecord | undefined, isDrained: boolean, isCut: boolean): NodeState {

@@ -7,7 +7,7 @@ import type { DrainNodeOptions, NodeView } from "../../index.ts";
 import type { AgentView, ListAgentsOptions } from "../../kinds/rpc/list-agents.ts";
 import { collectOption } from "../arguments.ts";
 import { type Cli, type GlobalOptions, storeAlone, withApp } from "../cli.ts";
-import { printForgotten, printNode } from "../node-text.ts";
+import { printForgotten, printNode, stateText } from "../node-text.ts";
 import { addOperations } from "../operation-commands.ts";
 import type { Output } from "../output.ts";
 
@@ -80,7 +80,7 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
   const withOff = options.all === true || options.label !== undefined;
   const live = new Map(agents.map((agent) => [agent.name, agent]));
   const rows = nodes
-    .filter(({ name }) => withOff || live.has(name))
+    .filter((node) => withOff || live.has(node.name) || (!output.json && isRebooting(node)))
     .map((node) => ({ node, agent: live.get(node.name) }));
   if (output.json) {
     for (const { node, agent } of rows)
@@ -115,12 +115,16 @@ function printMore(
   }
   const timeOf = ({ offSince }: NodeView) => offSince?.getTime() ?? 0;
   const off = nodes
-    .filter(({ state }) => state === "off")
+    .filter((node) => node.state === "off" && !isRebooting(node))
     .toSorted((a, b) => timeOf(b) - timeOf(a));
   const names = off.map((node) =>
     node.offSince ? `${node.name} for ${ageText(now - timeOf(node))}` : node.name,
   );
   if (!withOff && off.length > 0) output.note(`Offline: ${firstFew(names, AWAY_SHOWN_MAX)}`);
+}
+
+function isRebooting({ reboot }: NodeView): boolean {
+  return reboot?.overdue === false;
 }
 
 function labelsOf(pairs: readonly string[]): Record<string, string> {
@@ -152,6 +156,6 @@ function rowOf(node: NodeView, agent: AgentView | undefined, now: number): reado
     agent?.methods.join(",") ?? "-",
     agent ? String(agent.running ?? "?") : "-",
     since ? ageText(now - since.getTime()) : "-",
-    node.state === "off" && node.drain ? "off, drained" : node.state,
+    stateText(node, now),
   ];
 }

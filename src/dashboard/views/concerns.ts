@@ -12,7 +12,7 @@ import type { ViewDeps } from "./view.ts";
 const PAGES: Readonly<Record<string, string>> = {
   workers: "workers",
   running: "workers",
-  agents: "workers",
+  agents: "nodes",
   retries: "errors",
   failures: "errors",
   schedules: "schedules",

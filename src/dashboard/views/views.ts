@@ -1,5 +1,6 @@
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { systemRandom } from "../../base/values/random.ts";
+import { hasNodes } from "../../broker/nodes/list.ts";
 import { withCounts } from "../../broker/queues/queue-counts.ts";
 import { listQueues, type QueueLoad } from "../../broker/queues/queue-view.ts";
 import { viewHeldWork } from "../../broker/why/why-queue.ts";
@@ -14,13 +15,14 @@ import { concernsOf } from "./concerns.ts";
 import { ERRORS } from "./errors.ts";
 import { HISTORY } from "./history.ts";
 import { LIMIT, LIMITS } from "./limits.ts";
+import { countNodes, NODE_VIEW, NODES } from "./nodes.ts";
 import { SCHEDULE, SCHEDULES } from "./schedules.ts";
 import { KINDS, STATS } from "./stats.ts";
 import { LOG, PAYLOAD, STEP_RESULT, STREAM_NAMES, TASK } from "./task.ts";
 import { TASKS } from "./tasks.ts";
 import { TASK_TREE } from "./tree.ts";
 import { momentOf, type View } from "./view.ts";
-import { NODE_VIEW, WORKERS } from "./workers.ts";
+import { WORKERS } from "./workers.ts";
 
 /** `GET api/overview` */
 const OVERVIEW: View = {
@@ -40,6 +42,7 @@ const OVERVIEW: View = {
       workers: workers.filter(({ concurrency }) => concurrency > 0).length,
       scheduled: await countIn(store, dueRange(INSTANT_MS_MAX)),
       failed: await countIn(store, failedRange()),
+      ...(await countNodes(store)),
       queues: queues as unknown as Overview["queues"],
       ...momentOf(deps),
     } satisfies Overview;
@@ -105,6 +108,7 @@ const FAILED: View = {
   read: async (deps) =>
     ({
       failed: await countIn(deps.store, failedRange()),
+      ...((await hasNodes(deps.store)) && { hasNodes: true }),
       ...momentOf(deps),
     }) satisfies FailedCount,
 };
@@ -128,6 +132,7 @@ export const VIEWS: Readonly<Record<string, View>> = {
   schedules: SCHEDULES,
   schedule: SCHEDULE,
   workers: WORKERS,
+  nodes: NODES,
   node: NODE_VIEW,
   kinds: KINDS,
   names: NAMES,

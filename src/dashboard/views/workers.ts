@@ -1,9 +1,8 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { MINUTE_MS, minuteOf } from "../../base/time/minute.ts";
-import { readNodeDetails } from "../../broker/nodes/details.ts";
 import { listNodes } from "../../broker/nodes/list.ts";
 import { viewWorkersWork } from "../../broker/queues/work-view.ts";
-import type { NodeAnswer, WorkerList } from "../../client/contract.ts";
+import type { WorkerList } from "../../client/contract.ts";
 import type { HeldTask, LostWorkerRow, WorkerRow } from "../../client/worker-answer.ts";
 import type { LostWorkerView, Store } from "../../index.ts";
 import { readAgents } from "../../kinds/rpc/list-agents.ts";
@@ -38,26 +37,18 @@ export const WORKERS: View = {
       };
     });
     const { items: lost } = await app.workers.lost(past);
+    const withNodes = deps.query.get("nodes") !== "false";
     // How busy they are would take a call to each.
-    const agents = (await readAgents(store)) as unknown as WorkerList["agents"];
+    const agents = (withNodes ? await readAgents(store) : []) as unknown as WorkerList["agents"];
     return {
       rows: rows as unknown as readonly WorkerRow[],
       lost: await inLanes(lost.slice(0, LOST_MAX), (each) => becameOf(store, each)),
       agents,
-      nodes: (await listNodes(store)) as unknown as NonNullable<WorkerList["nodes"]>,
+      nodes: (withNodes ? await listNodes(store) : []) as unknown as NonNullable<
+        WorkerList["nodes"]
+      >,
       ...momentOf(deps),
     } satisfies WorkerList;
-  },
-};
-
-/** `GET api/node` */
-export const NODE_VIEW: View = {
-  // The agent of a task follows from its input.
-  right: "payloads",
-  fresh: 1_000,
-  read: async (deps) => {
-    const node = await readNodeDetails(deps.store, deps.query.get("name") ?? "");
-    return { node: node as unknown as NodeAnswer["node"], ...momentOf(deps) } satisfies NodeAnswer;
   },
 };
 

@@ -61,9 +61,9 @@ export function restartKey(agent: string, id: string): string {
   return `${PREFIX.restart}${agent}/${id}`;
 }
 
-/** All tasks that stopped an agent. */
-export function restartsRange(agent: string): KeyRange {
-  return prefixRange(restartKey(agent, ""));
+/** All tasks that stopped an agent, or any. */
+export function restartsRange(agent?: string): KeyRange {
+  return prefixRange(agent === undefined ? PREFIX.restart : restartKey(agent, ""));
 }
 
 /** The id in a key of {@link restartKey}. */

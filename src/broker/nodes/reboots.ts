@@ -1,0 +1,42 @@
+/** Tells a node that a task has rebooted from one that has died. */
+import { listAll } from "../../coordination/follower.ts";
+import type { Store } from "../../store/store.ts";
+import { restartKey, restartsRange } from "../../task/keys/call-keys.ts";
+import { isDown, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
+import type { AgentRecord } from "../../task/read/live-agents.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeRestart } from "../../task/records/decode-members.ts";
+
+/** A reboot that a method has announced with `call.endsAgent`. */
+export interface NodeReboot {
+  /** When the node went off; until a Beat has seen that, when the call began. */
+  readonly since: Date;
+  /** When it must be back. */
+  readonly until: Date;
+  /** It did not come back in time, and counts as down. */
+  readonly overdue: boolean;
+}
+
+/** The reboots from which nodes are not back yet, by node. */
+export async function readReboots(
+  store: Store,
+  live: ReadonlyMap<string, AgentRecord>,
+  away: ReadonlyMap<string, { readonly since: number }>,
+): Promise<Map<string, NodeReboot>> {
+  const { entries } = await listAll(store, restartsRange());
+  const restarts = new Map(entries.map((entry) => [entry.key, readOr(entry, decodeRestart)]));
+  const reboots = new Map<string, NodeReboot>();
+  for (const call of restarts.size > 0 ? await listAcceptances(store) : []) {
+    const { agent, id, record } = call;
+    const restart = restarts.get(restartKey(agent, id));
+    if (restart?.edition !== record.edition) continue;
+    const life = live.get(agent)?.incarnation;
+    const overdue = isDown(call) && life === undefined;
+    if (!overdue && !(isUnderWay(call) && (life ?? record.incarnation) === record.incarnation)) {
+      continue;
+    }
+    const since = (life === undefined && away.get(agent)?.since) || record.at;
+    reboots.set(agent, { since: new Date(since), until: new Date(restart.by), overdue });
+  }
+  return reboots;
+}

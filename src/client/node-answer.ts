@@ -1,0 +1,63 @@
+/** The query and the answer of `GET api/nodes`. */
+import type { Arrived } from "../base/async/arrived.ts";
+import type { NodeView } from "../broker/nodes/list.ts";
+import type { ShownMoment } from "./contract.ts";
+
+/** `down`: it is unreachable, or off for another reason than a reboot that is still on time. */
+export type NodeStatus = "down" | "rebooting" | "drained" | "working" | "idle";
+
+/** How many nodes have each status. */
+export type NodeCounts = Readonly<Record<NodeStatus, number>>;
+
+/** Selects and groups nodes. */
+export interface NodeQuery {
+  /** The label to group by, or `-` for none. Default: a label such as `rack`. */
+  readonly by?: string | undefined;
+  readonly status?: string | undefined;
+  /** `name=value`; `name=` selects the nodes without that label. */
+  readonly label?: string | undefined;
+  /** A part of the node's name, or of one of its labels as `name=value`. */
+  readonly text?: string | undefined;
+  /** The `next` of the previous page. */
+  readonly offset?: number | string | undefined;
+}
+
+/** A node with what it is doing. */
+export interface NodeRow extends Arrived<NodeView> {
+  readonly status: NodeStatus;
+  /** The number of its calls. */
+  readonly running: number;
+  /** The task of its oldest call, if the user may see on which node that runs. */
+  readonly task?: {
+    readonly id: string;
+    readonly name: string;
+    readonly percent: number | undefined;
+    readonly since: string;
+  };
+}
+
+/** The selected nodes that have one value of a label. */
+export interface NodeGroup {
+  /** Empty for the nodes without the label. */
+  readonly value: string;
+  readonly counts: NodeCounts;
+  /** By name. If there are too many, those that most need attention. */
+  readonly rows: readonly NodeRow[];
+  /** If `rows` leaves some out: all of them in brief, up to 2,000 in one answer. */
+  readonly brief: readonly Pick<NodeRow, "name" | "status">[];
+}
+
+/** Nodes, grouped by a label. */
+export interface NodeList extends ShownMoment {
+  /** The number of all nodes, and the names of their labels, at most 50. */
+  readonly total: number;
+  readonly labels: readonly string[];
+  readonly by: string;
+  /** Of the nodes that `label` and `text` select. */
+  readonly counts: NodeCounts;
+  readonly groups: readonly NodeGroup[];
+  /** The `offset` of further groups, or of further rows if there is only one group. */
+  readonly next: number | undefined;
+  /** False if too many tasks are running to check them all, so that an idle node may be working. */
+  readonly complete: boolean;
+}

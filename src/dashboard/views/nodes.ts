@@ -1,0 +1,180 @@
+import { inLanes } from "../../base/async/lanes.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireInteger, shown } from "../../base/values/options.ts";
+import { type CallOfNode, readCallsOfNodes } from "../../broker/nodes/calls.ts";
+import { readNodeDetails } from "../../broker/nodes/details.ts";
+import { listNodes, type NodeView } from "../../broker/nodes/list.ts";
+import type { NodeAnswer } from "../../client/contract.ts";
+import type { NodeCounts, NodeList, NodeRow, NodeStatus } from "../../client/node-answer.ts";
+import type { Overview } from "../../client/overview-answer.ts";
+import { readAgents } from "../../kinds/rpc/list-agents.ts";
+import type { Store } from "../../store/store.ts";
+import { readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
+import { momentOf, type View, type ViewDeps } from "./view.ts";
+
+/** What most needs attention comes first. */
+const STATUSES: readonly NodeStatus[] = ["down", "rebooting", "drained", "working", "idle"];
+const USUAL_LABELS = ["rack", "zone", "region"];
+const LABELS_MAX = 50;
+/** Most groups of a page, and most nodes that are all listed. */
+const PAGE_MAX = 100;
+/** With more nodes: the rows that the groups share, and the nodes that are named in brief. */
+const ROWS_MAX = 200;
+const BRIEF_MAX = 2_000;
+
+interface Seen {
+  readonly node: NodeView;
+  readonly status: NodeStatus;
+  readonly calls: readonly CallOfNode[];
+}
+
+const compare = new Intl.Collator("en", { numeric: true }).compare;
+
+/** `GET api/nodes` */
+export const NODES: View = {
+  right: "read",
+  fresh: 1_000,
+  showsProgress: () => true,
+  read: async (deps) => {
+    const { store, query } = deps;
+    const { status, offset, selects } = queryOf(query);
+    const nodes = (await listNodes(store)).sort((a, b) => compare(a.name, b.name));
+    const found = nodes.length > 0 ? await readCallsOfNodes(store) : undefined;
+    const selected = nodes.filter(selects).map((node): Seen => {
+      const calls = found?.calls.get(node.name) ?? [];
+      return { node, calls, status: statusOf(node, calls.length) };
+    });
+    const labels = labelsOf(nodes);
+    const by = query.get("by") || (labels[0] ?? "-");
+    const listed = selected.filter((each) => !status || each.status === status);
+    return {
+      ...{ total: nodes.length, labels, by, counts: countsOf(selected) },
+      ...(await pageOf(deps, groupsOf(listed, by), offset)),
+      complete: found?.complete ?? true,
+      ...momentOf(deps),
+    } satisfies NodeList;
+  },
+};
+
+/** `GET api/node` */
+export const NODE_VIEW: View = {
+  // The agent of a task follows from its input.
+  right: "payloads",
+  fresh: 1_000,
+  read: async (deps) => {
+    const node = await readNodeDetails(deps.store, deps.query.get("name") ?? "");
+    const agent = (await readAgents(deps.store)).find(({ name }) => name === node.name);
+    const arrived = { node, agent } as unknown as Pick<NodeAnswer, "node" | "agent">;
+    return { ...arrived, ...momentOf(deps) } satisfies NodeAnswer;
+  },
+};
+
+/** The count for the overview; nothing if there are no nodes. */
+export async function countNodes(store: Store): Promise<Pick<Overview, "nodes">> {
+  const nodes = await listNodes(store);
+  const { rebooting, down } = countsOf(nodes.map((node) => ({ status: statusOf(node, 0) })));
+  return nodes.length > 0 ? { nodes: { total: nodes.length, rebooting, down } } : {};
+}
+
+function statusOf({ state, reboot, drain, unreachable }: NodeView, calls: number): NodeStatus {
+  if (reboot && !reboot.overdue) return "rebooting";
+  if (state === "off" || unreachable) return "down";
+  if (drain) return "drained";
+  return calls > 0 ? "working" : "idle";
+}
+
+function countsOf(nodes: readonly Pick<Seen, "status">[]): NodeCounts {
+  const counts = { down: 0, rebooting: 0, drained: 0, working: 0, idle: 0 };
+  for (const { status } of nodes) counts[status] += 1;
+  return counts;
+}
+
+function queryOf(query: URLSearchParams) {
+  const [status, label] = [query.get("status"), query.get("label")];
+  if (status && !STATUSES.some((each) => each === status)) {
+    const known = STATUSES.join(", ");
+    throw new InvalidOptionsError(`status must be one of ${known}; got ${shown(status)}.`);
+  }
+  const [, name, value] = /^([^=]+)=(.*)$/s.exec(label ?? "") ?? [];
+  if (label && !name) {
+    throw new InvalidOptionsError(`label must be name=value, such as rack=b; got ${shown(label)}.`);
+  }
+  const text = (query.get("text") ?? "").trim().toLowerCase();
+  const selects = (node: NodeView) =>
+    (!name || labelOf(node, name) === value) &&
+    [node.name, ...Object.entries(node.labels).map((pair) => pair.join("="))].some((each) =>
+      each.toLowerCase().includes(text),
+    );
+  const offset = requireInteger("offset", Number(query.get("offset")), 0, Number.MAX_SAFE_INTEGER);
+  return { status, offset, selects };
+}
+
+function labelOf({ labels }: NodeView, name: string): string {
+  return (Object.hasOwn(labels, name) && labels[name]) || "";
+}
+
+/** The best for grouping comes first: a usual one, or else the one with the fewest values. */
+function labelsOf(nodes: readonly NodeView[]): string[] {
+  const values = new Map<string, Set<string>>();
+  for (const [name, value] of nodes.flatMap(({ labels }) => Object.entries(labels))) {
+    values.set(name, (values.get(name) ?? new Set<string>()).add(value));
+  }
+  const rank = (name: string) => {
+    if (USUAL_LABELS.includes(name)) return USUAL_LABELS.indexOf(name) - USUAL_LABELS.length;
+    const count = values.get(name)?.size ?? 0;
+    return count > 1 ? count : nodes.length + 1;
+  };
+  return [...values.keys()].sort((a, b) => rank(a) - rank(b) || compare(a, b)).slice(0, LABELS_MAX);
+}
+
+function groupsOf(nodes: readonly Seen[], by: string): [value: string, nodes: Seen[]][] {
+  const groups = new Map<string, Seen[]>();
+  for (const each of nodes) {
+    const value = labelOf(each.node, by);
+    if (!groups.get(value)?.push(each)) groups.set(value, [each]);
+  }
+  return [...groups].sort(([a], [b]) => Number(!a) - Number(!b) || compare(a, b));
+}
+
+/** One group is paged by its nodes. Several are paged by group, and share the rows. */
+async function pageOf(
+  deps: ViewDeps,
+  all: ReturnType<typeof groupsOf>,
+  offset: number,
+): Promise<Pick<NodeList, "groups" | "next">> {
+  const only = all.length === 1 ? all[0]?.[1] : undefined;
+  const end = offset + PAGE_MAX;
+  const page = only ? all : all.slice(offset, end);
+  const fits = page.reduce((sum, [, nodes]) => sum + nodes.length, 0) <= PAGE_MAX;
+  const groups: NodeList["groups"][number][] = [];
+  let briefLeft = BRIEF_MAX;
+  for (const [value, nodes] of page) {
+    const listed = only?.slice(offset, end) ?? (fits ? nodes : urgent(nodes, page.length));
+    const others = listed.length < nodes.length ? nodes.slice(0, briefLeft) : [];
+    briefLeft -= others.length;
+    const brief = others.map(({ node, status }) => ({ name: node.name, status }));
+    const rows = await inLanes(listed, (each) => rowOf(deps, each));
+    groups.push({ value, counts: countsOf(nodes), rows, brief });
+  }
+  return { groups, next: (only ?? all).length > end ? end : undefined };
+}
+
+/** The nodes of a group that get a row when that many groups share the rows. */
+function urgent(nodes: readonly Seen[], groups: number): Seen[] {
+  const first = STATUSES.filter((status) => status !== "idle")
+    .flatMap((status) => nodes.filter((each) => each.status === status))
+    .slice(0, Math.floor(ROWS_MAX / groups));
+  return first.sort((a, b) => compare(a.node.name, b.node.name));
+}
+
+async function rowOf({ store, redact }: ViewDeps, { node, status, calls }: Seen): Promise<NodeRow> {
+  const row = { ...node, status, running: calls.length } as unknown as NodeRow;
+  const [call] = calls;
+  const stored = call && (await readTask(store, call.id));
+  // The task is shown only to users who may see its node.
+  const task = stored && redact({ ...viewOf(stored), agent: node.name });
+  if (!call || task?.agent !== node.name) return row;
+  const since = new Date(call.at).toISOString();
+  return { ...row, task: { id: task.id, name: task.name, percent: task.progress?.percent, since } };
+}
