@@ -1,6 +1,7 @@
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import type { NodeView } from "../broker/nodes/list.ts";
+import { isRebooting } from "../broker/nodes/reboots.ts";
 import type { Store } from "../store/store.ts";
 import { isDown, listAcceptances } from "../task/nodes/acceptances.ts";
 import { downNodeAdvice, listNodePermits } from "../task/nodes/node-permits.ts";
@@ -60,8 +61,10 @@ export async function checkNodes(
       warning("agents-outdated", `these agents do not record their calls: ${names}`, advice),
     );
   }
-  const off =
-    live.length === nodes.length ? "" : `; offline: ${namesOf(({ state }) => state === "off")}`;
+  const list = (word: string, fits: (node: NodeView) => boolean) =>
+    nodes.some(fits) ? `; ${word}: ${namesOf(fits)}` : "";
+  const isOffline = (node: NodeView) => node.state === "off" && !isRebooting(node);
+  const off = list("rebooting", isRebooting) + list("offline", isOffline);
   return findings.length > 0
     ? findings
     : [ok("agents", `${counted(live.length, "live agent")}${off}`)];

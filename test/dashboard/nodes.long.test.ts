@@ -8,6 +8,7 @@ import type { Redact } from "../../src/dashboard/redaction.ts";
 import { Viewer } from "../../src/dashboard/viewer.ts";
 import type { View } from "../../src/dashboard/views/view.ts";
 import { VIEWS } from "../../src/dashboard/views/views.ts";
+import { checkNodes } from "../../src/diagnosis/nodes.ts";
 import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { put } from "../../src/store/part.ts";
@@ -57,12 +58,16 @@ test("nodes: a reboot differs from a death until it is over, or overdue", async 
     { name: "punctual", state: "off", status: "rebooting", reboot: { overdue: false } },
   ]);
   expect(await read(app, "overview")).toMatchObject({ nodes: { total: 3, rebooting: 1, down: 2 } });
+  const next = await work.delay("punctual");
+  expect((await cluster.reason(next.id, "agent-away")).text).toContain("which is rebooting");
   const nodes = async () => (await app.agents.nodes()).items;
   expect((await nodes()).map((node) => stateText(node, Date.now()))).toEqual([
     "off",
     expect.stringMatching(/^off after a reboot, due back .* ago$/),
     expect.stringMatching(/^rebooting for .*, due back in (59m|1h)/),
   ]);
+  const [finding] = await checkNodes(app.store, await nodes(), Date.now());
+  expect(finding?.message).toContain("rebooting: punctual; offline: dead, late");
   await Promise.all([cluster.startAgent("punctual"), cluster.startAgent("late")]);
   expect((await nodes()).filter((node) => node.reboot)).toEqual([]);
 });

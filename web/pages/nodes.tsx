@@ -60,7 +60,7 @@ function Filters({ of: { counts, labels, by } }: { readonly of: NodeList }) {
             href={linkHere({ status: each, cursor: undefined })}
             aria-current={each === status ? "page" : undefined}
           >
-            <span class={each ? LOOKS[each] : "state all"}>
+            <span class={each ? `${LOOKS[each]} ${counts[each] ? "" : "none"}` : "state all"}>
               {(each ? counts[each] : sumOf(counts)).toLocaleString("en")} {each ?? "in all"}
             </span>
           </a>
@@ -173,11 +173,10 @@ function Brief({ of }: { readonly of: NodeGroup["brief"] }) {
 
 function Node({ of: node }: { readonly of: NodeRow }) {
   const { name, state, status, drain, recordsCalls } = node;
-  const labels = Object.entries(node.labels).map((pair) => pair.join("="));
   const verb = drain ? "Resume" : "Drain";
   return (
     <li class={`is-${status}`}>
-      <strong title={labels.join("\n")}>
+      <strong title={labelsText(node)}>
         {may("payloads") ? <a href={linkTo("node", name)}>{name}</a> : name}
       </strong>{" "}
       <span class={LOOKS[status]}>
@@ -194,6 +193,12 @@ function Node({ of: node }: { readonly of: NodeRow }) {
       </p>
     </li>
   );
+}
+
+function labelsText({ labels }: NodeRow): string {
+  return Object.entries(labels)
+    .map((pair) => pair.join("="))
+    .join(", ");
 }
 
 function Doing({ of }: { readonly of: NodeRow }) {
@@ -230,7 +235,8 @@ function Doing({ of }: { readonly of: NodeRow }) {
   }
   if (running > 0) return <>{running === 1 ? "1 call" : `${running} calls`}</>;
   if (state === "leaving") return <>Its agent is stopping</>;
-  return <>{[drain?.by && `By ${drain.by}`, drain?.reason].filter(Boolean).join(": ")}</>;
+  const why = [drain?.by && `By ${drain.by}`, drain?.reason].filter(Boolean).join(": ");
+  return why || <span class="labels">{labelsText(of)}</span>;
 }
 
 /** It asks first, because another node may have moved under the pointer. */

@@ -17,16 +17,24 @@ export interface NodeReboot {
   readonly overdue: boolean;
 }
 
-/** The reboots from which nodes are not back yet, by node. */
+/** Whether a node is in a reboot from which it may still come back in time. */
+export function isRebooting({ reboot }: { readonly reboot: NodeReboot | undefined }): boolean {
+  return reboot?.overdue === false;
+}
+
+/** The reboots from which nodes are not back yet, by node; with `only`, that of one node. */
 export async function readReboots(
   store: Store,
   live: ReadonlyMap<string, AgentRecord>,
   away: ReadonlyMap<string, { readonly since: number }>,
+  only?: string,
 ): Promise<Map<string, NodeReboot>> {
-  const { entries } = await listAll(store, restartsRange());
+  const { entries } = await listAll(store, restartsRange(only));
   const restarts = new Map(entries.map((entry) => [entry.key, readOr(entry, decodeRestart)]));
   const reboots = new Map<string, NodeReboot>();
-  for (const call of restarts.size > 0 ? await listAcceptances(store) : []) {
+  for (const call of restarts.size > 0
+    ? await listAcceptances(store, only ? { agent: only } : {})
+    : []) {
     const { agent, id, record } = call;
     const restart = restarts.get(restartKey(agent, id));
     if (restart?.edition !== record.edition) continue;

@@ -26,7 +26,8 @@ import {
 } from "../../task/records/decode-members.ts";
 import type { AgentRecord } from "../../task/records/member-records.ts";
 import { type NodeCall, readRecordedCalls } from "../nodes/calls.ts";
-import { listNodes, type NodeState } from "../nodes/list.ts";
+import { listNodes, type NodeState, type NodeView } from "../nodes/list.ts";
+import { isRebooting, readReboots } from "../nodes/reboots.ts";
 import { because, type Remedy, stalled, template, type WhyReason } from "./reason.ts";
 
 const REMEDY = "etask agents list";
@@ -65,6 +66,10 @@ const STATE_WORDS: Readonly<Record<NodeState, string>> = {
   off: "off",
 };
 
+function stateWord(node: NodeView): string {
+  return isRebooting(node) ? "rebooting" : STATE_WORDS[node.state];
+}
+
 /** Explains the node that is nearest to taking the task, and counts all that could. */
 async function whyByLabels(
   store: Store,
@@ -98,7 +103,7 @@ async function whyByLabels(
   }
   const reason = await whyAtAgent(store, now, nodes[0].name, seen);
   if (nodes.length === 1) return reason;
-  const counts = [...groupBy(nodes, ({ state }) => STATE_WORDS[state])].map(
+  const counts = [...groupBy(nodes, stateWord)].map(
     ([word, { length }]) => `${length} ${length === 1 ? "is" : "are"} ${word}`,
   );
   const all = `Any of ${nodes.length} nodes${hasLabels ? ` with ${these}` : ""} will do: ${counts.join(", ")}`;
@@ -140,10 +145,21 @@ async function whyAtAgent(
     const inTheWay = occupants.filter(({ id }) => free === 0 || id === seen.id);
     return whyBusy(text, inTheWay, atAgent("get", calls, seen), now);
   }
-  const [away, restart] = await Promise.all([
+  const where = await absenceText(store, now, calls, seen.id);
+  return because("agent-away", `It is waiting for ${name}, ${where}`, `${REMEDY} --all`);
+}
+
+/** Says since when an agent is away, or that another task is rebooting its node. */
+async function absenceText(store: Store, now: number, calls: string, id: string): Promise<string> {
+  const [away, restart, reboots] = await Promise.all([
     store.get(awayKey(calls)),
-    store.get(restartKey(calls, seen.id)),
+    store.get(restartKey(calls, id)),
+    readReboots(store, new Map(), new Map(), calls),
   ]);
+  const reboot = reboots.get(calls);
+  if (!restart && reboot && !reboot.overdue) {
+    return `which is rebooting, and is due back in ${leftText(reboot.until.getTime(), now)}`;
+  }
   const since = away && readOr(away, decodeAway)?.since;
   const { by } = (restart && readOr(restart, decodeRestart)) ?? {};
   const until =
@@ -155,7 +171,7 @@ async function whyAtAgent(
       ? "which is offline and has not been seen recently"
       : `which has been offline since ${new Date(since).toISOString()} ` +
         `(${ageText(now - since)})`;
-  return because("agent-away", `It is waiting for ${name}, ${where}${until}`, `${REMEDY} --all`);
+  return `${where}${until}`;
 }
 
 /** A reader who may not see the agent's name gets the list of agents. */

@@ -3,6 +3,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
+import { isRebooting } from "../../broker/nodes/reboots.ts";
 import type { DrainNodeOptions, NodeView } from "../../index.ts";
 import type { AgentView, ListAgentsOptions } from "../../kinds/rpc/list-agents.ts";
 import { collectOption } from "../arguments.ts";
@@ -121,10 +122,6 @@ function printMore(
     node.offSince ? `${node.name} for ${ageText(now - timeOf(node))}` : node.name,
   );
   if (!withOff && off.length > 0) output.note(`Offline: ${firstFew(names, AWAY_SHOWN_MAX)}`);
-}
-
-function isRebooting({ reboot }: NodeView): boolean {
-  return reboot?.overdue === false;
 }
 
 function labelsOf(pairs: readonly string[]): Record<string, string> {

@@ -4,6 +4,7 @@ import { requireInteger, shown } from "../../base/values/options.ts";
 import { type CallOfNode, readCallsOfNodes } from "../../broker/nodes/calls.ts";
 import { readNodeDetails } from "../../broker/nodes/details.ts";
 import { listNodes, type NodeView } from "../../broker/nodes/list.ts";
+import { isRebooting } from "../../broker/nodes/reboots.ts";
 import type { NodeAnswer } from "../../client/contract.ts";
 import type { NodeCounts, NodeList, NodeRow, NodeStatus } from "../../client/node-answer.ts";
 import type { Overview } from "../../client/overview-answer.ts";
@@ -77,10 +78,10 @@ export async function countNodes(store: Store): Promise<Pick<Overview, "nodes">>
   return nodes.length > 0 ? { nodes: { total: nodes.length, rebooting, down } } : {};
 }
 
-function statusOf({ state, reboot, drain, unreachable }: NodeView, calls: number): NodeStatus {
-  if (reboot && !reboot.overdue) return "rebooting";
-  if (state === "off" || unreachable) return "down";
-  if (drain) return "drained";
+function statusOf(node: NodeView, calls: number): NodeStatus {
+  if (isRebooting(node)) return "rebooting";
+  if (node.state === "off" || node.unreachable) return "down";
+  if (node.drain) return "drained";
   return calls > 0 ? "working" : "idle";
 }
 
