@@ -1306,6 +1306,15 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
     },
     "required": ["code","id","name","queue","tags","failedAt","removed"]
   },
+  "NodeReboot": {
+    "type": "object",
+    "properties": {
+      "since": {"type":"string","format":"date-time"},
+      "until": {"type":"string","format":"date-time"},
+      "overdue": {"type":"boolean"}
+    },
+    "required": ["since","until","overdue"]
+  },
   "NodeDrain": {
     "type": "object",
     "properties": {
@@ -1323,6 +1332,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "labels": {"type":"object","additionalProperties":{"type":"string"}},
       "host": {"type":"string"},
       "offSince": {"type":"string","format":"date-time"},
+      "reboot": {"$ref":"#/components/schemas/NodeReboot"},
       "drain": {"$ref":"#/components/schemas/NodeDrain"},
       "unreachable": {"type":"string"},
       "recordsCalls": {"type":"boolean"}
@@ -1375,6 +1385,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "labels": {"type":"object","additionalProperties":{"type":"string"}},
       "host": {"type":"string"},
       "offSince": {"type":"string","format":"date-time"},
+      "reboot": {"$ref":"#/components/schemas/NodeReboot"},
       "drain": {"$ref":"#/components/schemas/NodeDrain"},
       "unreachable": {"type":"string"},
       "recordsCalls": {"type":"boolean"},
