@@ -226,7 +226,7 @@ function Doing({ of }: { readonly of: NodeRow }) {
         <a href={linkTo("task", task.id)}>{task.name}</a> <Since at={task.since} />
         {task.percent !== undefined && <Bar percent={task.percent} label={`Progress on ${name}`} />}{" "}
         {running > 1 && (
-          <a href={linkTo("tasks", undefined, { tab: "running", agent: name })}>
+          <a href={linkTo("tasks", undefined, { tab: "running", node: name })}>
             {running - 1} more
           </a>
         )}

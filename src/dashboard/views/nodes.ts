@@ -174,8 +174,8 @@ async function rowOf({ store, redact }: ViewDeps, { node, status, calls }: Seen)
   const [call] = calls;
   const stored = call && (await readTask(store, call.id));
   // The task is shown only to users who may see its node.
-  const task = stored && redact({ ...viewOf(stored), agent: node.name });
-  if (!call || task?.agent !== node.name) return row;
+  const task = stored && redact({ ...viewOf(stored), agent: node.name, node: node.name });
+  if (!call || task?.agent !== node.name || task.node !== node.name) return row;
   const since = new Date(call.at).toISOString();
   return { ...row, task: { id: task.id, name: task.name, percent: task.progress?.percent, since } };
 }
