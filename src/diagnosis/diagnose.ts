@@ -17,9 +17,11 @@ import { checkBeat } from "./beat.ts";
 import { clockFindings } from "./clocks.ts";
 import { checkClusters } from "./clusters.ts";
 import { advise, error, type Finding, firstFindings, ok } from "./finding.ts";
+import { checkKeyWaits } from "./key-waits.ts";
 import { checkLasting } from "./lasting.ts";
 import { checkDownNodes, checkNodes } from "./nodes.ts";
 import { checkStuckRequests } from "./requests.ts";
+import { checkRestarts } from "./restarts.ts";
 import { checkSchedules } from "./schedules.ts";
 import { checkServers, withoutEffects } from "./servers.ts";
 import { checkUnreadSignals } from "./signals.ts";
@@ -128,12 +130,14 @@ export async function checkWork(
   const pauses = queues.flatMap((queue) => forgottenPause(queue, scene.now));
   const schedules = firstFindings(ofSchedules, "schedule");
   const down = nodes.length > 0 ? await checkDownNodes(store) : [];
+  if (nodes.length > 0) down.push(...(await checkRestarts(scene)));
   const [lasting, blocked, clusters] = await Promise.all([
     checkLasting(scene),
     checkBlockedWorkers(scene, work),
     checkClusters(scene, workers),
   ]);
-  const causes = [...down, ...lasting, ...firstFindings(blocked, "worker"), ...clusters];
+  const keys = await checkKeyWaits(scene, workers);
+  const causes = [...down, ...keys, ...lasting, ...firstFindings(blocked, "worker"), ...clusters];
   const problems = [...causes, ...tasks, ...firstFindings(pauses, "queue"), ...schedules];
   const waiting = queues.reduce((sum, queue) => sum + queue.waiting, 0);
   const more = running.complete ? "" : " (more are running)";

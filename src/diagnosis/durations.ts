@@ -6,11 +6,10 @@ import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { cancelAdvice } from "../broker/why/cancel-advice.ts";
 import { withRemedy } from "../broker/why/reason.ts";
-import { GRACE_MS, OWN_TIME } from "../broker/why/rules.ts";
+import { OWN_TIME } from "../broker/why/rules.ts";
 import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
-import { workersFor } from "../task/read/missing-worker.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
@@ -18,6 +17,7 @@ import { readTimesByType } from "../task/read/usual-times.ts";
 import { viewOf } from "../task/read/view.ts";
 import { adviseAs, type Finding, type Scene, warning } from "./finding.ts";
 import { slowdowns } from "./slowdowns.ts";
+import { checkUnknownTypes } from "./unknown-types.ts";
 
 /** Most running tasks that are read, and most scheduled and waiting ones. */
 const READS_MAX = 200;
@@ -60,7 +60,8 @@ export async function checkDurations(scene: Scene, work: HeldWork): Promise<Find
   const found = await inLanes(groups.slice(0, GROUPS_MAX), (own) =>
     lateFinding(scene, own, own.some(isSampled)),
   );
-  return [...found.flat(), ...withoutWorker(scene, work, tasks, more), ...slowdowns(types, now)];
+  const unknown = await checkUnknownTypes(scene, work.workers, { due, more }, tasks);
+  return [...found.flat(), ...unknown, ...slowdowns(types, now)];
 }
 
 async function lateFinding(
@@ -96,27 +97,4 @@ async function lateFinding(
 
 function subjectOf(count: number, name: string, more: boolean): string {
   return `${more ? "at least " : ""}${counted(count, `${name} task`)} ${count === 1 ? "is" : "are"}`;
-}
-
-/** Sleeping workflows that will find no worker when they wake. */
-function withoutWorker(
-  { now }: Scene,
-  { workers }: HeldWork,
-  tasks: readonly StoredTask[],
-  more: boolean,
-): Finding[] {
-  // After a restart of all workers, the right one may be yet to come.
-  if (workers.every(({ startedAt, queues }) => !queues[0] || now - startedAt < GRACE_MS)) return [];
-  const left = tasks.flatMap((task) => {
-    const missing = task.state?.asleep && workersFor(workers, task).missing;
-    return missing ? { task, missing } : [];
-  });
-  return [...groupBy(left, ({ task }) => task.spec.name)].flatMap(([name, own]) => {
-    if (!own[0]) return [];
-    const { task, missing } = own[0];
-    const message = `${subjectOf(own.length, name, more)} asleep and cannot resume. ${missing.text}`;
-    const advice = `Keep a worker with this workflow until they have ended: ${missing.remedy}`;
-    const finding = warning("cannot-resume", message, advice);
-    return { ...finding, key: `cannot-resume ${name}`, task: task.id, queue: viewOf(task).queue };
-  });
 }

@@ -183,6 +183,7 @@ export class Incarnation {
       next: () => this.#taker.next,
     });
     this.#executor.awake.report = (awake) => this.#presence.change({ awake });
+    this.#executor.keyWaits.report = (keyWaits) => this.#presence.change({ keyWaits });
     this.#roster = new Roster(worker, {
       changed: () => this.#following.assign(),
       vanished: (other, known) => this.#rescuer.vanished(other, known),

@@ -64,6 +64,12 @@ export async function whyRunning(
       `${left}`;
     reasons.push(because("told-to-stop", text));
   }
+  if (worker?.keyWaits?.tasks.includes(id)) {
+    const text =
+      "It cannot end, because its worker's codec keeps failing for its data. Restore the key, or " +
+      "cancel the task if the key is gone for good";
+    reasons.push(because("key-missing", text));
+  }
   const summary = summaryOf(task);
   if (worker && refusal) {
     const text = `${BLOCKED}${seen.error ? `: ${failureText(seen.error)}` : ""}`;

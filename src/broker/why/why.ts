@@ -13,7 +13,9 @@ import type { Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../../task/failure.ts";
 import { REQUEST_LEADER_KEY } from "../../task/keys/request-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
 import { type LocateDeps, locateTask, type Patience } from "../../task/read/locate-task.ts";
+import { missingWhenDue } from "../../task/read/missing-worker.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
@@ -78,6 +80,7 @@ export async function whyOf(
     const reasons = task
       ? [
           ...(await withRetryAdvice(store, now, task, await reasonsOf(store, now, task, see))),
+          ...(await whyNoWorker(store, task)),
           ...(await whyUnknown(store, task)),
           ...(await whyUndo(store, task)),
           ...(await whyPassed(store, task)),
@@ -129,6 +132,13 @@ async function whyOver(store: Store, { spec, state }: StoredTask): Promise<WhyRe
   if (ended === undefined) return [];
   const text = `Task ${ended}, of which it is a step, has ended or starts over, so the Beat will cancel it`;
   return [because("parent-ended", text, `etask tasks why ${ended}`)];
+}
+
+/** Why no worker will run a scheduled task when it is due. */
+async function whyNoWorker(store: Store, task: StoredTask): Promise<readonly WhyReason[]> {
+  if (currentState(task.spec, task.state).state !== "scheduled") return [];
+  const missing = missingWhenDue(await readWorkers(store), task);
+  return missing ? [missing] : [];
 }
 
 /** Finished steps that the handler no longer asks for, because others have taken their places. */

@@ -78,6 +78,7 @@ export class Agent implements AsyncDisposable {
   #restarts: Restarts | undefined;
   /** Its role in the store lets it record calls. */
   #records = false;
+  #hasEnrolled = false;
   #lives: Promise<unknown> | undefined;
   #forgetSignals = () => {};
   #stopped: Promise<void> | undefined;
@@ -231,7 +232,8 @@ export class Agent implements AsyncDisposable {
     const [store, dispatcher, { name, clock }] = [this.#store, this.#dispatcher, this.#options];
     const { labels, methods } = factsOf(this.#options);
     const node = { host: hostname(), labels, methods, at: clock.now(), layout: LAYOUT_MAX };
-    const enrolledAt = await enrolNode(store, name, node);
+    const enrolledAt = await enrolNode(store, name, node, !this.#hasEnrolled);
+    this.#hasEnrolled = true;
     this.#records = enrolledAt !== undefined;
     this.#line.expects = this.#records;
     if (dispatcher.open) return;

@@ -22,7 +22,7 @@ import { getSince } from "../../store/read-since.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { isUnavailable } from "../../store/store-errors.ts";
 import type { EncodedStore } from "../../store/views.ts";
-import { taskKey } from "../keys/keyspace.ts";
+import { parseTaskKey, taskKey } from "../keys/keyspace.ts";
 import type { CodecContext } from "./codec.ts";
 import { allOf, type Coder, type Pending } from "./coder.ts";
 import { type ContextLookup, DraftWrites } from "./draft-writes.ts";
@@ -32,6 +32,8 @@ import { contextOf, mayHaveUserData } from "./user-fields.ts";
 export interface EncodingOptions {
   /** The name and tags of a task that the writer holds. Those of other tasks are read. */
   readonly known?: (id: string) => CodecContext | undefined;
+  /** Called with the task whose fence guards a part that could not be encoded. */
+  readonly failed?: (id: string) => void;
   /** For callers that do not repeat a write: how long to wait for a failing codec. */
   readonly patience?: { readonly ms: number; readonly runtime: Runtime };
 }
@@ -124,7 +126,13 @@ class EncodingStore extends PassingStore {
   async #commitIfStale(drafts: readonly DraftedPart[], failure: unknown): Promise<PartResult[]> {
     const encoded = drafts.map((each) => this.#encoded(each));
     const refused: PartResult[] = [];
-    for (const { part } of drafts.filter((_, index) => !encoded[index])) {
+    const plain = drafts.filter((_, index) => !encoded[index]);
+    for (const { part } of plain) {
+      const fence = part.guards.find(({ is, key }) => is === "unchanged" && parseTaskKey(key));
+      const task = fence && parseTaskKey(fence.key);
+      if (task) this.#options.failed?.(task.id);
+    }
+    for (const { part } of plain) {
       const refusal = await refusalOf(this.below, part).catch(() => undefined);
       if (!refusal) throw failure;
       refused.push(refusal);

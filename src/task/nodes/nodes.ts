@@ -11,6 +11,7 @@ import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
 import { acceptanceKey, expectedKey } from "../keys/call-keys.ts";
 import { AWAY_RANGE, taskKey, workerKey } from "../keys/keyspace.ts";
 import { drainKey, NODES_RANGE, nodeKey, unreachableKey } from "../keys/node-keys.ts";
+import { listRestarts } from "../read/live-agents.ts";
 import { readNamed, readOr } from "../read/task-reader.ts";
 import { decodeSpec } from "../records/decode.ts";
 import { decodeAway, decodeNode } from "../records/decode-members.ts";
@@ -20,29 +21,42 @@ import type { NodeFacts } from "./node-selector.ts";
 
 /** No id or name begins with this. */
 const NOBODY = "~";
+const RESTARTS_KEPT = 10;
 
 /**
  * Records that a node exists. The same commit names every kind of key that an acceptance needs, so
- * it returns its revision only if the agent's role allows it to record calls.
+ * it returns its revision only if the agent's role allows it to record calls. `isStart` is false if
+ * the agent only registers again, after it has lost its lease.
  */
 export async function enrolNode(
   store: Store,
   name: string,
   record: NodeRecord,
+  isStart: boolean,
 ): Promise<Revision | undefined> {
   const reads = [taskKey(NOBODY, "state"), workerKey(`${NOBODY}${name}`)];
-  const writes = [
-    put(nodeKey(name), encodeRecord(record)),
+  const others = [
     del(acceptanceKey(name, NOBODY)),
     del(expectedKey({ callee: name, order: "", id: NOBODY })),
   ];
   try {
+    const restarts = await restartsOf(store, name, isStart ? [record.at] : []);
+    const writes = [put(nodeKey(name), encodeRecord({ ...record, restarts })), ...others];
     const part = { guards: reads.map(keyAbsent), writes, otherwise: [drainKey(name)] };
     return (await store.commit([part]))[0]?.revision;
   } catch (error) {
     if (isEtaskError(error) && error.code === "STORE_DENIED") return undefined;
     throw error;
   }
+}
+
+/** The recorded restarts of an agent, with this start unless it is the first or was announced. */
+async function restartsOf(store: Store, name: string, start: readonly number[]) {
+  const entry = await store.get(nodeKey(name));
+  if (!entry) return undefined;
+  const before = readOr(entry, decodeNode)?.restarts ?? [];
+  const isAnnounced = start.length > 0 && (await listRestarts(store, name, 0)).size > 0;
+  return isAnnounced ? before : [...before, ...start].slice(-RESTARTS_KEPT);
 }
 
 /** What the nodes had when their agents last ran, also those that are off. */

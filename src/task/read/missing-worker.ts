@@ -3,6 +3,7 @@
 import { canRun, kindOf } from "../keys/canvas-names.ts";
 import { hookedType } from "../keys/hook-names.ts";
 import { takesFrom } from "../keys/names.ts";
+import { currentState } from "../records/current.ts";
 import { mayTouch, newestFeature } from "../records/may-touch.ts";
 import { positionOf } from "../records/position.ts";
 import type { LiveWorker } from "./live-workers.ts";
@@ -60,4 +61,19 @@ export function workersFor(
     `It ${has}, but all workers on queue ${queue} that know it run an etask version ` +
       `without support for ${feature} (version ${versions})`,
   );
+}
+
+/**
+ * Why the workers of its queue could not run a scheduled task. Nothing is missing if the queue has
+ * no workers, which may be scaled to zero, or if the task may be meant for `app.tasks.take`.
+ */
+export function missingWhenDue(
+  workers: readonly LiveWorker[],
+  { spec, state }: Pick<StoredTask, "spec" | "state">,
+): MissingWorker | undefined {
+  if (currentState(spec, state).state !== "scheduled") return undefined;
+  const takers = workers.filter(({ queues }) => queues.length === 0);
+  if (takers.some(({ id }) => id === (state?.worker ?? id))) return undefined;
+  const { missing } = workersFor(workers, { spec, state });
+  return missing?.code === "no-worker" ? undefined : missing;
 }

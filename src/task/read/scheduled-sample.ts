@@ -1,32 +1,93 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
-import type { Store } from "../../store/store.ts";
-import { dueRange, idOfDueKey, laterDueRange } from "../keys/keyspace.ts";
+import { prefixEnd } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { dueRange, dueTime, idOfDueKey, laterDueRange } from "../keys/keyspace.ts";
+import { SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
 import { decodeDue } from "../records/decode.ts";
 import type { DueRecord } from "../records/records.ts";
 import { readOr } from "./task-reader.ts";
 
 /** Further pages begin this many minutes ahead, so that one crowd does not hide all later tasks. */
 export const MINUTES_AHEAD: readonly number[] = [1, 10, 60, 1_440, 10_080];
+/** Most further reads of a wider sample, and the entries of each. */
+const PROBES_MAX = 48;
+const PROBE_SIZE = 5;
 
-/** Reads up to six pages of scheduled tasks. Their types take turns, lowest ids first. */
+/** Some scheduled tasks. Their types take turns, lowest ids first. */
+export interface ScheduledSample {
+  readonly due: readonly DueRecord[];
+  /** There may be others. */
+  readonly more: boolean;
+}
+
+/** Reads up to six pages of scheduled tasks. */
 export async function sampleScheduled(
   store: Store,
   now: number,
   limit: number,
-): Promise<{ readonly due: readonly DueRecord[]; readonly more: boolean }> {
+): Promise<ScheduledSample> {
   const first = await store.range(dueRange(INSTANT_MS_MAX - 1), { limit });
   const later = await inLanes(first.more ? MINUTES_AHEAD : [], (minutes) =>
     store.range(laterDueRange(now + minutes * 60_000, INSTANT_MS_MAX - 1), { limit }),
   );
   const entries = [first, ...later].flatMap((page) => page.entries);
-  const records = [...new Map(entries.map((entry) => [idOfDueKey(entry.key), entry]))]
-    .flatMap(([id, entry]) => (id === undefined ? [] : (readOr(entry, decodeDue) ?? [])))
-    .sort((a, b) => (a.id < b.id ? -1 : 1));
-  const due = [...groupBy(records, ({ name }) => name).values()]
+  return { due: inTurns(recordsIn(entries)), more: first.more };
+}
+
+/**
+ * Adds tasks from between and behind the crowds to a sample. It reads the beginning of a period,
+ * and then halves the rest of it, so empty periods cost one read however long they are.
+ */
+export async function widenSample(
+  store: Store,
+  now: number,
+  { due, more }: ScheduledSample,
+): Promise<readonly DueRecord[]> {
+  if (!more) return due;
+  const found = [...due];
+  const periods = [{ start: dueRange(now).start, until: INSTANT_MS_MAX }];
+  for (let left = PROBES_MAX; left > 0 && periods.length > 0; ) {
+    const round = periods.splice(0, left);
+    left -= round.length;
+    const rests = await inLanes(round, async ({ start, until }) => {
+      const page = await store.range({ start, end: dueRange(until).end }, { limit: PROBE_SIZE });
+      found.push(...recordsIn(page.entries));
+      const key = page.entries.at(-1)?.key ?? "";
+      const at = dueTime(key);
+      if (!page.more || at === undefined) return [];
+      // Near periods are halved sooner than far ones, because most tasks are due soon.
+      const ahead = Math.sqrt(Math.max(1_000, at - now) * Math.max(1_000, until - now));
+      const half = Math.min(until, Math.max(at, Math.floor(now + ahead)));
+      const halves = [
+        { start: afterAlike(key), until: half },
+        { start: dueRange(half).end, until },
+      ];
+      return halves.filter((each) => each.start < dueRange(each.until).end);
+    });
+    periods.push(...rests.flat());
+  }
+  return inTurns(found);
+}
+
+/** Skips the tasks of the same instant whose ids differ only in their generated end. */
+function afterAlike(key: string): string {
+  const idLength = idOfDueKey(key)?.length ?? 0;
+  return prefixEnd(key.slice(0, key.length - Math.min(idLength, SEQUENCE_LENGTH)));
+}
+
+function recordsIn(entries: readonly Entry[]): DueRecord[] {
+  return entries.flatMap((entry) =>
+    idOfDueKey(entry.key) === undefined ? [] : (readOr(entry, decodeDue) ?? []),
+  );
+}
+
+function inTurns(found: readonly DueRecord[]): DueRecord[] {
+  const records = [...new Map(found.map((record) => [record.id, record])).values()];
+  records.sort((a, b) => (a.id < b.id ? -1 : 1));
+  return [...groupBy(records, ({ name }) => name).values()]
     .flatMap((own) => [...own.entries()])
     .sort(([a], [b]) => a - b)
     .map(([, record]) => record);
-  return { due, more: first.more };
 }

@@ -8,6 +8,7 @@ import {
   type AwayRecord,
   DRAIN,
   type DrainRecord,
+  KEY_WAITS,
   KNOWN_NODE,
   type LeaderRecord,
   LOST,
@@ -36,6 +37,8 @@ const GUARDS: Guards<MemberKinds> = {
   room: fitting(COMMON, ROOM),
   methodEnd: fitting(COMMON, { is: "text", failure: "failure?", code: "text?" }),
   hanging: COMMON.number,
+  keyWaits: fitting(COMMON, KEY_WAITS),
+  times: (value) => isListOf(value, COMMON.number),
   awake: (value) => typeof value === "object" && Object.values(value ?? {}).every(COMMON.number),
   outcomes: (value) => isListOf(value, isOutcomeCounts),
   obstacle: fitting(COMMON, OBSTACLE),
@@ -66,7 +69,7 @@ export const decodeRestart: Decoder<RestartRecord> = decoder(COMMON, RESTART);
 export const decodeAcceptance: Decoder<AcceptanceRecord> = decoder(GUARDS, ACCEPTANCE);
 
 /** Reads what is known of a node. */
-export const decodeNode: Decoder<NodeRecord> = decoder(COMMON, KNOWN_NODE);
+export const decodeNode: Decoder<NodeRecord> = decoder(GUARDS, KNOWN_NODE);
 
 /** Reads why a node is drained. */
 export const decodeDrain: Decoder<DrainRecord> = decoder(COMMON, DRAIN);

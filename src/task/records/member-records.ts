@@ -72,12 +72,26 @@ export function keepsFailing(
   return tasks.length > 1 && failed >= Math.max(3, 0.4 * (succeeded + failed));
 }
 
+/** The fields of {@link KeyWaitsRecord}. */
+export const KEY_WAITS = {
+  /** When the first of them began to wait, by the worker's clock. */
+  at: "number",
+  /** How many there are, and the first of them. */
+  count: "whole",
+  tasks: "ids",
+} as const;
+
+/** A worker's running tasks that cannot end, because the codec keeps failing for their data. */
+export interface KeyWaitsRecord extends RecordOf<typeof KEY_WAITS> {}
+
 /** Kinds of fields in these records. */
 export interface MemberKinds extends Kinds {
   readonly obstacle: ObstacleRecord | undefined;
   readonly scale: { readonly min: number; readonly max: number };
   readonly outcomes: readonly OutcomeCounts[] | undefined;
   readonly room: RoomRecord;
+  readonly keyWaits: KeyWaitsRecord | undefined;
+  readonly times: readonly number[];
   readonly methodEnd: MethodEnd;
   /** A number; `undefined` clears the previous one. */
   readonly hanging: number | undefined;
@@ -97,6 +111,7 @@ export const WORKER = {
   hanging: "hanging?",
   /** Its running tasks that wait for steps and have no slot, as of a few seconds ago. */
   awake: "awake?",
+  keyWaits: "keyWaits?",
   /** 1 if its `payloadBytesMax` is above 1 MiB. */
   large: "number?",
   /** How many retries it has left to other workers so far. They search when this rises. */
@@ -192,10 +207,12 @@ export const KNOWN_NODE = {
   layout: "number?",
   /** When its agent last registered. */
   at: "number",
+  /** The last few starts of its agent that no task had announced, other than the very first. */
+  restarts: "times?",
 } as const;
 
 /** `node/{name}` */
-export interface NodeRecord extends RecordOf<typeof KNOWN_NODE> {}
+export interface NodeRecord extends RecordOf<typeof KNOWN_NODE, MemberKinds> {}
 
 /** The fields of {@link DrainRecord}. */
 export const DRAIN = { at: "number", by: "text?", reason: "text?" } as const;

@@ -20,7 +20,7 @@ const PAUSE_MS = 3_000;
 export type PresenceChange = Partial<
   Pick<
     WorkerRecord,
-    "concurrency" | "room" | "hanging" | "obstacle" | "awake" | "handoffs" | "outcomes"
+    "concurrency" | "room" | "hanging" | "obstacle" | "awake" | "handoffs" | "outcomes" | "keyWaits"
   >
 >;
 

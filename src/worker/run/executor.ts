@@ -76,6 +76,7 @@ import { AttemptRun } from "./attempt-run.ts";
 import { readSpec, specAtHand } from "./attempt-spec.ts";
 import { definedSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
+import { KeyWaits } from "./key-waits.ts";
 import { lateReturn } from "./late-return.ts";
 import { storeForSteps } from "./missing-key.ts";
 import { OutcomeRecorder, type OutcomeRecorderDeps } from "./outcome-recorder.ts";
@@ -117,6 +118,7 @@ export class Executor {
   /** The handlers that wait for steps. */
   readonly awake: AwakeHandlers;
   readonly abandonedHandlers: AbandonedHandlers;
+  readonly keyWaits: KeyWaits;
   /** It has left tasks running at nodes, for other workers to adopt. */
   hasLeftTasks = false;
   readonly #deps: ExecutorDeps;
@@ -135,7 +137,11 @@ export class Executor {
       const spec = this.#encoded.get(id)?.spec;
       return spec && contextOf(spec);
     };
-    const deps = { ...given, store: encodingStore(given.store, given.coder, { known }) };
+    const failed = (id: string) => {
+      if (this.#encoded.has(id)) this.keyWaits.failed(id);
+    };
+    const deps = { ...given, store: encodingStore(given.store, given.coder, { known, failed }) };
+    this.keyWaits = new KeyWaits(given.runtime.clock);
     this.#deps = deps;
     this.#outcomes = new OutcomeRecorder(deps);
     this.awake = new AwakeHandlers(deps.slots);
@@ -176,6 +182,7 @@ export class Executor {
       run.stopTimers();
       remove();
       if (this.#encoded.get(id) === run) this.#encoded.delete(id);
+      this.keyWaits.ended(id);
       run.ended?.({ outcome: "lost" });
     }
     if (!run.handlerEnded) await run.handlerDone;
@@ -270,7 +277,7 @@ export class Executor {
     this.#nextSequence = next;
     this.abandonedHandlers.forget(run.attempt.id);
     return new AttemptSteps({ ...this.#deps, awake: this.awake }, run, {
-      store: storeForSteps(run, this.#deps),
+      store: storeForSteps(run, this.#deps, this.keyWaits),
       patienceMs: patienceOf(run, this.#deps),
       nextSequence: () => sequenceWithin(run.attempt.position.sequence, next()),
       wake: (awakeMs) => void this.abandonedHandlers.wake(run.attempt, awakeMs),

@@ -13,6 +13,7 @@ import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { MISSING_KEY, pauseDelayMs } from "../../task/steps/paused.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
+import type { KeyWaits } from "./key-waits.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
 const BACKOFF_MS_MAX = 30_000;
@@ -34,9 +35,10 @@ export function waitForKey(run: DecodingRun, { runtime }: AttemptRunDeps, error:
 }
 
 /** The store of a workflow, whose reads never return an envelope. */
-export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps): PlainStore {
+export function storeForSteps(run: DecodingRun, deps: AttemptRunDeps, waits: KeyWaits): PlainStore {
   return decodingStore(deps.store, deps.coder, async (error) => {
     if (run.aborted || !wouldRepeatStep(run)) waitForKey(run, deps, error);
+    waits.failed(run.attempt.id);
     await pause(deps.runtime, DECODE_AGAIN_MS, run.signal);
   });
 }

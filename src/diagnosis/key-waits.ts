@@ -1,0 +1,45 @@
+import { inLanes } from "../base/async/lanes.ts";
+import { counted } from "../base/text/counted.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { shellWord } from "../base/text/shell-word.ts";
+import { ageText } from "../base/time/duration.ts";
+import { placeText } from "../task/keys/worker-name.ts";
+import type { LiveWorker } from "../task/read/live-workers.ts";
+import { readOutline } from "../task/read/outline.ts";
+import { viewOf } from "../task/read/view.ts";
+import { advise, error, type Finding, type Scene } from "./finding.ts";
+
+const READS_MAX = 20;
+
+/** Reports the tasks that hold slots while they wait for their keys, of all workers together. */
+export async function checkKeyWaits(
+  { store, now, see }: Scene,
+  workers: readonly LiveWorker[],
+): Promise<Finding[]> {
+  const held = workers
+    .flatMap((worker) => (worker.keyWaits ? { ...worker.keyWaits, worker } : []))
+    .sort((a, b) => a.at - b.at);
+  const ids = held.flatMap(({ tasks }) => tasks).slice(0, READS_MAX);
+  const read = await inLanes(ids, (id) => readOutline(store, id));
+  const tasks = read.flatMap((task) => (task?.state?.state === "running" ? see(viewOf(task)) : []));
+  if (!held[0] || !tasks[0]) return [];
+  const { id, queue } = tasks[0];
+  const count = held.reduce((sum, each) => sum + each.count, 0);
+  const few = (names: readonly string[]) => firstFew([...new Set(names)], 3);
+  const tags = tasks.flatMap((task) => task.tags ?? []);
+  const message =
+    `a key is missing, or its service is down: the codec has been failing for ` +
+    `${ageText(now - held[0].at)} for ${counted(count, "running task")} ` +
+    `(${few(tasks.map(({ name }) => name))}${tags[0] ? `; tags: ${few(tags)}` : ""}). ` +
+    `Such tasks cannot end, and hold slots for queue ${queue} on ` +
+    few(held.map(({ worker }) => placeText(worker)));
+  const advice = advise(
+    "Restore the key; the worker's log has the codec's error. A restart would lose their " +
+      "results. If the key is gone for good, cancel or erase the tasks. For one of them, run:",
+    `etask tasks why ${shellWord(id)}`,
+  );
+  const since = new Date(held[0].at);
+  return [
+    { ...error("key-holds-slots", message, advice), key: "key waits", since, task: id, queue },
+  ];
+}

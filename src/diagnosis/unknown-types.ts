@@ -1,0 +1,73 @@
+/** Finds sleeping and delayed tasks that will have no worker when they are due, in a sample. */
+
+import { inLanes } from "../base/async/lanes.ts";
+import { groupBy } from "../base/collections/group-by.ts";
+import { counted } from "../base/text/counted.ts";
+import { shellWord } from "../base/text/shell-word.ts";
+import { GRACE_MS } from "../broker/why/rules.ts";
+import { canRun } from "../task/keys/canvas-names.ts";
+import type { LiveWorker } from "../task/read/live-workers.ts";
+import { missingWhenDue, workersOf } from "../task/read/missing-worker.ts";
+import { readOutline } from "../task/read/outline.ts";
+import { type ScheduledSample, widenSample } from "../task/read/scheduled-sample.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
+import { positionOf } from "../task/records/position.ts";
+import type { DueRecord } from "../task/records/records.ts";
+import { advise, type Finding, type Scene, warning } from "./finding.ts";
+
+/** Most tasks that are read because no worker lists their type. */
+const READS_MAX = 200;
+/** A worker that stops wakes the workflows that fell asleep within this time. */
+const WOKEN_MS = 60_000;
+
+/** One finding for each task type. `read` are tasks that the caller has read already. */
+export async function checkUnknownTypes(
+  { store, now }: Scene,
+  workers: readonly LiveWorker[],
+  sample: ScheduledSample,
+  read: readonly StoredTask[],
+): Promise<Finding[]> {
+  if (workers.every(({ queues }) => queues.length === 0)) return [];
+  const due = await widenSample(store, now, sample);
+  const suspects = due.filter((record) => mayBeUnknown(workers, record));
+  const tasks = new Map<string, StoredTask | undefined>(read.map((task) => [task.id, task]));
+  const unread = suspects.slice(0, READS_MAX).filter(({ id }) => !tasks.has(id));
+  await inLanes(unread, async ({ id }) => tasks.set(id, await readOutline(store, id)));
+  const left = [...tasks.values()].flatMap((task) => {
+    const missing = task && missingWhenDue(workers, task);
+    return missing && !mayBeDeploying(workers, task, now) ? { task, missing } : [];
+  });
+  const more = sample.more ? "at least " : "";
+  return [...groupBy(left, ({ task }) => task.spec.name)].flatMap(([name, own]) => {
+    if (!own[0]) return [];
+    const { task, missing } = own[0];
+    const { queue } = positionOf(task.spec, task.state);
+    const noun = own.every((each) => each.task.state?.asleep) ? "sleeping task" : "scheduled task";
+    const isUnknown = missing.code === "unknown-kind";
+    const message =
+      `no worker on queue ${queue} ${isUnknown ? "knows" : "can run"} the task type ${name}, so ` +
+      `${more}${counted(own.length, noun)} will not run when due. Task ${task.id}: ${missing.text}`;
+    const advice = advise(
+      "Keep a worker that can run them until they have ended, or cancel them. To list them, run:",
+      `etask tasks list --name ${shellWord(name)} --state scheduled`,
+    );
+    const finding = warning("cannot-resume", message, advice);
+    return { ...finding, key: `cannot-resume ${name}`, task: task.id, queue };
+  });
+}
+
+/** Judges by the index entry alone. Those of older versions do not name their queue. */
+function mayBeUnknown(workers: readonly LiveWorker[], record: DueRecord): boolean {
+  const queue = record.spec?.queue ?? record.queue;
+  const serving = queue === undefined ? workers : workersOf(workers, queue);
+  return serving.length > 0 && !serving.some(({ kinds }) => canRun(kinds, record.name));
+}
+
+/** Whether the right worker may be about to start: for a new type, or after a restart of all. */
+function mayBeDeploying(workers: readonly LiveWorker[], task: StoredTask, now: number): boolean {
+  const { spec, state } = task;
+  if (state?.asleep && now - state.at < WOKEN_MS) return false;
+  if (!state?.worker && now - spec.createdAt < GRACE_MS) return true;
+  const serving = workersOf(workers, positionOf(spec, state).queue);
+  return serving.every(({ startedAt }) => now - startedAt < GRACE_MS);
+}

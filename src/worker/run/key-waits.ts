@@ -1,0 +1,58 @@
+/**
+ * The attempts that cannot end, because the codec keeps failing for their data. Nothing can be
+ * stored with such a task, so the worker's own record names them.
+ */
+import type { CancelTimer, Clock } from "../../base/time/clock.ts";
+import type { KeyWaitsRecord } from "../../task/records/member-records.ts";
+
+/** A shorter outage of a key service is not reported. */
+const REPORT_AFTER_MS = 10_000;
+/** Longer than a call of the codec that times out, and the pause before it. */
+const RECOVERED_MS = 15_000;
+const NAMED_MAX = 10;
+
+interface Wait {
+  readonly at: number;
+  readonly isReported: boolean;
+  readonly cancel: CancelTimer;
+}
+
+/** Keeps count of the attempts of one worker that wait for a key. */
+export class KeyWaits {
+  /** Called whenever they change; with `undefined` if there are none. */
+  report: (waits: KeyWaitsRecord | undefined) => void = () => {};
+  readonly #clock: Clock;
+  /** By task, in the order in which they began. */
+  readonly #waits = new Map<string, Wait>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** The codec has failed for a running task, and will be called again. */
+  failed(id: string): void {
+    const now = this.#clock.now();
+    const before = this.#waits.get(id);
+    before?.cancel();
+    const at = before?.at ?? now;
+    const isReported = now - at >= REPORT_AFTER_MS;
+    const cancel = this.#clock.after(RECOVERED_MS, () => this.ended(id));
+    this.#waits.set(id, { at, isReported, cancel });
+    if (isReported && !before?.isReported) this.#report();
+  }
+
+  /** The task no longer waits. */
+  ended(id: string): void {
+    const wait = this.#waits.get(id);
+    if (!wait) return;
+    wait.cancel();
+    this.#waits.delete(id);
+    if (wait.isReported) this.#report();
+  }
+
+  #report(): void {
+    const waits = [...this.#waits].filter(([, { isReported }]) => isReported);
+    const tasks = waits.slice(0, NAMED_MAX).map(([id]) => id);
+    this.report(waits[0] && { at: waits[0][1].at, count: waits.length, tasks });
+  }
+}
