@@ -44,11 +44,13 @@ export async function checkUnknownTypes(
     const { queue } = positionOf(task.spec, task.state);
     const noun = own.every((each) => each.task.state?.asleep) ? "sleeping task" : "scheduled task";
     const isUnknown = missing.code === "unknown-kind";
+    const why = isUnknown ? "" : `. Task ${task.id}: ${missing.text}`;
     const message =
       `no worker on queue ${queue} ${isUnknown ? "knows" : "can run"} the task type ${name}, so ` +
-      `${more}${counted(own.length, noun)} will not run when due. Task ${task.id}: ${missing.text}`;
+      `${more}${counted(own.length, noun)} will not run when due${why}`;
     const advice = advise(
-      "Keep a worker that can run them until they have ended, or cancel them. To list them, run:",
+      `${isUnknown ? "Add the type to a worker's app" : "Upgrade a worker"}, or cancel the tasks. ` +
+        "To list them, run:",
       `etask tasks list --name ${shellWord(name)} --state scheduled`,
     );
     const finding = warning("cannot-resume", message, advice);

@@ -62,7 +62,9 @@ test.each(["sleeps", "waits for a signal", "is delayed"])("a renamed task that %
   await using t = await setup();
   const trial = defineTask({
     name: "trial",
-    run: (_: number, ctx) => (how === "sleeps" ? ctx.sleep("wait", "14d") : ctx.waitFor(paid)),
+    async run(_: number, ctx) {
+      await (how === "sleeps" ? ctx.sleep("wait", "14d") : ctx.waitFor(paid));
+    },
   });
   const old = await t.worker([trial]);
   const { id } = await trial.delay(0, how === "is delayed" ? { in: "1d" } : {});
