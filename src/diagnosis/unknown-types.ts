@@ -3,7 +3,7 @@
 import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
-import { shellWord } from "../base/text/shell-word.ts";
+import { shellOption } from "../base/text/shell-word.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { canRun } from "../task/keys/canvas-names.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
@@ -51,7 +51,7 @@ export async function checkUnknownTypes(
     const advice = advise(
       `${isUnknown ? "Add the type to a worker's app" : "Upgrade a worker"}, or cancel the tasks. ` +
         "To list them, run:",
-      `etask tasks list --name ${shellWord(name)} --state scheduled`,
+      `etask tasks list ${shellOption("--name", name)} --state scheduled`,
     );
     const finding = warning("cannot-resume", message, advice);
     return { ...finding, key: `cannot-resume ${name}`, task: task.id, queue };
