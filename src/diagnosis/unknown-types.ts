@@ -49,7 +49,7 @@ export async function checkUnknownTypes(
       `no worker on queue ${queue} ${isUnknown ? "knows" : "can run"} the task type ${name}, so ` +
       `${more}${counted(own.length, noun)} will not run when due${why}`;
     const advice = advise(
-      `${isUnknown ? "Add the type to a worker's app" : "Upgrade a worker"}, or cancel the tasks. ` +
+      `${isUnknown ? "Add the type to a worker's app" : "Upgrade a worker"}, or cancel them. ` +
         "To list them, run:",
       `etask tasks list ${shellOption("--name", name)} --state scheduled`,
     );

@@ -1,4 +1,4 @@
-/** Trouble that no waiting task shows is an alert within a minute. Deploys and rollouts are none. */
+/** Trouble that no waiting task shows is an alert within a minute. Deploys are none. */
 import { expect, test, vi } from "vitest";
 import { type Codec, encrypt } from "../../src/codec/index.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
