@@ -145,7 +145,7 @@ test("why: what a task waits for that is not due", async () => {
       throw new TypeError("no such disk");
     },
   });
-  const app = await world.app([snoozing, failing]);
+  const app = await world.app([snoozing, failing, defineTask({ name: "t", run() {} })]);
   await app.createWorker().start();
   await snoozing.delay(null, { id: "snoozing" });
   await failing.delay(undefined, { id: "failing" });
