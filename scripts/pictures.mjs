@@ -80,7 +80,7 @@ async function openRacks(store) {
   }
   const app = await createApp({ store, tasks, logger: false });
   const roll = async () => {
-    await app.createWorker({ queues: ["nodes"], drain: 0 }).start();
+    await app.createWorker({ concurrency: 10, queues: ["nodes"], drain: 0 }).start();
     await app.enqueue("disk.format", { node: "store-a1", percent: 64 });
     await app.enqueue("disk.scrub", { node: "store-b4", percent: 23 });
     await app.enqueue("disk.scrub", { node: "store-c1", percent: 88 });

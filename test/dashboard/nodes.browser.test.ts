@@ -48,7 +48,7 @@ test("nodes: the page appears with the first one, and follows their work and reb
   await using _idle = await start("spare");
   await (await start("dead")).stop();
   const booting = await start("booting", (_, call) => call.endsAgent().then(announced.resolve));
-  await app.createWorker({ drain: 0 }).start();
+  await app.createWorker({ concurrency: 2, drain: 0 }).start();
   await work.delayMany(["busy", "booting"]);
   await announced.promise;
   await booting.stop();

@@ -38,7 +38,7 @@ const rowsOf = ({ groups }: NodeList) => groups.flatMap(({ rows }) => rows);
 test("nodes: a reboot differs from a death until it is over, or overdue", async () => {
   await using cluster = await openCluster([work]);
   const { app } = cluster;
-  await cluster.startWorker();
+  await cluster.startWorker({ concurrency: 4 });
   await (await cluster.startAgent("dead")).stop();
   const reboot = async (name: string, count: number, within: "1h" | "1s") => {
     const agent = await cluster.startAgent(name);
@@ -81,7 +81,7 @@ test.each([true, false])("nodes: a call is shown to those who may see it: %s", a
     const older = { ...(await listLiveAgents(app.store)).get("n"), records: undefined };
     await app.store.commit([{ guards: [], writes: [put(agentKey("n"), encodeRecord(older))] }]);
   }
-  await cluster.startWorker();
+  await cluster.startWorker({ concurrency: 4 });
   await work.delay("n", { id: "a" });
   (await cluster.begun(1)).call.progress(40);
   expect(await cluster.keys("accepted/")).toHaveLength(recorded ? 1 : 0);
