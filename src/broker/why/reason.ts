@@ -124,20 +124,25 @@ export interface TaskWhy {
 export type See = (task: TaskView) => TaskView;
 
 /** A complete command; or one with a placeholder, and maybe another that works without it. */
-export type Remedy = string | Pick<WhyReason, "remedy" | "command"> | undefined;
+export type WhyRemedy = string | Pick<WhyReason, "remedy" | "command"> | undefined;
 
 /** A remedy with a placeholder, such as `FILE`. `command` is a useful step that needs none. */
-export function template(remedy: string, command?: string): Remedy {
+export function template(remedy: string, command?: string): WhyRemedy {
   return { remedy, ...(command && { command }) };
 }
 
 /** Creates a reason. */
-export function because(code: WhyCode, text: string, remedy?: Remedy, limit?: WhyLimit): WhyReason {
+export function because(
+  code: WhyCode,
+  text: string,
+  remedy?: WhyRemedy,
+  limit?: WhyLimit,
+): WhyReason {
   return withRemedy({ code, text, remedy: undefined, ...(limit && { limit }) }, remedy);
 }
 
 /** Replaces the remedy of a reason, and its command. */
-export function withRemedy({ command: _old, ...reason }: WhyReason, given: Remedy): WhyReason {
+export function withRemedy({ command: _old, ...reason }: WhyReason, given: WhyRemedy): WhyReason {
   const { remedy, command } = typeof given === "object" ? given : { remedy: given, command: given };
   return { ...reason, remedy, ...(command && { command }) };
 }

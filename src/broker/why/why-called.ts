@@ -28,7 +28,7 @@ import type { AgentRecord } from "../../task/records/member-records.ts";
 import { type NodeCall, readRecordedCalls } from "../nodes/calls.ts";
 import { listNodes, type NodeState, type NodeView } from "../nodes/list.ts";
 import { isRebooting, readReboots } from "../nodes/reboots.ts";
-import { because, type Remedy, stalled, template, type WhyReason } from "./reason.ts";
+import { because, stalled, template, type WhyReason, type WhyRemedy } from "./reason.ts";
 
 const REMEDY = "etask agents list";
 
@@ -175,13 +175,18 @@ async function absenceText(store: Store, now: number, calls: string, id: string)
 }
 
 /** A reader who may not see the agent's name gets the list of agents. */
-function atAgent(verb: "get" | "resume", name: string, { waitsFor }: TaskView): Remedy {
+function atAgent(verb: "get" | "resume", name: string, { waitsFor }: TaskView): WhyRemedy {
   if (waitsFor === undefined) return template(`etask agents ${verb} NAME`, REMEDY);
   return `etask agents ${verb} ${name}`;
 }
 
 /** Names the calls that are in the way, first of all one that should have stopped. */
-function whyBusy(text: string, calls: readonly NodeCall[], remedy: Remedy, now: number): WhyReason {
+function whyBusy(
+  text: string,
+  calls: readonly NodeCall[],
+  remedy: WhyRemedy,
+  now: number,
+): WhyReason {
   if (calls.length === 0) return because("agent-busy", text);
   const hung = calls.find(({ status }) => status === "abandoned");
   if (!hung) {
