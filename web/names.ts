@@ -6,6 +6,9 @@ import { ask } from "./answers.ts";
 /** All names, once somebody needed them. */
 export const names = signal<NameList | undefined>(undefined);
 
+/** Whether the store knows any node. The frame of the page reads this. */
+export const knowsNodes = signal(false);
+
 /** Reads them again: there may be new ones. */
 export function readNames(): void {
   ask("names", {}).then(

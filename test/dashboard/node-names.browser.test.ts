@@ -30,9 +30,13 @@ test.each([1_280, 390])("tasks and steps name their nodes at %i px", async (widt
     expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
   };
   await sees("waits for rack=z");
-  await goTo(page, "tasks?node=b1");
+  if (width < 400) await page.getByRole("button", { name: "Filters" }).click();
+  await page.getByRole("searchbox", { name: "Node", exact: true }).fill("b1");
+  await page.keyboard.press("Enter");
   await expect.poll(() => page.locator("tr[data-id]").count(), { timeout: 30_000 }).toBe(1);
   await sees("waits for b1");
+  await goTo(page, "task/r%2Fnode.renew.00003");
+  await sees("reboot b1");
   await goTo(page, "task/r");
   await sees("node.renew.00003 b1");
   await goTo(page, "task/r?steps=timeline");

@@ -57,7 +57,7 @@ describe("workers", () => {
     expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
     end.resolve();
     await page.getByRole("link", { name: "All tasks of this node" }).click();
-    expect(await page.getByLabel("Agent").inputValue()).toBe("node-1");
+    expect(await page.getByRole("searchbox", { name: /^Node$/ }).inputValue()).toBe("node-1");
     await page.getByRole("row", { name: /sdb/ }).waitFor();
     expect(await page.getByRole("row", { name: /sdc/ }).count()).toBe(0);
     expect(watched.faults).toEqual([]);

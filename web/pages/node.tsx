@@ -24,7 +24,7 @@ export function NodePage({ name }: { readonly name: string }) {
             <Waiting waiting={node.waiting} />
             <p>
               {node.moreWaiting && "More tasks may be waiting. "}
-              <a href={`#/tasks?agent=${encodeURIComponent(name)}`}>All tasks of this node</a>
+              <a href={linkTo("tasks", undefined, { node: name })}>All tasks of this node</a>
             </p>
             <h2>Permits</h2>
             <Permits permits={node.permits} />

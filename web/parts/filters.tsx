@@ -2,8 +2,8 @@
 import { useEffect, useState } from "preact/hooks";
 import type { TaskTab } from "../../src/client/index.ts";
 import { TASK_STATES } from "../../src/task/records/state.ts";
-import { names, readNames } from "../names.ts";
-import { linkTo, route, setQuery } from "../state.ts";
+import { knowsNodes, names, readNames } from "../names.ts";
+import { linkTo, may, route, setQuery } from "../state.ts";
 import type { StillTasks } from "./still.tsx";
 import { Ago, dateText, minuteText } from "./time.tsx";
 
@@ -26,7 +26,7 @@ export function Filters({
     ...(withQueue ? [["queue", "Queue"]] : []),
     ...(withName ? [["name", "Task"]] : []),
     ["tag", "Tag"],
-    ...(query.has("node") ? [["node", "Node"]] : []),
+    ...(query.has("node") || (knowsNodes.value && may("payloads")) ? [["node", "Node"]] : []),
     ...(query.has("agent") ? [["agent", "Agent"]] : []),
     ...(searches
       ? [

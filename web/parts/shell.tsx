@@ -5,6 +5,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { notice } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { pressOwn } from "../keys.ts";
+import { knowsNodes } from "../names.ts";
 import {
   linkTo,
   lost,
@@ -42,6 +43,9 @@ const PAGES: readonly (readonly [
 export function Shell({ children }: { readonly children: ComponentChildren }) {
   useKeys();
   const { failed = 0, hasNodes } = useAnswer("failed", refusal.value ? undefined : {}).answer ?? {};
+  useEffect(() => {
+    knowsNodes.value = hasNodes === true;
+  }, [hasNodes]);
   if (refusal.value) return <Door />;
   const { page } = route.value;
   const pages = PAGES.filter(([each]) => each !== "nodes" || hasNodes || page === each);
