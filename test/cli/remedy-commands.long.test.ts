@@ -147,7 +147,7 @@ test("commands: that of expired tasks retries all of them", async () => {
     await app.queues.pause("default");
     await app.createWorker().start();
     for (const id of ["a", "b"])
-      await (await late.delay(undefined, { id, expiresIn: 50 })).settle();
+      await (await late.delay(undefined, { id, expiresIn: "1s" })).settle();
     return (await diagnose(store, systemClock)).find(({ code }) => code === "expired")?.command;
   });
   expect(await withinAt(place.store, ...split(command))).toMatchObject({ stdout: "a\nb" });
