@@ -314,6 +314,8 @@ export interface HealthAnswer {
     readonly check: string;
     readonly message: string;
     readonly advice?: string;
+    /** Set if it is a consequence of a finding above it. */
+    readonly causedBy?: string;
   }[];
 }
 

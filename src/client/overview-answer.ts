@@ -24,6 +24,10 @@ export interface Concern {
   readonly queue?: string | undefined;
   /** If it lasts until it is dismissed: the id that `findings.dismiss` takes. */
   readonly dismiss?: string | undefined;
+  /** The kind of problem, as in alerts and metrics. */
+  readonly code?: string | undefined;
+  /** If it follows from another concern: the key of that one. */
+  readonly causedBy?: string | undefined;
 }
 
 /** The state of the whole system. */

@@ -7,7 +7,7 @@ import { DOUBT_KEY } from "../task/keys/diagnosis-keys.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey, LEADER_KEY } from "../task/keys/keyspace.ts";
 import { seconds } from "./clocks.ts";
-import { advise, type Finding, ok, warning } from "./finding.ts";
+import { advise, FACTS, type Finding, ok, warning } from "./finding.ts";
 
 /** How late a heartbeat may be seen: a busy store, a pause of the leader. */
 const LATE_MS_MAX = 10_000;
@@ -51,11 +51,15 @@ function leaderFinding(leader: Entry | undefined, shownMs: number): Finding {
     );
   }
   if (shownMs > HEARTBEAT_MS + LATE_MS_MAX) {
-    return warning(
+    const silent = warning(
       "beat-silent",
       `${who} is the leader, but its last heartbeat is ${seconds(shownMs)} old by this machine's clock`,
       `Its clock is behind, or the process is stuck. Compare the clocks, then ${BEAT_RESTART}`,
     );
+    return {
+      ...silent,
+      [FACTS]: { ifUnwritten: `${who} is the leader, but cannot write its heartbeat` },
+    };
   }
   return ok("beat", `${who} is the leader`);
 }

@@ -15,10 +15,19 @@ import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { readEachRelease } from "../task/read/read-statistics.ts";
 import { readReleases } from "../task/read/releases.ts";
-import { viewOf } from "../task/read/view.ts";
+import { type AttemptView, type TaskView, viewOf } from "../task/read/view.ts";
 import { keepsFailing, type OutcomeCounts } from "../task/records/member-records.ts";
 import type { KindStatistics } from "../task/records/statistics.ts";
-import { type Advice, advise, type Finding, type Scene, warning } from "./finding.ts";
+import {
+  type Advice,
+  advise,
+  FACTS,
+  type Facts,
+  type Finding,
+  type Scene,
+  warning,
+} from "./finding.ts";
+import { codesOf, gistOf, isUnreached } from "./gist.ts";
 
 const CLUSTERS_MAX = 10;
 /** Fewer failing tasks may each have a cause of their own. */
@@ -64,8 +73,11 @@ export async function checkClusters(
     return [...releases, ...single, ...shared];
   });
   const worst = clusters.toSorted((a, b) => sumOf(b.rows).failed - sumOf(a.rows).failed);
-  const distinct = [...groupBy(worst, keyOf).values()].flatMap((alike) => alike.slice(0, 1));
-  return inLanes(distinct.slice(0, CLUSTERS_MAX), (cluster) => findingOf(scene, cluster));
+  const distinct = [...groupBy(worst, keyOf).values()].slice(0, CLUSTERS_MAX);
+  const found = await inLanes(distinct, async ([first, ...others]) =>
+    first ? [await findingOf(scene, first, others)] : [],
+  );
+  return found.flat();
 }
 
 function sharing(kind: "node" | "tag", all: readonly Row[]): Cluster[] {
@@ -162,10 +174,39 @@ function keyOf({ kind, subject }: Cluster): string {
   return `failures ${kind} ${subject}`;
 }
 
-async function findingOf({ store, see }: Scene, cluster: Cluster): Promise<Finding> {
+/** A cluster explains the failures of its types in its place, and others there with its code. */
+function factsOf(cluster: Cluster, alike: readonly Cluster[], task: TaskView | undefined): Facts {
+  const { kind, subject, rows } = cluster;
+  const place = `${kind} ${subject}`;
+  const explains = [cluster, ...alike].map((each) => [
+    "failing",
+    place,
+    `type ${each.rows[0]?.name}`,
+  ]);
+  const error = task && failureIn(task, cluster);
+  if (error && codesOf(error).length > 0) explains.push([place, `error ${gistOf(error)}`]);
+  if (kind === "release")
+    explains.push(...rows.map(({ worker }) => ["code replay-failed", `worker ${worker.id}`]));
+  const traits = kind === "node" && isUnreached(error) ? [place, "unreached"] : [];
+  return { explains, traits };
+}
+
+/** The last error of a task in the cluster's place. A later attempt may have run elsewhere. */
+function failureIn({ attempts, error }: TaskView, { kind, subject, rows }: Cluster) {
+  const isThere = ({ agent = subject, worker }: AttemptView) =>
+    rows.some((row) => row.worker.id === worker) && (kind !== "node" || agent === subject);
+  return attempts.findLast((each) => each.error && isThere(each))?.error ?? error;
+}
+
+async function findingOf(
+  { store, see }: Scene,
+  cluster: Cluster,
+  alike: readonly Cluster[],
+): Promise<Finding> {
   const { kind, subject, rows, others } = cluster;
   const { name, worker, tasks } = rows.reduce((a, b) => (b.failed > a.failed ? b : a));
   const stored = (await inLanes(tasks, (id) => readOutline(store, id))).find(Boolean);
+  const view = stored && viewOf(stored);
   const task = stored && see(viewOf(stored));
   const tag = task?.tags.find((each) => digestOf(each) === subject);
   const [place, advice] = {
@@ -197,12 +238,15 @@ async function findingOf({ store, see }: Scene, cluster: Cluster): Promise<Findi
   }[kind] as [string, Advice];
   const share = ({ failed, succeeded }: Tally) =>
     `${failed.toLocaleString("en")} of ${(failed + succeeded).toLocaleString("en")}`;
-  const failure =
-    task?.attempts.findLast((each) => each.error && each.worker === worker.id)?.error ??
-    task?.error;
+  const failure = task && failureIn(task, cluster);
   const message =
     `attempts of ${name} are failing ${place}. Recently ${share(sumOf(rows))} have failed, ` +
     `against ${share(others)} others${failure ? `: ${failureText(failure)}` : ""}`;
-  const example = task && { task: task.id, queue: task.queue };
-  return { ...warning(`failures-on-${kind}`, message, advice), key: keyOf(cluster), ...example };
+  const example = view && { task: view.id, queue: view.queue };
+  return {
+    ...warning(`failures-on-${kind}`, message, advice),
+    key: keyOf(cluster),
+    ...example,
+    [FACTS]: factsOf(cluster, alike, view),
+  };
 }

@@ -1,6 +1,7 @@
 /** Collects the findings that the dashboard's overview, `etask doctor` and the Beat's log show. */
 
 import { pause } from "../base/async/loop.ts";
+import { byCause } from "../base/collections/by-cause.ts";
 import { isEtaskError } from "../base/errors.ts";
 import { hasListeners, publish } from "../base/events/events.ts";
 import { counted } from "../base/text/counted.ts";
@@ -14,6 +15,7 @@ import type { Store } from "../store/store.ts";
 import { checkAbandonedCalls } from "./abandoned-calls.ts";
 import { whileAvailable } from "./availability.ts";
 import { checkBeat } from "./beat.ts";
+import { withCauses } from "./causes.ts";
 import { clockFindings } from "./clocks.ts";
 import { checkClusters } from "./clusters.ts";
 import { advise, error, type Finding, firstFindings, ok } from "./finding.ts";
@@ -69,7 +71,7 @@ export async function findProblems(
   const now = () => clock.now();
   const checks = async () => {
     if (options.isLeaderOnly && !(await leadsHere(store))) {
-      const beat = problemsIn(await checkBeat(store, now));
+      const beat = (await checkBeat(store, now)).filter(({ level }) => level !== "ok");
       return beat.length === 0 ? [] : [...(await checkServers(store, clock)), ...beat];
     }
     const work = await checkWork(store, now, options);
@@ -90,18 +92,14 @@ export async function outageFindings(
   return [{ ...(cause ?? error("store-unavailable", thrown.message, advice)), key: "store" }];
 }
 
-/** Leaves out the findings that are ok, puts errors first, and gives each one a key. */
+/** Leaves out the findings that are ok, puts errors first, and sets keys and causes. */
 export function problemsIn(findings: readonly Finding[]): Finding[] {
   const problems = withoutEffects(findings).filter(({ level }) => level !== "ok");
-  // The default key is the message without its durations and sizes, which change between checks.
-  const keyOf = ({ key, message }: Finding) => key ?? message.replace(/\d[\d.]* ?[smhdM]\w*/g, "");
-  return problems
-    .map((finding) => ({
-      ...(finding.reason && { code: finding.reason.code }),
-      ...finding,
-      key: keyOf(finding),
-    }))
-    .toSorted((a, b) => Number(b.level === "error") - Number(a.level === "error"));
+  return errorsFirst(withCauses(problems));
+}
+
+function errorsFirst(findings: readonly Finding[]): Finding[] {
+  return findings.toSorted((a, b) => Number(b.level === "error") - Number(a.level === "error"));
 }
 
 /**
@@ -126,7 +124,7 @@ export async function checkWork(
     checkStuckRequests(scene),
   ]);
   const { workers, running, queues } = work;
-  const tasks = firstFindings(problemsIn(await checkTasks(scene, work)), "group");
+  const tasks = firstFindings(errorsFirst(await checkTasks(scene, work)), "group");
   const pauses = queues.flatMap((queue) => forgottenPause(queue, scene.now));
   const schedules = firstFindings(ofSchedules, "schedule");
   const down = nodes.length > 0 ? await checkDownNodes(store) : [];
@@ -172,7 +170,11 @@ export async function logFindings(beat: BeatDeps, signal: AbortSignal): Promise<
       const found = new Map(findings.map((finding) => [finding.key, finding]));
       // An outage is logged by the store's driver, and says nothing about the other findings.
       if (!found.has("store")) {
-        for (const [key, finding] of found) if (!known.has(key)) publishFinding(finding, false);
+        for (const { cause, consequences } of byCause(findings, ({ key }) => key)) {
+          if (!known.has(cause.key)) publishFinding(cause, false);
+          for (const each of consequences)
+            if (!known.has(each.key)) publishFinding(each, false, cause.code);
+        }
         for (const [key, finding] of known) if (!found.has(key)) publishFinding(finding, true);
         known = found;
       }
@@ -181,7 +183,8 @@ export async function logFindings(beat: BeatDeps, signal: AbortSignal): Promise<
   }
 }
 
-function publishFinding({ level, check, code, message, advice }: Finding, resolved: boolean): void {
+function publishFinding(finding: Finding, resolved: boolean, cause?: string): void {
+  const { level, check, code, message, advice } = finding;
   publish("etask:beat:finding", {
     severity: level,
     check,
@@ -189,5 +192,6 @@ function publishFinding({ level, check, code, message, advice }: Finding, resolv
     finding: message,
     advice,
     resolved,
+    ...(cause && { cause }),
   });
 }

@@ -15,7 +15,8 @@ import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { readTimesByType } from "../task/read/usual-times.ts";
 import { viewOf } from "../task/read/view.ts";
-import { adviseAs, type Finding, type Scene, warning } from "./finding.ts";
+import { placeTraits } from "./causes.ts";
+import { adviseAs, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 import { slowdowns } from "./slowdowns.ts";
 import { checkUnknownTypes } from "./unknown-types.ts";
 
@@ -91,6 +92,8 @@ async function lateFinding(
       ...warning(rule.code, message, adviseAs(rule.advice, advised)),
       ...{ key: `${rule.code} ${spec.name}`, since: new Date(since) },
       ...{ task: id, queue: viewOf(task).queue, reason: advised },
+      // A wait for a signal or a snooze does not end when other tasks of its type move again.
+      [FACTS]: { traits: code === "late" || code === "running" ? placeTraits(viewOf(task)) : [] },
     },
   ];
 }

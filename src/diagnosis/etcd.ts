@@ -1,7 +1,8 @@
 import { firstFew } from "../base/text/first-few.ts";
 import type { EtcdEndpointStatus, EtcdSilentMember } from "../store/etcd/cluster-report.ts";
 import type { EtcdLocation } from "../store/store-url.ts";
-import { error, type Finding, ok, warning } from "./finding.ts";
+import { NO_WRITES } from "./causes.ts";
+import { error, FACTS, type Finding, ok, warning } from "./finding.ts";
 import { mebibytes } from "./space.ts";
 
 const QUOTA_SHARE = 0.75;
@@ -91,15 +92,15 @@ function spaceFindings(server: Answered): Finding[] {
   const findings: Finding[] = [];
   if (alarms.includes("CORRUPT")) {
     const advice = "Stop writing, and restore the member from the others or from a backup.";
-    findings.push(error("etcd-alarm", `${endpoint} has a CORRUPT alarm.`, advice));
+    const alarm = error("etcd-alarm", `${endpoint} has a CORRUPT alarm.`, advice);
+    findings.push({ ...alarm, [FACTS]: NO_WRITES });
   }
   if (alarms.includes("NOSPACE")) {
     const advice =
       "Workers hold task results until there is space. Remove tasks (etask tasks remove still works), compact, " +
       "defragment each member, then run `etcdctl alarm disarm`; or raise --quota-backend-bytes.";
-    findings.push(
-      error("etcd-alarm", `${endpoint} has a NOSPACE alarm and rejects new tasks.`, advice),
-    );
+    const message = `${endpoint} has a NOSPACE alarm and rejects new tasks.`;
+    findings.push({ ...error("etcd-alarm", message, advice), [FACTS]: NO_WRITES });
   } else if (quota.bytes !== undefined && dbSizeBytes > QUOTA_SHARE * quota.bytes) {
     findings.push(nearQuota(server, quota.bytes));
   }

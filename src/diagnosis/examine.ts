@@ -1,4 +1,5 @@
 import type { Runtime } from "../base/async/loop.ts";
+import { byCause } from "../base/collections/by-cause.ts";
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -8,13 +9,14 @@ import type { Store } from "../store/store.ts";
 import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
 import { LAYOUT_MAX, readMeta } from "../task/records/meta.ts";
+import { withCauses } from "./causes.ts";
 import { listenForRecords, recordFindings } from "./damaged-records.ts";
 import { checkDeploy } from "./deploy.ts";
 import { checkWork, type DiagnoseOptions } from "./diagnose.ts";
 import { checkEtcd } from "./etcd.ts";
 import { advise, error, type Finding, ok } from "./finding.ts";
 import { checkPostgres } from "./postgres.ts";
-import { checkDisk } from "./servers.ts";
+import { checkDisk, withoutEffects } from "./servers.ts";
 import { checkSpace } from "./space.ts";
 import { probeStore } from "./store-latency.ts";
 import { checkWrittenAhead } from "./written-ahead.ts";
@@ -79,6 +81,12 @@ export async function* examineWork(
   yield* await checkDeploy(store);
   yield* await checkStranded(store, clock.now());
   yield recordFindings(records, tasks);
+}
+
+/** The findings of both examinations, each cause followed by its consequences. */
+export function causesFirst(findings: readonly Finding[]): Finding[] {
+  const groups = byCause(withCauses(withoutEffects(findings)), ({ key }) => key);
+  return groups.flatMap(({ cause, consequences }) => [cause, ...consequences]);
 }
 
 async function checkDriver(location: StoreLocation): Promise<Finding[]> {

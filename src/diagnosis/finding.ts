@@ -3,6 +3,21 @@ import type { See, WhyReason } from "../broker/why/reason.ts";
 import type { Store } from "../store/store.ts";
 import { CHECK_OF, type FindingCode } from "./codes.ts";
 
+/** The key of a finding's {@link Facts}. JSON omits it, because they name what `redact` may hide. */
+export const FACTS: unique symbol = Symbol("facts");
+
+/** What connects a finding with others; see `causes.ts`. */
+export interface Facts {
+  readonly traits?: readonly string[];
+  /** A finding that has all traits of one of these lists follows from this one. */
+  readonly explains?: readonly (readonly string[])[];
+  /** Like `explains`, but only while this finding has no cause itself. */
+  readonly resembles?: readonly (readonly string[])[];
+  readonly stopsWrites?: true;
+  /** Replaces the message while the store accepts no writes. */
+  readonly ifUnwritten?: string;
+}
+
 /** The result of one check. */
 export interface Finding {
   /** `error`: somebody has to act; `warning`: somebody should know. */
@@ -27,6 +42,14 @@ export interface Finding {
   readonly reason?: WhyReason;
   /** If it lasts until it is dismissed: the id that `findings.dismiss` takes. */
   readonly dismiss?: string;
+  /** If it follows from another finding: the key of that one. */
+  readonly causedBy?: string;
+  readonly [FACTS]?: Facts;
+}
+
+/** The default key is the message without its durations and sizes, which change between checks. */
+export function keyOf({ key, message }: Finding): string {
+  return key ?? message.replace(/\d[\d.]* ?[smhdM]\w*/g, "");
 }
 
 /** What is diagnosed: a store at one moment, as far as the reader may see its tasks. */
@@ -47,6 +70,11 @@ export type Advice = string | Pick<Finding, "advice" | "command">;
 /** Advice that ends with a complete command. Quote free text in it with `shellWord`. */
 export function advise(words: string, command: string): Exclude<Advice, string> {
   return { advice: `${words} ${command}`.trimStart(), command };
+}
+
+/** The advice as one text, with its command. */
+export function adviceOf({ advice = "", command = "" }: Finding): string {
+  return advice.includes(command) ? advice : `${advice} Run: ${command}`.trimStart();
 }
 
 /** Advice that ends with the remedy of a reason, and has its command. */

@@ -7,7 +7,8 @@ import { isDown, listAcceptances } from "../task/nodes/acceptances.ts";
 import { downNodeAdvice, listNodePermits } from "../task/nodes/node-permits.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import { listLiveAgents } from "../task/read/live-agents.ts";
-import { advise, error, type Finding, firstFindings, ok, warning } from "./finding.ts";
+import { nodesAway } from "./causes.ts";
+import { advise, error, FACTS, type Finding, firstFindings, ok, warning } from "./finding.ts";
 
 /** Reports nodes that are unreachable, drained or not recording their calls. */
 export async function checkNodes(
@@ -65,8 +66,17 @@ export async function checkNodes(
     nodes.some(fits) ? `; ${word}: ${namesOf(fits)}` : "";
   const isOffline = (node: NodeView) => node.state === "off" && !isRebooting(node);
   const off = list("rebooting", isRebooting) + list("offline", isOffline);
+  const named = (fits: (node: NodeView) => unknown) => nodes.filter(fits).map(({ name }) => name);
+  const explains: Record<string, string[][]> = {
+    "certificate-expired": nodesAway(named(hasExpired)),
+    "agents-unreachable": nodesAway(named(isCut)),
+    "nodes-drained": named(({ drain }) => drain).map((name) => [
+      "code agent-drained",
+      `waits for node ${name}`,
+    ]),
+  };
   return findings.length > 0
-    ? findings
+    ? findings.map((each) => ({ ...each, [FACTS]: { explains: explains[`${each.code}`] ?? [] } }))
     : [ok("agents", `${counted(live.length, "live agent")}${off}`)];
 }
 
@@ -79,9 +89,14 @@ export async function checkDownNodes(store: Store): Promise<Finding[]> {
     const counts =
       limits.size > 0 ? `, and holds permits of these limits: ${firstFew([...limits], 5)}` : "";
     const text = `node ${node} did not come back after a task took it down${counts}`;
+    const explains = [
+      ...nodesAway([node]),
+      ...[...limits].map((name) => ["code limit", `limit ${name}`]),
+    ];
+    const facts = { key: `down ${node}`, [FACTS]: { explains } };
     // The command shows the tasks that forgetting the node would cancel.
     const advice = { advice: downNodeAdvice(node), command: `etask agents get ${node}` };
-    return { ...error("node-not-back", text, advice), key: `down ${node}` };
+    return { ...error("node-not-back", text, advice), ...facts };
   });
   return firstFindings(findings, "node");
 }

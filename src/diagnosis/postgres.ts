@@ -3,7 +3,8 @@ import { READ_ONLY_ADVICE } from "../store/postgres/failure.ts";
 import type { PostgresReport, PostgresState } from "../store/postgres/report.ts";
 import { schemaWarnings } from "../store/postgres/schema-warnings.ts";
 import type { PostgresLocation } from "../store/postgres/url.ts";
-import { error, type Finding, ok, warning } from "./finding.ts";
+import { NO_WRITES } from "./causes.ts";
+import { error, FACTS, type Finding, ok, warning } from "./finding.ts";
 import { mebibytes } from "./space.ts";
 
 const CHECK = "postgres";
@@ -53,7 +54,7 @@ function connectionsText({ connections, connectionsMax }: PostgresState): string
 export function postgresProblems(report: PostgresState): Finding[] {
   const { connections, connectionsMax, oldest } = report;
   const used = connectionsText(report);
-  const found = blockerFindings(report);
+  const found: Finding[] = blockerFindings(report).map((each) => ({ ...each, [FACTS]: NO_WRITES }));
   if (!report.fsync) {
     const message = "fsync is off: a power failure can lose tasks and damage the database";
     found.push(

@@ -1,12 +1,24 @@
 /** Finds schedules whose runs do not take place, or should not. */
 
+import { inLanes } from "../base/async/lanes.ts";
 import { byWhom } from "../base/text/by-whom.ts";
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
 import type { ScheduleRecord, SkipReason } from "../schedule/schedule-record.ts";
-import { type Advice, advise, type Finding, LATELY_MS, type Scene, warning } from "./finding.ts";
+import { readOutline } from "../task/read/outline.ts";
+import { viewOf } from "../task/read/view.ts";
+import { placeTraits } from "./causes.ts";
+import {
+  type Advice,
+  advise,
+  FACTS,
+  type Finding,
+  LATELY_MS,
+  type Scene,
+  warning,
+} from "./finding.ts";
 
 const OVERLAP = "Its previous run had not ended";
 
@@ -23,13 +35,18 @@ const SKIPPED: Readonly<Record<SkipReason, string | undefined>> = {
 
 /** At most one finding for each of the first 1,000 schedules. */
 export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> {
-  return (await readSchedules(store)).flatMap(({ name, record }) => {
+  const found = await inLanes(await readSchedules(store), async ({ name, record }) => {
     const problem = problemOf(name, record, now);
     if (!problem) return [];
     const [kind, since, message, advice] = problem;
     const finding = warning(`schedule-${kind}`, `schedule ${name} ${message}`, advice);
-    return [{ ...finding, key: `schedule ${name}`, since: new Date(since) }];
+    const last = message.endsWith(OVERLAP) ? record.runs.at(-1) : undefined;
+    const run = last && (await readOutline(store, last.id));
+    const traits = run ? placeTraits(viewOf(run)) : [];
+    if (kind === "late" && !record.paused) traits.push("due");
+    return [{ ...finding, key: `schedule ${name}`, since: new Date(since), [FACTS]: { traits } }];
   });
+  return found.flat();
 }
 
 /** The last run may not even have started, so its own reason comes first. */

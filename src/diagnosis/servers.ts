@@ -7,12 +7,15 @@ import type { EtcdStore } from "../store/etcd/etcd-store.ts";
 import type { PostgresStore } from "../store/postgres/postgres-store.ts";
 import type { Store } from "../store/store.ts";
 import { parseStoreUrl } from "../store/store-url.ts";
+import { NO_WRITES } from "./causes.ts";
 import type { FindingCode } from "./codes.ts";
 import { etcdFindings } from "./etcd.ts";
-import { error, type Finding, ok } from "./finding.ts";
+import { error, FACTS, type Finding, ok } from "./finding.ts";
 import { postgresProblems } from "./postgres.ts";
 
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
+/** With less, a commit may not fit. */
+const FULL_BYTES = 1024 ** 2;
 /** A silent server must not delay a page. Its finding is there for the next caller. */
 const WAIT_MS = 500;
 
@@ -70,5 +73,7 @@ export async function checkDisk(directory: string): Promise<Finding> {
   const message = `${free} free on the disk that holds ${directory}`;
   if (freeBytes >= FREE_BYTES_MIN) return ok("disk", message);
   const advice = "Free up disk space: tasks cannot be stored on a full disk.";
-  return { ...error("disk-full", message, advice), key: "disk" };
+  const facts = freeBytes < FULL_BYTES ? NO_WRITES : {};
+  const explains = [...(facts.explains ?? []), ["error code ENOSPC"]];
+  return { ...error("disk-full", message, advice), key: "disk", [FACTS]: { ...facts, explains } };
 }

@@ -15,7 +15,7 @@ import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
 import { withRetryAdvice } from "../broker/why/why-retry.ts";
-import { BLOCKED, whyPaused } from "../broker/why/why-scheduled.ts";
+import { BLOCKED, lacksKey, whyPaused } from "../broker/why/why-scheduled.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
@@ -33,7 +33,7 @@ import {
 } from "../task/keys/keyspace.ts";
 import { readMinutes } from "../task/read/read-statistics.ts";
 import { readOr, readTask } from "../task/read/task-reader.ts";
-import { viewOf } from "../task/read/view.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { tasksAbove } from "../task/steps/above.ts";
 import { checkDurations } from "./durations.ts";
@@ -43,10 +43,12 @@ import {
   adviceFields,
   advise,
   adviseAs,
+  FACTS,
   type Finding,
   LATELY_MS,
   type Scene,
 } from "./finding.ts";
+import { errorLead, failingFacts, sampleOf, waitingFacts } from "./group-facts.ts";
 import { type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
 
 /** Most agents, queues with failed tasks, and groups of ended tasks that are examined. */
@@ -57,6 +59,12 @@ const ENDED_MAX = 1_000;
 const RECENT_MS = 180_000;
 /** The steps of a task are read once it has run for this long. */
 const BUSY_MS = 3_000;
+
+const AGENT_STATES: Partial<Record<WhyReason["code"], string>> = {
+  "agent-away": ", which is offline",
+  "agent-drained": ", which is drained",
+  "agent-unreachable": ", which is unreachable",
+};
 
 /** Tasks with the same reason. */
 interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
@@ -69,6 +77,10 @@ interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
   readonly advice?: Advice | undefined;
   readonly idle?: boolean;
   readonly isError?: boolean;
+  /** Replaces the words of the rule in the message alone, because it depends on the reader. */
+  readonly shownWait?: string;
+  /** Some of the tasks, if they have errors. */
+  readonly failing?: readonly TaskView[];
 }
 
 type Source = (scene: Scene, work: HeldWork) => Promise<readonly Group[]>;
@@ -83,7 +95,8 @@ export async function checkTasks(scene: Scene, work: HeldWork): Promise<Finding[
   return [...(await inLanes(groups.flat(), (group) => findingOf(scene, group))).flat(), ...late];
 }
 
-async function findingOf({ store, now }: Scene, group: Group): Promise<Finding[]> {
+async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
+  const { store, now } = scene;
   const { reason, first, since, subject } = group;
   const rule = RULES[reason.code];
   if (!rule) return [];
@@ -91,10 +104,11 @@ async function findingOf({ store, now }: Scene, group: Group): Promise<Finding[]
   const isStalled = reason.stalled && (!group.idle || reason.code === "no-idle-host");
   if (afterMs > 0 && since && now - since.getTime() < afterMs && !isStalled) return [];
   const waitFor = group.waitFor ?? rule.waitFor?.("", reason);
+  const { failing, shownWait = waitFor } = group;
   const task = await readTask(store, first);
   const [top] = task && waitFor ? tasksAbove(task.spec) : [];
-  const workflow = top === undefined ? undefined : await readTask(store, top);
-  const late = workflow ? `${workflow.spec.name} is late: ` : "";
+  const workflow = top === undefined ? undefined : (await readTask(store, top))?.spec.name;
+  const late = workflow ? `${workflow} is late: ` : "";
   const why = reason.text.replace(/^It /, () => `Task ${first} `);
   const ofRule = rule.command
     ? advise(rule.advice ?? "", rule.command)
@@ -103,7 +117,9 @@ async function findingOf({ store, now }: Scene, group: Group): Promise<Finding[]
     {
       level: rule.isError || group.isError ? "error" : "warning",
       check: rule.check,
-      message: `${late}${groupText(group, waitFor, now)}. ${why}`,
+      code: reason.code,
+      message: `${errorLead(failing ?? [], scene.see)}${late}${groupText(group, shownWait, now)}. ${why}`,
+      [FACTS]: failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow),
       ...adviceFields(group.advice ?? ofRule),
       // With the key of a paused limit, because that is what "Resume" acts on.
       key: JSON.stringify([
@@ -179,10 +195,15 @@ async function called(scene: Scene): Promise<Group[]> {
     const isNamed = typeof calls === "string";
     // A task that reboots its node is meant to wait for it.
     if (count === 1 && isNamed && (await store.get(restartKey(calls, task.id)))) return [];
-    const { waitsFor, when } = see(viewOf(task));
-    const named = isNamed && waitsFor !== undefined && { waitFor: `agent ${calls}` };
+    const view = viewOf(task);
+    const { when } = view;
+    const isShown = isNamed && see(view).waitsFor !== undefined;
     const facts = { count, names: [], first: task.id, since: new Date(at), idle: when === "idle" };
-    return explained(scene, "agents", { ...facts, ...named, subject: digestOf(callee) });
+    const found = await explained(scene, "agents", { ...facts, subject: digestOf(callee) });
+    return found.map((group) => {
+      const shownWait = `agent ${calls}${AGENT_STATES[group.reason.code] ?? ""}`;
+      return isShown ? { ...group, shownWait } : group;
+    });
   });
   return groups.flat();
 }
@@ -233,10 +254,13 @@ async function retried(scene: Scene, { running }: HeldWork): Promise<Group[]> {
 
 /** Tasks that wait for a fix of their code or for a key, by type. */
 function pausedGroups({ now, see }: Scene, { paused, more }: RetryingPage): Group[] {
-  return [...groupBy(paused, ({ view }) => view.name)].map(([name, own]) => {
+  const alike = groupBy(paused, ({ view }) => `${lacksKey(view)} ${view.name}`);
+  return [...alike.values()].map((own) => {
     const { view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));
+    const { name } = view;
+    const reason = whyPaused(view, see(view), now);
     const group = { count: own.length, atLeast: more, names: [name], subject: name };
-    return { ...group, first: view.id, since: new Date(since), reason: whyPaused(see(view), now) };
+    return { ...group, first: view.id, since: new Date(since), reason };
   });
 }
 
@@ -258,7 +282,8 @@ async function failingGroups(
     const isRare = 10 * own.length < successes && own.every((task) => task.failures < 3);
     const [oldest] = (blocked.length > 0 ? blocked : own).toSorted((a, b) => a.since - b.since);
     if (!oldest || (isRare && !isOutage)) return [];
-    const { id, error } = see(oldest.view);
+    const { id } = oldest.view;
+    const { error } = see(oldest.view);
     const times = oldest.failures === 1 ? "once" : `${oldest.failures} times`;
     const what = oldest.isBlocked ? BLOCKED : `It has failed ${times}`;
     const text = `${what}${error ? `: ${failureText(error)}` : ""}`;
@@ -266,6 +291,7 @@ async function failingGroups(
     return {
       ...{ count: own.length, atLeast: more, names: [name], subject: name, first: id },
       ...{
+        failing: own.map(({ view }) => view),
         since: new Date(oldest.since),
         reason: isOutage ? { ...reason, stalled: true } : reason,
       },
@@ -298,11 +324,14 @@ async function ended(scene: Scene): Promise<Group[]> {
     const counts = { count: own.length, atLeast: own.some(({ more }) => more) };
     const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at) };
     const ifRemoved = because(newest.code, "It has been removed since");
-    return (await explained(scene, "failures", group, ifRemoved)).map((found) => {
-      const check = "Retry only those that had no effect. Check each, as in:";
-      const ofOne = isUnknown ? adviseAs(check, found.reason) : undefined;
-      return { ...found, advice: endedAdvice(inOrder, found.reason) ?? ofOne };
-    });
+    const failing = newest.code === "failed" && { failing: await sampleOf(scene.store, inOrder) };
+    return (await explained(scene, "failures", { ...group, ...failing }, ifRemoved)).map(
+      (found) => {
+        const check = "Retry only those that had no effect. Check each, as in:";
+        const ofOne = isUnknown ? adviseAs(check, found.reason) : undefined;
+        return { ...found, advice: endedAdvice(inOrder, found.reason) ?? ofOne };
+      },
+    );
   });
   return groups.flat();
 }

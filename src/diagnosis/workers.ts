@@ -10,7 +10,7 @@ import { placeText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readNamed } from "../task/read/task-reader.ts";
 import { decodeBlocked } from "../task/records/decode-members.ts";
-import { advise, type Finding, LATELY_MS, ok, type Scene, warning } from "./finding.ts";
+import { advise, FACTS, type Finding, LATELY_MS, ok, type Scene, warning } from "./finding.ts";
 
 const PAUSE_MS_LONG = 86_400_000;
 
@@ -50,6 +50,7 @@ export async function checkBlockedWorkers(
     return {
       ...warning("worker-blocked", message, advice),
       key: `blocked ${worker.id}`,
+      [FACTS]: { explains: [[`worker ${worker.id}`, "state running"]] },
       since: new Date(at),
     };
   });

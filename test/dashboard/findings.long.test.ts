@@ -151,7 +151,7 @@ const INCIDENTS: readonly Incident[] = [
   },
   {
     name: "a database refuses connections, and the retries are behind many delayed tasks",
-    says: /^6 sync tasks are waiting for a retry.*failed once: TypeError: fetch failed \(ECONNREFUSED\)/,
+    says: /^TypeError \(ECONNREFUSED\): 6 sync tasks are waiting for a retry.*failed once: TypeError: fetch failed \(ECONNREFUSED\)/,
     why: "retry-later",
     stage: async (world) => {
       let isDown = true;
@@ -167,7 +167,7 @@ const INCIDENTS: readonly Incident[] = [
   },
   {
     name: "a step of a workflow fails again and again",
-    says: /^2 order tasks are waiting for a retry.*fetch failed/,
+    says: /^TypeError \(ECONNREFUSED\): 2 order tasks are waiting for a retry.*fetch failed/,
     why: "steps",
     stage: async (world) => {
       let isDown = true;
@@ -185,7 +185,7 @@ const INCIDENTS: readonly Incident[] = [
   },
   {
     name: "tasks time out in a queue whose worker has left since",
-    says: /^2 render tasks failed, the first \d+s ago.*its last attempt timed out/,
+    says: /^\w*Timeout\w* \(\w+\): 2 render tasks failed, the first \d+s ago.*its last attempt timed out/,
     why: "failed",
     stage: async (world) => {
       const task = defineTask({

@@ -168,7 +168,7 @@ const stories = {
     await using _served = served;
     await using watched = await openPage(browser, served.url);
     const { page } = watched;
-    await page.getByText(/^2 .*tasks failed, the first/).click();
+    await page.getByText(/\b2 .*tasks failed, the first/).click();
     await page.getByText(/Disk … .* has bad sectors/).waitFor();
     await page.getByRole("button", { name: "Retry all" }).click();
     await page.getByText("Retry 2 failed tasks?").waitFor();

@@ -11,11 +11,12 @@ export function HealthPage() {
       <Answer of={health}>
         {({ findings }) => (
           <ul class="findings">
-            {findings.map(({ level, check, message, advice }) => (
+            {findings.map(({ level, check, message, causedBy, advice }) => (
               <li key={`${check} ${message}`} class={level}>
                 <span class="level state">{level}</span>
                 <strong>{check}</strong>
                 <span>
+                  {causedBy && "↳ "}
                   {shortId(message)}
                   {advice && <em>{advice}</em>}
                 </span>

@@ -1,4 +1,5 @@
 import { useMemo } from "preact/hooks";
+import { byCause, type CauseGroup } from "../../src/base/collections/by-cause.ts";
 import type { Concern, Overview } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
@@ -77,12 +78,17 @@ function Concerns({ of }: { readonly of: readonly Concern[] }) {
   const subject = of.some(({ reason, dismiss }) => reason ?? dismiss)
     ? "held"
     : of.map(keyOf).join();
-  const { standing, renew } = useStill(`${past.value} ${subject}`, of, keyOf);
+  const groups = byCause(of, keyOf);
+  // A row that turns out to be a consequence moves under its cause, unless that could move a button.
+  const layout = of.some(hasButton) ? "" : of.flatMap((each) => (each.causedBy ? keyOf(each) : []));
+  const { standing, renew } = useStill(`${past.value} ${subject} ${layout}`, groups, ({ cause }) =>
+    keyOf(cause),
+  );
   const first = standing[0]?.item;
   // Decided once, because a row that changed its size would move the others.
-  const isGrave = useMemo(() => first?.level === "error", [first && keyOf(first)]);
+  const isGrave = useMemo(() => first && levelOf(first) === "error", [first && keyOf(first.cause)]);
   if (of.length === 0) return <p class="note good">Nothing needs attention.</p>;
-  const isOutdated = standing.some(({ item }, index) => item !== of[index]);
+  const isOutdated = standing.some(({ item }, index) => item !== groups[index]);
   return (
     <section aria-labelledby="attention">
       <div class="above">
@@ -91,7 +97,7 @@ function Concerns({ of }: { readonly of: readonly Concern[] }) {
       </div>
       <ul class={isGrave ? "concerns grave" : "concerns"}>
         {standing.map((each) => (
-          <ConcernRow key={keyOf(each.item)} of={each} />
+          <ConcernRow key={keyOf(each.item.cause)} of={each} />
         ))}
       </ul>
     </section>
@@ -103,8 +109,21 @@ function keyOf({ key, text }: Concern): string {
   return key ?? text;
 }
 
-function ConcernRow({ of: { item, isGone } }: { readonly of: Standing<Concern> }) {
-  const { level, text, advice, link, reason, queue = "", dismiss } = item;
+function hasButton({ dismiss, reason }: Concern): boolean {
+  return Boolean(dismiss ?? reason?.limit) || reason?.code === "paused";
+}
+
+function levelOf({ cause, consequences }: CauseGroup<Concern>): Concern["level"] {
+  return consequences.some(({ level }) => level === "error") ? "error" : cause.level;
+}
+
+function ConcernRow({
+  of: { item: group, isGone },
+}: {
+  readonly of: Standing<CauseGroup<Concern>>;
+}) {
+  const [item, level] = [group.cause, levelOf(group)];
+  const { text, advice, link, reason, queue = "", dismiss } = item;
   const [what, why] = shortId(text).split(/(?<=\.) (.*)/s);
   const { command } = item;
   const words = command && advice?.endsWith(command) ? advice.slice(0, -command.length) : advice;
@@ -129,8 +148,36 @@ function ConcernRow({ of: { item, isGone } }: { readonly of: Standing<Concern> }
           </button>
         )}
       </span>
+      {group.consequences.length > 0 && <Consequences of={group} />}
       {isGone && <span class="outcome">Outdated</span>}
     </li>
+  );
+}
+
+/** The first sentence of each. Only tasks that have ended need a remedy of their own. */
+function Consequences({ of: { cause, consequences } }: { readonly of: CauseGroup<Concern> }) {
+  // The error that a sentence starts with is left out if the cause has named it.
+  const lineOf = ({ text }: Concern) =>
+    shortId(text)
+      .replace(/(?<=\.) .*/s, "")
+      .replace(/^.*: (?=(at least )?\d)/, (lead) =>
+        cause.code?.startsWith("failures-on") || cause.text.startsWith(lead) ? "" : lead,
+      );
+  return (
+    <div class="consequences">
+      <h3>As a result</h3>
+      {consequences.map((each) => (
+        <p key={keyOf(each)}>
+          <a href={`#/${each.link}`}>{lineOf(each)}</a>
+          {each.command && (each.code === "failed" || each.code === "expired") && (
+            <span>
+              {" "}
+              After the fix: <Command text={each.command} />
+            </span>
+          )}
+        </p>
+      ))}
+    </div>
   );
 }
 

@@ -18,12 +18,12 @@ import { digestOf } from "../../base/values/digest.ts";
 import { UNALERTED } from "../../diagnosis/codes.ts";
 import { findProblems, outageFindings } from "../../diagnosis/diagnose.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
+import { forAlerts } from "../../diagnosis/gist.ts";
 import type { Part } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreClosedError, StoreError } from "../../store/store-errors.ts";
 import { alertsKey } from "../../task/keys/diagnosis-keys.ts";
-import { withoutPayloads } from "../../task/read/without-payloads.ts";
 import {
   type AlertLedger,
   afterFailedPost,
@@ -140,7 +140,7 @@ export class Alerter implements AsyncDisposable {
   async #postFindings(): Promise<void> {
     const { store, clock, title } = this.#deps;
     const poster = this.#poster;
-    const finding = findProblems(store, clock, { see: withoutPayloads });
+    const finding = findProblems(store, clock, { see: forAlerts });
     const all = await within(finding, { signals: [this.#ending.signal] });
     const findings = all?.filter(({ code }) => code !== UNALERTED);
     if (!findings) return;
@@ -157,7 +157,7 @@ export class Alerter implements AsyncDisposable {
     const { webhook, clock } = this.#deps;
     const news = newsIn(ledger);
     if (news.length === 0 || this.#ending.signal.aborted) return;
-    this.#posting = postTo(webhook, postBody(title, news), clock).then((failure) => {
+    this.#posting = postTo(webhook, postBody(title, news, ledger.alerts), clock).then((failure) => {
       if (failure) publish("etask:alert:failed", { reason: failure.reason });
       return record(failure ? afterFailedPost(ledger, failure.waitMs) : afterPost(ledger));
     });

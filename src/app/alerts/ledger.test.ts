@@ -51,3 +51,23 @@ test("alerts: a post is bounded, and names in it stay text", () => {
   expect(body.text).toContain("&lt;!channel&gt; &amp; @\u200bhere *0*");
   expect(body.text).toContain("And 190 more (warning store-slow)");
 });
+
+test.each([
+  [0, 0, ["ERROR store-full,↳ WARNING store-slow"]],
+  [1, 0, ["ERROR store-full,↳ WARNING store-slow"]],
+  [0, 3, ["ERROR store-full", "ONGOING store-full,↳ WARNING store-slow"]],
+  [3, 0, ["WARNING store-slow", "ERROR store-full,↳ ONGOING store-slow"]],
+])("alerts: a cause from round %i is above its consequence from round %i", (from, after, all) => {
+  const posts: { text: string; findings: unknown[] }[] = [];
+  for (let round = 0, ledger = NO_ALERTS; round < 9; round += 1) {
+    const causes = round >= from ? [error("store-full", "full", "")] : [];
+    const effect = { ...slow(), ...(round >= from && { causedBy: "full" }) };
+    const found = round >= after ? [effect, ...causes] : causes;
+    ledger = afterRound(ledgerIn(JSON.parse(JSON.stringify(ledger))), found);
+    if (newsIn(ledger).length === 0) continue;
+    posts.push(JSON.parse(postBody("etask", newsIn(ledger), ledger.alerts)));
+    ledger = afterPost(ledger);
+  }
+  expect(posts.map(({ text }) => text.match(/(↳ )?[A-Z]+ store-\w+/g)?.join())).toEqual(all);
+  expect(posts.flatMap(({ findings }) => findings)).toHaveLength(2);
+});

@@ -5,7 +5,7 @@
  * has stayed away. It is news while that differs from what the webhook has confirmed.
  */
 import { digestOf } from "../../base/values/digest.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
+import { adviceOf, type Finding } from "../../diagnosis/finding.ts";
 
 /** The pause between two rounds. */
 export const ROUND_MS = 10_000;
@@ -29,6 +29,8 @@ export interface LedgerEntry {
   /** Rounds since it was last found. */
   readonly gone: number;
   readonly hasReturned?: boolean;
+  /** The id of the alert that it follows from. */
+  readonly causedBy?: string | undefined;
 }
 
 /** The alerts of one webhook. */
@@ -52,8 +54,14 @@ export function afterRound(ledger: AlertLedger, findings: readonly Finding[]): A
     ...[...found].map(([id, finding]) => present(id, finding, known.get(id))),
     ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(absent),
   ];
+  // A cause does not wait for its second round if its consequences are posted now.
+  const awaited = new Set(alerts.filter(isNews).map(({ causedBy }) => causedBy));
+  const withCauses = alerts.map((alert) => {
+    const cause = alert.status === "new" && awaited.has(alert.id) && found.get(alert.id);
+    return cause ? present(alert.id, cause, alert) : alert;
+  });
   return {
-    alerts: alerts.slice(0, ALERTS_MAX),
+    alerts: withCauses.slice(0, ALERTS_MAX),
     spent: Math.max(0, ledger.spent - 1),
     failures: ledger.failures,
     wait: Math.max(0, ledger.wait - 1),
@@ -61,17 +69,25 @@ export function afterRound(ledger: AlertLedger, findings: readonly Finding[]): A
 }
 
 function present(id: string, finding: Finding, before: LedgerEntry | undefined): LedgerEntry {
-  const { check, code = check, level, message, advice = "" } = finding;
+  const { check, code = check, level, message } = finding;
+  const advice = adviceOf(finding);
+  const causedBy = finding.causedBy && digestOf(finding.causedBy);
   const texts = {
     message: message.slice(0, LENGTH_MAX.message),
     // A command that is cut short could do something else.
     advice: advice.length > LENGTH_MAX.advice ? "For the remedy, run: etask doctor" : advice,
   };
-  if (!before) return { id, code, ...texts, status: "new", gone: 0 };
+  if (!before) return { id, code, ...texts, causedBy, status: "new", gone: 0 };
   const isBack = before.status === "resolved";
   if (isBack && before.gone > 0) return { ...before, gone: 0 };
   const status = level === "error" || before.status === "error" ? "error" : "warning";
-  const alert = { ...before, status, gone: 0, ...(isBack && { hasReturned: true }) } as const;
+  const alert = {
+    ...before,
+    status,
+    causedBy,
+    gone: 0,
+    ...(isBack && { hasReturned: true }),
+  } as const;
   return isNews(alert) ? { ...alert, code, ...texts } : alert;
 }
 

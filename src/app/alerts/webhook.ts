@@ -1,4 +1,5 @@
 /** The webhook's option and requests. Its URL is a secret, so no message here contains it. */
+import { byCause } from "../../base/collections/by-cause.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { printable } from "../../base/text/printable.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -9,6 +10,7 @@ import type { LedgerEntry } from "./ledger.ts";
 
 const ANSWER_MS = 10_000;
 const LISTED_MAX = 10;
+const BENEATH_MAX = 5;
 const HEADERS = {
   "content-type": "application/json",
   "user-agent": `etask/${VERSION}`,
@@ -43,15 +45,30 @@ export function webhookOf(alerts: AlertOptions | undefined): string | undefined 
   );
 }
 
-/** The JSON of one post. Users' names in it mention nobody and format nothing. */
-export function postBody(title: string, news: readonly LedgerEntry[]): string {
-  const lines = news
+/** The JSON of one post. `all` has the causes of the news. Users' names mention and format nothing. */
+export function postBody(
+  title: string,
+  news: readonly LedgerEntry[],
+  all: readonly LedgerEntry[] = news,
+): string {
+  const isNews = (alert: LedgerEntry) => news.includes(alert);
+  const open = all.filter((alert) => isNews(alert) || /warning|error/.test(alert.status));
+  const groups = byCause(open, ({ id }) => id)
+    .filter(({ cause, consequences }) => [cause, ...consequences].some(isNews))
     .slice(0, LISTED_MAX)
-    .flatMap(({ status, code, message, advice }) => [
-      `${status.toUpperCase()} ${code}: ${message}`,
-      ...(advice && status !== "resolved" ? [`    ${advice}`] : []),
-    ]);
-  const rest = news.slice(LISTED_MAX).map(({ status, code }) => `${status} ${code}`);
+    .map(({ cause, consequences }) => {
+      // What was posted before its cause was known is repeated beneath it.
+      const repeats = isNews(cause) && cause.status !== "resolved";
+      const earlier = repeats ? consequences.filter((each) => !isNews(each)) : [];
+      return [cause, ...[...consequences.filter(isNews), ...earlier].slice(0, BENEATH_MAX)];
+    });
+  const lines = groups.flatMap((group) =>
+    group.flatMap((alert, index) => linesOf(alert, isNews(alert), index > 0)),
+  );
+  const listed = new Set(groups.flat());
+  const rest = news
+    .filter((each) => !listed.has(each))
+    .map(({ status, code }) => `${status} ${code}`);
   if (rest.length > 0) {
     lines.push(`And ${rest.length} more (${[...new Set(rest)].join(", ")}). Run: etask doctor`);
   }
@@ -64,6 +81,15 @@ export function postBody(title: string, news: readonly LedgerEntry[]): string {
     .replace(/@(?=(channel|here|everyone|all)\b)/gi, "@\u200b");
   const findings = news.map(({ id, code, status }) => ({ id, code, status }));
   return JSON.stringify({ text, mrkdwn: false, unfurl_links: false, findings });
+}
+
+function linesOf(alert: LedgerEntry, isNews: boolean, isConsequence: boolean): string[] {
+  const { status, code, message, advice } = alert;
+  const [mark, indent] = isConsequence ? ["    ↳ ", "        "] : ["", "    "];
+  return [
+    `${mark}${isNews ? status.toUpperCase() : "ONGOING"} ${code}: ${message}`,
+    ...(advice && status !== "resolved" ? [`${indent}${advice}`] : []),
+  ];
 }
 
 /** Posts once, without redirects, and resolves to why that failed, if it did. Never rejects. */

@@ -158,6 +158,8 @@ export interface Events {
     finding: string;
     advice: string | undefined;
     resolved: boolean;
+    /** The code of the finding that it follows from. */
+    cause?: string;
   };
   /** The webhook did not confirm a post, which will be repeated. */
   "etask:alert:failed": { reason: string };

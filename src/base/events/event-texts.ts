@@ -105,10 +105,13 @@ export const LOG_LINES: {
       "run. To replace a task, use unique: { key, replace: true } and a new id, or none.",
   ],
   "etask:beat:elected": ["info", "this process is now the Beat leader"],
-  "etask:beat:finding": ({ severity, finding, resolved }) =>
+  "etask:beat:finding": ({ severity, finding, resolved, cause }) =>
     resolved
       ? ["info", `resolved: ${finding}`]
-      : [severity === "error" ? "error" : "warn", finding],
+      : [
+          severity === "error" ? "error" : "warn",
+          cause ? `because of ${cause}: ${finding}` : finding,
+        ],
   "etask:alert:failed": ["warn", "could not post to alerts.webhook, and will try again"],
   "etask:beat:resigned": ["info", "this process is no longer the Beat leader"],
   "etask:beat:clock-ahead": ({ aheadMs }) => [

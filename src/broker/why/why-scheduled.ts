@@ -6,7 +6,7 @@ import { failureText } from "../../task/failure.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
 import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
-import type { TaskView } from "../../task/read/view.ts";
+import { type TaskView, viewOf } from "../../task/read/view.ts";
 import { currentState, isDeferred, isUndoing } from "../../task/records/current.ts";
 import { decodeLeader } from "../../task/records/decode-members.ts";
 import { mayTouch, newestFeature } from "../../task/records/may-touch.ts";
@@ -46,20 +46,29 @@ export async function whyScheduled(
     ];
   }
   if (isDeferred(task.state)) return [await whyDeferred(store, task, seen, whyStep), ...untimed];
-  if (calls !== undefined) return [await whyCalled(store, now, calls, seen), ...untimed];
+  const view = viewOf(task);
+  // The reader decides only whether the agent is named.
+  const called = { ...view, waitsFor: seen.waitsFor };
+  if (calls !== undefined) return [await whyCalled(store, now, calls, called), ...untimed];
   const leftMs = (summary.until ?? 0) - now;
-  if (isPaused(task.state)) return [whyPaused(seen, now), ...untimed];
+  if (isPaused(task.state)) return [whyPaused(view, seen, now), ...untimed];
   if (leftMs > 0) return [laterReason(task, seen, ageText(leftMs)), ...untimed];
   if (untimed.length > 0) return untimed;
   return [because("due", `It was due ${ageText(-leftMs)} ago, and the Beat has not queued it yet`)];
 }
 
-/** Why a task waits for a fix of its code, or for its key. */
-export function whyPaused({ id, error, dueAt, worker }: TaskView, now: number): WhyReason {
+/** Whether a paused task waits for its key. */
+export function lacksKey({ error }: TaskView): boolean {
+  return error?.code === "DECODE_FAILED";
+}
+
+/** Why a task waits for a fix of its code, or for its key. Texts of users come from `seen`. */
+export function whyPaused(task: TaskView, { error }: TaskView, now: number): WhyReason {
+  const { id, dueAt, worker } = task;
   const leftMs = (dueAt?.getTime() ?? now) - now;
   const next = leftMs > 0 ? `in ${ageText(leftMs)}` : "due";
-  if (error?.code === "DECODE_FAILED") {
-    const cause = error.message ? ` ${error.message.replace(/\.?$/, ".")}` : "";
+  if (lacksKey(task)) {
+    const cause = error?.message ? ` ${error.message.replace(/\.?$/, ".")}` : "";
     const text = `It was last tried by worker ${worker}, and waits for a key.${cause} The next try is ${next}`;
     return because("key-missing", text, `etask tasks retry ${id}`);
   }
@@ -167,7 +176,7 @@ function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: stri
     return because("retry-later", text, remedy);
   }
   if (state?.snoozed) {
-    const what = seen.waitsFor === undefined ? "" : `: ${seen.waitsFor}`;
+    const what = seen.waitsFor ? `: ${seen.waitsFor}` : "";
     return because("put-off", `Its handler postponed it; it continues in ${left}${what}`, remedy);
   }
   const { debounce } = spec;

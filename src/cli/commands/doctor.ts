@@ -3,8 +3,8 @@ import { createApp } from "../../app/app.ts";
 import { messageOf } from "../../base/errors.ts";
 import { printable } from "../../base/text/printable.ts";
 import { checkEtcd } from "../../diagnosis/etcd.ts";
-import { examineStore, examineWork } from "../../diagnosis/examine.ts";
-import { error, type Finding, warning } from "../../diagnosis/finding.ts";
+import { causesFirst, examineStore, examineWork } from "../../diagnosis/examine.ts";
+import { adviceOf, error, type Finding, warning } from "../../diagnosis/finding.ts";
 import { checkPostgres } from "../../diagnosis/postgres.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
 import { probeStore } from "../../diagnosis/store-latency.ts";
@@ -96,9 +96,15 @@ async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): P
 }
 
 async function* examine(store: Store, url: string, cli: Cli): AsyncGenerator<Finding, void> {
-  yield* examineStore(store, url, cli);
-  await using app = await createApp({ store, logger: false });
-  yield* examineWork(app, url, cli.clock);
+  const found: Finding[] = [];
+  try {
+    for await (const finding of examineStore(store, url, cli)) found.push(finding);
+    await using app = await createApp({ store, logger: false });
+    for await (const finding of examineWork(app, url, cli.clock)) found.push(finding);
+  } finally {
+    // Also if a check has failed, because the servers may have said why.
+    yield* causesFirst(found);
+  }
 }
 
 /** Checks the servers of a store that cannot be opened. */
@@ -132,9 +138,14 @@ function printFinding({ output }: Cli, finding: Finding): void {
     output.record(finding);
     return;
   }
-  const { level, check, message, advice } = finding;
+  const { level, check, causedBy } = finding;
+  const mark = causedBy === undefined ? "" : "↳ ";
+  const message = `${mark}${finding.message}`;
+  const advice = adviceOf(finding);
   const label = output.paint(COLOURS[level], level.padEnd(7));
   output.paintedLine(`${label}  ${check.padEnd(WIDTH)}  ${printable(message)}`);
-  if (advice !== undefined)
-    output.paintedLine(`${" ".repeat(11 + WIDTH)}${output.paint("faint", printable(advice))}`);
+  if (advice)
+    output.paintedLine(
+      `${" ".repeat(11 + WIDTH + mark.length)}${output.paint("faint", printable(advice))}`,
+    );
 }

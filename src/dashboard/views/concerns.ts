@@ -44,5 +44,6 @@ function concernOf(finding: Finding): Concern {
     ...{ key, level: level === "error" ? "error" : "warning", check, text, advice, link },
     ...(finding.command && { command: finding.command }),
     ...{ since: since?.toISOString(), reason, queue, dismiss },
+    ...{ code: finding.code, causedBy: finding.causedBy },
   };
 }

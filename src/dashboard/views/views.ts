@@ -6,9 +6,8 @@ import { listQueues, type QueueLoad } from "../../broker/queues/queue-view.ts";
 import { viewHeldWork } from "../../broker/why/why-queue.ts";
 import type { HealthAnswer } from "../../client/contract.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "../../client/overview-answer.ts";
-import { examineStore, examineWork } from "../../diagnosis/examine.ts";
+import { causesFirst, examineStore, examineWork } from "../../diagnosis/examine.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { withoutEffects } from "../../diagnosis/servers.ts";
 import { countIn } from "../../store/range.ts";
 import { dueRange, failedRange } from "../../task/keys/keyspace.ts";
 import { concernsOf } from "./concerns.ts";
@@ -96,7 +95,7 @@ const HEALTH: View = {
     const url = app.store.url ?? "memory:";
     for await (const finding of examineStore(app.store, url, runtime)) findings.push(finding);
     for await (const finding of examineWork(app, url, clock, { see })) findings.push(finding);
-    return { findings: withoutEffects(findings) } satisfies HealthAnswer;
+    return { findings: causesFirst(findings) } satisfies HealthAnswer;
   },
 };
 

@@ -1,0 +1,120 @@
+/**
+ * Decides which findings follow from another. A finding has **traits**: recorded facts that most of
+ * its tasks share, such as `node n1`. A cause lists the combinations of traits that it explains.
+ * Failures that need a person have no traits, so they stand alone.
+ */
+
+import { groupBy } from "../base/collections/group-by.ts";
+import { digestOf } from "../base/values/digest.ts";
+import { isOutcomeUnknown } from "../task/failure.ts";
+import type { TaskView } from "../task/read/view.ts";
+import type { FindingCode } from "./codes.ts";
+import { FACTS, type Facts, type Finding, keyOf } from "./finding.ts";
+import { codesOf, gistOf, isUnreached, nodeOf } from "./gist.ts";
+
+type Codes = readonly (FindingCode | undefined)[];
+
+/** A finding can follow only from one before it. `undefined` stands for all other codes. */
+const ORDER: Codes = [
+  ...(["store-read-only", "postgres-locked", "postgres-replica-silent"] as const),
+  ...(["etcd-alarm", "disk-full", "worker-blocked", "no-worker"] as const),
+  ...(["workers-missing", "worker-lost", "beat-missing", "beat-silent", "node-not-back"] as const),
+  ...(["certificate-expired", "agents-unreachable", "nodes-drained", "key-missing"] as const),
+  ...(["failures-on-release", "failures-on-worker", "failures-on-node"] as const),
+  undefined,
+  ...(["retry-later", "failed", "expired", "task-late"] as const),
+  ...(["schedule-skips", "schedule-behind"] as const),
+];
+
+/** What follows when nothing can be written. */
+const UNWRITTEN: Codes = [
+  ...(["beat-silent", "beat-missing", "no-beat", "due", "schedule-late", "next"] as const),
+  ...(["workers-missing", "no-worker", "worker-blocked", "worker-gone", "worker-lost"] as const),
+  ...(["places-taken", "queue-limit", "limit", "running-too-long", "task-late"] as const),
+  ...(["request-stuck", "schedule-skips", "schedule-behind", "expired", "store-slow"] as const),
+  ...(["store-full", "store-filling", "store-unavailable", "etcd-near-quota"] as const),
+  "etcd-alarm",
+];
+
+/** Their advice cancels work, restarts a process or raises a limit, which the cause makes wrong. */
+const MISLEADING: Codes = [
+  ...(["beat-silent", "due", "limit", "running-too-long", "task-late"] as const),
+  ...(["schedule-skips", "schedule-behind"] as const),
+];
+
+const UNTIMED = [["code no-beat"], ["code due"], ["due"]];
+
+/** What a finding explains by its code alone. */
+const EXPLAINS: Partial<Record<FindingCode, Facts["explains"]>> = {
+  "workers-missing": [["code beat-missing"], ["code worker-gone"]],
+  "worker-lost": [["end worker-lost"]],
+  "beat-missing": UNTIMED,
+  "beat-silent": UNTIMED,
+};
+
+/** The facts of a finding that says why the store accepts no writes. */
+export const NO_WRITES: Facts = {
+  explains: UNWRITTEN.map((code) => [`code ${code}`]),
+  stopsWrites: true,
+};
+
+/** Sets `causedBy`, and removes the advice that would do harm while the cause lasts. */
+export function withCauses(findings: readonly Finding[]): Finding[] {
+  const rankOf = ({ code }: Finding) => ORDER.indexOf(ORDER.includes(code) ? code : undefined);
+  const ordered = findings
+    .filter(({ level }) => level !== "ok")
+    .sort((a, b) => rankOf(a) - rankOf(b) || (keyOf(a) < keyOf(b) ? -1 : 1));
+  const roots = new Map<Finding, Finding>();
+  for (const finding of ordered) {
+    const traits = new Set([`code ${finding.code}`, ...(finding[FACTS]?.traits ?? [])]);
+    const fits = (all: readonly string[]) => all.every((trait) => traits.has(trait));
+    const [, root = finding] =
+      [...roots].find(([earlier, itsRoot]) => {
+        const { explains = [], resembles = [] } = earlier[FACTS] ?? {};
+        const all = [...explains, ...((earlier.code && EXPLAINS[earlier.code]) ?? [])];
+        return all.some(fits) || (earlier === itsRoot && resembles.some(fits));
+      }) ?? [];
+    roots.set(finding, root);
+  }
+  return findings.map((finding) => {
+    const root = roots.get(finding);
+    if (!root) return finding;
+    const { advice: _words, command: _command, ...bare } = finding;
+    if (root === finding) return { ...finding, key: keyOf(finding) };
+    const link = { key: keyOf(finding), causedBy: keyOf(root) };
+    if (root[FACTS]?.stopsWrites)
+      return { ...bare, ...link, message: finding[FACTS]?.ifUnwritten ?? finding.message };
+    return { ...(MISLEADING.includes(finding.code) ? bare : finding), ...link };
+  });
+}
+
+/** Where a task is. */
+export function placeTraits({ name, queue, state, worker }: TaskView): string[] {
+  return [`type ${name}`, `queue ${queue}`, `state ${state}`, `worker ${worker}`];
+}
+
+/** What more than half of these tasks share about their last failures. */
+export function failureTraits(tasks: readonly TaskView[]): string[] {
+  const all = groupBy(tasks.flatMap(traitsOfFailure), (trait) => trait);
+  return [...all].flatMap(([trait, { length }]) => (2 * length > tasks.length ? trait : []));
+}
+
+function traitsOfFailure(task: TaskView): string[] {
+  const { error, name, reason, tags } = task;
+  if (!error || isOutcomeUnknown(error)) return [];
+  const { worker = task.worker, release } = task.attempts.findLast((each) => each.error) ?? {};
+  const node = nodeOf(task);
+  const traits = [
+    ...["failing", `type ${name}`, `worker ${worker}`, `release ${release}`, `end ${reason}`],
+    `error ${gistOf(error)}`,
+    ...codesOf(error).map((code) => `error code ${code}`),
+    ...[node && `node ${node}`, isUnreached(error) && "unreached"],
+    ...tags.map((tag) => `tag ${digestOf(tag)}`),
+  ];
+  return [...new Set(traits)].filter((trait) => typeof trait === "string");
+}
+
+/** What follows if these nodes take no calls. */
+export function nodesAway(names: readonly string[]): string[][] {
+  return names.flatMap((name) => [[`node ${name}`, "unreached"], [`waits for node ${name}`]]);
+}

@@ -1,0 +1,95 @@
+/** What can be said of a failure without users' data: its class, its codes and its node. */
+
+import { constants } from "node:os";
+import { shortened } from "../base/text/printable.ts";
+import type { TaskFailure } from "../task/failure.ts";
+import { isExpiredCertificate } from "../task/nodes/nodes.ts";
+import type { TaskView } from "../task/read/view.ts";
+import { withoutPayloads } from "../task/read/without-payloads.ts";
+
+/** The forms that libraries give their codes. Tokens, ids, addresses and sentences have others. */
+const PLAIN_CODES = [
+  /^[A-Z]{1,15}\d{0,3}(_([A-Z]{1,15}\d{0,3}|\d{3}))*$/, // EACCES, ERR_HTTP2_ERROR
+  /^(-?\d{1,5}|(?=.*\d)[\dA-Z]{5})$/, // 503, 42P01
+  /^[a-z]{2,15}(_[a-z]{2,15})+$/, // card_declined
+  /^([A-Z][a-z]{1,14}){2,}$/, // NoSuchKey
+];
+const PLAIN_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
+const PLAIN_LENGTH_MAX = 64;
+const SYSTEM_CODES = new Set([...Object.keys(constants.errno), "ENOTFOUND", "EAI_AGAIN"]);
+const HTTP_STATUS = /(?:^|\b(?:returned|status|status code|HTTP):? )([45]\d\d)(?![\w.@-]\w)\b/;
+const QUOTED_MAX = 60;
+
+/** The class of an error and its codes, as in `TypeError (ECONNREFUSED)`. */
+export function gistOf(failure: TaskFailure): string {
+  const codes = codesOf(failure);
+  return `${plainFailure(failure).name}${codes.length > 0 ? ` (${codes.join(", ")})` : ""}`;
+}
+
+/** The plain codes of an error and its causes. */
+export function codesOf(failure: TaskFailure): string[] {
+  const own = [plainCode(failure) ?? [], cluesIn(failure)].flat();
+  return [...new Set([...own, ...(failure.cause ? codesOf(failure.cause) : [])])];
+}
+
+/** What a sentence about tasks with this failure starts with; empty if nothing is known. */
+export function leadOf(failure: TaskFailure, node: string | undefined): string {
+  const [start = ""] = codesOf(failure).length > 0 ? [] : failure.message.split(/\.?\n|\. |\.$/);
+  const what = `${gistOf(failure)}${start && ` "${shortened(start, QUOTED_MAX)}"`}`;
+  if (node !== undefined) return `${what} on node ${node}: `;
+  return what === "Error" ? "" : `${what}: `;
+}
+
+/** The node on which a task has last failed. A call that was refused names it only in its error. */
+export function nodeOf({ attempts, agent, error }: TaskView): string | undefined {
+  const named = isUnreached(error) ? / to agent (\S+) at /.exec(error?.message ?? "") : undefined;
+  return named?.[1] ?? attempts.findLast((each) => each.error)?.agent ?? agent;
+}
+
+/** Whether the error says that a node could not be called, or went away. */
+export function isUnreached(failure: TaskFailure | undefined): boolean {
+  return /^(RPC_(DENIED|UNAVAILABLE)|AGENT_(GONE|NOT_BACK|ABSENT))$/.test(failure?.code ?? "");
+}
+
+/** A task as an alert may describe it: without users' data, but with its nodes and error codes. */
+export function forAlerts(task: TaskView): TaskView {
+  const plain = (error: TaskFailure | undefined) => error && plainFailure(error);
+  return {
+    ...withoutPayloads(task),
+    agent: task.agent ?? nodeOf(task),
+    // An empty reason of a snooze still lets `why` name the agent that the task waits for.
+    waitsFor: task.asleep ? task.waitsFor : task.waitsFor && "",
+    error: plain(task.error),
+    attempts: task.attempts.map((attempt) => ({ ...attempt, error: plain(attempt.error) })),
+  };
+}
+
+function plainFailure(failure: TaskFailure): TaskFailure {
+  const { name, cause } = failure;
+  const code = plainCode(failure);
+  return {
+    name: name.length <= PLAIN_LENGTH_MAX && PLAIN_CLASS.test(name) ? name : "Error",
+    message: cluesIn(failure).join(", "),
+    ...(code && { code }),
+    ...(cause && { cause: plainFailure(cause) }),
+  };
+}
+
+function plainCode({ code = "" }: TaskFailure): string | undefined {
+  const isPlain = code.length <= PLAIN_LENGTH_MAX && PLAIN_CODES.some((form) => form.test(code));
+  return isPlain ? code : undefined;
+}
+
+/** The codes that a message mentions. They come from fixed lists, so they tell nothing else. */
+function cluesIn({ message, code }: TaskFailure): string[] {
+  const system = message.match(/\bE[A-Z\d_]+\b/g)?.find((word) => SYSTEM_CODES.has(word));
+  const status = HTTP_STATUS.exec(message)?.[1];
+  const ofRpc = code === "RPC_FAILED" ? /\breturned [A-Z_]{2,19}\b/.exec(message)?.[0] : undefined;
+  const validity = /not yet valid/i.test(message) ? "is not yet valid" : "has expired";
+  return [
+    system !== code && system,
+    status !== undefined && status !== code && `status ${status}`,
+    ofRpc,
+    isExpiredCertificate(message) && `certificate ${validity}`,
+  ].filter((clue) => typeof clue === "string");
+}

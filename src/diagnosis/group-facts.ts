@@ -1,0 +1,93 @@
+/** How a group of tasks relates to other findings; see `causes.ts`. */
+
+import { inLanes } from "../base/async/lanes.ts";
+import { groupBy } from "../base/collections/group-by.ts";
+import type { See, WhyReason } from "../broker/why/reason.ts";
+import { RULES } from "../broker/why/rules.ts";
+import type { Store } from "../store/store.ts";
+import { isId } from "../task/keys/names.ts";
+import { readOutline } from "../task/read/outline.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
+import { type TaskView, viewOf } from "../task/read/view.ts";
+import { failureTraits, nodesAway } from "./causes.ts";
+import type { Facts } from "./finding.ts";
+import { codesOf, gistOf, leadOf, nodeOf } from "./gist.ts";
+
+/** Most failed tasks of a group that are compared, and most levels of steps that are followed. */
+const COMPARED_MAX = 5;
+const DEPTH_MAX = 3;
+
+/** The newest of these failed tasks and a few others, each replaced by the step that failed it. */
+export async function sampleOf(store: Store, ends: readonly { id: string }[]): Promise<TaskView[]> {
+  const stride = Math.ceil(ends.length / COMPARED_MAX);
+  const some = ends.toReversed().filter((_, index) => index % stride === 0);
+  return (await inLanes(some, ({ id }) => originOf(store, id))).flatMap((task) => task ?? []);
+}
+
+async function originOf(store: Store, id: string, depth = 0): Promise<TaskView | undefined> {
+  const task = await readOutline(store, id);
+  const view = task && viewOf(task);
+  if (view?.error?.code !== "STEP_FAILED") return view;
+  const { message, cause = view.error } = view.error;
+  const step = depth < DEPTH_MAX ? /^The step (.+?) failed: /.exec(message)?.[1] : undefined;
+  const child =
+    step && isId(`${id}/${step}`) && (await originOf(store, `${id}/${step}`, depth + 1));
+  return child && child.state === "failed" ? child : { ...view, error: cause };
+}
+
+/** The error that most of the tasks have, and their node if they all have the same. */
+export function errorLead(failing: readonly TaskView[], see: See): string {
+  const alike = groupBy(failing, ({ error }) => error && gistOf(error));
+  const [task] = [...alike.values()].find(({ length }) => 2 * length > failing.length) ?? [];
+  if (!task) return "";
+  const isOneNode = new Set(failing.map(nodeOf)).size === 1;
+  const seen = see(task);
+  return seen.error ? leadOf(seen.error, isOneNode ? nodeOf(seen) : undefined) : "";
+}
+
+/** The facts of tasks that fail. `workflow` is the type of the one that they are steps of. */
+export function failingFacts(tasks: readonly TaskView[], workflow: string | undefined): Facts {
+  const traits = failureTraits(tasks);
+  const { name, error } =
+    tasks.find((each) => each.error && traits.includes(`error ${gistOf(each.error)}`)) ?? {};
+  if (!error) return { traits };
+  const same = `error ${gistOf(error)}`;
+  // A class without a code is too common to connect different task types.
+  const shared = codesOf(error).length > 0 ? [same] : [same, `type ${name}`];
+  const node = traits.filter((trait) => trait.startsWith("node "));
+  const waiting = tasks.some(({ state }) => state !== "failed") ? [name, workflow] : [];
+  return {
+    traits,
+    explains: waiting.map((type) => [`type ${type}`, "state scheduled"]),
+    resembles: [[...shared, ...node]],
+  };
+}
+
+/** The facts of tasks that wait, given the first of them. */
+export function waitingFacts(
+  { code, limit }: WhyReason,
+  task: StoredTask | undefined,
+  workflow: string | undefined,
+): Facts {
+  if (!task || code === "worker-gone") return {};
+  const { name, queue, state, worker } = viewOf(task);
+  if (code === "expired") return { traits: [`type ${name}`, `queue ${queue}`, "state expired"] };
+  const { calls } = task.state ?? {};
+  const nodes = typeof calls === "string" ? [calls] : [];
+  const held = RULES[code]?.isOfQueue ? `queue ${queue}` : `type ${name}`;
+  const traits = [
+    ...nodes.map((node) => `waits for node ${node}`),
+    ...(limit ? [`limit ${limit.name}`] : []),
+    ...(code === "key-missing" ? [`key for ${queue}`] : []),
+    ...(code === "replay-failed" ? ["failing", `type ${name}`, `worker ${worker}`] : []),
+  ];
+  const explains = [
+    [held, `state ${state}`],
+    [held, "state expired"],
+    ...(workflow ? [[`type ${workflow}`, "state scheduled"]] : []),
+    ...(code === "agent-away" || code === "agent-unreachable" ? nodesAway(nodes) : []),
+    ...(code === "key-missing" ? [[`key for ${queue}`]] : []),
+    ...(code === "no-worker" ? [["code workers-missing"]] : []),
+  ];
+  return { traits, explains };
+}
