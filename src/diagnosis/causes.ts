@@ -6,7 +6,7 @@
 
 import { groupBy } from "../base/collections/group-by.ts";
 import { digestOf } from "../base/values/digest.ts";
-import { isOutcomeUnknown } from "../task/failure.ts";
+import { briefFailure, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { FindingCode } from "./codes.ts";
 import { FACTS, type Facts, type Finding, keyOf } from "./finding.ts";
@@ -88,6 +88,11 @@ export function withCauses(findings: readonly Finding[]): Finding[] {
   });
 }
 
+/** The same for an error as a task keeps it, and as its attempts do. */
+export function errorTrait(error: TaskFailure): string {
+  return `error ${gistOf(briefFailure(error))}`;
+}
+
 /** Where a task is. */
 export function placeTraits({ name, queue, state, worker }: TaskView): string[] {
   return [`type ${name}`, `queue ${queue}`, `state ${state}`, `worker ${worker}`];
@@ -106,7 +111,7 @@ function traitsOfFailure(task: TaskView): string[] {
   const node = nodeOf(task);
   const traits = [
     ...["failing", `type ${name}`, `worker ${worker}`, `release ${release}`, `end ${reason}`],
-    `error ${gistOf(error)}`,
+    errorTrait(error),
     ...codesOf(error).map((code) => `error code ${code}`),
     ...[node && `node ${node}`, isUnreached(error) && "unreached"],
     ...tags.map((tag) => `tag ${digestOf(tag)}`),

@@ -18,6 +18,7 @@ import { readReleases } from "../task/read/releases.ts";
 import { type AttemptView, type TaskView, viewOf } from "../task/read/view.ts";
 import { keepsFailing, type OutcomeCounts } from "../task/records/member-records.ts";
 import type { KindStatistics } from "../task/records/statistics.ts";
+import { errorTrait } from "./causes.ts";
 import {
   type Advice,
   advise,
@@ -27,7 +28,7 @@ import {
   type Scene,
   warning,
 } from "./finding.ts";
-import { codesOf, gistOf, isUnreached } from "./gist.ts";
+import { codesOf, isUnreached } from "./gist.ts";
 
 const CLUSTERS_MAX = 10;
 /** Fewer failing tasks may each have a cause of their own. */
@@ -184,7 +185,7 @@ function factsOf(cluster: Cluster, alike: readonly Cluster[], task: TaskView | u
     `type ${each.rows[0]?.name}`,
   ]);
   const error = task && failureIn(task, cluster);
-  if (error && codesOf(error).length > 0) explains.push([place, `error ${gistOf(error)}`]);
+  if (error && codesOf(error).length > 0) explains.push([place, errorTrait(error)]);
   if (kind === "release")
     explains.push(...rows.map(({ worker }) => ["code replay-failed", `worker ${worker.id}`]));
   const traits = kind === "node" && isUnreached(error) ? [place, "unreached"] : [];

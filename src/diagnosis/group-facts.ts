@@ -9,9 +9,9 @@ import { isId } from "../task/keys/names.ts";
 import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
-import { failureTraits, nodesAway } from "./causes.ts";
+import { errorTrait, failureTraits, nodesAway } from "./causes.ts";
 import type { Facts } from "./finding.ts";
-import { codesOf, gistOf, leadOf, nodeOf } from "./gist.ts";
+import { codesOf, leadOf, nodeOf } from "./gist.ts";
 
 /** Most failed tasks of a group that are compared, and most levels of steps that are followed. */
 const COMPARED_MAX = 5;
@@ -29,7 +29,8 @@ async function originOf(store: Store, id: string, depth = 0): Promise<TaskView |
   const view = task && viewOf(task);
   if (view?.error?.code !== "STEP_FAILED") return view;
   const { message, cause = view.error } = view.error;
-  const step = depth < DEPTH_MAX ? /^The step (.+?) failed: /.exec(message)?.[1] : undefined;
+  const step =
+    depth < DEPTH_MAX ? /^The step (.+?)(\[\d+\])? failed: /.exec(message)?.[1] : undefined;
   const child =
     step && isId(`${id}/${step}`) && (await originOf(store, `${id}/${step}`, depth + 1));
   return child && child.state === "failed" ? child : { ...view, error: cause };
@@ -37,7 +38,7 @@ async function originOf(store: Store, id: string, depth = 0): Promise<TaskView |
 
 /** The error that most of the tasks have, and their node if they all have the same. */
 export function errorLead(failing: readonly TaskView[], see: See): string {
-  const alike = groupBy(failing, ({ error }) => error && gistOf(error));
+  const alike = groupBy(failing, ({ error }) => (error ? errorTrait(error) : ""));
   const [task] = [...alike.values()].find(({ length }) => 2 * length > failing.length) ?? [];
   if (!task) return "";
   const isOneNode = new Set(failing.map(nodeOf)).size === 1;
@@ -49,9 +50,9 @@ export function errorLead(failing: readonly TaskView[], see: See): string {
 export function failingFacts(tasks: readonly TaskView[], workflow: string | undefined): Facts {
   const traits = failureTraits(tasks);
   const { name, error } =
-    tasks.find((each) => each.error && traits.includes(`error ${gistOf(each.error)}`)) ?? {};
+    tasks.find((each) => each.error && traits.includes(errorTrait(each.error))) ?? {};
   if (!error) return { traits };
-  const same = `error ${gistOf(error)}`;
+  const same = errorTrait(error);
   // A class without a code is too common to connect different task types.
   const shared = codesOf(error).length > 0 ? [same] : [same, `type ${name}`];
   const node = traits.filter((trait) => trait.startsWith("node "));

@@ -185,7 +185,7 @@ const INCIDENTS: readonly Incident[] = [
   },
   {
     name: "tasks time out in a queue whose worker has left since",
-    says: /^\w*Timeout\w* \(\w+\): 2 render tasks failed, the first \d+s ago.*its last attempt timed out/,
+    says: /^TimeoutError \(ATTEMPT_TIMEOUT.*\): 2 render tasks failed, the first \d+s ago.*its last attempt timed out/,
     why: "failed",
     stage: async (world) => {
       const task = defineTask({
