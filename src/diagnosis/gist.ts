@@ -42,8 +42,12 @@ export function leadOf(failure: TaskFailure, node: string | undefined): string {
 
 /** The node on which a task has last failed. A call that was refused names it only in its error. */
 export function nodeOf({ attempts, agent, error }: TaskView): string | undefined {
-  const named = isUnreached(error) ? / to agent (\S+) at /.exec(error?.message ?? "") : undefined;
-  return named?.[1] ?? attempts.findLast((each) => each.error)?.agent ?? agent;
+  return attempts.findLast((each) => each.error)?.agent ?? agent ?? agentIn(error);
+}
+
+function agentIn(failure: TaskFailure | undefined): string | undefined {
+  if (!failure?.code || !/^(RPC|AGENT)_/.test(failure.code)) return undefined;
+  return /\bagent (\S+) at \S+:\d/.exec(failure.message)?.[1];
 }
 
 /** Whether the error says that a node could not be called, or went away. */
@@ -90,6 +94,7 @@ function cluesIn({ message, code }: TaskFailure): string[] {
     system !== code && system,
     status !== undefined && status !== code && `status ${status}`,
     ofRpc,
+    code === "RPC_DENIED" && message.includes("does not use TLS") && "the agent does not use TLS",
     isExpiredCertificate(message) && `certificate ${validity}`,
   ].filter((clue) => typeof clue === "string");
 }

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { InvalidOptionsError } from "../../src/base/errors.ts";
+import { forAlerts, nodeOf } from "../../src/diagnosis/gist.ts";
 import { listAgents, type RpcTlsOptions, rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { copiesOf, CERTIFICATES as files, STRANGERS } from "../support/certificates.ts";
 import { openFleet, openMemory } from "./support/fleet.ts";
@@ -42,6 +43,7 @@ test.each<[string, () => RpcTlsOptions | undefined]>([
   await fleet.agent({ methods: ping, ...mutual() });
   const end = await (await task.delay()).settle(WAIT);
   expect(end).toMatchObject({ state: "failed", error: { code: "RPC_DENIED" } });
+  expect(nodeOf(forAlerts(end))).toMatch(/^node-/);
 });
 
 test("tls: an agent that other hosts can reach needs it, or must say that it does not", async () => {
