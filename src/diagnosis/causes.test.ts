@@ -3,7 +3,7 @@ import { NO_WRITES, nodesAway, withCauses } from "./causes.ts";
 import { advise, error, FACTS, warning } from "./finding.ts";
 import { gistOf, leadOf } from "./gist.ts";
 
-test("causes: a store without writes takes the advice from its consequences, and only from them", () => {
+test("causes: a store without writes removes only the advice of its consequences", () => {
   const silent = warning("beat-silent", "old by this clock", advise("Restart it:", "etask beat"));
   const found = withCauses([
     { ...silent, [FACTS]: { ifUnwritten: "cannot write" } },

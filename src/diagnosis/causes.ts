@@ -9,7 +9,7 @@ import { digestOf } from "../base/values/digest.ts";
 import { briefFailure, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { FindingCode } from "./codes.ts";
-import { FACTS, type Facts, type Finding, keyOf } from "./finding.ts";
+import { FACTS, type Finding, type FindingFacts, findingKey } from "./finding.ts";
 import { codesOf, gistOf, isUnreached, nodeOf } from "./gist.ts";
 
 type Codes = readonly (FindingCode | undefined)[];
@@ -45,7 +45,7 @@ const MISLEADING: Codes = [
 const UNTIMED = [["code no-beat"], ["code due"], ["due"]];
 
 /** What a finding explains by its code alone. */
-const EXPLAINS: Partial<Record<FindingCode, Facts["explains"]>> = {
+const EXPLAINS: Partial<Record<FindingCode, FindingFacts["explains"]>> = {
   "workers-missing": [["code beat-missing"], ["code worker-gone"]],
   "worker-lost": [["end worker-lost"]],
   "beat-missing": UNTIMED,
@@ -53,7 +53,7 @@ const EXPLAINS: Partial<Record<FindingCode, Facts["explains"]>> = {
 };
 
 /** The facts of a finding that says why the store accepts no writes. */
-export const NO_WRITES: Facts = {
+export const NO_WRITES: FindingFacts = {
   explains: UNWRITTEN.map((code) => [`code ${code}`]),
   stopsWrites: true,
 };
@@ -63,7 +63,7 @@ export function withCauses(findings: readonly Finding[]): Finding[] {
   const rankOf = ({ code }: Finding) => ORDER.indexOf(ORDER.includes(code) ? code : undefined);
   const ordered = findings
     .filter(({ level }) => level !== "ok")
-    .sort((a, b) => rankOf(a) - rankOf(b) || (keyOf(a) < keyOf(b) ? -1 : 1));
+    .sort((a, b) => rankOf(a) - rankOf(b) || (findingKey(a) < findingKey(b) ? -1 : 1));
   const roots = new Map<Finding, Finding>();
   for (const finding of ordered) {
     const traits = new Set([`code ${finding.code}`, ...(finding[FACTS]?.traits ?? [])]);
@@ -80,8 +80,8 @@ export function withCauses(findings: readonly Finding[]): Finding[] {
     const root = roots.get(finding);
     if (!root) return finding;
     const { advice: _words, command: _command, ...bare } = finding;
-    if (root === finding) return { ...finding, key: keyOf(finding) };
-    const link = { key: keyOf(finding), causedBy: keyOf(root) };
+    if (root === finding) return { ...finding, key: findingKey(finding) };
+    const link = { key: findingKey(finding), causedBy: findingKey(root) };
     if (root[FACTS]?.stopsWrites)
       return { ...bare, ...link, message: finding[FACTS]?.ifUnwritten ?? finding.message };
     return { ...(MISLEADING.includes(finding.code) ? bare : finding), ...link };

@@ -23,8 +23,8 @@ import {
   type Advice,
   advise,
   FACTS,
-  type Facts,
   type Finding,
+  type FindingFacts,
   type Scene,
   warning,
 } from "./finding.ts";
@@ -176,7 +176,11 @@ function keyOf({ kind, subject }: Cluster): string {
 }
 
 /** A cluster explains the failures of its types in its place, and others there with its code. */
-function factsOf(cluster: Cluster, alike: readonly Cluster[], task: TaskView | undefined): Facts {
+function factsOf(
+  cluster: Cluster,
+  alike: readonly Cluster[],
+  task: TaskView | undefined,
+): FindingFacts {
   const { kind, subject, rows } = cluster;
   const place = `${kind} ${subject}`;
   const explains = [cluster, ...alike].map((each) => [

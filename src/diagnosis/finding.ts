@@ -3,11 +3,11 @@ import type { See, WhyReason } from "../broker/why/reason.ts";
 import type { Store } from "../store/store.ts";
 import { CHECK_OF, type FindingCode } from "./codes.ts";
 
-/** The key of a finding's {@link Facts}. JSON omits it, because they name what `redact` may hide. */
+/** The key of a finding's facts. JSON omits them, because they name what `redact` may hide. */
 export const FACTS: unique symbol = Symbol("facts");
 
 /** What connects a finding with others; see `causes.ts`. */
-export interface Facts {
+export interface FindingFacts {
   readonly traits?: readonly string[];
   /** A finding that has all traits of one of these lists follows from this one. */
   readonly explains?: readonly (readonly string[])[];
@@ -44,11 +44,11 @@ export interface Finding {
   readonly dismiss?: string;
   /** If it follows from another finding: the key of that one. */
   readonly causedBy?: string;
-  readonly [FACTS]?: Facts;
+  readonly [FACTS]?: FindingFacts;
 }
 
 /** The default key is the message without its durations and sizes, which change between checks. */
-export function keyOf({ key, message }: Finding): string {
+export function findingKey({ key, message }: Finding): string {
   return key ?? message.replace(/\d[\d.]* ?[smhdM]\w*/g, "");
 }
 

@@ -18,6 +18,8 @@ const PLAIN_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
 const PLAIN_LENGTH_MAX = 64;
 const SYSTEM_CODES = new Set([...Object.keys(constants.errno), "ENOTFOUND", "EAI_AGAIN"]);
 const HTTP_STATUS = /(?:^|\b(?:returned|status|status code|HTTP):? )([45]\d\d)(?![\w.@-]\w)\b/;
+const TLS_FAULTS =
+  /does not use TLS|requires TLS|certificate required|self-signed certificate|ERR_TLS_[A-Z_]+/;
 const QUOTED_MAX = 60;
 
 /** The class of an error and its codes, as in `TypeError (ECONNREFUSED)`. */
@@ -68,12 +70,20 @@ export function forAlerts(task: TaskView): TaskView {
   };
 }
 
+/** The name of the step whose failure this error passes on. */
+export function failedStepIn({ code, message }: TaskFailure): string | undefined {
+  return code === "STEP_FAILED"
+    ? /^The step (.+?)(\[\d+\])? failed: /.exec(message)?.[1]
+    : undefined;
+}
+
 function plainFailure(failure: TaskFailure): TaskFailure {
   const { name, cause } = failure;
   const code = plainCode(failure);
+  const step = failedStepIn(failure);
   return {
     name: name.length <= PLAIN_LENGTH_MAX && PLAIN_CLASS.test(name) ? name : "Error",
-    message: cluesIn(failure).join(", "),
+    message: [...(step ? [`step ${step}`] : []), ...cluesIn(failure)].join(", "),
     ...(code && { code }),
     ...(cause && { cause: plainFailure(cause) }),
   };
@@ -94,7 +104,7 @@ function cluesIn({ message, code }: TaskFailure): string[] {
     system !== code && system,
     status !== undefined && status !== code && `status ${status}`,
     ofRpc,
-    code === "RPC_DENIED" && message.includes("does not use TLS") && "the agent does not use TLS",
+    code === "RPC_DENIED" && TLS_FAULTS.exec(message)?.[0],
     isExpiredCertificate(message) && `certificate ${validity}`,
   ].filter((clue) => typeof clue === "string");
 }

@@ -10,8 +10,8 @@ import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { errorTrait, failureTraits, nodesAway } from "./causes.ts";
-import type { Facts } from "./finding.ts";
-import { codesOf, leadOf, nodeOf } from "./gist.ts";
+import type { FindingFacts } from "./finding.ts";
+import { codesOf, failedStepIn, leadOf, nodeOf } from "./gist.ts";
 
 /** Most failed tasks of a group that are compared, and most levels of steps that are followed. */
 const COMPARED_MAX = 5;
@@ -28,9 +28,8 @@ async function originOf(store: Store, id: string, depth = 0): Promise<TaskView |
   const task = await readOutline(store, id);
   const view = task && viewOf(task);
   if (view?.error?.code !== "STEP_FAILED") return view;
-  const { message, cause = view.error } = view.error;
-  const step =
-    depth < DEPTH_MAX ? /^The step (.+?)(\[\d+\])? failed: /.exec(message)?.[1] : undefined;
+  const { cause = view.error } = view.error;
+  const step = depth < DEPTH_MAX ? failedStepIn(view.error) : undefined;
   const child =
     step && isId(`${id}/${step}`) && (await originOf(store, `${id}/${step}`, depth + 1));
   return child && child.state === "failed" ? child : { ...view, error: cause };
@@ -47,7 +46,10 @@ export function errorLead(failing: readonly TaskView[], see: See): string {
 }
 
 /** The facts of tasks that fail. `workflow` is the type of the one that they are steps of. */
-export function failingFacts(tasks: readonly TaskView[], workflow: string | undefined): Facts {
+export function failingFacts(
+  tasks: readonly TaskView[],
+  workflow: string | undefined,
+): FindingFacts {
   const traits = failureTraits(tasks);
   const { name, error } =
     tasks.find((each) => each.error && traits.includes(errorTrait(each.error))) ?? {};
@@ -69,7 +71,7 @@ export function waitingFacts(
   { code, limit }: WhyReason,
   task: StoredTask | undefined,
   workflow: string | undefined,
-): Facts {
+): FindingFacts {
   if (!task || code === "worker-gone") return {};
   const { name, queue, state, worker } = viewOf(task);
   if (code === "expired") return { traits: [`type ${name}`, `queue ${queue}`, "state expired"] };

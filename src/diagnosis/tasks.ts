@@ -15,7 +15,7 @@ import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
 import { withRetryAdvice } from "../broker/why/why-retry.ts";
-import { BLOCKED, lacksKey, whyPaused } from "../broker/why/why-scheduled.ts";
+import { BLOCKED, pausedForKey, whyPaused } from "../broker/why/why-scheduled.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
@@ -109,6 +109,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const [top] = task && waitFor ? tasksAbove(task.spec) : [];
   const workflow = top === undefined ? undefined : (await readTask(store, top))?.spec.name;
   const late = workflow ? `${workflow} is late: ` : "";
+  const lead = errorLead(failing ?? [], scene.see) + late;
   const why = reason.text.replace(/^It /, () => `Task ${first} `);
   const ofRule = rule.command
     ? advise(rule.advice ?? "", rule.command)
@@ -118,7 +119,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
       level: rule.isError || group.isError ? "error" : "warning",
       check: rule.check,
       code: reason.code,
-      message: `${errorLead(failing ?? [], scene.see)}${late}${groupText(group, shownWait, now)}. ${why}`,
+      message: `${lead}${groupText(group, shownWait, now)}. ${why}`,
       [FACTS]: failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow),
       ...adviceFields(group.advice ?? ofRule),
       // With the key of a paused limit, because that is what "Resume" acts on.
@@ -254,7 +255,7 @@ async function retried(scene: Scene, { running }: HeldWork): Promise<Group[]> {
 
 /** Tasks that wait for a fix of their code or for a key, by type. */
 function pausedGroups({ now, see }: Scene, { paused, more }: RetryingPage): Group[] {
-  const alike = groupBy(paused, ({ view }) => `${lacksKey(view)} ${view.name}`);
+  const alike = groupBy(paused, ({ view }) => `${pausedForKey(view)} ${view.name}`);
   return [...alike.values()].map((own) => {
     const { view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));
     const { name } = view;

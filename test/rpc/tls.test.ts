@@ -41,9 +41,12 @@ test.each<[string, () => RpcTlsOptions | undefined]>([
   const task = define(tls());
   await using fleet = await openFleet([task]);
   await fleet.agent({ methods: ping, ...mutual() });
-  const end = await (await task.delay()).settle(WAIT);
+  const handle = await task.delay();
+  const end = await handle.settle(WAIT);
   expect(end).toMatchObject({ state: "failed", error: { code: "RPC_DENIED" } });
-  expect(nodeOf(forAlerts(end))).toMatch(/^node-/);
+  const alerted = forAlerts(await handle.state());
+  expect(nodeOf(alerted)).toBe("node-1");
+  expect(alerted.error?.message).toMatch(/TLS|certificate/);
 });
 
 test("tls: an agent that other hosts can reach needs it, or must say that it does not", async () => {

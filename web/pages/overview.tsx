@@ -79,7 +79,7 @@ function Concerns({ of }: { readonly of: readonly Concern[] }) {
     ? "held"
     : of.map(keyOf).join();
   const groups = byCause(of, keyOf);
-  // A row that turns out to be a consequence moves under its cause, unless that could move a button.
+  // A row that turns out to be a consequence moves under its cause, unless a button could move.
   const layout = of.some(hasButton) ? "" : of.flatMap((each) => (each.causedBy ? keyOf(each) : []));
   const { standing, renew } = useStill(`${past.value} ${subject} ${layout}`, groups, ({ cause }) =>
     keyOf(cause),

@@ -45,7 +45,7 @@ export function webhookOf(alerts: AlertOptions | undefined): string | undefined 
   );
 }
 
-/** The JSON of one post. `all` has the causes of the news. Users' names mention and format nothing. */
+/** The JSON of one post. `all` has the news' causes. Users' names mention and format nothing. */
 export function postBody(
   title: string,
   news: readonly LedgerEntry[],

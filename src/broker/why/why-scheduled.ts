@@ -58,7 +58,7 @@ export async function whyScheduled(
 }
 
 /** Whether a paused task waits for its key. */
-export function lacksKey({ error }: TaskView): boolean {
+export function pausedForKey({ error }: TaskView): boolean {
   return error?.code === "DECODE_FAILED";
 }
 
@@ -67,7 +67,7 @@ export function whyPaused(task: TaskView, { error }: TaskView, now: number): Why
   const { id, dueAt, worker } = task;
   const leftMs = (dueAt?.getTime() ?? now) - now;
   const next = leftMs > 0 ? `in ${ageText(leftMs)}` : "due";
-  if (lacksKey(task)) {
+  if (pausedForKey(task)) {
     const cause = error?.message ? ` ${error.message.replace(/\.?$/, ".")}` : "";
     const text = `It was last tried by worker ${worker}, and waits for a key.${cause} The next try is ${next}`;
     return because("key-missing", text, `etask tasks retry ${id}`);
