@@ -9,7 +9,7 @@ import { digestOf } from "../base/values/digest.ts";
 import { briefFailure, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { FindingCode } from "./codes.ts";
-import { FACTS, type Finding, type FindingFacts, findingKey } from "./finding.ts";
+import { FACTS, type Finding, type FindingFacts, stableKey } from "./finding.ts";
 import { codesOf, gistOf, isUnreached, nodeOf } from "./gist.ts";
 
 type Codes = readonly (FindingCode | undefined)[];
@@ -63,7 +63,7 @@ export function withCauses(findings: readonly Finding[]): Finding[] {
   const rankOf = ({ code }: Finding) => ORDER.indexOf(ORDER.includes(code) ? code : undefined);
   const ordered = findings
     .filter(({ level }) => level !== "ok")
-    .sort((a, b) => rankOf(a) - rankOf(b) || (findingKey(a) < findingKey(b) ? -1 : 1));
+    .sort((a, b) => rankOf(a) - rankOf(b) || (stableKey(a) < stableKey(b) ? -1 : 1));
   const roots = new Map<Finding, Finding>();
   for (const finding of ordered) {
     const traits = new Set([`code ${finding.code}`, ...(finding[FACTS]?.traits ?? [])]);
@@ -80,8 +80,8 @@ export function withCauses(findings: readonly Finding[]): Finding[] {
     const root = roots.get(finding);
     if (!root) return finding;
     const { advice: _words, command: _command, ...bare } = finding;
-    if (root === finding) return { ...finding, key: findingKey(finding) };
-    const link = { key: findingKey(finding), causedBy: findingKey(root) };
+    if (root === finding) return { ...finding, key: stableKey(finding) };
+    const link = { key: stableKey(finding), causedBy: stableKey(root) };
     if (root[FACTS]?.stopsWrites)
       return { ...bare, ...link, message: finding[FACTS]?.ifUnwritten ?? finding.message };
     return { ...(MISLEADING.includes(finding.code) ? bare : finding), ...link };

@@ -48,7 +48,7 @@ export interface Finding {
 }
 
 /** The default key is the message without its durations and sizes, which change between checks. */
-export function findingKey({ key, message }: Finding): string {
+export function stableKey({ key, message }: Finding): string {
   return key ?? message.replace(/\d[\d.]* ?[smhdM]\w*/g, "");
 }
 
