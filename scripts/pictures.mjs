@@ -148,7 +148,7 @@ await runMain(async () => {
       ["overview", "overview", 900, "light"],
       ["task", `task/${first.id}`, 675, "light"],
       ["workflow", `task/${order.id}?steps=timeline`, 675, "dark"],
-      ["nodes", "nodes", 560, "light"],
+      ["nodes", "nodes", 590, "light"],
     ]) {
       if (name === "nodes") await racks.roll();
       await page.setViewportSize({ width: WIDTH, height });
