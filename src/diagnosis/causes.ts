@@ -19,10 +19,11 @@ const ORDER: Codes = [
   ...(["store-read-only", "postgres-locked", "postgres-replica-silent"] as const),
   ...(["etcd-alarm", "disk-full", "worker-blocked", "no-worker"] as const),
   ...(["workers-missing", "worker-lost", "beat-missing", "beat-silent", "node-not-back"] as const),
+  ...(["agent-restarting", "key-holds-slots"] as const),
   ...(["certificate-expired", "agents-unreachable", "nodes-drained", "key-missing"] as const),
   ...(["failures-on-release", "failures-on-worker", "failures-on-node"] as const),
   undefined,
-  ...(["retry-later", "failed", "expired", "task-late"] as const),
+  ...(["retry-later", "failed", "expired", "task-late", "cannot-resume"] as const),
   ...(["schedule-skips", "schedule-behind"] as const),
 ];
 
@@ -38,7 +39,7 @@ const UNWRITTEN: Codes = [
 
 /** Their advice cancels work, restarts a process or raises a limit, which the cause makes wrong. */
 const MISLEADING: Codes = [
-  ...(["beat-silent", "due", "limit", "running-too-long", "task-late"] as const),
+  ...(["beat-silent", "due", "limit", "places-taken", "running-too-long", "task-late"] as const),
   ...(["schedule-skips", "schedule-behind"] as const),
 ];
 

@@ -82,6 +82,7 @@ export function waitingFacts(
     ...nodes.map((node) => `waits for node ${node}`),
     ...(limit ? [`limit ${limit.name}`] : []),
     ...(code === "key-missing" ? [`key for ${queue}`] : []),
+    ...(code === "places-taken" ? [`slots of ${queue}`] : []),
     ...(code === "replay-failed" ? ["failing", `type ${name}`, `worker ${worker}`] : []),
   ];
   const explains = [
@@ -90,6 +91,7 @@ export function waitingFacts(
     ...(workflow ? [[`type ${workflow}`, "state scheduled"]] : []),
     ...(code === "agent-away" || code === "agent-unreachable" ? nodesAway(nodes) : []),
     ...(code === "key-missing" ? [[`key for ${queue}`]] : []),
+    ...(code === "unknown-kind" ? [["code cannot-resume", held]] : []),
     ...(code === "no-worker" ? [["code workers-missing"]] : []),
   ];
   return { traits, explains };

@@ -7,7 +7,8 @@ import { placeText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
-import { advise, error, type Finding, type Scene } from "./finding.ts";
+import { placeTraits } from "./causes.ts";
+import { advise, error, FACTS, type Finding, type Scene } from "./finding.ts";
 
 const READS_MAX = 20;
 
@@ -38,8 +39,7 @@ export async function checkKeyWaits(
       "results. If the key is gone for good, cancel or erase the tasks. For one of them, run:",
     `etask tasks why ${shellWord(id)}`,
   );
-  const since = new Date(held[0].at);
-  return [
-    { ...error("key-holds-slots", message, advice), key: "key waits", since, task: id, queue },
-  ];
+  const explains = tasks.flatMap((task) => [placeTraits(task), [`slots of ${task.queue}`]]);
+  const facts = { key: "key waits", since: new Date(held[0].at), [FACTS]: { explains } };
+  return [{ ...error("key-holds-slots", message, advice), ...facts, task: id, queue }];
 }

@@ -3,12 +3,22 @@ import { ageText } from "../base/time/duration.ts";
 import { NODES_RANGE } from "../task/keys/node-keys.ts";
 import { readNamed } from "../task/read/task-reader.ts";
 import { decodeNode } from "../task/records/decode-members.ts";
-import { advise, type Finding, firstFindings, LATELY_MS, type Scene, warning } from "./finding.ts";
+import { nodesAway } from "./causes.ts";
+import {
+  advise,
+  FACTS,
+  type Finding,
+  firstFindings,
+  LATELY_MS,
+  type Scene,
+  warning,
+} from "./finding.ts";
 
 /** Maintenance by hand restarts an agent once or twice. */
 const RESTARTS_MIN = 3;
 /** An agent has recovered once it has run for this long, and for twice its longest recent run. */
 const STEADY_MS = 120_000;
+const LOSSES = ["AGENT_GONE", "AGENT_RESTARTED"];
 
 /** Reports agents that keep restarting, whether or not they are up right now. */
 export async function checkRestarts({ store, now }: Scene): Promise<Finding[]> {
@@ -28,7 +38,9 @@ export async function checkRestarts({ store, now }: Scene): Promise<Finding[]> {
       `etask agents drain ${shellWord(name)}`,
     );
     const finding = warning("agent-restarting", message, advice);
-    return { ...finding, key: `restarting ${name}`, since: new Date(first) };
+    const lost = LOSSES.map((code) => [`node ${name}`, `error code ${code}`]);
+    const facts = { [FACTS]: { explains: [...nodesAway([name]), ...lost] } };
+    return { ...finding, ...facts, key: `restarting ${name}`, since: new Date(first) };
   });
   return firstFindings(findings, "restarting agent");
 }

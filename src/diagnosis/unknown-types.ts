@@ -13,7 +13,7 @@ import { type ScheduledSample, widenSample } from "../task/read/scheduled-sample
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { positionOf } from "../task/records/position.ts";
 import type { DueRecord } from "../task/records/records.ts";
-import { advise, type Finding, type Scene, warning } from "./finding.ts";
+import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 
 /** Most tasks that are read because no worker lists their type. */
 const READS_MAX = 200;
@@ -54,7 +54,8 @@ export async function checkUnknownTypes(
       `etask tasks list ${shellOption("--name", name)} --state scheduled`,
     );
     const finding = warning("cannot-resume", message, advice);
-    return { ...finding, key: `cannot-resume ${name}`, task: task.id, queue };
+    const facts = { [FACTS]: { traits: [`type ${name}`] } };
+    return { ...finding, ...facts, key: `cannot-resume ${name}`, task: task.id, queue };
   });
 }
 

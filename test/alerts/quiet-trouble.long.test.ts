@@ -158,6 +158,16 @@ test.each(["a step", "a task"])("%s whose tenant's key is missing", async (what)
   const message = expect.stringContaining("1 running task (job; tags: tenant:a)");
   expect(await t.found()).toMatchObject([{ code: "key-holds-slots", task: id, message }]);
   expect((await t.app.tasks.why(id)).reasons[0].code).toBe("key-missing");
+  if (what === "a step") {
+    isGone = false;
+    await enqueue("tenant:a");
+    isGone = true;
+    await enqueue("tenant:b");
+    await t.pass(60);
+    const [cause, waiting] = await t.found();
+    expect(waiting).toMatchObject({ code: "places-taken", causedBy: cause?.key });
+    expect(waiting?.advice).toBeUndefined();
+  }
   isGone = false;
   await t.pass(5);
   expect(await t.found()).toEqual([]);
