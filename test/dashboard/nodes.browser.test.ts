@@ -31,9 +31,9 @@ test("nodes: the page appears with the first one, and follows their work and reb
   const work = rpcTask<string>({ name: "work", agent: (node) => node, method: "work" });
   await using served = await serveDashboard([work]);
   const { app } = served;
-  await using watched = await openPage(browser, served.url);
+  await using watched = await openPage(browser, `${served.url}#/workers`);
   const { page } = watched;
-  await page.getByRole("link", { name: "Workers 0" }).waitFor();
+  await page.getByText("No worker is running.").waitFor();
   expect(await page.getByRole("link", { name: "Nodes" }).count()).toBe(0);
   const end = createDeferred<void>();
   const announced = createDeferred<void>();
@@ -52,8 +52,9 @@ test("nodes: the page appears with the first one, and follows their work and reb
   await work.delayMany(["busy", "booting"]);
   await announced.promise;
   await booting.stop();
-  await page.getByRole("link", { name: "Nodes 4 1 rebooting, 1 down" }).waitFor();
-  await page.getByRole("link", { name: "Nodes", exact: true }).click();
+  await page.getByRole("link", { name: "Nodes", exact: true }).waitFor();
+  await page.getByRole("link", { name: "Overview" }).click();
+  await page.getByRole("link", { name: "Nodes 4 1 rebooting, 1 down" }).click();
   await page.getByRole("heading", { name: "rack <b>a</b>" }).waitFor();
   await page.getByRole("button", { name: "Drain spare" }).click();
   await page.getByLabel("Reason").fill("new disk");
