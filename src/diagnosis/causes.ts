@@ -81,8 +81,10 @@ export function withCauses(findings: readonly Finding[]): Finding[] {
     const root = roots.get(finding);
     if (!root) return finding;
     const { advice: _words, command: _command, ...bare } = finding;
-    if (root === finding) return { ...finding, key: stableKey(finding) };
-    const link = { key: stableKey(finding), causedBy: stableKey(root) };
+    const key = stableKey(finding);
+    // Servers that differ only by their ports have one key, and so one alert.
+    if (key === stableKey(root)) return { ...finding, key };
+    const link = { key, causedBy: stableKey(root) };
     if (root[FACTS]?.stopsWrites)
       return { ...bare, ...link, message: finding[FACTS]?.ifUnwritten ?? finding.message };
     return { ...(MISLEADING.includes(finding.code) ? bare : finding), ...link };
