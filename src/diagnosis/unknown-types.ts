@@ -20,6 +20,12 @@ const READS_MAX = 200;
 /** A worker that stops wakes the workflows that fell asleep within this time. */
 const WOKEN_MS = 60_000;
 
+const FIXES = {
+  "unknown-kind": "Add the type to a worker's app",
+  "no-worker": "Start a worker for that queue",
+  "workers-outdated": "Upgrade a worker",
+};
+
 /** One finding for each task type. `read` are tasks that the caller has read already. */
 export async function checkUnknownTypes(
   { store, now }: Scene,
@@ -49,8 +55,7 @@ export async function checkUnknownTypes(
       `no worker on queue ${queue} ${isUnknown ? "knows" : "can run"} the task type ${name}, so ` +
       `${more}${counted(own.length, noun)} will not run when due${why}`;
     const advice = advise(
-      `${isUnknown ? "Add the type to a worker's app" : "Upgrade a worker"}, or cancel them. ` +
-        "To list them, run:",
+      `${FIXES[missing.code]}, or cancel them. To list them, run:`,
       `etask tasks list ${shellOption("--name", name)} --state scheduled`,
     );
     const finding = warning("cannot-resume", message, advice);
@@ -69,8 +74,10 @@ function mayBeUnknown(workers: readonly LiveWorker[], record: DueRecord): boolea
 /** Whether the right worker may be about to start: for a new type, or after a restart of all. */
 function mayBeDeploying(workers: readonly LiveWorker[], task: StoredTask, now: number): boolean {
   const { spec, state } = task;
+  const isNew = ({ startedAt }: LiveWorker) => now - startedAt < GRACE_MS;
+  const serving = workersOf(workers, positionOf(spec, state).queue);
+  if (serving.length === 0) return workers.every((worker) => !worker.queues[0] || isNew(worker));
   if (state?.asleep && now - state.at < WOKEN_MS) return false;
   if (!state?.worker && now - spec.createdAt < GRACE_MS) return true;
-  const serving = workersOf(workers, positionOf(spec, state).queue);
-  return serving.every(({ startedAt }) => now - startedAt < GRACE_MS);
+  return serving.every(isNew);
 }

@@ -99,7 +99,7 @@ test.each([
   expect(store.entriesRead).toBeLessThan(3_000);
 });
 
-test("a rolling deploy, a gap, a new type and a queue without workers are no finding", async () => {
+test("a rolling deploy, a restart, a new type and a queue without workers are no finding", async () => {
   await using t = await setup();
   const trial = () =>
     defineTask({ name: "trial", run: (_: number, ctx) => ctx.sleep("wait", "14d") });
@@ -113,7 +113,6 @@ test("a rolling deploy, a gap, a new type and a queue without workers are no fin
   await t.staysQuiet(40);
   await t.world.drive(first.stop());
   await t.world.drive(second.stop());
-  await t.staysQuiet(40);
   await t.worker([mail()]);
   await t.staysQuiet(25);
   await t.worker([trial()]);

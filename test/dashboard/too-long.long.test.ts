@@ -182,7 +182,7 @@ test("a sleeping workflow that a deploy has dropped", async () => {
   expect(await after(world, 600)).toEqual([]);
   await world.drive(worker.stop());
   expect(await app.queues.list()).toMatchObject([{ queue: "trials", waiting: 0 }]);
-  await (await world.app([timed(world)])).createWorker({ queues: ["trials"] }).start();
+  await working(world, [timed(world)]);
   expect(await after(world, 40)).toMatchObject([{ code: "cannot-resume" }]);
   await app.createWorker({ queues: ["trials"] }).start();
   expect(await after(world, 1)).toEqual([]);

@@ -64,8 +64,9 @@ export function workersFor(
 }
 
 /**
- * Why the workers of its queue could not run a scheduled task. Nothing is missing if the queue has
- * no workers, which may be scaled to zero, or if the task may be meant for `app.tasks.take`.
+ * Why the live workers could not run a scheduled task. Nothing is missing if the task may be meant
+ * for `app.tasks.take`, or if there is no worker at all. A queue without workers, which may be
+ * scaled to zero, counts only for a sleeping workflow.
  */
 export function missingWhenDue(
   workers: readonly LiveWorker[],
@@ -75,5 +76,6 @@ export function missingWhenDue(
   const takers = workers.filter(({ queues }) => queues.length === 0);
   if (takers.some(({ id }) => id === (state?.worker ?? id))) return undefined;
   const { missing } = workersFor(workers, { spec, state });
-  return missing?.code === "no-worker" ? undefined : missing;
+  const isLeftBehind = state?.asleep && takers.length < workers.length;
+  return missing?.code === "no-worker" && !isLeftBehind ? undefined : missing;
 }
