@@ -1,7 +1,20 @@
 import { expect, test } from "vitest";
+import type { TaskFailure } from "../task/failure.ts";
+import type { TaskView } from "../task/read/view.ts";
 import { NO_WRITES, nodesAway, withCauses } from "./causes.ts";
 import { advise, error, FACTS, warning } from "./finding.ts";
-import { gistOf, leadOf } from "./gist.ts";
+import { gistOf, leadOf, nodeOf } from "./gist.ts";
+import { failingFacts } from "./group-facts.ts";
+
+function failedTask(name: string, error: TaskFailure, agent?: string): TaskView {
+  return { name, error, agent, state: "failed", attempts: [], tags: [] } as unknown as TaskView;
+}
+
+function failed(name: string, code: string, { message = "", agent = "" } = {}) {
+  const task = failedTask(name, { name: "Error", code, message }, agent || undefined);
+  const finding = { level: "warning", check: "failures", code: "failed", message: name } as const;
+  return { ...finding, [FACTS]: failingFacts([task], undefined) };
+}
 
 test("causes: a store without writes removes only the advice of its consequences", () => {
   const silent = warning("beat-silent", "old by this clock", advise("Restart it:", "etask beat"));
@@ -30,6 +43,34 @@ test("causes: a node explains only what has happened on it", () => {
   expect(found.map(({ causedBy }) => causedBy)).toEqual(["down", undefined, undefined]);
 });
 
+test.each([
+  ["FINAL_ERROR", {}, undefined],
+  ["INVALID_INPUT", {}, undefined],
+  ["ATTEMPT_TIMEOUT", {}, undefined],
+  ["COMMAND_FAILED", {}, undefined],
+  ["COMMAND_FAILED", { agent: "n1" }, "a"],
+  ["FINAL_ERROR", { message: "connect ECONNREFUSED" }, "a"],
+  ["ECONNREFUSED", {}, "a"],
+])("causes: of two task types with %s %j, the second follows from %s", (code, more, cause) => {
+  const found = withCauses([failed("a", code, more), failed("b", code, more)]);
+  expect(found.map(({ causedBy }) => causedBy)).toEqual([undefined, cause]);
+});
+
+test("causes: the store's full disk does not explain that of a node", () => {
+  const disk = error("disk-full", "disk", "");
+  const causeOf = (agent: string) => withCauses([disk, failed("a", "ENOSPC", { agent })])[1];
+  expect([causeOf("")?.causedBy, causeOf("n1")?.causedBy]).toEqual(["disk", undefined]);
+});
+
+test.each([
+  ["RPC_DENIED", "TLS connection to agent n1.b at [::1]:7 failed: no", "n1.b"],
+  ["AGENT_GONE", "The agent n1 at host:7 is gone: its lease has expired.", "n1"],
+  ["AGENT_OFFLINE", "The agent alice at desk:4 is away", undefined],
+  ["RPC_FAILED", "Calls/Route at host:7 returned NOT_FOUND: no agent alice at desk:4", undefined],
+])("gist: only etask's own words name a node: %s", (code, message, node) => {
+  expect(nodeOf(failedTask("a", { name: "Error", code, message }))).toBe(node);
+});
+
 test.each(["EACCES", "ERR_HTTP2_ERROR", "503", "42P01", "P2002", "card_declined", "NoSuchKey"])(
   "gist: %s is a plain code",
   (code) => expect(gistOf({ name: "Error", message: "secret", code })).toBe(`Error (${code})`),
@@ -39,6 +80,16 @@ test.each(["a@b.example", "sk_live_4eC39H", "AKIAIOSFODNN7EXAMPLE", "41111111111
   "gist: %s is neither a code nor a class",
   (text) => expect(gistOf({ name: text, message: text, code: text })).toBe("Error"),
 );
+
+test.each([
+  ["429 Rate limit reached", "Error (status 429)"],
+  ['529 {"type":"error"}', "Error (status 529)"],
+  ["503 status code (no body)", "Error (status 503)"],
+  ["450 EUR is over the limit", "Error"],
+  ["512 rows were rejected", "Error"],
+])("gist: a number at the start of %j", (message, gist) => {
+  expect(gistOf({ name: "Error", message })).toBe(gist);
+});
 
 test("gist: a sentence starts with what the end of a long message says", () => {
   const message = "TLS connection failed: check both sides. Last error: certificate has expired.";

@@ -47,6 +47,7 @@ const UNTIMED = [["code no-beat"], ["code due"], ["due"]];
 
 /** What a finding explains by its code alone. */
 const EXPLAINS: Partial<Record<FindingCode, FindingFacts["explains"]>> = {
+  "disk-full": [["error code ENOSPC", "no node"]],
   "workers-missing": [["code beat-missing"], ["code worker-gone"]],
   "worker-lost": [["end worker-lost"]],
   "beat-missing": UNTIMED,
@@ -116,7 +117,7 @@ function traitsOfFailure(task: TaskView): string[] {
     ...["failing", `type ${name}`, `worker ${worker}`, `release ${release}`, `end ${reason}`],
     errorTrait(error),
     ...codesOf(error).map((code) => `error code ${code}`),
-    ...[node && `node ${node}`, isUnreached(error) && "unreached"],
+    ...[node ? `node ${node}` : "no node", isUnreached(error) && "unreached"],
     ...tags.map((tag) => `tag ${digestOf(tag)}`),
   ];
   return [...new Set(traits)].filter((trait) => typeof trait === "string");

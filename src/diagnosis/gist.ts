@@ -1,6 +1,7 @@
 /** What can be said of a failure without users' data: its class, its codes and its node. */
 
 import { constants } from "node:os";
+import { ERROR_CODES } from "../base/errors.ts";
 import { shortened } from "../base/text/printable.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
@@ -18,9 +19,12 @@ const PLAIN_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
 const PLAIN_LENGTH_MAX = 64;
 const SYSTEM_CODES = new Set([...Object.keys(constants.errno), "ENOTFOUND", "EAI_AGAIN"]);
 const HTTP_STATUS = /(?:^|\b(?:returned|status|status code|HTTP):? )([45]\d\d)(?![\w.@-]\w)\b/;
+/** A number before a unit or a lowercase noun, as in `450 EUR`, is no status. */
+const LEADING_AMOUNT = /^\d+ (?!status|[A-Z][a-z]|[{<-])/;
 const TLS_FAULTS =
   /does not use TLS|requires TLS|certificate required|self-signed certificate|ERR_TLS_[A-Z_]+/;
 const QUOTED_MAX = 60;
+const OWN_CODES = new Set<string | undefined>(ERROR_CODES);
 
 /** The class of an error and its codes, as in `TypeError (ECONNREFUSED)`. */
 export function gistOf(failure: TaskFailure): string {
@@ -47,9 +51,17 @@ export function nodeOf({ attempts, agent, error }: TaskView): string | undefined
   return attempts.findLast((each) => each.error)?.agent ?? agent ?? agentIn(error);
 }
 
+/** Only the first words of the message are etask's own. The rest may quote a service. */
 function agentIn(failure: TaskFailure | undefined): string | undefined {
-  if (!failure?.code || !/^(RPC|AGENT)_/.test(failure.code)) return undefined;
-  return /\bagent (\S+) at \S+:\d/.exec(failure.message)?.[1];
+  if (!failure?.code || !OWN_CODES.has(failure.code) || !/^(RPC|AGENT)_/.test(failure.code)) {
+    return undefined;
+  }
+  return /^[^:.]*?\bagent ([\w.-]+) at \S+:\d/.exec(failure.message)?.[1];
+}
+
+/** Whether a code says only how a task has failed, as `FINAL_ERROR` does, and nothing about why. */
+export function isGeneric(code: string): boolean {
+  return OWN_CODES.has(code) && !code.startsWith("STORE_");
 }
 
 /** Whether the error says that a node could not be called, or went away. */
@@ -97,7 +109,7 @@ function plainCode({ code = "" }: TaskFailure): string | undefined {
 /** The codes that a message mentions. They come from fixed lists, so they tell nothing else. */
 function cluesIn({ message, code }: TaskFailure): string[] {
   const system = message.match(/\bE[A-Z\d_]+\b/g)?.find((word) => SYSTEM_CODES.has(word));
-  const status = HTTP_STATUS.exec(message)?.[1];
+  const status = HTTP_STATUS.exec(message.replace(LEADING_AMOUNT, "_"))?.[1];
   const ofRpc = code === "RPC_FAILED" ? /\breturned [A-Z_]{2,19}\b/.exec(message)?.[0] : undefined;
   const validity = /not yet valid/i.test(message) ? "is not yet valid" : "has expired";
   return [

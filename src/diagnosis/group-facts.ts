@@ -11,7 +11,7 @@ import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { errorTrait, failureTraits, nodesAway } from "./causes.ts";
 import type { FindingFacts } from "./finding.ts";
-import { codesOf, failedStepIn, leadOf, nodeOf } from "./gist.ts";
+import { codesOf, failedStepIn, isGeneric, leadOf, nodeOf } from "./gist.ts";
 
 /** Most failed tasks of a group that are compared, and most levels of steps that are followed. */
 const COMPARED_MAX = 5;
@@ -55,9 +55,10 @@ export function failingFacts(
     tasks.find((each) => each.error && traits.includes(errorTrait(each.error))) ?? {};
   if (!error) return { traits };
   const same = errorTrait(error);
-  // A class without a code is too common to connect different task types.
-  const shared = codesOf(error).length > 0 ? [same] : [same, `type ${name}`];
   const node = traits.filter((trait) => trait.startsWith("node "));
+  // A class alone is too common to connect task types; so is a generic code, except on one node.
+  const connects = codesOf(error).some((code) => node.length > 0 || !isGeneric(code));
+  const shared = connects ? [same] : [same, `type ${name}`];
   const waiting = tasks.some(({ state }) => state !== "failed") ? [name, workflow] : [];
   return {
     traits,

@@ -74,6 +74,5 @@ export async function checkDisk(directory: string): Promise<Finding> {
   if (freeBytes >= FREE_BYTES_MIN) return ok("disk", message);
   const advice = "Free up disk space: tasks cannot be stored on a full disk.";
   const facts = freeBytes < FULL_BYTES ? NO_WRITES : {};
-  const explains = [...(facts.explains ?? []), ["error code ENOSPC"]];
-  return { ...error("disk-full", message, advice), key: "disk", [FACTS]: { ...facts, explains } };
+  return { ...error("disk-full", message, advice), key: "disk", [FACTS]: facts };
 }

@@ -172,6 +172,34 @@ test.each(["a step", "a task"])("%s whose tenant's key is missing", async (what)
   expect(await t.found()).toEqual([]);
 });
 
+test("a workflow that cannot decode a signal while a step works", async () => {
+  await using t = await setup();
+  const aes = encrypt({ keys: [KEY_A] });
+  let isGone = false;
+  const decode: Codec["decode"] = async (...given) => {
+    if (isGone) throw new Error("no key");
+    return aes.decode(...given);
+  };
+  const approved = defineSignal<string>("approved");
+  const work = () => t.world.clock.sleep(120_000);
+  const job = () =>
+    defineTask({
+      name: "job",
+      run: (_: number, ctx) => Promise.all([ctx.step("work", work), ctx.waitFor(approved)]),
+    });
+  await t.worker([job()], { codec: { ...aes, decode } });
+  const sender = await t.world.app([job()], { codec: aes });
+  const { id } = await t.world.drive(sender.tasks.enqueue("job", 0));
+  await t.pass(2);
+  isGone = true;
+  await t.world.drive(sender.tasks.signal(id, approved, "secret"));
+  await t.pass(45);
+  expect(t.hook.told()).toEqual(["error key-holds-slots"]);
+  isGone = false;
+  await t.pass(25);
+  expect(await t.found()).toEqual([]);
+});
+
 /** Starts an agent without a network. A killed one leaves its key to expire. */
 async function startAgent(world: World, name: string) {
   const { clock, random } = world;
