@@ -116,9 +116,11 @@ function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskVi
       result: redact({ ...task, result: cut.lateResult.result }, user).result,
     },
   };
-  // A `redact` that hides the agent of a task also hides its node before the call.
+  // A `redact` that hides the agent of a task, or what it waits for, also hides that node.
   const node = cut.node ?? awaitedNodeText(cut);
-  const hidesNode = node !== undefined && redact({ ...task, agent: node }, user).agent !== node;
+  const hidesNode =
+    (task.waitsForNode !== undefined && cut.waitsFor !== task.waitsFor) ||
+    (node !== undefined && redact({ ...task, agent: node }, user).agent !== node);
   const hidden = hidesNode && { node: undefined, waitsForNode: undefined };
   return { ...cut, error, attempts, ...late, ...hidden };
 }

@@ -79,6 +79,7 @@ test.each<[string, Partial<DashboardOptions>, boolean]>([
   ["a redact of inputs", { redact: (task) => ({ ...task, input: undefined }) }, true],
   ["no payloads", { authorize: () => ["read"] }, false],
   ["a redact of agents", { redact: (task) => ({ ...task, agent: undefined }) }, false],
+  ["a redact of waitsFor", { redact: (task) => ({ ...task, waitsFor: undefined }) }, false],
 ])("the dashboard with %s", async (_, options, isShown) => {
   await using cluster = await openCluster(TASKS);
   await cluster.startWorker();
