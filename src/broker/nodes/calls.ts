@@ -1,5 +1,6 @@
 /** The calls that occupy a node. */
 import { inLanes } from "../../base/async/lanes.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
 import type { Store } from "../../store/store.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { type Acceptance, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
@@ -90,9 +91,6 @@ export async function readCallsOfNodes(
     const agent = task && agentRunning(task);
     return agent && task.state ? [{ agent, id, at: task.state.takenAt ?? task.state.at }] : [];
   });
-  const calls = new Map<string, CallOfNode[]>();
-  for (const call of [...recorded, ...others.flat()].sort((a, b) => a.at - b.at)) {
-    if (!calls.get(call.agent)?.push(call)) calls.set(call.agent, [call]);
-  }
-  return { calls, complete: running.size <= RUNNING_READS_MAX };
+  const all = [...recorded, ...others.flat()].sort((a, b) => a.at - b.at);
+  return { calls: groupBy(all, ({ agent }) => agent), complete: running.size <= RUNNING_READS_MAX };
 }

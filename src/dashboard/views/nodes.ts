@@ -1,4 +1,5 @@
 import { inLanes } from "../../base/async/lanes.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, shown } from "../../base/values/options.ts";
 import { type CallOfNode, readCallsOfNodes } from "../../broker/nodes/calls.ts";
@@ -130,11 +131,7 @@ function labelsOf(nodes: readonly NodeView[]): string[] {
 }
 
 function groupsOf(nodes: readonly Seen[], by: string): [value: string, nodes: Seen[]][] {
-  const groups = new Map<string, Seen[]>();
-  for (const each of nodes) {
-    const value = labelOf(each.node, by);
-    if (!groups.get(value)?.push(each)) groups.set(value, [each]);
-  }
+  const groups = groupBy(nodes, ({ node }) => labelOf(node, by));
   return [...groups].sort(([a], [b]) => Number(!a) - Number(!b) || compare(a, b));
 }
 
