@@ -3,7 +3,7 @@ import type { TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { NO_WRITES, nodesAway, withCauses } from "./causes.ts";
 import { advise, error, FACTS, warning } from "./finding.ts";
-import { gistOf, leadOf, nodeOf } from "./gist.ts";
+import { gistOf, leadOf, nodeOf, withoutRepeat } from "./gist.ts";
 import { failingFacts } from "./group-facts.ts";
 
 function failedTask(name: string, error: TaskFailure, agent?: string): TaskView {
@@ -69,6 +69,31 @@ test.each([
   ["RPC_FAILED", "Calls/Route at host:7 returned NOT_FOUND: no agent alice at desk:4", undefined],
 ])("gist: only etask's own words name a node: %s", (code, message, node) => {
   expect(nodeOf(failedTask("a", { name: "Error", code, message }))).toBe(node);
+});
+
+test("causes: tasks that expired for another cause are not said to need more slots", () => {
+  const retry = "etask tasks retry a";
+  const [, expired] = withCauses([
+    { ...error("disk-full", "cause", ""), [FACTS]: { explains: [["code expired"]] } },
+    { level: "warning", check: "", code: "expired", message: "", ...advise("Add slots:", retry) },
+  ]);
+  expect(expired).toMatchObject({ advice: `Fix the cause, then retry: ${retry}`, command: retry });
+});
+
+test("gist: an error is repeated only if the start of the sentence left something out", () => {
+  const rest = (message: string) => {
+    const failure = { name: "TypeError", message };
+    return withoutRepeat(`It failed: TypeError: ${message}`, failure, leadOf(failure, undefined));
+  };
+  expect(rest("The mailbox is full.")).toBe("It failed");
+  expect(rest("status 503")).toBe("It failed");
+  expect(rest("It is full. Empty it")).toBe("It failed: TypeError: It is full. Empty it");
+  expect(rest("status 503 from a")).toBe("It failed: TypeError: status 503 from a");
+});
+
+test("gist: the number of a gRPC status is left out", () => {
+  const cause = { name: "Error", message: "", code: "14" };
+  expect(gistOf({ ...cause, code: "RPC_DENIED", cause })).toBe("Error (RPC_DENIED)");
 });
 
 test.each(["EACCES", "ERR_HTTP2_ERROR", "503", "42P01", "P2002", "card_declined", "NoSuchKey"])(

@@ -9,7 +9,7 @@ import { digestOf } from "../base/values/digest.ts";
 import { briefFailure, isOutcomeUnknown, type TaskFailure } from "../task/failure.ts";
 import type { TaskView } from "../task/read/view.ts";
 import type { FindingCode } from "./codes.ts";
-import { FACTS, type Finding, type FindingFacts, stableKey } from "./finding.ts";
+import { advise, FACTS, type Finding, type FindingFacts, stableKey } from "./finding.ts";
 import { codesOf, gistOf, isUnreached, nodeOf } from "./gist.ts";
 
 type Codes = readonly (FindingCode | undefined)[];
@@ -22,6 +22,7 @@ const ORDER: Codes = [
   ...(["agent-restarting", "key-holds-slots"] as const),
   ...(["certificate-expired", "agents-unreachable", "nodes-drained", "key-missing"] as const),
   ...(["failures-on-release", "failures-on-worker", "failures-on-node"] as const),
+  "running-too-long",
   undefined,
   ...(["retry-later", "failed", "expired", "task-late", "cannot-resume"] as const),
   ...(["schedule-skips", "schedule-behind"] as const),
@@ -88,6 +89,9 @@ export function withCauses(findings: readonly Finding[]): Finding[] {
     const link = { key, causedBy: stableKey(root) };
     if (root[FACTS]?.stopsWrites)
       return { ...bare, ...link, message: finding[FACTS]?.ifUnwritten ?? finding.message };
+    // More slots would not have helped, but the tasks still need their retry.
+    if (finding.code === "expired" && finding.command?.startsWith("etask tasks retry "))
+      return { ...bare, ...link, ...advise("Fix the cause, then retry:", finding.command) };
     return { ...(MISLEADING.includes(finding.code) ? bare : finding), ...link };
   });
 }

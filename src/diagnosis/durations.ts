@@ -87,13 +87,17 @@ async function lateFinding(
   ].join(". ");
   const remedy = cancel?.command ?? (reason.remedy ? reason : `etask tasks why ${id}`);
   const advised = withRemedy(reason, remedy);
+  // A stall behind one of these tasks has the cancel of that task as its remedy.
+  const cancels = [advised.command, ...own.map((each) => `etask tasks cancel ${each.task.id}`)];
+  const explains = code === "running" ? cancels.map((each) => [`stalled until ${each}`]) : [];
+  // A wait for a signal or a snooze does not end when other tasks of its type move again.
+  const traits = code === "late" || code === "running" ? placeTraits(viewOf(task)) : [];
   return [
     {
       ...warning(rule.code, message, adviseAs(rule.advice, advised)),
       ...{ key: `${rule.code} ${spec.name}`, since: new Date(since) },
       ...{ task: id, queue: viewOf(task).queue, reason: advised },
-      // A wait for a signal or a snooze does not end when other tasks of its type move again.
-      [FACTS]: { traits: code === "late" || code === "running" ? placeTraits(viewOf(task)) : [] },
+      [FACTS]: { traits, explains },
     },
   ];
 }

@@ -3,7 +3,7 @@
 import { constants } from "node:os";
 import { ERROR_CODES } from "../base/errors.ts";
 import { shortened } from "../base/text/printable.ts";
-import type { TaskFailure } from "../task/failure.ts";
+import { failureText, type TaskFailure } from "../task/failure.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { withoutPayloads } from "../task/read/without-payloads.ts";
@@ -35,7 +35,10 @@ export function gistOf(failure: TaskFailure): string {
 /** The plain codes of an error and its causes. */
 export function codesOf(failure: TaskFailure): string[] {
   const own = [plainCode(failure) ?? [], cluesIn(failure)].flat();
-  return [...new Set([...own, ...(failure.cause ? codesOf(failure.cause) : [])])];
+  const inner = failure.cause ? codesOf(failure.cause) : [];
+  // The number of a gRPC status adds nothing to the code that etask has given it.
+  const isSaid = (code: string) => failure.code?.startsWith("RPC_") && /^\d{1,2}$/.test(code);
+  return [...new Set([...own, ...inner.filter((code) => !isSaid(code))])];
 }
 
 /** What a sentence about tasks with this failure starts with; empty if nothing is known. */
@@ -44,6 +47,17 @@ export function leadOf(failure: TaskFailure, node: string | undefined): string {
   const what = `${gistOf(failure)}${start && ` "${shortened(start, QUOTED_MAX)}"`}`;
   if (node !== undefined) return `${what} on node ${node}: `;
   return what === "Error" ? "" : `${what}: `;
+}
+
+/** Removes a failure from a text if the `lead` before that text already says all of it. */
+export function withoutRepeat(text: string, failure: TaskFailure, lead: string): string {
+  const { message } = failure;
+  const codes = codesOf(failure);
+  const isQuoted = lead.includes(`"${message.replace(/\.$/, "")}"`);
+  const isOnlyCodes = message === "" || message.split(", ").every((part) => codes.includes(part));
+  const hasOwnCode = failure.code !== plainCode(failure);
+  const isSaid = lead.startsWith(gistOf(failure)) && (isQuoted || isOnlyCodes) && !hasOwnCode;
+  return isSaid ? text.replace(`: ${failureText(failure)}`, "") : text;
 }
 
 /** The node on which a task has last failed. A call that was refused names it only in its error. */

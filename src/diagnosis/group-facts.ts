@@ -69,7 +69,7 @@ export function failingFacts(
 
 /** The facts of tasks that wait, given the first of them. */
 export function waitingFacts(
-  { code, limit }: WhyReason,
+  { code, limit, stalled, command }: WhyReason,
   task: StoredTask | undefined,
   workflow: string | undefined,
 ): FindingFacts {
@@ -82,6 +82,7 @@ export function waitingFacts(
   const traits = [
     ...nodes.map((node) => `waits for node ${node}`),
     ...(limit ? [`limit ${limit.name}`] : []),
+    ...(stalled ? [`stalled until ${command}`] : []),
     ...(code === "key-missing" ? [`key for ${queue}`] : []),
     ...(code === "places-taken" ? [`slots of ${queue}`] : []),
     ...(code === "replay-failed" ? ["failing", `type ${name}`, `worker ${worker}`] : []),

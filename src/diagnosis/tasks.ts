@@ -48,6 +48,7 @@ import {
   LATELY_MS,
   type Scene,
 } from "./finding.ts";
+import { withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, sampleOf, waitingFacts } from "./group-facts.ts";
 import { type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
 
@@ -108,9 +109,11 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const task = await readTask(store, first);
   const [top] = task && waitFor ? tasksAbove(task.spec) : [];
   const workflow = top === undefined ? undefined : (await readTask(store, top))?.spec.name;
-  const late = workflow ? `${workflow} is late: ` : "";
-  const lead = errorLead(failing ?? [], scene.see) + late;
-  const why = reason.text.replace(/^It /, () => `Task ${first} `);
+  const late = workflow ? `, so ${workflow} is late` : "";
+  const lead = errorLead(failing ?? [], scene.see);
+  const error = task && failing && scene.see(viewOf(task)).error;
+  const text = error ? withoutRepeat(reason.text, error, lead) : reason.text;
+  const why = text.replace(/^It /, () => `Task ${first} `);
   const ofRule = rule.command
     ? advise(rule.advice ?? "", rule.command)
     : adviseAs(rule.advice, reason);
@@ -119,7 +122,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
       level: rule.isError || group.isError ? "error" : "warning",
       check: rule.check,
       code: reason.code,
-      message: `${lead}${groupText(group, shownWait, now)}. ${why}`,
+      message: `${lead}${groupText(group, shownWait, now)}${late}. ${why}`,
       [FACTS]: failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow),
       ...adviceFields(group.advice ?? ofRule),
       // With the key of a paused limit, because that is what "Resume" acts on.

@@ -1,5 +1,6 @@
 /** The page, `doctor` and the alert name the same cause, with its consequences beneath it. */
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { expect, test, vi } from "vitest";
 import type { App } from "../../src/app/app.ts";
 import { byCause } from "../../src/base/collections/by-cause.ts";
@@ -142,6 +143,21 @@ const INCIDENTS: readonly Incident[] = [
       const app = await start(world, [task], { queues: ["mail"] });
       await app.queues.pause("mail");
       await app.schedules.create("often", { task: "send", input: SECRET, every: "5s" });
+    },
+  },
+  {
+    name: "a task that hangs and holds the only permit",
+    groups: ["running-too-long limit"],
+    names: ["etask tasks cancel hung", "limit erp"],
+    stage: async (world) => {
+      const task = defineTask({
+        ...{ name: "sync", limit: { across: "erp", running: 1 }, warnAfter: "50s" },
+        run: (_: string, { signal }) => once(signal, "abort"),
+      });
+      await start(world, [task], { drain: 0 });
+      await task.delay(SECRET, { id: "hung" });
+      await world.clock.advance(1_000);
+      await task.delay(SECRET, { warnAfter: "1h" });
     },
   },
   {

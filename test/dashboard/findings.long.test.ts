@@ -127,7 +127,7 @@ const INCIDENTS: readonly Incident[] = [
   },
   {
     name: "two workflows wait for each other's permits",
-    says: /is late: .* waiting for the limit .*Deadlock/,
+    says: /waiting for the limit .* is late.*Deadlock/,
     why: "limit",
     stage: async (world) => {
       const limitOf = (across: string) => ({ across, unfinished: 1 });

@@ -35,7 +35,7 @@ describe("an incident", () => {
     const { page } = watched;
     const worst = page.getByRole("region", { name: "Needs attention" }).getByRole("listitem");
     await worst
-      .getByText(/^order\.fulfil is late: 1 payment\.charge task is waiting for/)
+      .getByText(/^1 payment\.charge task is waiting for .*, so order\.fulfil is late/)
       .waitFor();
     await page.getByText("waiting for the limit stripe-api").last().waitFor();
     await page.getByRole("link", { name: "Tasks", exact: true }).click();

@@ -50,7 +50,7 @@ test("overview: a limit that keeps steps is named with their workflow, the numbe
   const { concerns } = await look<Overview>(world, app, "overview");
   expect(concerns.map(({ level, text }) => `${level}: ${text.split(". ")[0]}`)).toEqual([
     "error: 1 legacy task is waiting for a worker that knows the task type, for 7m",
-    "warning: order.fulfil is late: 3 payment.charge tasks are waiting for the limit stripe-api, the oldest for 8m",
+    "warning: 3 payment.charge tasks are waiting for the limit stripe-api, the oldest for 8m, so order.fulfil is late",
   ]);
   expect(concerns[1]).toMatchObject({
     link: "limit/stripe-api",

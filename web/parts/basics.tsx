@@ -109,7 +109,7 @@ export function Tile({
 export function Command({ text }: { readonly text: string }) {
   return (
     <span class="command">
-      <code>{text}</code>
+      <Words text={text} />
       <Copy text={text} />
     </span>
   );
@@ -119,9 +119,15 @@ export function Command({ text }: { readonly text: string }) {
 export function CommandTemplate({ text }: { readonly text: string }) {
   return (
     <span class="command">
-      <code>{text}</code>
+      <Words text={text} />
     </span>
   );
+}
+
+/** A command that wraps between its words, and not at the hyphens of an option. */
+function Words({ text }: { readonly text: string }) {
+  const parts = text.split(/(?<= )(--[a-z-]+)/);
+  return <code>{parts.map((part, at) => (at % 2 ? <span key={at}>{part}</span> : part))}</code>;
 }
 
 /** Copies a text to the clipboard. */

@@ -177,7 +177,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     ...MISSING,
     check: "retries",
     waitFor: () => "a process that has the key",
-    advice: "Once it has the key, they resume within 30 seconds, or at once with:",
+    advice: "Give that worker the key. They then resume within 30 seconds, or at once with:",
   },
   due: { ...OVERDUE, advice: `The Beat is behind or stuck. Check its log, then ${BEAT_RESTART}` },
   "no-beat": OVERDUE,

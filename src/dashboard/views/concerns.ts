@@ -33,8 +33,8 @@ export async function concernsOf(deps: ViewDeps, work: HeldWork): Promise<readon
 
 function concernOf(finding: Finding): Concern {
   const { key = "", level, check, message, advice, since, reason, queue, task, dismiss } = finding;
-  // The name of a workflow keeps its case.
-  const start = / is late: /.test(message) ? message.charAt(0) : message.charAt(0).toUpperCase();
+  // The name of a task type keeps its case.
+  const start = finding.code === "slowdown" ? message.charAt(0) : message.charAt(0).toUpperCase();
   const text = `${start}${message.slice(1).replace(/\.$/, "")}.`;
   const subject = reason?.limit ? ["limit", reason.limit.name] : queue && ["queue", queue];
   const page = reason?.code === "expired" ? "tasks?tab=all&state=expired" : PAGES[check];
