@@ -4,6 +4,7 @@ import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { createApp, defineTask } from "../../src/index.ts";
 import { createProbe } from "../../src/probe/index.ts";
 import { startReceiver } from "../alerts/receiver.ts";
+import { makePlace } from "../cli/command.ts";
 import { startPostgres } from "../support/postgres-server.ts";
 import { begin } from "./support.ts";
 
@@ -38,6 +39,10 @@ test("a read-only or locked database is reported as that", { timeout: 300_000 },
   await expect.poll(() => get("readyz"), SOON).toContain("read-only");
   await expect.poll(() => get("metrics"), SOON).toContain('{code="store-read-only"');
   expect(logged.join()).toContain("the database is read-only");
+  // `doctor` says so long before it gives up opening the store.
+  await using place = await makePlace(`${server.url}?connect_timeout=600`);
+  const doctor = place.start("doctor");
+  await doctor.line("stdout", (line) => /^error +postgres +the database is read-only/.test(line));
   await setReadOnly("off");
   await expect.poll(() => get("readyz"), SOON).toMatch(/^ok/);
 

@@ -1,15 +1,18 @@
 import type { Command } from "commander";
 import { createApp } from "../../app/app.ts";
+import { within } from "../../base/async/within.ts";
 import { messageOf } from "../../base/errors.ts";
 import { printable } from "../../base/text/printable.ts";
 import { checkEtcd } from "../../diagnosis/etcd.ts";
 import { causesFirst, examineStore, examineWork } from "../../diagnosis/examine.ts";
 import { adviceOf, error, type Finding, warning } from "../../diagnosis/finding.ts";
 import { checkPostgres } from "../../diagnosis/postgres.ts";
+import { blocksWrites } from "../../diagnosis/servers.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
 import { probeStore } from "../../diagnosis/store-latency.ts";
 import type { Store } from "../../index.ts";
 import { openStore } from "../../store/open-store.ts";
+import type { PostgresLocation } from "../../store/postgres/url.ts";
 import { redactStoreUrl, type StoreConfig, storeLocationOf } from "../../store/store-url.ts";
 import {
   type Cli,
@@ -40,6 +43,8 @@ Examples:
 
 /** Column width of the names of checks. */
 const WIDTH = 9;
+/** After this time, a store that has not opened is asked why. */
+const OPENING_MS = 3_000;
 
 const COLOURS: Readonly<Record<Finding["level"], Colour>> = {
   ok: "good",
@@ -75,19 +80,27 @@ async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): P
     return;
   }
   let opened = false;
+  let early: Finding[] = [];
   try {
-    await withStore(cli, options, async (store) => {
+    const checking = withStore(cli, options, async (store) => {
       opened = true;
       const findings = tried ? tryStore(store, url, cli) : examine(store, url, cli);
       for await (const finding of findings) {
         printFinding(cli, finding);
         if (finding.level === "error") cli.exitCode = EXIT.failed;
       }
+      return true;
     });
+    // Opening waits out a failover, which can take a minute. Say at once what it waits for.
+    if (!(await within(checking, { ms: OPENING_MS, clock: cli.clock })) && !opened) {
+      const location = storeLocationOf(options.storeConfig ?? url);
+      if (location.driver === "postgres") early = await printBlockers(cli, location);
+    }
+    await checking;
   } catch (thrown) {
     const remedy = remedyOf(thrown);
     if (remedy?.exit !== EXIT.away) throw thrown;
-    if (!opened)
+    if (!opened && early.length === 0)
       for (const finding of await checkServers(options.storeConfig ?? url))
         printFinding(cli, finding);
     printFinding(cli, error("store-unavailable", messageOf(thrown), remedy.hint));
@@ -105,6 +118,14 @@ async function* examine(store: Store, url: string, cli: Cli): AsyncGenerator<Fin
     // Also if a check has failed, because the servers may have said why.
     yield* causesFirst(found);
   }
+}
+
+/** Prints and returns the findings that say why PostgreSQL accepts no writes. */
+async function printBlockers(cli: Cli, location: PostgresLocation): Promise<Finding[]> {
+  const blockers = (await checkPostgres(location).catch(() => [])).filter(blocksWrites);
+  for (const finding of blockers) printFinding(cli, finding);
+  if (blockers.length > 0) cli.exitCode = EXIT.failed;
+  return blockers;
 }
 
 /** Checks the servers of a store that cannot be opened. */
