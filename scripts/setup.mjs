@@ -1,14 +1,18 @@
 // Prepares a fresh clone: `node scripts/setup.mjs`. Other scripts call it before anything is
 // installed, so it uses only Node itself.
 import { spawn } from "node:child_process";
-import { statSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, rmSync, statSync, utimes } from "node:fs";
+import { dirname, join } from "node:path";
+import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
 /** The folder of the repository. */
 export const ROOT = fileURLToPath(new URL("..", import.meta.url));
 
 const NODE_MIN = [20, 19];
+const LOCK_MS = 60_000;
+const LOCK_POLL_MS = 200;
+const REMOVE = { recursive: true, force: true };
 
 /** An error whose message is for the user and is printed without a stack trace. */
 export class Refusal extends Error {}
@@ -48,12 +52,43 @@ export async function ensureInstalled() {
  * @throws Refusal when npm fails.
  */
 export async function installIn(folder, what, ...options) {
-  const installed = modifiedMs(join(folder, "node_modules/.package-lock.json"));
-  if (installed >= modifiedMs(join(folder, "package-lock.json"))) return;
-  say(`Installing ${what}: npm ci in ${folder}/`);
-  const args = ["ci", "--loglevel=error", ...options];
-  const code = await run("npm", args, { cwd: join(ROOT, folder) });
-  if (code !== 0) throw new Refusal(`npm ci in ${folder}/ failed with exit code ${code}.`);
+  const isInstalled = () =>
+    modifiedMs(join(folder, "node_modules/.package-lock.json")) >=
+    modifiedMs(join(folder, "package-lock.json"));
+  if (isInstalled()) return;
+  // Test files run in parallel, and a second `npm ci` would delete what the first has installed.
+  await exclusively(folder, async () => {
+    if (isInstalled()) return;
+    say(`Installing ${what}: npm ci in ${folder}/`);
+    const args = ["ci", "--loglevel=error", ...options];
+    const code = await run("npm", args, { cwd: join(ROOT, folder) });
+    if (code !== 0) throw new Refusal(`npm ci in ${folder}/ failed with exit code ${code}.`);
+  });
+}
+
+/** Runs `work` while no other process does for this name. The lock of a dead process expires. */
+async function exclusively(name, work) {
+  const lock = join(".cache/locks", encodeURIComponent(name));
+  const path = join(ROOT, lock);
+  mkdirSync(dirname(path), { recursive: true });
+  for (;;) {
+    try {
+      mkdirSync(path);
+      break;
+    } catch (error) {
+      if (error.code !== "EEXIST") throw error;
+      const renewedAt = modifiedMs(lock);
+      if (renewedAt > 0 && Date.now() - renewedAt > LOCK_MS) rmSync(path, REMOVE);
+      await setTimeout(LOCK_POLL_MS);
+    }
+  }
+  const renewal = setInterval(() => utimes(path, new Date(), new Date(), () => {}), LOCK_MS / 10);
+  try {
+    await work();
+  } finally {
+    clearInterval(renewal);
+    rmSync(path, REMOVE);
+  }
 }
 
 /** Modification time of a file in milliseconds; 0 if it does not exist. */
