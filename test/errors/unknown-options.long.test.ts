@@ -202,7 +202,8 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   Beat: [["run start stop", BAD]],
   Agent: [["run stop", BAD]],
   AgentCall: [["endsAgent", BAD]],
-  TaskFeed: [["token approve", ID, BAD]],
+  TaskFeed: [["token", ID, BAD]],
+  // The same function as `approve` of a feed.
   "createChatHandler()": [["approve", ID, BAD]],
   DurableChatTransport: [["follow", { id: "a" }, BAD]],
   DashboardClient: [
