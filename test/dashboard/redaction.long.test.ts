@@ -87,7 +87,7 @@ const QUERIES: Readonly<Record<string, readonly string[]>> = {
   ...{ health: [""], errors: ["", "?text=secret-message"], limit: ["?name=none"] },
   ...{ task: byId, tree: byId, step: byId, log: byId, streams: byId, history: byId },
   payload: byId.flatMap((id) => [`${id}&part=input`, `${id}&part=result`]),
-  ...{ names: [""], failed: [""], node: ["?name=none"] },
+  ...{ names: [""], failed: [""], node: ["?name=none"], nodes: [""] },
   tasks: [
     ...["recent", "waiting", "scheduled", "running", "failed", "all"].map((tab) => `?tab=${tab}`),
     "?text=secret-input",
