@@ -56,14 +56,7 @@ export async function generate(
   const options = manager === "npm" ? ["--no-audit"] : ["--store-dir", join(tools, "pnpm-store")];
   try {
     await run(parent, generator);
-    await run(folder, [
-      manager,
-      "add",
-      tarball,
-      "--ignore-scripts",
-      "--prefer-offline",
-      ...options,
-    ]);
+    await run(folder, [manager, "add", tarball, "--ignore-scripts", ...options]);
     await addFiles(folder, files);
   } catch (error) {
     await remove();
