@@ -1,6 +1,6 @@
 /** Makes each call of a model a step. The SDK gets a response only from the step's record. */
 
-import { createHash } from "node:crypto";
+import { digestOf } from "../base/values/digest.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { guardedTools } from "./approvals.ts";
 import { tryModel } from "./model-try.ts";
@@ -68,9 +68,9 @@ export class ModelSteps {
     const { parts, secret, guarded } = recorded as ResponseRecord;
     for (const part of parts) {
       if (part.type !== "tool-call" && part.type !== "tool-approval-request") continue;
-      const digest = createHash("sha256").update(secret).update(part.toolCallId).digest("hex");
       // A provider that asks for approval must get its own id back.
-      const approvalId = part.type === "tool-call" ? digest.slice(0, 32) : part.approvalId;
+      const approvalId =
+        part.type === "tool-call" ? digestOf([secret, part.toolCallId]) : part.approvalId;
       turn.toolCalls.set(part.toolCallId, { approvalId, guarded });
     }
     return { stream: streamOf(parts) };

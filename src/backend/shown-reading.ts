@@ -4,6 +4,7 @@
  * It yields events only up to a revision as of which it knows all tasks: by reading them, or from
  * the watch. A reader's position among the children is therefore one place, however many they are.
  */
+import { groupBy } from "../base/collections/group-by.ts";
 import { digestOf } from "../base/values/digest.ts";
 import type { Entry, Revision } from "../store/store.ts";
 import type { StreamEvent } from "../task/define/stream.ts";
@@ -63,10 +64,7 @@ export class ShownReading {
   /** Takes entries from the watch: all that have come after `since` and the last call. */
   add(entries: readonly Entry[], since: Revision): void {
     if (this.#known < since) this.#missed(since);
-    const logsOf = new Map<string, ShownLog[]>();
-    for (const log of this.#logs.values()) {
-      logsOf.set(log.of.id, [...(logsOf.get(log.of.id) ?? []), log]);
-    }
+    const logsOf = groupBy([...this.#logs.values()], (log) => log.of.id);
     for (const entry of entries) {
       this.#known = Math.max(this.#known, entry.modRevision);
       for (const log of logsOf.get(taskOfStreamKey(entry.key)) ?? []) this.#addTo(log, entry);

@@ -1,8 +1,8 @@
 /** The turns of a chat: the tasks that have its tag. */
 
-import { createHash } from "node:crypto";
 import type { App } from "../../app/app.ts";
 import { isEtaskError } from "../../base/errors.ts";
+import { digestOf } from "../../base/values/digest.ts";
 import type { OpenedChat } from "../../client/chat-requests.ts";
 import { CHAT_STREAM } from "../../client/chat-stream.ts";
 import { isFinal } from "../../task/records/state.ts";
@@ -29,18 +29,14 @@ const START_WAIT_MS = 5_000;
 
 /** The tag of a chat's turns. A token shows its tag, so it names neither owner nor chat. */
 export function tagOf({ owner, id }: ChatKey): string {
-  return `chat:${hashOf(owner, id)}`;
+  return `chat:${digestOf([owner, id])}`;
 }
 
 /** The same ids always give the same task, so a repeated send starts nothing. */
 export function turnOptions(chat: ChatKey, ids: readonly string[]): TurnOptions {
   const tag = tagOf(chat);
-  const id = `turn-${hashOf(tag, ...ids)}`;
+  const id = `turn-${digestOf([tag, ...ids])}`;
   return { id, tags: [tag], unique: { key: tag, replace: true } };
-}
-
-function hashOf(...texts: string[]): string {
-  return createHash("sha256").update(JSON.stringify(texts)).digest("hex").slice(0, 32);
 }
 
 /** The turn that a page should show. */
