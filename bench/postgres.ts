@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- postgres [--quick] [--only A,B] [--scenarios X,Y] [--rounds N] [--dry]
- * [--docs]`: the part of `npm run bench -- peers` that compares queues on PostgreSQL, and also 32
- * producers and what a task costs the database. All run on servers with the same settings.
+ * `npm run bench -- postgres [--quick] [--only A,B] [--scenarios X,Y] [--rounds N] [--one-core]
+ * [--dry] [--docs]`: the part of `npm run bench -- peers` that compares queues on PostgreSQL, and
+ * also 32 producers and what a task costs the database. All servers have the same settings.
  *
  * `--docs` puts the results into bench/RESULTS.md. bench/README.md says what is measured.
  */
@@ -44,4 +44,5 @@ await compare({
   quick: QUICK,
   mark: "postgres",
 });
-if (!process.argv.some((word) => /^--(dry|only|scenarios)/.test(word))) await printStartTimes(200);
+const whole = !process.argv.some((word) => /^--(dry|only|scenarios)/.test(word));
+if (whole && !process.exitCode) await printStartTimes(200);

@@ -147,9 +147,9 @@ async function measureIdle(revision: () => Promise<number>): Promise<void> {
   const workers = await startWorkers(`idle-${process.pid}`, [0, 0]);
   await new Promise((resolve) => setTimeout(resolve, IDLE_AFTER_MS));
   const pids = workers.map(({ child }) => child.pid ?? 0);
-  const [before, from] = [await cpuSecondsOf(pids), await revision()];
+  const [before, from] = [cpuSecondsOf(pids), await revision()];
   await new Promise((resolve) => setTimeout(resolve, seconds * 1_000));
-  const cpuSeconds = (await cpuSecondsOf(pids)) - before;
+  const cpuSeconds = cpuSecondsOf(pids) - before;
   const processSeconds = workers.length * seconds;
   say("idle, each of 2 worker processes", {
     "writes/s": ((await revision()) - from) / processSeconds,

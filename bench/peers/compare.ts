@@ -1,13 +1,14 @@
 import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { availableParallelism } from "node:os";
 import { basename, join } from "node:path";
 import { Refusal, ROOT, say } from "../../scripts/setup.mjs";
 import { readOptions } from "../../test/support/program-options.ts";
 import type { Contender } from "./contender.ts";
 import type { Outcome } from "./figures.ts";
-import { describeMachine } from "./machine.ts";
+import { describeMachine, pinToOneCore } from "./machine.ts";
 import { ensurePeers } from "./packages/import-peer.ts";
 import { drawChart } from "./report/chart.ts";
-import { insertReport, type Report, writeReport } from "./report/markdown.ts";
+import { aroundMarks, insertReport, type Report, writeReport } from "./report/markdown.ts";
 import { expectedMs, roundsOf, runRounds } from "./rounds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
 import { clearPostgres } from "./servers/postgres.ts";
@@ -34,6 +35,12 @@ export interface Comparison {
   readonly chart?: true;
 }
 
+/** Where a run stands in bench/RESULTS.md, and whether its chart is the one of that page. */
+interface Place {
+  readonly mark: string;
+  readonly chart: boolean;
+}
+
 /** Reads the options, measures, and writes the results. */
 export async function compare(comparison: Comparison): Promise<void> {
   try {
@@ -52,6 +59,7 @@ async function measure(comparison: Comparison): Promise<void> {
     scenarios: { type: "string" },
     rounds: { type: "string" },
     "side-rounds": { type: "string" },
+    "one-core": { type: "boolean", default: false },
     dry: { type: "boolean", default: false },
     docs: { type: "boolean", default: false },
   });
@@ -61,12 +69,14 @@ async function measure(comparison: Comparison): Promise<void> {
   const preset = values.quick ? comparison.quick : comparison.full;
   const rounds = values.rounds === undefined ? undefined : number("rounds", 1, ROUNDS_MAX);
   const sideRounds =
-    values["side-rounds"] === undefined ? rounds : number("side-rounds", 1, ROUNDS_MAX);
+    values["side-rounds"] === undefined ? rounds : number("side-rounds", 0, ROUNDS_MAX);
   const sizes = {
     ...preset,
     rounds: rounds ?? preset.rounds,
     sideRounds: sideRounds ?? preset.sideRounds,
   };
+  if (values["one-core"]) await pinToOneCore();
+  const place = values.docs ? await placeOf(comparison) : undefined;
   const expected = expectedMs({ contenders, scenarios, sizes }) / 60_000;
   say(`At most ${Math.min(expected, sizes.minutesMax).toFixed(0)} minutes.`);
   if (values.dry) return;
@@ -101,25 +111,41 @@ async function measure(comparison: Comparison): Promise<void> {
       title,
       configuration,
     })),
-    scenarios: scenarios.map(({ name, about, variants }) => ({
-      name,
-      about,
-      variants: variants(sizes).map((variant) => ({
-        key: variant.key,
-        title: variant.title,
-        rounds: roundsOf(variant, sizes),
-      })),
-    })),
+    scenarios: scenarios.map((scenario) => outlineOf(scenario, sizes)),
     outcomes,
   };
-  await publish(comparison, report, values.docs);
+  await publish(comparison, report, place);
   if (outcomes.some(({ absent }) => absent?.kind === "failed")) process.exitCode = 1;
 }
 
+/** A scenario as the report has it, without the variants that take part in no round. */
+function outlineOf({ name, about, variants }: Scenario, sizes: Sizes): Report["scenarios"][number] {
+  const all = variants(sizes).map((variant) => ({
+    key: variant.key,
+    title: variant.title,
+    rounds: roundsOf(variant, sizes),
+  }));
+  return { name, about, variants: all.filter(({ rounds }) => rounds > 0) };
+}
+
+/**
+ * A run on one core has a place of its own, also if it was pinned from outside.
+ *
+ * @throws Refusal when the page lacks the marks.
+ */
+async function placeOf({ mark, chart }: Comparison): Promise<Place> {
+  const place =
+    availableParallelism() === 1
+      ? { mark: `${mark}-one-core`, chart: false }
+      : { mark, chart: chart === true };
+  aroundMarks(await readFile(join(ROOT, PAGE), "utf8"), place.mark);
+  return place;
+}
+
 async function publish(
-  { mark, chart: hasChart }: Comparison,
+  { chart: hasChart }: Comparison,
   report: Report,
-  docs: boolean,
+  place: Place | undefined,
 ): Promise<void> {
   const text = writeReport(report);
   const chart = hasChart && drawChart(report);
@@ -128,11 +154,11 @@ async function publish(
   await writeFile(join(ROOT, `${path}.json`), `${JSON.stringify(report, undefined, 2)}\n`);
   await writeFile(join(ROOT, `${path}.md`), text);
   if (chart) await writeFile(join(ROOT, `${path}.svg`), chart);
-  if (docs) {
+  if (place) {
     const page = await readFile(join(ROOT, PAGE), "utf8");
     const tables = writeReport(report, { goals: false });
-    await writeFile(join(ROOT, PAGE), insertReport(page, tables, mark, chart !== undefined));
-    if (chart) await writeFile(join(ROOT, CHART), chart);
+    await writeFile(join(ROOT, PAGE), insertReport(page, tables, place.mark, place.chart));
+    if (chart && place.chart) await writeFile(join(ROOT, CHART), chart);
   }
   say(`\n${text}`);
   const files = chart ? ".json, .md and .svg" : ".json and .md";

@@ -1,7 +1,10 @@
+import { execFile } from "node:child_process";
 import { closeSync, fdatasyncSync, openSync, writeSync } from "node:fs";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { cpus, release, tmpdir, totalmem } from "node:os";
+import { availableParallelism, cpus, release, tmpdir, totalmem } from "node:os";
 import { join } from "node:path";
+import { promisify } from "node:util";
+import { Refusal } from "../../scripts/setup.mjs";
 import { latencyOf } from "./protocol.ts";
 
 const SYNCS = 200;
@@ -11,7 +14,9 @@ const GIB = 1024 ** 3;
 /** What a reader must know of the machine. */
 export interface Machine {
   readonly cpu: string;
+  /** Those that the run may use, and all that the machine has. */
   readonly cores: number;
+  readonly allCores: number;
   readonly memoryGib: number;
   readonly kernel: string;
   readonly node: string;
@@ -28,7 +33,8 @@ export async function describeMachine(): Promise<Machine> {
   const sync = await timeSyncs();
   return {
     cpu: cpus()[0]?.model.trim() ?? "unknown",
-    cores: cpus().length,
+    cores: availableParallelism(),
+    allCores: cpus().length,
     memoryGib: Math.round(totalmem() / GIB),
     // What follows the version names who built it.
     kernel: release().replace(/-.*/, ""),
@@ -37,6 +43,30 @@ export async function describeMachine(): Promise<Machine> {
     syncP99: sync.p99,
     load: Number.parseFloat(load),
   };
+}
+
+/**
+ * Pins all threads of this process to the first core that it may use. Every process that it starts
+ * from then on inherits that, and so do their children.
+ *
+ * @throws Refusal without Linux or taskset.
+ */
+export async function pinToOneCore(): Promise<void> {
+  if (process.platform !== "linux") {
+    throw new Refusal(`--one-core needs Linux, but this is ${process.platform}. Leave it out.`);
+  }
+  const status = await readFile("/proc/self/status", "utf8");
+  const core = /^Cpus_allowed_list:\s*(\d+)/m.exec(status)?.[1] ?? "0";
+  try {
+    await promisify(execFile)("taskset", ["-a", "-c", "-p", core, String(process.pid)]);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw new Refusal(
+      code === "ENOENT"
+        ? "--one-core needs taskset, which is not in PATH; apt-get install util-linux"
+        : `--one-core could not pin this process to core ${core}: ${message}`,
+    );
+  }
 }
 
 async function timeSyncs() {

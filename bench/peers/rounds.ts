@@ -92,7 +92,7 @@ export function expectedMs(plan: Pick<Plan, "contenders" | "scenarios" | "sizes"
   const times = contenders.flatMap(({ cannot, program }) => {
     const variants = scenarios
       .flatMap(({ name, variants }) => (name in cannot ? [] : variants(sizes)))
-      .filter(({ key }) => !(key in cannot));
+      .filter((variant) => !(variant.key in cannot) && roundsOf(variant, sizes) > 0);
     const crowd = Math.max(1, ...variants.map(({ workers = 1 }) => workers));
     const warmUps = program.stays
       ? [sizes.rounds * warmUpMs(sizes, 1), crowd > 1 ? warmUpMs(sizes, crowd) : 0]
@@ -182,6 +182,7 @@ function brief(figures: Figures): string {
     startP50 === undefined ? "" : `start p50 ${startP50.toFixed(2)} ms`,
     startP99 === undefined ? "" : `p99 ${startP99.toFixed(2)} ms`,
     resultP50 === undefined ? "" : `result p50 ${resultP50.toFixed(2)} ms`,
+    figures.cpu === undefined ? "" : `${figures.cpu.toFixed(1)} µs of CPU a task`,
   ];
   return texts.filter((text) => text !== "").join(", ");
 }

@@ -11,6 +11,8 @@ const MIB = 1024 ** 2;
 const OPEN_MS_MAX = 60_000;
 const START_MS_MAX = 30_000;
 const STOP_MS_MAX = 60_000;
+/** Twice the interval at which busy workers report. */
+const REPORT_MS_MAX = 100;
 
 /** What a command may take beyond the time that it is told to use. */
 export const SLACK_MS = 60_000;
@@ -113,20 +115,18 @@ export class Stage implements AsyncDisposable {
     const workers = await this.workers(drain.workers);
     await this.settle();
     const work = { queue, concurrency, ...(limit && { limit }) };
+    const cold = await this.#usage(workers);
     await Promise.all(workers.map((worker) => worker.ask("work", work, START_MS_MAX)));
     await this.finished(workers, count * DRAIN_WARM.share, DRAIN_WARM.forMs);
-    const warm = endedBy(workers);
-    const before = await this.#usage(workers);
+    const warm = await this.#atNextReport(workers, count);
     await this.finished(workers, count, forMs);
-    const after = await this.#usage(workers);
-    const last = endedBy(workers);
+    const last = await this.#atNextReport(workers, count);
     const peaks = await this.#peaks(workers);
     const replies = await this.stop(workers);
     const worked = replies.filter(({ finished }) => finished > 0);
     const finished = worked.reduce((sum, reply) => sum + reply.finished, 0);
     if (finished === 0) throw new Error(`Nothing ended within ${forMs} ms.`);
     const counted = last.finished - warm.finished;
-    const costs = costsOf(before, after, Math.max(1, counted));
     // A backlog that was gone before it could be looked at twice is timed as a whole.
     const whole = warm.finished === 0 || counted < finished / 2;
     const firstAt = Math.min(...worked.map((reply) => reply.firstAt));
@@ -134,6 +134,7 @@ export class Stage implements AsyncDisposable {
     const rate = whole
       ? (finished * 1_000) / (lastAt - firstAt)
       : (counted * 1_000) / (last.at - warm.at);
+    const costs = whole ? costsOf(cold, last, last.finished) : costsOf(warm, last, counted);
     return { replies, rate, ...costs, ...peaks };
   }
 
@@ -150,7 +151,7 @@ export class Stage implements AsyncDisposable {
     const before = await this.#usage(programs);
     const count = await action();
     const after = await this.#usage(programs);
-    return { ...costsOf(before, after, Math.max(1, count)), ...(await this.#peaks(programs)) };
+    return { ...costsOf(before, after, count), ...(await this.#peaks(programs)) };
   }
 
   /** Lets the programs go. */
@@ -185,13 +186,18 @@ export class Stage implements AsyncDisposable {
     });
   }
 
+  /** Tasks and costs up to the same moment: between two reports, the count of tasks is behind. */
+  async #atNextReport(workers: readonly ProgramProcess[], count: number): Promise<Ended & Usage> {
+    await this.finished(workers, Math.min(count, endedBy(workers).finished + 1), REPORT_MS_MAX);
+    return { ...endedBy(workers), ...(await this.#usage(workers)) };
+  }
+
   async #usage(programs: readonly ProgramProcess[]): Promise<Usage> {
-    const [client, server, written] = await Promise.all([
-      cpuSecondsOf(programs.map(({ pid }) => pid)),
-      cpuSecondsOf(this.servers.pids),
-      diskWrittenBytes(tmpdir()),
-    ]);
-    return { client, server, written };
+    return {
+      client: cpuSecondsOf(programs.map(({ pid }) => pid)),
+      server: cpuSecondsOf(this.servers.pids),
+      written: await diskWrittenBytes(tmpdir()),
+    };
   }
 
   async #peaks(programs: readonly ProgramProcess[]): Promise<Figures> {
@@ -220,11 +226,12 @@ interface Usage {
   readonly written: number | undefined;
 }
 
-function costsOf(before: Usage, after: Usage, count: number): Figures {
-  const server = after.server - before.server;
+function costsOf(before: Usage, after: Usage, tasks: number): Figures {
+  const count = Math.max(1, tasks);
+  const [client, server] = [after.client - before.client, after.server - before.server];
   return {
-    clientCpu: ((after.client - before.client) * 1_000) / count,
-    ...(server > 0 && { serverCpu: (server * 1_000) / count }),
+    cpu: ((client + server) * 1e6) / count,
+    ...(server > 0 && { serverCpu: (server * 1e6) / count }),
     ...(before.written !== undefined &&
       after.written !== undefined && { written: (after.written - before.written) / count }),
   };

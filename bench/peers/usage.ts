@@ -2,7 +2,8 @@
  * What processes cost, as Linux counts it under /proc and /sys. A tree of processes is a root and
  * all its descendants; those that have ended are in the counts of their parents.
  */
-import { readdir, readFile, stat, writeFile } from "node:fs/promises";
+import { readdirSync, readFileSync } from "node:fs";
+import { readFile, stat, writeFile } from "node:fs/promises";
 
 /** Ticks of `/proc/PID/stat` in a second: fixed for programs, whatever the kernel ticks with. */
 const TICKS_PER_SECOND = 100;
@@ -11,15 +12,37 @@ const TICKS_PER_SECOND = 100;
 const SECTORS_WRITTEN_AT = 6;
 const SECTOR_BYTES = 512;
 
+const READINGS_MAX = 5;
+
 interface Process {
   readonly pid: number;
   readonly parent: number;
+  /** Of all its threads, also those that have ended. */
   readonly ticks: number;
+  /** Of its children that have ended. */
+  readonly childTicks: number;
 }
 
-/** The CPU time that the trees with these roots have used up to now, in seconds. */
-export async function cpuSecondsOf(roots: readonly number[]): Promise<number> {
-  return sum(treesOf(roots, await processes()).map(({ ticks }) => ticks)) / TICKS_PER_SECOND;
+/**
+ * The CPU time that the trees with these roots have used up to now, in seconds. It is synchronous,
+ * so that on a busy core it belongs to the same moment as a count of tasks that is read with it.
+ */
+export function cpuSecondsOf(roots: readonly number[]): number {
+  for (let reading = 1; ; reading += 1) {
+    const tree = treesOf(roots, processes());
+    const seconds = sum(tree.map(secondsOf));
+    // A child that ended meanwhile may have been counted twice, or not at all.
+    const steady = tree.every(({ pid, childTicks }) => statOf(pid)?.childTicks === childTicks);
+    if (steady || reading === READINGS_MAX) return seconds;
+  }
+}
+
+/** The scheduler counts nanoseconds, but only for threads that live. Ticks are rounded down. */
+function secondsOf({ pid, ticks, childTicks }: Process): number {
+  const nanoseconds = idsIn(`/proc/${pid}/task`).map((thread) =>
+    Number(textOf(`/proc/${pid}/task/${thread}/schedstat`).split(" ")[0]),
+  );
+  return Math.max(sum(nanoseconds) / 1e9, ticks / TICKS_PER_SECOND) + childTicks / TICKS_PER_SECOND;
 }
 
 /**
@@ -40,7 +63,7 @@ export async function diskWrittenBytes(path: string): Promise<number | undefined
  * counted once for each, which makes servers of many processes look larger than they are.
  */
 export async function peakBytes(roots: readonly number[]): Promise<number> {
-  const tree = treesOf(roots, await processes());
+  const tree = treesOf(roots, processes());
   const peaks = await Promise.all(
     tree.map(async ({ pid }) => {
       const text = await readFile(`/proc/${pid}/status`, "utf8").catch(() => "");
@@ -52,26 +75,44 @@ export async function peakBytes(roots: readonly number[]): Promise<number> {
 
 /** Lets {@link peakBytes} begin again. */
 export async function resetPeaks(roots: readonly number[]): Promise<void> {
-  const tree = treesOf(roots, await processes());
+  const tree = treesOf(roots, processes());
   await Promise.all(tree.map(({ pid }) => writeFile(`/proc/${pid}/clear_refs`, "5").catch(ignore)));
 }
 
 /** A process that has ended meanwhile, or is not ours, keeps its peak. */
 function ignore(): void {}
 
-async function processes(): Promise<readonly Process[]> {
-  const names = await readdir("/proc").catch(() => []);
-  const found = await Promise.all(names.filter((name) => /^\d+$/.test(name)).map(statOf));
-  return found.filter((each) => each !== undefined);
+function processes(): readonly Process[] {
+  return idsIn("/proc").flatMap((pid) => statOf(pid) ?? []);
 }
 
-async function statOf(pid: string): Promise<Process | undefined> {
-  const text = await readFile(`/proc/${pid}/stat`, "utf8").catch(() => "");
+function statOf(pid: number): Process | undefined {
+  const text = textOf(`/proc/${pid}/stat`);
   // The name of the program is in parentheses and may hold anything.
   const [, parent, ...rest] = text.slice(text.lastIndexOf(")") + 2).split(" ");
   if (parent === undefined) return undefined;
-  // Of the process and of its children that have ended: utime, stime, cutime, cstime.
-  return { pid: Number(pid), parent: Number(parent), ticks: sum(rest.slice(9, 13).map(Number)) };
+  // utime, stime, cutime, cstime
+  const times = rest.slice(9, 13).map(Number);
+  const [ticks, childTicks] = [sum(times.slice(0, 2)), sum(times.slice(2))];
+  return { pid, parent: Number(parent), ticks, childTicks };
+}
+
+/** The processes or threads in a folder of /proc; none if it is gone. */
+function idsIn(folder: string): readonly number[] {
+  try {
+    return readdirSync(folder).map(Number).filter(Number.isInteger);
+  } catch {
+    return [];
+  }
+}
+
+/** Empty if its process or thread is gone. */
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, "utf8");
+  } catch {
+    return "";
+  }
 }
 
 function treesOf(roots: readonly number[], all: readonly Process[]): readonly Process[] {

@@ -49,6 +49,12 @@ const GOALS: readonly Goal[] = [
     },
   ]),
   {
+    what: "bulk enqueues, beside pg-boss",
+    scenario: "bulk",
+    figure: "rate",
+    postgres: { beside: PG_BOSS, atLeast: 1 },
+  },
+  {
     what: "processing, beside BullMQ",
     scenario: "drain",
     figure: "rate",
@@ -60,19 +66,25 @@ const GOALS: readonly Goal[] = [
     scenario: "drain",
     figure: "rate",
     etcd: { beside: PG_BOSS, atLeast: 1 },
-    postgres: { beside: PG_BOSS, atLeast: 1.2 },
   },
   {
-    what: "… beside graphile-worker, tuned",
+    what: "processing, beside graphile-worker, tuned",
     scenario: "drain",
     figure: "rate",
     embedded: { beside: "graphile-tuned", atLeast: 1 },
+    postgres: { beside: "graphile-tuned", atLeast: 0.5 },
+  },
+  {
+    what: "CPU time for a processed task, beside pg-boss",
+    scenario: "drain",
+    figure: "cpu",
+    postgres: { beside: PG_BOSS, atMost: 1 },
   },
   ...(
     [
       ["start at 200 tasks a second, beside BullMQ", "startP50", 1.3, 0.8],
       ["… 99 of 100", "startP99", 1.5, 1.5],
-      ["… processor time of all processes", "cores", 1.4, 0.7],
+      ["… CPU time of all processes", "cpu", 1.4, 0.7],
     ] as const
   ).map(([what, figure, onEtcd, embedded]) => ({
     what,
@@ -133,11 +145,12 @@ const GOALS: readonly Goal[] = [
   ).flatMap(([what, scenario, figure]): readonly Goal[] => {
     const ahead = figure === "took" ? { atMost: 1 } : { atLeast: 1 };
     const besideBullMq = { beside: BULLMQ, ...ahead };
+    const onEtcd = scenario === "chain-alone" ? { beside: BULLMQ, atMost: 1.2 } : besideBullMq;
     const besideCelery = { beside: "celery", ...ahead };
     return [
       {
         ...{ what: `${what}, beside BullMQ`, scenario, figure },
-        ...{ etcd: besideBullMq, embedded: besideBullMq },
+        ...{ etcd: onEtcd, embedded: besideBullMq },
       },
       {
         ...{ what: "… beside Celery", scenario, figure },

@@ -1,3 +1,4 @@
+import { Refusal } from "../../../scripts/setup.mjs";
 import { BASELINES } from "../contenders.ts";
 import {
   FIGURES,
@@ -65,7 +66,7 @@ export function writeReport(report: Report, { goals } = { goals: true }): string
     `Run of ${report.at.slice(0, 16).replace("T", " ")} UTC, ${kind}${ended}: ` +
       `${report.sizes.rounds} rounds, ${report.minutes.toFixed(1)} minutes: \`${report.command}\`.`,
     "",
-    `Machine: ${machine.cores} cores of ${machine.cpu}, ${machine.memoryGib} GiB, Linux ` +
+    `Machine: ${coresOf(machine)}, ${machine.memoryGib} GiB, Linux ` +
       `${machine.kernel}, Node ${machine.node}; 4 KiB written and synchronized in ` +
       `${machine.syncP50.toFixed(2)} ms (p50), ${machine.syncP99.toFixed(2)} ms (p99); load ` +
       `before the run ${machine.load}.`,
@@ -73,8 +74,9 @@ export function writeReport(report: Report, { goals } = { goals: true }): string
     `Versions: ${versions.join(", ")}.`,
     "",
     "Each cell is the median of the rounds, for the main figure with minimum and maximum in " +
-      "parentheses. A column with × says how many times better etask is on that store than the " +
-      "row (etcd: one member; embedded: separate processes).",
+      "parentheses. CPU is the time of clients and servers together. A column with × says how " +
+      "many times better etask's main figure is on that store than the row's (etcd: one member; " +
+      "embedded: separate processes).",
     "",
   ];
   if (goals) lines.push(...goalLines(report));
@@ -89,18 +91,36 @@ export function writeReport(report: Report, { goals } = { goals: true }): string
   return `${lines.join("\n")}\n`;
 }
 
+function coresOf({ cores, allCores, cpu }: Machine): string {
+  const usable = cores === 1 ? "one core" : `${cores} cores`;
+  if (cores >= allCores) return `${usable} of ${cpu}`;
+  return `all processes pinned to ${usable} of ${allCores}, ${cpu}`;
+}
+
 /** The chart beside the page. */
 const CHART = "![Rates and latencies side by side](performance.svg)";
 
-/** Puts a report between marks of a page. @throws Error when the page has none of that name. */
-export function insertReport(page: string, report: string, mark: string, chart: boolean): string {
+/**
+ * The page up to and including the first mark of that name, and from the second on.
+ *
+ * @throws Refusal when it has no such marks.
+ */
+export function aroundMarks(page: string, mark: string): readonly [string, string] {
   const [begin, end] = [`<!-- ${mark}: begin -->`, `<!-- ${mark}: end -->`];
-  const [before, rest] = page.split(begin);
-  const after = rest?.split(end)[1];
-  if (before === undefined || after === undefined) {
-    throw new Error(`The page has no ${begin} … ${end}.`);
+  const from = page.indexOf(begin);
+  const to = page.indexOf(end, from);
+  if (from === -1 || to === -1) {
+    throw new Refusal(
+      `bench/RESULTS.md has no place for this run. Add ${begin} and ${end}, or leave out --docs.`,
+    );
   }
-  return `${before}${begin}\n\n${chart ? `${CHART}\n\n` : ""}${report}\n${end}${after}`;
+  return [page.slice(0, from + begin.length), page.slice(to)];
+}
+
+/** Puts a report between marks of a page. @throws Refusal when it has none of that name. */
+export function insertReport(page: string, report: string, mark: string, chart: boolean): string {
+  const [before, after] = aroundMarks(page, mark);
+  return `${before}\n\n${chart ? `${CHART}\n\n` : ""}${report}\n${after}`;
 }
 
 function tableOf(report: Report, key: string, rounds: number): readonly string[] {
@@ -109,18 +129,22 @@ function tableOf(report: Report, key: string, rounds: number): readonly string[]
   );
   const main = MAIN.find((name) => names.includes(name));
   if (main === undefined) return absences(report, key, rounds);
-  const others = names.filter((name) => name !== main);
+  const beside = names.filter((name) => name === "cpu");
+  const others = names.filter((name) => name !== main && name !== "cpu");
   const head = [
-    ...["", FIGURES[main].title, ...baselinesOf(report).map((name) => BASELINES[name] ?? "")],
+    "",
+    ...[main, ...beside].map((name) => FIGURES[name].title),
+    ...baselinesOf(report).map((name) => BASELINES[name] ?? ""),
     ...others.map((name) => FIGURES[name].title),
   ];
   const rows = report.contenders.flatMap(({ name, title }) => {
     // The raw limits have no start, only the time of one put.
     const own = [main, ...MAIN].find((figure) => spreadIn(report, name, key, figure));
     if (own === undefined) return [];
-    const shownOthers = others.map((each) => shown(spreadIn(report, name, key, each)?.median));
+    const median = (figure: FigureName) => shown(spreadIn(report, name, key, figure)?.median);
     const cell = own === main ? withExtremes(spreadIn(report, name, key, main)) : "–";
-    return [[title, cell, ...ratios(report, name, key, main, own), ...shownOthers]];
+    const times = ratios(report, name, key, main, own);
+    return [[title, cell, ...beside.map(median), ...times, ...others.map(median)]];
   });
   return [
     row(head),

@@ -88,9 +88,7 @@ export async function runFlow(stage: Stage, name: "light" | "steady"): Promise<F
     return sent;
   });
   const [reply] = await stage.stop(workers);
-  const { clientCpu = 0, serverCpu = 0 } = costs;
-  const cores = ((clientCpu + serverCpu) * rate) / 1_000;
-  return { ...flown, ...latencyFigures(reply?.starts, undefined), cores, ...costs };
+  return { ...flown, ...latencyFigures(reply?.starts, undefined), ...costs };
 }
 
 /** Loads one queue with all that its producer and its workers can carry together. */

@@ -4,7 +4,6 @@ import type { ProgramProcess } from "../program-process.ts";
 import { latencyOf } from "../protocol.ts";
 import type { Sizes } from "../sizes.ts";
 import { endedBy, SLACK_MS, type Stage } from "../stage.ts";
-import { cpuSecondsOf } from "../usage.ts";
 import { BYTES, type Scenario } from "./scenario.ts";
 
 const CHAIN: Workflow = { shape: "chain", parts: 10 };
@@ -60,14 +59,7 @@ export const chains: Scenario = {
       title: `A chain of ${CHAIN.parts} tasks by itself`,
       forMs: MS_MAX,
       workers: WORKERS,
-      run: (stage) =>
-        onWorkers(stage, async (play) => {
-          const times: number[] = [];
-          for (let count = 0; count < workflows.alone; count += 1) {
-            times.push((await play(CHAIN, 1)).ms);
-          }
-          return { took: spreadOf(times)?.median ?? Number.NaN };
-        }),
+      run: (stage) => runAlone(stage, CHAIN, workflows.alone),
     },
   ],
 };
@@ -160,6 +152,20 @@ function runMany(stage: Stage, workflow: Workflow, count: number): Promise<Figur
   });
 }
 
+/** One workflow after the other: the median of their times, and the mean of their CPU time. */
+function runAlone(stage: Stage, workflow: Workflow, count: number): Promise<Figures> {
+  return onWorkers(stage, async (play) => {
+    const times: number[] = [];
+    let cpu = 0;
+    while (times.length < count) {
+      const played = await play(workflow, 1);
+      times.push(played.ms);
+      cpu += (played.cpu ?? Number.NaN) / count;
+    }
+    return { took: spreadOf(times)?.median ?? Number.NaN, cpu };
+  });
+}
+
 /**
  * Lets the workers work meanwhile. Where programs become faster while they run, everything is done
  * twice and the second time counts.
@@ -191,9 +197,6 @@ async function playOn(
 ): Promise<Figures & { readonly ms: number }> {
   const { producer, workers } = programs;
   const { workflow, count, begun } = load;
-  const tasks = count * workflow.parts;
-  const pids = workers.map(({ pid }) => pid);
-  const before = await cpuSecondsOf(pids);
   let ms = 0;
   const costs = await stage.measure([...new Set([producer, ...workers])], async () => {
     const { at } = await producer.ask("begin", { workflow, count, bytes: BYTES }, PLAY_MS_MAX);
@@ -201,8 +204,7 @@ async function playOn(
     const ended = endedBy(workers);
     if (ended.finished < begun) throw new Error(`${begun - ended.finished} have not ended.`);
     ms = ended.at - at;
-    return tasks;
+    return count * workflow.parts;
   });
-  const workerCpu = (((await cpuSecondsOf(pids)) - before) * 1_000) / tasks;
-  return { ms, ...costs, workerCpu };
+  return { ms, ...costs };
 }
