@@ -186,6 +186,7 @@ type CommonInvariant = Exclude<
   Invariant,
   | "C1"
   | "I19"
+  | "I20"
   | "P1"
   | "P2"
   | "V1"

@@ -1,4 +1,13 @@
-import { all, beat, definePlan, first, flow, together, worker } from "../world/define-plan.ts";
+import {
+  all,
+  beat,
+  definePlan,
+  first,
+  flow,
+  order,
+  together,
+  worker,
+} from "../world/define-plan.ts";
 import type { Part } from "../world/flows.ts";
 import type { Mutation } from "./mutations.ts";
 import { NO_AUDIT } from "./no-audit.ts";
@@ -270,6 +279,24 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
         { at: 2_000, act: { kind: "pause", queue: "a" } },
       ],
       incidents: [{ at: 1_900, kind: "watchLag", actor: "worker", on: "watch queue/", ms: 5_000 }],
+    }),
+  },
+  {
+    name: "a chain keeps its slot",
+    bug: "A worker takes step after step, and never a task that waits in the shard of a full worker.",
+    source: "considered during development",
+    edits: [
+      { file: "src/worker/take/next-taker.ts", find: " || !stealing.nothingWaits", replace: "" },
+    ],
+    caughtBy: ["I20"],
+    when: "No fault: one worker runs a long task, the other a long workflow, and a task is enqueued.",
+    plan: definePlan({
+      cast: [worker("full", { concurrency: 1 }), worker("worker", { concurrency: 1, from: 1_000 })],
+      steps: [
+        { at: 500, act: order(1, { moves: ["hang"] }) },
+        { at: 1_500, act: flow(2, Array(40).fill(all({ kind: "task", moves: ["work"] }))) },
+        { at: 5_000, act: order(6) },
+      ],
     }),
   },
   {

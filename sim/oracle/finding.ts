@@ -21,6 +21,7 @@ export type Invariant =
   | "I17"
   | "I18"
   | "I19"
+  | "I20"
   | "W1"
   | "W2"
   | "W3"

@@ -88,6 +88,7 @@ export class Oracle {
     if (this.#ordered) {
       this.#order.step(batch, when.at);
       this.#turns.step(batch, steps, when.at);
+      this.starts.checkPassing(batch, steps, when.at);
     }
     for (const { next } of steps) if (next && isFinal(next.state)) this.#ends += 1;
     this.collect();
@@ -120,6 +121,7 @@ export class Oracle {
       this.#flows,
       this.families,
       this.limits,
+      this.starts,
       this.#order,
       this.#turns,
       this.#tags,

@@ -273,7 +273,7 @@ export class Incarnation {
       followers: () => this.#following.followers,
       others: () => this.#following.others,
       knows: (entry) => this.#knows(entry),
-      isAlone: () => this.#roster.isAlone(this.#deps.options.queues),
+      hasPeerFor: (entry) => this.#roster.hasPeerFor(entry),
       enqueuedAt: this.#deps.enqueuedAt ?? (() => 0),
       hasRoom: () => room.idle,
       obstacle: (obstacle) => this.#presence.change({ obstacle }),

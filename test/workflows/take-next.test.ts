@@ -5,9 +5,12 @@ import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import { defineSignal } from "../../src/task/define/signal.ts";
-import { defineTask } from "../../src/task/define/task.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
+import { shardOf } from "../../src/task/keys/ready-keys.ts";
+import type { AttemptContext } from "../../src/worker/run/attempt-context.ts";
+import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { defineHeldTask } from "../support/tasks.ts";
-import { createWorld } from "../support/world.ts";
+import { createWorld, type World } from "../support/world.ts";
 
 /** A store whose commits go through `commit`. */
 function committedBy(
@@ -64,7 +67,7 @@ test("take next: a step has its turn after what waits already", async () => {
   expect(ran).toEqual(["other", "next step"]);
 });
 
-test("take next: what was taken is run, also when the answer says it was not", async () => {
+test.each([1, 2])("take next: what was taken is run after a lost answer, %i workers", async (n) => {
   await using world = createWorld();
   const go = defineSignal<number>("go");
   const ran: string[] = [];
@@ -97,7 +100,7 @@ test("take next: what was taken is run, also when the answer says it was not", a
   const app = await world.app([task, step], {
     decorate: (store) => createResolvingStore(decorate(store), world),
   });
-  await app.createWorker({ concurrency: 4, awake: 0 }).start();
+  for (let at = 0; at < n; at += 1) await app.createWorker({ concurrency: 4, awake: 0 }).start();
   await world.clock.advance(1_000);
   const handle = await task.delay(undefined, { id: "t" });
   expect(await world.drive(handle.result())).toBe(7);
@@ -105,18 +108,131 @@ test("take next: what was taken is run, also when the answer says it was not", a
   expect(ran).toHaveLength(1);
 });
 
-test("take next: beside another worker every step goes through its queue", async () => {
-  await using world = createWorld();
-  const step = defineTask({ name: "step", run: (n: number) => n + 1 });
-  const whole = chain(step, step, step);
-  const taken: Part[] = [];
+const workerOf = (ctx: object) => (ctx as AttemptContext).worker;
+
+/** Starts workers in apps of their own, and notes their commits for task `t` and its steps. */
+async function startWorkers(
+  world: World,
+  tasks: readonly BaseTask<never, unknown>[],
+  options: readonly WorkerOptions[],
+) {
+  const commits: Part[] = [];
   const decorate = committedBy((store, parts) => {
-    taken.push(...parts.filter((part) => puts(part, "hand/")[0] && puts(part, "task/t/")[0]));
+    commits.push(...parts.filter((part) => puts(part, "task/t")[0]));
     return store.commit(parts);
   });
-  const app = await world.app([step, whole], { decorate });
-  await Promise.all([app.createWorker().start(), app.createWorker().start()]);
+  for (const each of options) {
+    await (await world.app(tasks, { decorate })).createWorker(each).start();
+  }
+  const producer = await world.app(tasks);
   await world.clock.advance(1_000);
-  expect(await world.drive((await whole.delay(0, { id: "t" })).result())).toBe(3);
-  expect(taken).toEqual([]);
+  return { commits, producer };
+}
+
+test.each([2, 3])("take next: among %i workers a step needs one commit", async (count) => {
+  await using world = createWorld();
+  const step = defineTask({ name: "step", run: (n: number) => n + 1 });
+  const whole = chain(step, step, step, step, step);
+  const { commits } = await startWorkers(world, [step, whole], Array(count).fill({}));
+  expect(await world.drive((await whole.delay(0, { id: "t" })).result())).toBe(5);
+  // The others are the workflow's take, its sleep and its end.
+  expect(commits).toHaveLength(5 + 3);
+});
+
+test("take next: among workers, a workflow keeps the steps that it awaits one by one", async () => {
+  await using world = createWorld();
+  const step = defineTask<void, string>({ name: "step", run: (_, ctx) => workerOf(ctx) });
+  const task = defineTask<void, string[]>({
+    name: "task",
+    run: async (_, ctx) => {
+      const workers = [workerOf(ctx)];
+      for (let n = 0; n < 10; n += 1) workers.push(await ctx.run(step, undefined, { as: `${n}` }));
+      return workers;
+    },
+  });
+  const { commits } = await startWorkers(world, [step, task], [{}, {}]);
+  const workers = await world.drive((await task.delay(undefined, { id: "t" })).result());
+  expect(new Set(workers).size).toBe(1);
+  expect(commits.flatMap((part) => puts(part, "ready/"))).toEqual([]);
+});
+
+test("take next: steps that start one by one and run in parallel are spread", async () => {
+  await using world = createWorld();
+  const ran: string[] = [];
+  const step = defineTask<void>({
+    name: "step",
+    run: (_, ctx) => {
+      ran.push(workerOf(ctx));
+      return world.clock.sleep(1_000);
+    },
+  });
+  const task = defineTask<void>({
+    name: "task",
+    run: async (_, ctx) => {
+      const steps = [];
+      for (let n = 0; n < 20; n += 1) {
+        steps.push(ctx.run(step, undefined, { as: `${n}` }));
+        await ctx.step(`pause-${n}`, () => world.clock.sleep(10));
+      }
+      await ctx.all(steps);
+    },
+  });
+  await startWorkers(world, [step, task], Array(2).fill({ concurrency: 50 }));
+  await world.drive((await task.delay(undefined, { id: "t" })).result());
+  expect(new Set(ran).size).toBe(2);
+});
+
+test.each([
+  ["its worker", { concurrency: 1 }, { concurrency: 4 }],
+  ["its queue", { concurrency: 4 }, { concurrency: 1 }],
+])("take next: a chain that fills %s lets tasks of all shards pass", async (_, options, limit) => {
+  await using world = createWorld();
+  const { task: held, calls } = defineHeldTask<void>("held");
+  const step = defineTask<void>({ name: "step", run: () => world.clock.sleep(170) });
+  const urgent = defineTask<void>({ name: "urgent", priority: 9, run: () => {} });
+  const endless = defineTask<void>({
+    name: "endless",
+    run: async (_, ctx) => {
+      for (let n = 0; ; n += 1) await ctx.run(step, undefined, { as: `${n}` });
+    },
+  });
+  const both = { ...options, queues: ["default", "other"], awake: 0 };
+  const { producer } = await startWorkers(world, [held, step, urgent, endless], [both, both]);
+  await producer.queues.set("default", limit);
+  await held.delay();
+  await world.until(() => calls.length === 1);
+  await endless.delay();
+  await world.clock.advance(5_000);
+  // One at a time, because a task in the worker's own shards would interrupt the chain.
+  for (const id of oneIdPerShard()) {
+    const handle = await urgent.delay(undefined, { id });
+    await world.clock.advance(3_000);
+    expect((await handle.state()).state).toBe("succeeded");
+  }
+  calls[0]?.end.resolve(undefined);
+});
+
+function oneIdPerShard(): Iterable<string> {
+  const ids = Array.from({ length: 100 }, (_, n) => `urgent-${n}`);
+  return new Map(ids.map((id) => [shardOf(id), id])).values();
+}
+
+test("take next: a woken workflow whose step has failed here is left to other workers", async () => {
+  await using world = createWorld();
+  const calls: string[] = [];
+  const step = defineTask<void>({ name: "step", run: () => world.clock.sleep(500) });
+  const task = defineTask<void>({
+    name: "task",
+    retry: { attempts: 2, delay: "2s" },
+    run: async (_, ctx) => {
+      calls.push(workerOf(ctx));
+      const flaky = () => {
+        if (calls.length === 1) throw new Error("This host is broken.");
+      };
+      await Promise.all([ctx.run(step), ctx.step("flaky", flaky)]);
+    },
+  });
+  await startWorkers(world, [step, task], [{ awake: 0 }, { awake: 0 }]);
+  await world.drive((await task.delay(undefined, { id: "t" })).result());
+  expect(calls[1]).not.toBe(calls[0]);
 });

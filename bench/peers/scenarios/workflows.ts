@@ -10,7 +10,7 @@ const CHAIN: Workflow = { shape: "chain", parts: 10 };
 const DIAMOND: Workflow = { shape: "diamond", parts: 4 };
 const STEPS: Workflow = { shape: "steps", parts: 3 };
 
-/** As in a deployment. The only worker of a queue would take its own steps in their enqueue. */
+/** As in a deployment. */
 const WORKERS = 2;
 
 /** The steady load of workflows with function steps, in workflows a second. */

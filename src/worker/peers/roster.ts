@@ -16,7 +16,7 @@ import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
-import { ALL_QUEUES, takesFrom } from "../../task/keys/names.ts";
+import { takesFrom } from "../../task/keys/names.ts";
 import { firstShardLike } from "../../task/keys/ready-keys.ts";
 import { isOlderWorker, recordOlderWorker } from "../../task/processes/older-workers.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -93,16 +93,6 @@ export class Roster implements FollowerSink {
   /** Whether a live worker takes from the queue. */
   isServed(queue: string): boolean {
     return [...this.#workers.values()].some(({ record }) => takesFrom(record.queues, queue));
-  }
-
-  /** Whether no other live worker takes from any of these queues. */
-  isAlone(queues: readonly string[]): boolean {
-    for (const [worker, { record }] of this.#workers) {
-      const isRival = queues.some((queue) => takesFrom(record.queues, queue));
-      if (isRival && worker !== this.#self) return false;
-    }
-    // A worker of all queues cannot rule out that tasks wait in one which it has not found yet.
-    return this.#known && queues[0] !== ALL_QUEUES;
   }
 
   /** Whether another live worker could run the task, if it had room. */

@@ -73,13 +73,13 @@ export class StepCommits implements HostCommits {
    * Creates tasks, each in a part of its own. A single one may be taken by this worker in the same
    * part. Throws like {@link commit}.
    */
-  async start(tasks: readonly NewTask[]): Promise<readonly Started[]> {
+  async start(tasks: readonly NewTask[], noneRuns = false): Promise<readonly Started[]> {
     const { store, runtime, giveUp, next } = this.#deps;
     const [only] = tasks;
     if (only && tasks.length === 1) {
       const { guards, writes, witness } = only.part;
       const part = { guards, writes, ...(witness !== undefined && { witness }) };
-      const revision = await this.#held(part, (held) => next().commit(held, this.#send));
+      const revision = await this.#held(part, (held) => next().commit(held, this.#send, noneRuns));
       if (revision !== undefined) return [{ is: "created", revision }];
     }
     // The task's state must say that there are steps before the first one starts.

@@ -3,10 +3,15 @@
  * step, or the end of one step starts the next one or wakes their parent. The task gets a slot that
  * is free (`broker/moves/take-next.ts`).
  *
- * This saves a commit and must change nothing else. So it is done only if this worker would take
- * the task next anyway: no other worker serves any of its queues, and it knows that no other task
- * waits. Each end takes only one task. A task that needs more than a slot (permits, a batch, an
- * idle host, to run alone, strict order) is taken in the usual way.
+ * This saves a commit, and no other task may wait longer for it. So all of these must hold:
+ *
+ * 1. The worker knows of no waiting task that it could start: none is in its windows, and its last
+ *    search of the other workers' shards saw none. Once the next search is due, tasks go through
+ *    the queue until it is done, so a chain never keeps a slot from a task that could be stolen.
+ * 2. The task replaces one that ends or waits for it here, or no other worker could run it. So new
+ *    tasks and fan-outs are spread over the workers by their shards. Each end takes only one task.
+ * 3. The task needs only a slot: no permits, batch, idle host or strict order. It is no suspect,
+ *    and no retry that this worker leaves to others.
  *
  * If an answer was lost, a copy of the commit may have been applied, or may be yet. Nobody would
  * run that task. So all copies are made void, and then its state tells whether it was taken.
@@ -31,6 +36,7 @@ import { isStrict, obstacleTo } from "./may-start.ts";
 import type { Picker, PickerDeps } from "./picker.ts";
 import { readReady } from "./read-ready.ts";
 import type { SlotCallbacks } from "./slots.ts";
+import type { Stealing } from "./stealing.ts";
 import type { TakenBatches } from "./taken-batches.ts";
 
 /** Context of a {@link NextTaker}. */
@@ -40,8 +46,9 @@ interface NextTakerDeps extends PickerDeps {
   readonly session: Session;
   readonly takenBatches: TakenBatches;
   readonly picker: Picker;
+  readonly stealing: Stealing;
   readonly slotCallbacks: SlotCallbacks;
-  isAlone(): boolean;
+  hasPeerFor(entry: ReadyEntry): boolean;
   enqueuedAt(): Revision;
   /** Whether the worker takes tasks now. */
   isOpen(): boolean;
@@ -72,9 +79,12 @@ export class NextTaker {
     this.#deps = deps;
   }
 
-  /** Commits the end of a task or the start of a step, together with a take if possible. */
-  commit(part: Part, commit: Commit): Promise<PartResult> {
-    const take = this.#takeIn(part);
+  /**
+   * Commits the end of a task or the start of a step, together with a take if possible. `replaces`
+   * is false for a step that would run beside other steps of its workflow.
+   */
+  commit(part: Part, commit: Commit, replaces = true): Promise<PartResult> {
+    const take = this.#takeIn(part, replaces);
     if (!take) return commit(part);
     return this.#commitWith(take, part, commit, (attempt) => this.#begin(attempt));
   }
@@ -85,7 +95,7 @@ export class NextTaker {
    * nothing was committed.
    */
   enqueue(part: Part, commit: Commit): Promise<PartResult> | undefined {
-    const take = this.#takeIn(part);
+    const take = this.#takeIn(part, false);
     if (!take) return undefined;
     const beginLater = (attempt: Attempt) =>
       this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#begin(attempt)));
@@ -106,9 +116,9 @@ export class NextTaker {
   }
 
   /** Extends a part by the take of the task that it makes ready, if that is the next one here. */
-  #takeIn(part: Part): Take | undefined {
+  #takeIn(part: Part, replaces: boolean): Take | undefined {
     const { takenBatches, runtime } = this.#deps;
-    const next = this.#nextAfter(part);
+    const next = this.#nextAfter(part, replaces);
     if (!next) return undefined;
     const taker = this.#deps.taker();
     const hand = takenBatches.begin();
@@ -119,20 +129,26 @@ export class NextTaker {
     return undefined;
   }
 
-  #nextAfter(part: Part): ReadyEntry | undefined {
-    const { slots, picker, tasks, isOpen, isAlone, enqueuedAt, followers, batches } = this.#deps;
-    if (!isOpen() || slots.free === 0 || !isAlone()) return undefined;
-    const entry = readiedBy(part);
-    const next = entry && readReady(entry);
-    if (!next || next.position.idle || next.record.limits) return undefined;
+  #nextAfter(part: Part, replaces: boolean): ReadyEntry | undefined {
+    const { slots, picker, stealing, isOpen, enqueuedAt, hasPeerFor } = this.#deps;
+    const entry = isOpen() && slots.free > 0 && readiedBy(part);
+    if (!entry || !picker.nothingWaits(enqueuedAt()) || !stealing.nothingWaits) return undefined;
+    const next = readReady(entry);
+    if (!next || (!replaces && hasPeerFor(next))) return undefined;
     // The part retries its own task, which must go through the queue.
     if (taskKey(next.record.id, "state") === part.witness) return undefined;
-    const { queue } = next.position;
-    if (isSuspect(next.record) || tasks.find(next.record.name)?.batch) return undefined;
-    if (isStrict(queue, this.#deps) || !picker.nothingWaits(enqueuedAt())) return undefined;
-    const isFollowed = followers().some((each) => each.queue === queue);
-    const mayStart = isFollowed && !obstacleTo(next, this.#deps, batches.fit(slots.free));
-    return mayStart ? next : undefined;
+    return this.#mayStart(next) ? next : undefined;
+  }
+
+  /** Whether the task needs only a slot, and may have one of this worker now. */
+  #mayStart(next: ReadyEntry): boolean {
+    const { slots, tasks, followers, batches, retries } = this.#deps;
+    const { record, position } = next;
+    if (position.idle || record.limits || tasks.find(record.name)?.batch) return false;
+    if (isSuspect(record) || isStrict(position.queue, this.#deps)) return false;
+    if (!followers().some(({ queue }) => queue === position.queue)) return false;
+    if (obstacleTo(next, this.#deps, batches.fit(slots.free))) return false;
+    return retries.waitMs(next, "ownShard") === 0;
   }
 
   /** Commits `part` with the take; if that is refused, without it. */

@@ -69,6 +69,8 @@ export class Stealing {
   readonly #search: ShardSearch;
   /** The tasks seen at the head of each shard in the last search, and since when. */
   readonly #seen = new Map<string, ReadonlyMap<string, number>>();
+  /** The queues of the last search, if it saw only idle tasks or none. */
+  #emptyQueues = new Set<string>();
   #dueAt = 0;
   #hurriesUntil = 0;
   #cancelWake: CancelTimer = () => {};
@@ -79,10 +81,16 @@ export class Stealing {
     this.#search = new ShardSearch(deps);
   }
 
+  /** Whether the last search saw no task that this worker could start, and the next is not due. */
+  get nothingWaits(): boolean {
+    const isDue = this.#deps.runtime.clock.monotonic() >= this.#dueAt;
+    return this.#shards().every(({ queue }) => !isDue && this.#emptyQueues.has(queue));
+  }
+
   /** Steals if that is due; otherwise, wakes the taker when it is. */
   async steal(signal: AbortSignal): Promise<void> {
     const { clock, random } = this.#deps.runtime;
-    const others = this.#deps.others().filter(({ queue }) => roomIn(queue, this.#deps) > 0);
+    const others = this.#shards();
     if (others.length === 0 || this.#deps.followers().some(({ refilling }) => refilling)) return;
     const startedAt = clock.monotonic();
     if (startedAt >= this.#dueAt) {
@@ -111,13 +119,19 @@ export class Stealing {
     this.#cancelWake();
   }
 
+  #shards(): readonly ShardToRead[] {
+    return this.#deps.others().filter(({ queue }) => roomIn(queue, this.#deps) > 0);
+  }
+
   /** Steals from one shard after the other; idle tasks only if no shard has others. */
   async #stealFrom(shards: readonly ShardToRead[], signal: AbortSignal): Promise<Found> {
     let idle: readonly ReadyEntry[] = [];
     let found: Found = "nothing";
+    this.#emptyQueues = new Set(shards.map(({ queue }) => queue));
     for await (const shard of this.#search.through(shards)) {
       if (signal.aborted) return "nothing";
       if (shard.entries.length > 0 && found === "nothing") found = "waiting";
+      if (shard.entries.some(({ position }) => !position.idle)) this.#emptyQueues.clear();
       const entries = this.#lootOf(shard);
       const urgent = entries.filter(({ position }) => !position.idle);
       const stolen = this.#stealHead(urgent, signal);

@@ -67,8 +67,8 @@ export interface TakerDeps
   readonly takenBatches: TakenBatches;
   readonly permits: PermitView;
   readonly endedTrees: EndedTrees;
-  /** Whether no other live worker serves any queue of this one. */
-  isAlone(): boolean;
+  /** Whether another live worker could run the task. */
+  hasPeerFor(entry: ReadyEntry): boolean;
   /** The revision at which this worker's app last put a task into a queue. */
   enqueuedAt(): Revision;
   /** Whether idle tasks run that can be given back. */
@@ -135,6 +135,7 @@ export class Taker {
     this.next = new NextTaker({
       ...this.#deps,
       picker: this.#picker,
+      stealing: this.#stealing,
       slotCallbacks: this.#slotCallbacks,
       isOpen: () => this.#isTaking && deps.settings.known,
       taker: () => this.#facts(),

@@ -151,21 +151,21 @@ test("new tasks: none passes those in a shard that has not been read yet", async
 });
 
 test.each([
-  ["the same queue", ["default"], "default"],
-  ["another of its queues", ["default", "mail"], "mail"],
-])("new tasks: they go through the queue while another worker serves %s", async (_, own, other) => {
+  ["could run them", "default", true],
+  ["serves only another queue", "mail", false],
+])("new tasks: beside a worker that %s", async (_, other, areQueued) => {
   await using world = createWorld();
   const work = defineTask({ name: "work", run: () => {} });
   const rival = (await world.app([work])).createWorker({ queues: [other] });
   const { app, store } = await troubledApp(world, [work]);
-  await Promise.all([app.createWorker({ queues: own }).start(), rival.start()]);
+  await Promise.all([app.createWorker({ queues: ["default", "mail"] }).start(), rival.start()]);
   const isQueued = async (id: string) => {
     await world.clock.advance(1_000);
     await world.drive((await app.enqueue("work", undefined, { id })).result());
     const keys = store.commits.map(writtenKeys).find((each) => each.includes(`task/${id}#spec`));
     return keys?.some((key) => key.startsWith("ready/"));
   };
-  expect(await isQueued("beside")).toBe(true);
+  expect(await isQueued("beside")).toBe(areQueued);
   await world.drive(rival.stop());
   expect(await isQueued("alone")).toBe(false);
 });

@@ -61,8 +61,11 @@ export interface HostCommits {
   declaresUndo(): void;
   /** Whether a write that was refused under this fence shows that the attempt has lost its task. */
   lostBy(attempt: Attempt): Promise<boolean>;
-  /** Creates tasks under the attempt's fence; rejects like {@link commit}. */
-  start(tasks: readonly NewTask[]): Promise<readonly Started[]>;
+  /**
+   * Creates tasks under the attempt's fence; rejects like {@link commit}. `noneRuns`: the workflow
+   * has no other task under way.
+   */
+  start(tasks: readonly NewTask[], noneRuns?: boolean): Promise<readonly Started[]>;
 }
 
 /** The handler's slot in its worker, which it gives up while it waits for steps. */

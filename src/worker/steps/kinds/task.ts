@@ -317,6 +317,9 @@ export async function startTasks(engine: Engine, steps: readonly TaskWork[]): Pr
   if (ready.length === 0 || engine.isClosed || host.cancel) return;
   // The attempt may end before the answer comes, and must know that these tasks may exist.
   for (const { step } of ready) journal.tasks.set(step.key, NOT_READ);
-  const answers = await host.commits.start(starts.filter((start) => start !== undefined));
+  const runs = ({ work }: Step) => work instanceof TaskWork && work.hasStarted;
+  const noneRuns = ![...engine.open].some(runs);
+  const tasks = starts.filter((start) => start !== undefined);
+  const answers = await host.commits.start(tasks, noneRuns);
   await Promise.all(ready.map((step, index) => step.started(answers[index] as Started)));
 }
