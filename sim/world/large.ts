@@ -1,11 +1,15 @@
 /** Worlds whose store takes more than etcd, and in which some inputs need that. */
-import { type AllLimits, VALUE_BYTES_MAX } from "../../src/store/limits.ts";
+import { type AllLimits, POSTGRES_LIMITS, VALUE_BYTES_MAX } from "../../src/store/limits.ts";
 import type { Part } from "../../src/store/part.ts";
 import type { Plan } from "./plan.ts";
 
 /** The proportions of PostgreSQL, scaled down to a payload that just exceeds a commit on etcd. */
 export const SCALED_PAYLOAD_BYTES = 1_400_000;
-export const SCALED_LIMITS: AllLimits = { valueBytesMax: 2_275_000, commitBytesMax: 4_550_000 };
+export const SCALED_LIMITS: AllLimits = {
+  ...POSTGRES_LIMITS,
+  valueBytesMax: 2_275_000,
+  commitBytesMax: 4_550_000,
+};
 
 const LARGE_PADDING = "x".repeat(SCALED_PAYLOAD_BYTES - 20_000);
 const LARGE_TASKS_MAX = 4;

@@ -9,7 +9,7 @@
  */
 
 import { commitWith, type Extras } from "../store/extras.ts";
-import { COMMIT_PARTS_MAX, partBytes, TOGETHER_BYTES_MAX } from "../store/limits.ts";
+import { limitsOf, partBytes, TOGETHER_BYTES_MAX } from "../store/limits.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
 import { InvalidCommitError, StoreError } from "../store/store-errors.ts";
@@ -44,7 +44,7 @@ export async function commitBulk(
   extras?: () => Extras | undefined,
 ): Promise<BulkReport> {
   const outcomes: BulkOutcome[] = parts.map(() => ({ kind: "missing", applied: "no" }));
-  const chunks = chunksOf(parts);
+  const chunks = chunksOf(parts, limitsOf(store).commitPartsMax);
   let failure: { error: unknown } | undefined;
   const send = async (from: number, to: number): Promise<void> => {
     try {
@@ -74,12 +74,15 @@ export async function commitBulk(
 }
 
 /** Splits the list into runs that each fit into one commit. */
-function* chunksOf(parts: readonly Part[]): Generator<{ from: number; to: number }, void> {
+function* chunksOf(
+  parts: readonly Part[],
+  partsMax: number,
+): Generator<{ from: number; to: number }, void> {
   let from = 0;
   let bytes = 0;
   for (const [index, part] of parts.entries()) {
     const size = partBytes(part);
-    if (index > from && (index - from >= COMMIT_PARTS_MAX || bytes + size > TOGETHER_BYTES_MAX)) {
+    if (index > from && (index - from >= partsMax || bytes + size > TOGETHER_BYTES_MAX)) {
       yield { from, to: index };
       from = index;
       bytes = 0;

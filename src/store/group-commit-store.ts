@@ -6,7 +6,6 @@ import { Call, Lane, WaitingCalls } from "./commit-queue.ts";
 import { KeyTurns } from "./key-turns.ts";
 import {
   type AllLimits,
-  COMMIT_PARTS_MAX,
   checkedBytes,
   limitsOf,
   markChecked,
@@ -167,7 +166,7 @@ class GroupCommitStore extends PassingStore {
     this.#turnDue = false;
     for (const lane of [this.#puts, this.#deletes]) {
       lane.sentEarly = 0;
-      while (lane.flights < lane.flightsMax && isWorthSending(lane)) {
+      while (lane.flights < lane.flightsMax && isWorthSending(lane, this.#limits)) {
         const batch = this.#takeBatch(lane);
         if (batch.length === 0) break;
         void this.#fly(lane, batch);
@@ -181,6 +180,7 @@ class GroupCommitStore extends PassingStore {
     const batch: Call[] = [];
     let parts = 0;
     let bytes = 0;
+    const { commitPartsMax } = this.#limits;
     for (let call = lane.first; call !== undefined; call = lane.first) {
       if (call.abandoned) {
         lane.dropFirst();
@@ -189,7 +189,7 @@ class GroupCommitStore extends PassingStore {
       }
       parts += call.parts.length;
       bytes += call.bytes;
-      if (batch.length > 0 && (parts > COMMIT_PARTS_MAX || bytes > TOGETHER_BYTES_MAX)) break;
+      if (batch.length > 0 && (parts > commitPartsMax || bytes > TOGETHER_BYTES_MAX)) break;
       lane.dropFirst();
       this.#waiting.remove(call);
       batch.push(call);
@@ -212,7 +212,7 @@ class GroupCommitStore extends PassingStore {
    * callers continue. Bounded per turn, or a store that answers at once would block the event loop.
    */
   #sendEarly(lane: Lane): void {
-    if (!fillsCommit(lane) || lane.sentEarly >= lane.flightsMax) return;
+    if (!fillsCommit(lane, this.#limits) || lane.sentEarly >= lane.flightsMax) return;
     lane.sentEarly += 1;
     const batch = this.#takeBatch(lane);
     if (batch.length > 0) void this.#fly(lane, batch);
@@ -271,14 +271,14 @@ class GroupCommitStore extends PassingStore {
   }
 }
 
-function fillsCommit({ parts, bytes }: Lane): boolean {
-  return parts >= COMMIT_PARTS_MAX || bytes >= TOGETHER_BYTES_MAX;
+function fillsCommit({ parts, bytes }: Lane, limits: AllLimits): boolean {
+  return parts >= limits.commitPartsMax || bytes >= TOGETHER_BYTES_MAX;
 }
 
-function isWorthSending(lane: Lane): boolean {
+function isWorthSending(lane: Lane, limits: AllLimits): boolean {
   const { flights, busyFlights, parts, bytes } = lane;
   if (flights < busyFlights) return true;
-  if (flights >= MANY_FLIGHTS) return fillsCommit(lane);
+  if (flights >= MANY_FLIGHTS) return fillsCommit(lane, limits);
   return parts >= WORTH_A_FLIGHT.parts || bytes >= WORTH_A_FLIGHT.bytes;
 }
 

@@ -11,7 +11,7 @@ export const NAMESPACE_LENGTH_MAX = 128;
 export const VALUE_BYTES_MAX = 1_200_000;
 
 /**
- * Most parts of one commit. On etcd a commit may be a transaction that nests one for each part;
+ * Most parts of one commit on etcd, where it may be a transaction that nests one for each part;
  * each nested one may use what the outer one leaves of `--max-txn-ops` (default 128): 96 + 32.
  */
 export const COMMIT_PARTS_MAX = 96;
@@ -28,6 +28,8 @@ export interface StoreLimits {
   readonly valueBytesMax?: number;
   /** Largest commit: its keys and values, and 32 bytes for each guard, write and read. */
   readonly commitBytesMax?: number;
+  /** Most parts of one commit. Bulk calls and busy workers fill their commits up to this. */
+  readonly commitPartsMax?: number;
 }
 
 /** All limits of a store. */
@@ -37,6 +39,7 @@ export type AllLimits = Required<StoreLimits>;
 export const ETCD_LIMITS: AllLimits = {
   valueBytesMax: VALUE_BYTES_MAX,
   commitBytesMax: COMMIT_BYTES_MAX,
+  commitPartsMax: COMMIT_PARTS_MAX,
 };
 
 /**
@@ -46,13 +49,21 @@ export const ETCD_LIMITS: AllLimits = {
 export const LARGE_LIMITS: AllLimits = {
   valueBytesMax: 13 * 1_048_576,
   commitBytesMax: 26 * 1_048_576,
+  commitPartsMax: COMMIT_PARTS_MAX,
 };
+
+/**
+ * On PostgreSQL a commit itself costs as much as 30 parts. Beyond this number that no longer
+ * matters, and other writers would only wait longer for the lock.
+ */
+export const POSTGRES_LIMITS: AllLimits = { ...LARGE_LIMITS, commitPartsMax: 512 };
 
 /** The limits that a store states, and etcd's for the others. */
 export function limitsOf({ limits }: { readonly limits?: StoreLimits | undefined }): AllLimits {
   return {
     valueBytesMax: limits?.valueBytesMax ?? VALUE_BYTES_MAX,
     commitBytesMax: limits?.commitBytesMax ?? COMMIT_BYTES_MAX,
+    commitPartsMax: limits?.commitPartsMax ?? COMMIT_PARTS_MAX,
   };
 }
 
@@ -136,9 +147,9 @@ export function checkCommit(parts: readonly Part[], limits: AllLimits = ETCD_LIM
  */
 export function checkedBytes(parts: readonly Part[], limits: AllLimits): number {
   if (parts.length === 0) throw new InvalidCommitError("A commit needs at least one part.");
-  if (parts.length > COMMIT_PARTS_MAX) {
+  if (parts.length > limits.commitPartsMax) {
     throw new InvalidCommitError(
-      `A commit can have at most ${COMMIT_PARTS_MAX} parts; got ${parts.length}.`,
+      `A commit can have at most ${limits.commitPartsMax} parts; got ${parts.length}.`,
     );
   }
   let bytes = 0;

@@ -6,11 +6,11 @@ import type { Store } from "../store.ts";
 import type { StoreCases } from "./harness.ts";
 import { commitPart, contents, numbered, putValue, refused, write, writes } from "./support.ts";
 
-const { COMMIT_PARTS_MAX, KEY_BYTES_MAX, PAGE_BYTES, PART_OPS_MAX, limitsOf } = limits;
+const { KEY_BYTES_MAX, PAGE_BYTES, PART_OPS_MAX, limitsOf } = limits;
 
 /** What a store must refuse. One that states no limits may wrap any of ours. */
 function upperLimits(store: Store): limits.AllLimits {
-  return store.limits ? limitsOf(store) : limits.LARGE_LIMITS;
+  return store.limits ? limitsOf(store) : limits.POSTGRES_LIMITS;
 }
 
 /** A part that brings a commit to exactly `bytes` bytes, with at most two values. */
@@ -24,8 +24,8 @@ function partOf(prefix: string, bytes: number): Part {
 }
 
 /** A commit with the most parts and operations that are allowed. */
-function largest(holds: boolean): Part[] {
-  return numbered("p", COMMIT_PARTS_MAX).map((name) => {
+function largest(store: Store, holds: boolean): Part[] {
+  return numbered("p", limitsOf(store).commitPartsMax).map((name) => {
     const keys = numbered(`${name}/`, PART_OPS_MAX);
     return {
       guards: keys.map((key) => (holds ? keyAbsent(key) : keyPresent(`${key}-not`))),
@@ -103,27 +103,27 @@ export const limitCases: StoreCases = {
     assert.ok(results.every(({ applied }) => applied));
   },
   "limits: the most parts with the most operations are applied together": async ({ store }) => {
-    const results = await store.commit(largest(true));
-    assert.equal(results.length, COMMIT_PARTS_MAX);
+    const results = await store.commit(largest(store, true));
+    assert.equal(results.length, limitsOf(store).commitPartsMax);
     assert.ok(
       results.every(({ applied, revision }) => applied && revision === results[0]?.revision),
     );
     const { count } = await store.range(prefixRange("p"), { limit: 1, count: true });
-    assert.equal(count, COMMIT_PARTS_MAX * PART_OPS_MAX);
-    const again = await store.commit(largest(true));
+    assert.equal(count, results.length * PART_OPS_MAX);
+    const again = await store.commit(largest(store, true));
     for (const { applied, reads } of again) {
       assert.equal(applied, false);
       assert.ok(reads.length === PART_OPS_MAX && reads.every((entry) => entry !== undefined));
     }
   },
   "limits: the most parts change nothing if none holds": async ({ store }) => {
-    const results = await store.commit(largest(false));
+    const results = await store.commit(largest(store, false));
     assert.ok(results.every(({ applied, reads }) => !applied && reads.length === PART_OPS_MAX));
     assert.deepEqual(await contents(store), []);
   },
   "limits: a commit without parts or with too many is refused": async ({ store }) => {
     await refused(store);
-    const keys = numbered("k", COMMIT_PARTS_MAX + 1);
+    const keys = numbered("k", upperLimits(store).commitPartsMax + 1);
     await refused(store, ...keys.map((key) => writes(putValue(key, "1"))));
   },
   "limits: a part without writes is refused": async ({ store }) => {

@@ -1,4 +1,4 @@
-import type { Guard, Part } from "../part.ts";
+import { type Guard, isSameGuard, type Part, revisionOf } from "../part.ts";
 import { compareOf, kvRequestOf } from "./kv.ts";
 import { encodeTxnRequest, type RequestOp } from "./proto/generated/etcd.ts";
 
@@ -36,7 +36,7 @@ function commonGuards(parts: readonly Part[]): ReadonlyMap<string, Guard> | unde
   for (const part of parts) {
     for (const guard of part.guards) {
       const known = guards.get(guard.key);
-      if (known === undefined ? neverHolds(guard) : !isSame(known, guard)) return undefined;
+      if (known === undefined ? neverHolds(guard) : !isSameGuard(known, guard)) return undefined;
       guards.set(guard.key, guard);
     }
   }
@@ -48,15 +48,6 @@ function neverHolds(guard: Guard): boolean {
   const revision = revisionOf(guard) ?? 1;
   if (revision < 0) throw new RangeError(`${revision} is not a valid revision.`);
   return revision === 0;
-}
-
-function isSame(one: Guard, other: Guard): boolean {
-  return one === other || (one.is === other.is && revisionOf(one) === revisionOf(other));
-}
-
-function revisionOf(guard: Guard): number | undefined {
-  if (guard.is === "unchanged") return guard.modRevision;
-  return guard.is === "created" ? guard.createRevision : undefined;
 }
 
 /**

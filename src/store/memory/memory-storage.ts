@@ -11,6 +11,7 @@ import {
   LEASE_TTL_MS_MIN,
   limitsOf,
   PAGE_BYTES,
+  POSTGRES_LIMITS,
   RANGE_LIMIT_MAX,
 } from "../limits.ts";
 import { guardHolds, type Part, type Write } from "../part.ts";
@@ -40,7 +41,7 @@ export type ChangeListener = (batch: WatchBatch) => void;
 export interface MemoryStorageOptions {
   /** Decides when leases expire. Default: the real clock. */
   readonly clock?: Clock;
-  /** Default: those of PostgreSQL. `{}` gives those of etcd. */
+  /** Default: those of the embedded store. `{}` gives those of etcd. */
   readonly limits?: StoreLimits;
 }
 
@@ -172,7 +173,7 @@ export function createMemoryStorage(options: MemoryStorageOptions = {}): MemoryS
   requireKnownKeys("limits", limits, Object.keys(LARGE_LIMITS));
   for (const [name, most] of Object.entries(limitsOf({ limits }))) {
     const known = name as keyof AllLimits;
-    requireInteger(`limits.${name}`, most, ETCD_LIMITS[known], LARGE_LIMITS[known]);
+    requireInteger(`limits.${name}`, most, ETCD_LIMITS[known], POSTGRES_LIMITS[known]);
   }
   return new MemoryStorage(options.clock ?? systemClock, limits);
 }

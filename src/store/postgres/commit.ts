@@ -1,9 +1,10 @@
 /** A commit as the arguments of the procedure `commit`, and its answer as results. */
 import { REQUEST_PREFIX } from "../inbox.ts";
-import type { Guard, Part } from "../part.ts";
+import { type Guard, keyAbsent, type Part, revisionOf } from "../part.ts";
 import type { LeaseId, PartResult } from "../store.ts";
 import type { Row } from "./connection.ts";
 import type { ProcedureCall } from "./database.ts";
+import { arrangeGuards } from "./guard-order.ts";
 import { isUsedSql } from "./sql/waiting-requests.ts";
 import { bigints, byteArrays, entriesIn, ints, membersIn } from "./wire.ts";
 
@@ -26,23 +27,13 @@ export function leaseNumber(lease: LeaseId): number {
 
 /** The call that commits `parts`. */
 export function commitCall(parts: readonly Part[], s: string): ProcedureCall {
-  const guardParts: number[] = [];
-  const guardKeys: string[] = [];
-  const guardKinds: number[] = [];
   const readParts: number[] = [];
   const readKeys: string[] = [];
   const writeParts: number[] = [];
   const writeKeys: string[] = [];
-  const guardRevisions: (number | undefined)[] = [];
   const values: (Uint8Array | undefined)[] = [];
   const leases: (number | undefined)[] = [];
-  for (const [index, { guards, writes, otherwise = NONE }] of parts.entries()) {
-    for (const guard of guards) {
-      guardParts.push(index);
-      guardKeys.push(guard.key);
-      guardKinds.push(guard.key === REQUEST_PREFIX ? NO_REQUESTS : KINDS[guard.is]);
-      guardRevisions.push(revisionIn(guard));
-    }
+  for (const [index, { writes, otherwise = NONE }] of parts.entries()) {
     for (const key of otherwise) {
       readParts.push(index);
       readKeys.push(key);
@@ -55,26 +46,32 @@ export function commitCall(parts: readonly Part[], s: string): ProcedureCall {
       leases.push(lease === undefined ? undefined : leaseNumber(lease));
     }
   }
-  const asks = guardKinds.includes(NO_REQUESTS);
-  if (asks) {
-    guardParts.push(PROBE);
-    guardKeys.push(REQUEST_PREFIX);
-    guardKinds.push(NO_REQUESTS);
-    guardRevisions.push(undefined);
-  }
-  const kinds = (given: string) =>
+  const { repeats, distinct } = arrangeGuards(parts);
+  const asks = distinct.some(({ guard }) => guard?.key === REQUEST_PREFIX);
+  if (asks) distinct.push({ part: PROBE, guard: keyAbsent(REQUEST_PREFIX) });
+  const guards = [...repeats, ...distinct];
+  const keys = guards.map(({ guard }) => guard?.key);
+  const kinds = guards.map(({ guard }) => kindOf(guard));
+  const revisions = guards.map(({ guard }) => guard && revisionOf(guard));
+  const first = 1 - repeats.length;
+  const withRequests = (given: string) =>
     `array_replace(${given}::int[], ${NO_REQUESTS}, ((${isUsedSql(s)}) is true)::int)`;
   return {
     procedure: "commit",
-    ...(asks && { computed: { 2: kinds } }),
+    ...(asks && { computed: { 2: withRequests } }),
     columns: ["integer", "integer", "integers?", "hex?"],
     isCommit: true,
     values: [
-      ...[ints(guardParts), byteArrays(guardKeys), ints(guardKinds), bigints(guardRevisions)],
+      ints(guards.map(({ part }) => part)),
+      ...[byteArrays(keys, first), ints(kinds, first), bigints(revisions, first)],
       ...[ints(readParts), byteArrays(readKeys)],
       ...[ints(writeParts), byteArrays(writeKeys), byteArrays(values), bigints(leases)],
     ],
   };
+}
+
+function kindOf(guard: Guard | undefined): number {
+  return guard?.key === REQUEST_PREFIX ? NO_REQUESTS : KINDS[guard?.is ?? "absent"];
 }
 
 /** The results of `parts` in the answer to {@link commitCall}. */
@@ -95,9 +92,4 @@ export function resultsIn(
 /** Whether the answer to {@link commitCall} says that the store has had a request. */
 export function showsRequests([, , refused]: Row): boolean {
   return membersIn(refused).includes(String(PROBE));
-}
-
-function revisionIn(guard: Guard): number | undefined {
-  if (guard.is === "unchanged") return guard.modRevision;
-  return guard.is === "created" ? guard.createRevision : undefined;
 }

@@ -5,9 +5,9 @@ import { systemRandom } from "../../base/values/random.ts";
 import {
   type AllLimits,
   checkCommit,
-  LARGE_LIMITS,
   LEASE_TTL_MS_MAX,
   LEASE_TTL_MS_MIN,
+  POSTGRES_LIMITS,
   RANGE_LIMIT_MAX,
 } from "../limits.ts";
 import type { Part } from "../part.ts";
@@ -89,7 +89,7 @@ export async function openPostgresStore(
 /** A store on PostgreSQL. A commit whose answer is lost fails with `applied: "unknown"`. */
 export class PostgresStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
-  readonly limits: AllLimits = LARGE_LIMITS;
+  readonly limits: AllLimits = POSTGRES_LIMITS;
   readonly inbox: TickingInbox;
   readonly #database: Database;
   readonly #schema: string;

@@ -7,11 +7,11 @@ const HEAD_BYTES = 20;
 const ENTRY_HEAD_BYTES = 40;
 const HIGH = 2 ** 32;
 
-/** A `bytea[]`. Text is written as UTF-8; `undefined` is NULL. */
-export function byteArrays(items: readonly (string | Uint8Array | undefined)[]): Buffer {
+/** A `bytea[]` with subscripts from `first`. Text is written as UTF-8; `undefined` is NULL. */
+export function byteArrays(items: readonly (string | Uint8Array | undefined)[], first = 1): Buffer {
   let bytes = 0;
   for (const item of items) bytes += item === undefined ? 0 : Buffer.byteLength(item);
-  return array(OID.bytea, items, bytes, (item, buffer, at) => {
+  return array(OID.bytea, { items, first }, bytes, (item, buffer, at) => {
     if (typeof item === "string") return buffer.write(item, at);
     buffer.set(item, at);
     return item.byteLength;
@@ -19,16 +19,16 @@ export function byteArrays(items: readonly (string | Uint8Array | undefined)[]):
 }
 
 /** An `int[]`. */
-export function ints(items: readonly number[]): Buffer {
-  return array(OID.int, items, 4 * items.length, (item, buffer, at) => {
+export function ints(items: readonly number[], first = 1): Buffer {
+  return array(OID.int, { items, first }, 4 * items.length, (item, buffer, at) => {
     buffer.writeInt32BE(item, at);
     return 4;
   });
 }
 
 /** A `bigint[]` of safe integers; `undefined` is NULL. */
-export function bigints(items: readonly (number | undefined)[]): Buffer {
-  return array(OID.bigint, items, 8 * items.length, (item, buffer, at) => {
+export function bigints(items: readonly (number | undefined)[], first = 1): Buffer {
+  return array(OID.bigint, { items, first }, 8 * items.length, (item, buffer, at) => {
     buffer.writeInt32BE(Math.floor(item / HIGH), at);
     buffer.writeUInt32BE(item >>> 0, at + 4);
     return 8;
@@ -37,17 +37,18 @@ export function bigints(items: readonly (number | undefined)[]): Buffer {
 
 function array<Item>(
   oid: number,
-  items: readonly (Item | undefined)[],
+  { items, first }: { readonly items: readonly (Item | undefined)[]; readonly first: number },
   bytesMax: number,
   write: (item: Item, buffer: Buffer, at: number) => number,
 ): Buffer {
   const buffer = Buffer.allocUnsafe(HEAD_BYTES + 4 * items.length + bytesMax);
   // Dimensions, whether there may be nulls, type, length, first index.
-  for (const [index, field] of [1, 1, oid, items.length, 1].entries()) {
+  for (const [index, field] of [1, 1, oid, items.length, first].entries()) {
     buffer.writeInt32BE(field, 4 * index);
   }
   let at = HEAD_BYTES;
-  for (const item of items) {
+  for (let index = 0; index < items.length; index += 1) {
+    const item = items[index];
     const length = item === undefined ? -1 : write(item, buffer, at + 4);
     buffer.writeInt32BE(length, at);
     at += 4 + Math.max(0, length);

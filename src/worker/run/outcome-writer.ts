@@ -29,7 +29,7 @@ import { partBytes } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 
-/** This many outcomes and their shared entry fill a third of a commit, leaving room for others. */
+/** This many outcomes and their shared entry fill a third of the smallest commit. */
 const OUTCOMES_MAX = 31;
 
 /** Number of calls that keep a store busy. */

@@ -12,14 +12,17 @@
  */
 
 import type { ReadyEntry } from "../../broker/moves/take.ts";
-import type { Revision } from "../../store/store.ts";
+import { limitsOf } from "../../store/limits.ts";
+import type { Revision, Store } from "../../store/store.ts";
 import { isIdleOrder, readyLevel } from "../../task/keys/ready-keys.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { type Here, obstacleTo, roomIn } from "./may-start.ts";
 import type { TaskBatches } from "./task-batches.ts";
 
-/** Most tasks per take. With the `hand/` entry and a call with outcomes, they fill one commit. */
-export const PICKED_MAX = 63;
+/** Most tasks per take. With the `hand/` entry they leave a third of a commit for outcomes. */
+export function pickedMax(store: Store): number {
+  return Math.floor((2 * limitsOf(store).commitPartsMax) / 3) - 1;
+}
 
 /** A picked entry, and how to undo that. */
 export interface Picked {
@@ -69,6 +72,7 @@ export interface TakingSource {
 
 /** Context of a {@link Picker}. */
 export interface PickerDeps extends Here {
+  readonly store: Store;
   readonly batches: TaskBatches;
   /** Followers of the shards that this worker prefers now, and of lines. */
   followers(): readonly TakingSource[];
@@ -122,7 +126,8 @@ export class Picker {
     const open = () => byQueue(followers.filter(({ queue }) => isOpen(queue)));
     let queues = open();
     const picked = new Map<string, Picked>();
-    while (picked.size < PICKED_MAX && (fit.places < fit.most || fit.gathers())) {
+    const most = pickedMax(this.#deps.store);
+    while (picked.size < most && (fit.places < fit.most || fit.gathers())) {
       const window = this.#next(queues);
       const head = window?.head;
       if (!window || !head) break;

@@ -45,7 +45,7 @@ import { PermitAsks } from "./limits/permit-asks.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import { isStrict, roomIn, together } from "./may-start.ts";
 import { NextTaker } from "./next-taker.ts";
-import { PICKED_MAX, type Picked, Picker, type PickerDeps } from "./picker.ts";
+import { type Picked, Picker, type PickerDeps, pickedMax } from "./picker.ts";
 import { Probation } from "./probation.ts";
 import { ownSlot, type SlotHandle, sharedSlot } from "./slot-handle.ts";
 import type { SlotCallbacks } from "./slots.ts";
@@ -205,7 +205,7 @@ export class Taker {
 
   /** While a take is under way, a few slots can wait: a small take costs as much as a large one. */
   #isWorthTaking(): boolean {
-    const wanted = Math.min(PICKED_MAX, this.#deps.slots.takenMax / 4);
+    const wanted = Math.min(pickedMax(this.#deps.store), this.#deps.slots.takenMax / 4);
     const takeable = this.#takeable + this.#deps.batches.room;
     return takeable > 0 && (this.#takes.size === 0 || takeable >= wanted);
   }

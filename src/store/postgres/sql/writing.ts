@@ -54,7 +54,7 @@ export const LOCK_CLASS = 0x65746173;
 
 /** The functions that write. `s` is the quoted schema; watches listen to `channel`. */
 export function writingSql(s: string, channel: string): string {
-  const revisions = revisionSql(s) + durabilitySql(s, channel);
+  const revisions = revisionSql(s) + writeSql(s) + durabilitySql(s, channel);
   return revisions + applySql(s) + commitSql(s, channel) + inboxSql(s) + leasesSql(s) + tickSql(s);
 }
 
@@ -88,25 +88,45 @@ begin
   insert into ${s}.log values (head);
   return head;
 end $$;
+`;
+}
 
--- Writes one revision after "head", unless nothing changes; returns the newest revision.
-create or replace function ${s}.write(head bigint, keys bytea[], vals bytea[], leases bigint[])
-returns bigint language plpgsql as $$
-declare written ${s}.entries[]; replaced ${s}.entries[]; places tid[]; bytes int; has_large boolean;
+/** The condition that the guard `g` holds for the entry `e`. */
+function holds(g: string, e: string): string {
+  return `case ${g}.kind when 0 then ${e}.created is null when 1 then ${e}.created is not null
+      when 2 then ${e}.modified = ${g}.number else ${e}.created = ${g}.number end is true`;
+}
+
+function writeSql(s: string): string {
+  return `
+-- Writes one revision after "head", unless nothing changes; returns the newest revision, or null if
+-- a guard does not hold. A guard at the position of the write of its key shares its look-up.
+create or replace function ${s}.write_if(head bigint,
+  guard_keys bytea[], guard_kinds int[], guard_revisions bigint[],
+  keys bytea[], vals bytea[], leases bigint[]
+) returns bigint language plpgsql as $$
+declare written ${s}.entries[]; replaced ${s}.entries[]; places tid[]; bytes int;
+  has_large boolean; is_refused boolean;
 begin
   select
     array_agg(row(w.key, w.value, coalesce(o.created, head + 1), head + 1,
-      coalesce(o.version, 0) + 1, w.lease)::${s}.entries),
+      coalesce(o.version, 0) + 1, w.lease)::${s}.entries)
+      filter (where w.value is not null or o.key is not null),
     array_agg(row(o.key, o.value, o.created, o.modified, o.version, o.lease)::${s}.entries)
       filter (where o.is_small),
     array_agg(o.ctid) filter (where o.is_small),
     sum(length(w.key) + coalesce(length(w.value), 0)),
-    bool_or(not o.is_small or length(w.value) >= ${LARGE_BYTES})
-  into written, replaced, places, bytes, has_large
-  from (select unnest(keys) as key, unnest(vals) as value, unnest(leases) as lease) w
-    left join lateral (select ctid, *, length(value) < ${LARGE_BYTES} as is_small
-      from ${s}.entries where key = w.key offset 0) o on true
-  where w.value is not null or o.key is not null;
+    bool_or(not o.is_small or length(w.value) >= ${LARGE_BYTES}),
+    bool_or(not case when w.guarded is null then true
+      when w.guarded = w.key then ${holds("w", "o")}
+      else coalesce((select ${holds("w", "e")} from ${s}.entries e where e.key = w.guarded),
+        w.kind = 0) end)
+  into written, replaced, places, bytes, has_large, is_refused
+  from (select unnest(keys) as key, unnest(vals) as value, unnest(leases) as lease,
+      unnest(guard_keys) as guarded, unnest(guard_kinds) as kind, unnest(guard_revisions) as number
+    ) w left join lateral (select ctid, *, length(value) < ${LARGE_BYTES} as is_small
+      from ${s}.entries where key = w.key offset 0) o on true;
+  if is_refused then return null; end if;
   if written is null then return head; end if;
   if places is not null then delete from ${s}.entries where ctid = any(places); end if;
   if has_large then
@@ -122,6 +142,10 @@ begin
   insert into ${s}.log values (head + 1, bytes, written, coalesce(replaced, '{}'));
   return head + 1;
 end $$;
+
+create or replace function ${s}.write(head bigint, keys bytea[], vals bytea[], leases bigint[])
+returns bigint language plpgsql as $$
+begin return ${s}.write_if(head, null, null, null, keys, vals, leases); end $$;
 `;
 }
 
@@ -186,13 +210,14 @@ function applySql(s: string): string {
   return `
 -- Judges the parts of a commit, and writes those that hold. The kinds of guards are: absent,
 -- present, unchanged, created. Deposits for the keys of guards come first: they are older.
+-- Guards with a subscript below 1 repeat others, so they matter only if a guard fails.
 create or replace function ${s}.apply(${COMMIT_PARAMETERS},
   out judged bigint, out revision bigint, out refused int[], out reads text, out took_in boolean
 ) language plpgsql ${PINNED} as $$
 declare lost bigint; deposited bytea; more boolean;
 begin
   judged := ${s}.lock();
-  select key into deposited from ${s}.inbox where key = any(guard_keys);
+  select key into deposited from ${s}.inbox where key = any(guard_keys[1:]);
   took_in := found;
   if took_in then
     for deposited in select key from ${s}.inbox where key = any(guard_keys) loop
@@ -203,14 +228,15 @@ begin
       end loop;
     end loop;
   end if;
-  select array_agg(g.part) into refused
-  from (select unnest(guard_parts) as part, unnest(guard_keys) as key,
-      unnest(guard_kinds) as kind, unnest(guard_revisions) as number) g
-    left join lateral (select created, modified from ${s}.entries where key = g.key offset 0) e
-      on true
-  where case g.kind when 0 then e.created is null when 1 then e.created is not null
-    when 2 then e.modified = g.number else e.created = g.number end is not true;
-  if refused is not null then
+  revision := ${s}.write_if(judged, guard_keys[1:], guard_kinds[1:], guard_revisions[1:],
+    write_keys, write_values, write_leases);
+  if revision is null then
+    select array_agg(g.part) into refused
+    from (select unnest(guard_parts) as part, unnest(guard_keys) as key,
+        unnest(guard_kinds) as kind, unnest(guard_revisions) as number) g
+      left join lateral (select created, modified from ${s}.entries where key = g.key offset 0) e
+        on true
+    where not ${holds("g", "e")};
     select encode(string_agg(${packed("e")}, ''), 'hex') into reads
     from ${s}.entries e where e.key = any(array(
       select r.key from unnest(read_parts, read_keys) r(part, key) where r.part = any(refused)));
@@ -218,13 +244,13 @@ begin
     into write_keys, write_values, write_leases
     from unnest(write_parts, write_keys, write_values, write_leases) w(part, key, value, lease)
     where w.part <> all(refused);
+    revision := ${s}.write(judged, write_keys, write_values, write_leases);
   end if;
   if array_remove(write_leases, null) <> '{}' then
     select w.lease into lost from unnest(array_remove(write_leases, null)) w(lease)
     where (select l.id from ${s}.leases l where l.id = w.lease) is null limit 1;
     if found then raise 'lease lost' using errcode = '${RAISED.leaseLost}', detail = lost; end if;
   end if;
-  revision := ${s}.write(judged, write_keys, write_values, write_leases);
 end $$;
 `;
 }
