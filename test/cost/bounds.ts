@@ -2,20 +2,20 @@ import type { Costs } from "./measure-costs.ts";
 
 /**
  * What each step of a task may cost at most, see `measure-costs.ts`. These figures are the price
- * of a task on every store, whatever machine it runs on; `allocated` is what the program itself
- * needs, in bytes of its heap; of a handle that waits, what it keeps. Who raises one makes etask
- * dearer for everybody, and says in the commit what is had for it; who makes a step cheaper lowers
- * its row. `npm run bench -- costs` prints what is measured.
+ * of a task on every store, whatever machine it runs on. The last three are what the program itself
+ * needs (`measure-allocations.ts`), and leave room for the versions of Node, which differ by 5 %.
+ * Who raises one makes etask dearer for everybody, and says in the commit what is had for it; who
+ * makes a step cheaper lowers its row. `npm run bench -- costs` prints what is measured.
  */
 const AT_MOST = `
-              commits  refused  operations  bytes  reads  entries  events  allocated
-enqueue         0.022        0           5    525      0        0       0      19000
-enqueueMany     0.012        0           5    525      0        0       0          -
-work            0.123        0         9.4    455   0.11     1.02       1      59000
-take            0.044        0         7.2    235   0.11     1.02       1          -
-finish          0.108        0         2.2    222   0.11     1.02       1          -
-await               0        0           0      0      0        0       3       2500
-sweep           0.015        0         5.2    157  0.004    0.155       0          -
+           commits  refused  operations  bytes  reads  entries  events  decoded  promises  allocated
+enqueue      0.022        0           5    525      0        0       0        0      17.5      19000
+enqueueMany  0.012        0           5    525      0        0       0        0       0.5      14000
+work         0.123        0         9.4    455   0.11     1.02       1     1.02        53      57000
+take         0.044        0         7.2    235   0.11     1.02       1        -         -          -
+finish       0.108        0         2.2    222   0.11     1.02       1        -         -          -
+await            0        0           0      0      0        0       3        -         -       2500
+sweep        0.015        0         5.2    157  0.004    0.155       0        -         -          -
 `;
 
 /** Everything that costs more than it may, in words; empty when all is well. */

@@ -1,7 +1,7 @@
 import { runSweeper } from "../../src/beat/sweeper.ts";
 import type { Part } from "../../src/store/part.ts";
 import { costsOf, createFleet, type Fleet, inputs, type Job, type Member } from "./fleet.ts";
-import { measureAllocations } from "./measure-allocations.ts";
+import { type Allocations, measureAllocations } from "./measure-allocations.ts";
 import type { Counts } from "./meter.ts";
 
 /** The load that all costs are measured under: tasks, and how many a worker runs at once. */
@@ -12,7 +12,7 @@ const CALLERS = 100;
 const RETENTION_MS = 3_600_000;
 
 /** What each step costs store, network and heap, for each task. */
-export type Costs = Readonly<Record<Step, Readonly<Counts & { allocated?: number }>>>;
+export type Costs = Readonly<Record<Step, Readonly<Counts & Partial<Allocations>>>>;
 
 /**
  * The steps of a task. `work` is all that a worker does; `take` and `finish` are those of its parts
@@ -23,12 +23,8 @@ export type Step = "enqueue" | "enqueueMany" | "work" | "take" | "finish" | "awa
 /** Runs the load step by step, in virtual time: the result is the same each time. */
 export async function measureCosts(): Promise<Costs> {
   const [counts, allocated] = await Promise.all([countSteps(), measureAllocations()]);
-  return {
-    ...counts,
-    enqueue: { ...counts.enqueue, allocated: allocated.enqueue },
-    work: { ...counts.work, allocated: allocated.work },
-    await: { ...counts.await, allocated: allocated.await },
-  };
+  const steps = Object.entries(counts).map(([step, own]) => [step, { ...own, ...allocated[step] }]);
+  return Object.fromEntries(steps);
 }
 
 async function countSteps(): Promise<Readonly<Record<Step, Counts>>> {
