@@ -1,3 +1,4 @@
+import { incrementBase32 } from "ulid";
 import { expect, test } from "vitest";
 import { systemRandom } from "../values/random.ts";
 import { type Clock, systemClock } from "./clock.ts";
@@ -45,8 +46,14 @@ test("ids: two sources do not make the same ids in the same millisecond", () => 
 test("ids: unwanted ones are skipped", () => {
   const { nextId } = setup();
   const before = nextId();
-  const ids = Array.from({ length: 100 }, () => nextId((id) => id.endsWith("7")));
+  const ids = Array.from({ length: 100 }, () => nextId((_stem, last) => last === "7"));
   expect(ids.every((id) => id.endsWith("7"))).toBe(true);
   const all = [before, ...ids, nextId()];
   expect(all).toEqual([...all].sort());
+});
+
+test("ids: within a millisecond they count up by one, as ULIDs do", () => {
+  const { nextId } = setup();
+  const ids = Array.from({ length: 2_000 }, () => nextId());
+  expect(ids.slice(1)).toEqual(ids.slice(0, -1).map(incrementBase32));
 });

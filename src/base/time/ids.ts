@@ -4,9 +4,11 @@ import { CLOCKS_APART_MS, type Clock } from "./clock.ts";
 
 /**
  * Makes ids of 26 characters that sort by time; ids of one source sort in creation order. Ids for
- * which `isWanted` returns false are skipped.
+ * which `isWanted` returns false are skipped; it gets an id as its last character and the rest.
  */
-export type IdSource = (isWanted?: (id: string) => boolean) => string;
+export type IdSource = (isWanted?: (stem: string, last: string) => boolean) => string;
+
+const DIGITS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
 /**
  * A source of ULIDs (https://github.com/ulid/spec) with injected clock and randomness. Within one
@@ -17,14 +19,22 @@ export type IdSource = (isWanted?: (id: string) => boolean) => string;
  */
 export function createIdSource(clock: Pick<Clock, "now">, random: Random): IdSource {
   let latest = 0;
-  let id = "";
-  return (isWanted = () => true) => {
+  // Apart, because 32 ids in a row have the same stem.
+  let stem = "";
+  let last = DIGITS.length - 1;
+  const countUp = () => {
+    last = (last + 1) % DIGITS.length;
+    if (last === 0) stem = incrementBase32(stem);
+  };
+  return (isWanted) => {
     const now = clock.now();
     if (now > latest || now < latest - CLOCKS_APART_MS) {
       latest = now;
-      id = ulid(now, () => random.next());
-    } else id = incrementBase32(id);
-    while (!isWanted(id)) id = incrementBase32(id);
-    return id;
+      const id = ulid(now, () => random.next());
+      stem = id.slice(0, -1);
+      last = DIGITS.indexOf(id.slice(-1));
+    } else countUp();
+    while (isWanted?.(stem, DIGITS.charAt(last)) === false) countUp();
+    return stem + DIGITS.charAt(last);
   };
 }

@@ -26,3 +26,11 @@ test("bulk sequences: few tasks are spread as they come, and an id of one's own 
   expect(alike.length).toBeLessThan(few.length / 2);
   expect(sequencesOf(1_000, { id: "mine", idPrefix: "" })).toHaveLength(1_000);
 });
+
+test("bulk sequences: neighbours go to one shard even if their prefixes differ", () => {
+  const prefixes = Array.from({ length: 1_024 }, (_, index) => (index % 3 ? "disk/" : "net-"));
+  const requests = prefixes.map((idPrefix) => ({ options: { idPrefix } }) as EnqueueRequest);
+  const sequences = bulkSequences(requests, createIdSource(systemClock, systemRandom));
+  const shards = sequences.map((sequence, index) => shardOf(`${prefixes[index]}${sequence}`));
+  expect(shards).toEqual(shards.map((_, index) => Math.floor(index / 32) % QUEUE_SHARDS));
+});

@@ -50,17 +50,23 @@ export type EnqueueFailure = { readonly error: unknown } | undefined;
  */
 export class EnqueueBatch {
   readonly #specs: readonly EncodedSpec[];
-  readonly #firstOfId = new Map<string, number>();
+  /** For each task, the index of the first one with its id. */
+  readonly #firstOfId: number[] = [];
   readonly #firstOfClaim = new Map<string, number>();
-  readonly #receipts = new Map<number, EnqueueReceipt>();
+  readonly #receipts: (EnqueueReceipt | undefined)[];
   readonly #unknown = new Set<number>();
   readonly #tally = new EnqueuedTally();
 
   constructor(specs: readonly EncodedSpec[]) {
     this.#specs = specs;
+    this.#receipts = specs.map(() => undefined);
+    const given = new Map<string, number>();
     for (const [index, { spec }] of specs.entries()) {
       const claim = claimOf(spec);
-      if (!this.#firstOfId.has(spec.id)) this.#firstOfId.set(spec.id, index);
+      // An id that was just generated occurs once.
+      const isGiven = spec.sequence !== undefined;
+      if (isGiven && !given.has(spec.id)) given.set(spec.id, index);
+      this.#firstOfId.push(isGiven ? (given.get(spec.id) as number) : index);
       if (claim !== undefined && !this.#firstOfClaim.has(claim)) {
         this.#firstOfClaim.set(claim, index);
       }
@@ -69,8 +75,8 @@ export class EnqueueBatch {
 
   /** The receipt of a task, or, if it is not confirmed, whether it may have been applied. */
   outcome(index: number): EnqueueReceipt | MissingTask["applied"] {
-    const first = this.#firstOfId.get(this.#spec(index).id) as number;
-    const receipt = this.#receipts.get(first);
+    const first = this.#firstOfId[index] as number;
+    const receipt = this.#receipts[first];
     if (!receipt) return this.#unknown.has(first) ? "unknown" : "no";
     return first === index ? receipt : { ...receipt, created: false };
   }
@@ -86,8 +92,9 @@ export class EnqueueBatch {
 
   /** Sends all tasks that are not confirmed. */
   async send(deps: EnqueueBatchDeps): Promise<EnqueueFailure> {
-    for (const { spec } of this.#specs) {
-      const first = this.#spec(this.#firstOfId.get(spec.id) as number);
+    for (const index of this.#specs.keys()) {
+      const spec = this.#spec(index);
+      const first = this.#spec(this.#firstOfId[index] as number);
       const error =
         first !== spec && (await tagMismatch(deps.store, spec, first).catch((thrown) => thrown));
       if (error) return { error };
@@ -110,7 +117,8 @@ export class EnqueueBatch {
     for (const [at, outcome] of outcomes.entries()) {
       const index = open[at] as number;
       if (outcome.kind === "missing") this.#note(index, outcome.applied);
-      else failure = (await this.#read(store, index, outcome.result)) ?? failure;
+      else if (outcome.result.applied) this.#confirm(index, outcome.result);
+      else failure = (await this.#readRefusal(store, index, outcome.result)) ?? failure;
     }
     this.#tally.flush();
     return failure;
@@ -121,7 +129,7 @@ export class EnqueueBatch {
     const send = async (index: number) => {
       if (failure) return;
       try {
-        this.#receipts.set(index, await one(this.#encoded(index), store));
+        this.#receipts[index] = await one(this.#encoded(index), store);
         this.#unknown.delete(index);
       } catch (error) {
         failure ??= { error };
@@ -141,23 +149,29 @@ export class EnqueueBatch {
 
   /** The first task of each id, unless it has a receipt. */
   #open(): number[] {
-    return [...this.#firstOfId.values()].filter((index) => !this.#receipts.has(index));
+    return this.#firstOfId.filter((first, index) => first === index && !this.#receipts[index]);
   }
 
-  async #read(store: BoundedStore, index: number, result: PartResult): Promise<EnqueueFailure> {
-    const { spec } = this.#encoded(index);
+  #confirm(index: number, result: PartResult): void {
+    const spec = this.#spec(index);
+    const receipt = receiptOf(spec, result);
+    this.#receipts[index] = receipt;
+    this.#tally.add(spec, receipt);
+  }
+
+  async #readRefusal(store: BoundedStore, index: number, result: PartResult) {
+    const spec = this.#spec(index);
+    const [there] = result.reads;
     // The first copy of a part that was sent again may still arrive.
-    if (result.resent && !result.applied) this.#unknown.add(index);
+    if (result.resent) this.#unknown.add(index);
     else this.#unknown.delete(index);
     // The holder of the claim is found when the task is sent by itself.
-    if (!result.applied && !result.reads[0] && claimOf(spec) !== undefined) return undefined;
+    if (!there && claimOf(spec) !== undefined) return undefined;
     // So is whether the task with its id is being cancelled or removed.
     if (mayRefuseJoin(spec, result.reads)) return undefined;
     try {
-      const receipt = receiptOf(spec, result);
-      if (result.reads[0]) await requireSameName(store, spec, result.reads[0]);
-      this.#receipts.set(index, receipt);
-      this.#tally.add(spec, receipt);
+      if (there) await requireSameName(store, spec, there);
+      this.#confirm(index, result);
       return undefined;
     } catch (error) {
       return { error };

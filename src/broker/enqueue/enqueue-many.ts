@@ -130,8 +130,8 @@ class EnqueueList {
       else {
         const id = idOf(this.#request(index), this.#sequence(index));
         missing.push({ index, id, applied: known });
+        if (breather.isDue) await breather.breathe();
       }
-      if (breather.isDue) await breather.breathe();
     }
     return { landed, missing };
   }

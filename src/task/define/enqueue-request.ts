@@ -36,6 +36,19 @@ export function requestOf(
   delay: DelayOptions = {},
   at = "",
 ): EnqueueRequest | Promise<EnqueueRequest> {
+  return requestsOf(known, bytesMax, delay)(given, at);
+}
+
+/**
+ * {@link requestOf} for any number of inputs with the same options, which are checked only once.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+ */
+export function requestsOf(
+  known: RequestedTask | string,
+  bytesMax: BytesMax,
+  delay: DelayOptions = {},
+): (given: unknown, at: string) => EnqueueRequest | Promise<EnqueueRequest> {
   const task: RequestedTask = typeof known === "string" ? { name: known } : known;
   const { name } = task;
   const options = resolveDelayOptions(task === known ? task : undefined, withChanges(task, delay));
@@ -55,14 +68,17 @@ export function requestOf(
     const tagged = withTags(options.settings, tagsOfDefinition(task, checked));
     const limited = limits ? { ...tagged, limits } : tagged;
     const settings = delay.limit === undefined ? limited : { ...limited, limitsGiven: 1 };
-    const alone = { name, input: stored, options: { ...options, settings }, claim: scoped };
+    const resolved = settings === options.settings ? options : { ...options, settings };
+    const alone = { name, input: stored, options: resolved, claim: scoped };
     const request = delay.tx === undefined ? alone : { ...alone, tx: delay.tx };
     const agent = task.agentOf?.(checked as never);
     return agent === undefined ? request : { ...request, agent };
   };
-  if (task.agentOf) inputOf(given, bytesMax, name, at, "agents");
-  if (!task.input) return requested(given, given);
-  const what = `input${at} of ${name}`;
-  const input = inputOf(given, bytesMax, name, at);
-  return parseWith(task.input, what, input).then((checked) => requested(input, checked));
+  return (given, at) => {
+    if (task.agentOf) inputOf(given, bytesMax, name, at, "agents");
+    if (!task.input) return requested(given, given);
+    const what = `input${at} of ${name}`;
+    const input = inputOf(given, bytesMax, name, at);
+    return parseWith(task.input, what, input).then((checked) => requested(input, checked));
+  };
 }

@@ -15,7 +15,7 @@ import {
   TASK_OPTIONS,
   type TaskOptions,
 } from "./enqueue-options.ts";
-import { requestOf } from "./enqueue-request.ts";
+import { requestOf, requestsOf } from "./enqueue-request.ts";
 import type { EnqueuedCount, Enqueuer } from "./enqueuer.ts";
 import type { FailedTask } from "./failed-task.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
@@ -227,9 +227,13 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
     wait?: WaitOptions,
   ): Promise<(TaskHandle<Out, Progress> & Methods)[] | EnqueuedCount> {
     const enqueuer = enqueuerOf(this);
+    let alike: ReturnType<typeof requestsOf> | undefined;
     const request = (input: In, index: number) => {
       const own = typeof options === "function" ? options(input, index) : options;
-      return requestOf(this, input, enqueuer.payloadBytesMax, own, `[${index}]`);
+      // The code of an iterable may change the options between two inputs.
+      const isAlike = own === options && Array.isArray(inputs);
+      if (!alike || !isAlike) alike = requestsOf(this, enqueuer.payloadBytesMax, own);
+      return alike(input, `[${index}]`);
     };
     if (Array.isArray(inputs)) {
       const handles = await enqueuer.enqueueMany(mapped([...inputs], request), wait);

@@ -139,6 +139,12 @@ export function shardOf(id: string): number {
   return hash(id) % QUEUE_SHARDS;
 }
 
+/** {@link shardOf} for ids that begin with `start`, as a function of their rest. */
+export function shardsAfter(start: string): (rest: string) => number {
+  const before = hash(start);
+  return (rest) => hash(rest, before) % QUEUE_SHARDS;
+}
+
 /** The time in a sequence, in milliseconds since the epoch. */
 export function sequenceTime(sequence: string): number {
   return decodeTime(sequence);
