@@ -57,8 +57,8 @@ test.each(["this release", "0.4.0"])(
     }
     await using store = await openDriverAt(url);
     const schema = new URL(url).searchParams.get("schema");
-    const [{ v }] = await server().sql(`select ${schema}.functions_version() v`);
-    expect(v === 3).toBe(by === "0.4.0");
+    const [installed] = await server().sql(`select ${schema}.functions_version() as version`);
+    expect(installed?.version === 3).toBe(by === "0.4.0");
     const read = async () =>
       new Map((await store.range(prefixRange(""))).entries.map((entry) => [entry.key, entry]));
     await store.commit([

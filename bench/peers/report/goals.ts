@@ -103,6 +103,7 @@ const GOALS: readonly Goal[] = [
     [
       ["start at 200 tasks a second, beside pg-boss", "light", "startP50", { atMost: 1 }],
       ["… CPU time of the server", "light", "serverCpu", { atMost: 0.8 }],
+      ["start without results, beside pg-boss", "unawaited", "startP50", { atMost: 1 }],
       ["one caller, beside pg-boss", "one-caller", "rate", { atLeast: 1 }],
       ["32 producers, beside pg-boss", "producers", "rate", { atLeast: 1 }],
     ] as const

@@ -28,6 +28,20 @@ export const light: Scenario = {
   ],
 };
 
+/** The same work for queues that return results and for those that do not. */
+export const unawaited: Scenario = {
+  name: "unawaited",
+  about: `${LIGHT} tasks a second as in \`light\`, but no producer waits for results.`,
+  variants: ({ flow }) => [
+    {
+      key: "unawaited",
+      title: `Latency, ${LIGHT} tasks a second, without results`,
+      forMs: WARM_UP.forMs + flow.forMs,
+      run: (stage) => runFlow(stage, "light", false),
+    },
+  ],
+};
+
 /** Latency where everyone is half busy. */
 export const steady: Scenario = {
   name: "steady",
@@ -64,7 +78,11 @@ async function runPuts(stage: Stage): Promise<Figures> {
 }
 
 /** Measures latencies under a light load, or at half of the capacity. */
-export async function runFlow(stage: Stage, name: "light" | "steady"): Promise<Figures> {
+export async function runFlow(
+  stage: Stage,
+  name: "light" | "steady",
+  awaited = true,
+): Promise<Figures> {
   const [producer, workers] = await Promise.all([stage.producer(), stage.workers()]);
   const queue = await stage.queue(name);
   const { concurrency } = stage.contender;
@@ -75,7 +93,7 @@ export async function runFlow(stage: Stage, name: "light" | "steady"): Promise<F
   const rate = name === "light" ? LIGHT : SHARE * (await saturation.run(stage.sizes.capacityMs));
   await saturation.subside();
   await stage.settle();
-  const load = { queue, rate, bytes: BYTES, ...stage.sizes.flow };
+  const load = { queue, rate, awaited, bytes: BYTES, ...stage.sizes.flow };
   let flown: Figures = {};
   const costs = await stage.measure([...new Set([producer, ...workers])], async () => {
     const { sent, skipped, results } = await producer.ask("flow", load, load.forMs + SLACK_MS);
