@@ -139,6 +139,22 @@ test.each([2, 3])("take next: among %i workers a step needs one commit", async (
   expect(commits).toHaveLength(5 + 3);
 });
 
+test("take next: steps that end together go through the queue, which batches them", async () => {
+  await using world = createWorld();
+  const { task: held, calls } = defineHeldTask<void>("held");
+  const step = defineTask<unknown>({ name: "step", run: () => {} });
+  const whole = chain(held, step);
+  const { commits } = await startWorkers(world, [held, step, whole], [{ concurrency: 20 }]);
+  const handles = await whole.delayMany(Array(10).fill(undefined), (_, n) => ({ id: `t${n}` }));
+  await world.until(() => calls.length === 10);
+  await world.clock.advance(1_000);
+  commits.length = 0;
+  for (const { end } of calls) end.resolve(undefined);
+  await world.drive(Promise.all(handles.map((handle) => handle.result())));
+  const starts = commits.filter(({ writes }) => writes.some(({ key }) => key.endsWith("#spec")));
+  expect(starts.filter((part) => puts(part, "ready/")[0]).length).toBeGreaterThanOrEqual(8);
+});
+
 test("take next: among workers, a workflow keeps the steps that it awaits one by one", async () => {
   await using world = createWorld();
   const step = defineTask<void, string>({ name: "step", run: (_, ctx) => workerOf(ctx) });

@@ -187,6 +187,11 @@ export class Slots {
     });
   }
 
+  /** Number of outcomes that are being recorded. */
+  get recording(): number {
+    return this.#recording;
+  }
+
   /** Notes that an outcome was recorded, or given up. */
   recorded(): void {
     this.#recording -= 1;
