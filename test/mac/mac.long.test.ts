@@ -17,7 +17,7 @@ const FILES = [
   "test/cli/store.long.test.ts",
   "test/embedded/store.long.test.ts",
   "test/isolation/orphans.long.test.ts",
-  "test/scenario/stop-signals.test.ts",
+  "test/scenario/stop-signals.long.test.ts",
   "test/tasks/command.test.ts",
   "test/tasks/command-stop.long.test.ts",
 ];
