@@ -64,14 +64,14 @@ export function keyCreatedAt(key: string, createRevision: Revision): Guard {
 }
 
 /** The revision that a guard names, if any. */
-export function revisionOf(guard: Guard): Revision | undefined {
+export function guardRevision(guard: Guard): Revision | undefined {
   if (guard.is === "unchanged") return guard.modRevision;
   return guard.is === "created" ? guard.createRevision : undefined;
 }
 
 /** Whether two guards on one key have the same condition. */
 export function isSameGuard(one: Guard, other: Guard | undefined): boolean {
-  return one === other || (one.is === other?.is && revisionOf(one) === revisionOf(other));
+  return one === other || (one.is === other?.is && guardRevision(one) === guardRevision(other));
 }
 
 /** A write that sets `key`; with a lease, the key is deleted when the lease ends. */

@@ -1,4 +1,4 @@
-import { type Guard, isSameGuard, type Part, revisionOf } from "../part.ts";
+import { type Guard, guardRevision, isSameGuard, type Part } from "../part.ts";
 import { compareOf, kvRequestOf } from "./kv.ts";
 import { encodeTxnRequest, type RequestOp } from "./proto/generated/etcd.ts";
 
@@ -45,7 +45,7 @@ function commonGuards(parts: readonly Part[]): ReadonlyMap<string, Guard> | unde
 
 /** @throws RangeError when the guard names an invalid revision. */
 function neverHolds(guard: Guard): boolean {
-  const revision = revisionOf(guard) ?? 1;
+  const revision = guardRevision(guard) ?? 1;
   if (revision < 0) throw new RangeError(`${revision} is not a valid revision.`);
   return revision === 0;
 }

@@ -1,6 +1,6 @@
 /** A commit as the arguments of the procedure `commit`, and its answer as results. */
 import { REQUEST_PREFIX } from "../inbox.ts";
-import { type Guard, keyAbsent, type Part, revisionOf } from "../part.ts";
+import { type Guard, guardRevision, keyAbsent, type Part } from "../part.ts";
 import type { LeaseId, PartResult } from "../store.ts";
 import type { Row } from "./connection.ts";
 import type { ProcedureCall } from "./database.ts";
@@ -52,7 +52,7 @@ export function commitCall(parts: readonly Part[], s: string): ProcedureCall {
   const guards = [...repeats, ...distinct];
   const keys = guards.map(({ guard }) => guard?.key);
   const kinds = guards.map(({ guard }) => kindOf(guard));
-  const revisions = guards.map(({ guard }) => guard && revisionOf(guard));
+  const revisions = guards.map(({ guard }) => guard && guardRevision(guard));
   const first = 1 - repeats.length;
   const withRequests = (given: string) =>
     `array_replace(${given}::int[], ${NO_REQUESTS}, ((${isUsedSql(s)}) is true)::int)`;
