@@ -41,6 +41,11 @@ export interface Installed {
   readonly logOid: number;
 }
 
+interface Inspected {
+  readonly facts: SchemaFacts;
+  readonly logOid: number;
+}
+
 type Run = (text: string, ...columns: Column[]) => Promise<Row>;
 
 /**
@@ -56,11 +61,11 @@ export async function ensureInstalled(
   const { schema, address, connectTimeoutMs: budgetMs } = location;
   const run: Run = (text, ...columns) =>
     statements.row({ text: `${SETTINGS} ${text}`, columns, budgetMs });
-  const [version, user, hasTables, formerName, needsUpgrade] = await run(
+  const [version, user, hasTables, formerName, needsUpgrade, lackedRights] = await run(
     `${REQUIRE_WRITABLE} select current_setting('server_version_num'), current_user,
       ${hasTablesSql(schema)}, ${formerNameSql(schema)},
-      ${needsFunctionsSql(schema)} or ${hasOldViewSql(quoted(schema))}`,
-    ...(["integer", "text", "boolean", "text?", "boolean"] as const),
+      ${needsFunctionsSql(schema)} or ${hasOldViewSql(quoted(schema))}, ${lackedRightsSql(schema)}`,
+    ...(["integer", "text", "boolean", "text?", "boolean", "text?"] as const),
   ).catch((error: Error) => {
     if (sqlStateOf(error.cause) !== READ_ONLY) throw error;
     throw new StoreRefusedError(
@@ -77,40 +82,47 @@ export async function ensureInstalled(
   const isInstalled = hasTables === "t";
   try {
     if (!isInstalled) await run(installSql(schema));
-    await requireRights(run, location);
-    await requireTablesVersion(run, location);
+    const [lacked] = isInstalled
+      ? [lackedRights]
+      : await run(`select ${lackedRightsSql(schema)}`, "text?");
+    if (lacked) throw new StoreDeniedError(`It lacks ${lacked}.`, { cause: { code: "42501" } });
+    let found = await inspect(run, location);
     if (isInstalled && needsUpgrade === "t") {
       await run(installSql(schema)).catch((error: unknown) => {
         // The role may not upgrade. The old functions work, and a warning follows.
         if (isTemporary(error)) throw error;
       });
+      found = await inspect(run, location);
     }
-    return await inspect(run, schema);
+    return accepted(schema, found);
   } catch (error) {
     throw explained(error, location, String(user), isInstalled);
   }
 }
 
-async function requireRights(run: Run, { schema }: PostgresLocation): Promise<void> {
-  const [missing] = await run(
-    `select string_agg(upper(p) || ' on ' || t, ', ') from unnest('{${TABLES.join()}}'::text[]) t,
+/** Null if the role may not even use the schema; the server says so at the next statement. */
+function lackedRightsSql(schema: string): string {
+  const s = quoted(schema);
+  return `case when has_schema_privilege(to_regnamespace('${s}'), 'usage') then (
+    select string_agg(upper(p) || ' on ' || t, ', ') from unnest('{${TABLES.join()}}'::text[]) t,
       unnest(array['select', 'insert', 'update', 'delete']) p
-      where not has_table_privilege(to_regclass('${quoted(schema)}.' || t), p)`,
-    "text?",
-  );
-  if (missing) throw new StoreDeniedError(`It lacks ${missing}.`, { cause: { code: "42501" } });
+      where not has_table_privilege(to_regclass('${s}.' || t), p)) end`;
 }
 
-async function requireTablesVersion(run: Run, location: PostgresLocation): Promise<void> {
-  const { schema, address } = location;
+/** @throws StoreRefusedError unless the tables are complete and have our version. */
+async function inspect(run: Run, { schema, address }: PostgresLocation): Promise<Inspected> {
   const s = quoted(schema);
-  const select = `select max(version) from ${s}.${MARKER_TABLE}`;
-  let [version] = await run(select, "integer?");
-  if (version === null) {
+  // By way of text, so that tables of another version need not have a log.
+  const select = `select version, ${schemaFactsSql(schema)},
+      case version when ${TABLES_VERSION} then '${s}.log'::text::regclass::oid end
+    from (select max(version) as version from ${s}.${MARKER_TABLE}) marker`;
+  const columns = ["integer?", "text", "integer?"] as const;
+  let row = await run(select, ...columns);
+  if (row[0] === null) {
     // The error is waited out, because a dump may be on its way into the tables.
     const seed = `do $$ begin ${firstRowsSql(s)}
       if not exists (select from ${s}.${MARKER_TABLE}) then raise no_data_found; end if; end $$;`;
-    [version] = await run(`${seed} ${select}`, "integer").catch((error: Error) => {
+    row = await run(`${seed} ${select}`, ...columns).catch((error: Error) => {
       if (sqlStateOf(error.cause) !== "P0002") throw error;
       throw new StoreRefusedError(
         `The store in schema ${schema} at ${address} is incomplete: only some of its tables were ` +
@@ -119,17 +131,18 @@ async function requireTablesVersion(run: Run, location: PostgresLocation): Promi
       );
     });
   }
-  if (Number(version) === TABLES_VERSION) return;
-  throw new StoreRefusedError(
-    `The tables in schema ${schema} at ${address} have version ${version}, and this etask ` +
-      `reads version ${TABLES_VERSION}. Nothing was changed. Upgrade etask, or use another schema.`,
-  );
+  const [version, json, logOid] = row;
+  if (Number(version) !== TABLES_VERSION) {
+    throw new StoreRefusedError(
+      `The tables in schema ${schema} at ${address} have version ${version}, and this etask ` +
+        `reads version ${TABLES_VERSION}. Nothing was changed. Upgrade etask, or use another schema.`,
+    );
+  }
+  return { facts: JSON.parse(String(json)) as SchemaFacts, logOid: Number(logOid) };
 }
 
-async function inspect(run: Run, schema: string): Promise<Installed> {
-  const text = `select ${schemaFactsSql(schema)}, '${quoted(schema)}.log'::regclass::oid`;
-  const [json, logOid] = await run(text, "text", "integer");
-  const facts = JSON.parse(String(json)) as SchemaFacts;
+/** Publishes the schema's warnings. @throws StoreRefusedError if it cannot work. */
+function accepted(schema: string, { facts, logOid }: Inspected): Installed {
   if (facts.lacksFunctions) {
     throw new StoreRefusedError(
       `The schema ${schema} has lost SQL functions of etask, which this role could not create. ` +
@@ -139,11 +152,7 @@ async function inspect(run: Run, schema: string): Promise<Installed> {
   for (const warning of schemaWarnings(schema, facts)) {
     publish("etask:store:misconfigured", warning);
   }
-  return {
-    isUpgraded: facts.functionsVersion >= UNTIMED_VERSION,
-    missing: facts.missing,
-    logOid: Number(logOid),
-  };
+  return { isUpgraded: facts.functionsVersion >= UNTIMED_VERSION, missing: facts.missing, logOid };
 }
 
 function explained(

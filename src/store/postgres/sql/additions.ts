@@ -15,14 +15,18 @@ import { lookupsSql, viewsSql } from "./views.ts";
  * `routines` are its functions that name the schema. The column `mark` shows that it is ours.
  */
 const ADDITIONS = {
-  views: { all: viewsSql, routines: lookupsSql, mark: "tasks.store_key" },
-  requests: { all: requestsSql, routines: requestRoutinesSql, mark: "requests.xid" },
+  views: { all: viewsSql, routines: lookupsSql, mark: { table: "tasks", column: "store_key" } },
+  requests: {
+    all: requestsSql,
+    routines: requestRoutinesSql,
+    mark: { table: "requests", column: "xid" },
+  },
 };
 
 /** PL/pgSQL that creates the missing additions. */
 export function additionsSql(schema: string): string {
   const blocks = additionsOf(schema).map(
-    ({ sql, names }) => `if not ${namesInSql(schema)} && '{${names}}' then\n${sql}\nend if;\n`,
+    ({ sql, names }) => `if ${takenSql(schema, names)} = '{}' then\n${sql}\nend if;\n`,
   );
   return blocks.join("");
 }
@@ -39,14 +43,14 @@ export function replaceRoutinesSql(schema: string): string {
 /** The condition that an installed addition has lost a function. */
 export function lacksRoutinesSql(schema: string): string {
   return additionsOf(schema)
-    .map(({ names, isOurs }) => `${isOurs} and not ${namesInSql(schema)} @> '{${names}}'`)
+    .map(({ names, isOurs }) => `${isOurs} and not ${hasAllSql(schema, names)}`)
     .join(" or ");
 }
 
 /** The expression for the names of the additions that `schema` lacks, as `text[]`. */
 export function missingAdditionsSql(schema: string): string {
   const cases = additionsOf(schema).map(
-    ({ name, names }) => `case when not ${namesInSql(schema)} @> '{${names}}' then '${name}' end`,
+    ({ name, names }) => `case when not ${hasAllSql(schema, names)} then '${name}' end`,
   );
   return `array_remove(array[${cases}]::text[], null)`;
 }
@@ -54,7 +58,7 @@ export function missingAdditionsSql(schema: string): string {
 /** The expression for the names of the tables or views of the installed additions, as `text[]`. */
 export function addedSql(schema: string, kind: "table" | "view"): string {
   const cases = additionsOf(schema).map(
-    ({ sql, names }) => ` || case when ${namesInSql(schema)} @> '{${names}}'
+    ({ sql, names }) => ` || case when ${hasAllSql(schema, names)}
       then '{${createdBy(sql, kind)}}'::text[] end`,
   );
   return `('{}'::text[]${cases.join("")})`;
@@ -64,9 +68,10 @@ function additionsOf(schema: string) {
   return Object.entries(ADDITIONS).map(([name, { all, routines, mark }]) => {
     const s = quoted(schema);
     const sql = all(s);
-    const isOurs = `${namesInSql(schema)} @> '{${createdBy(sql, "table|view")}}' and exists (
+    const isOurs = `${hasAllSql(schema, createdBy(sql, "table|view"))} and exists (
   select from pg_class c join pg_attribute a on a.attrelid = c.oid
-  where c.relnamespace = to_regnamespace('${s}') and c.relname || '.' || a.attname = '${mark}')`;
+  where c.relnamespace = ${namespaceSql(schema)}
+    and c.relname = '${mark.table}' and a.attname = '${mark.column}')`;
     const names = createdBy(sql, "table|view|function|procedure");
     return { name, sql, names, isOurs, routines: routines(s) };
   });
@@ -76,10 +81,20 @@ function createdBy(sql: string, kinds: string): string[] {
   return sql.match(new RegExp(`(?<=^create (?:${kinds}) "\\w+"\\.)\\w+`, "gm")) ?? [];
 }
 
-/** The expression for the names of all objects in `schema`. */
-export function namesInSql(schema: string): string {
-  const oid = `to_regnamespace('${quoted(schema)}')`;
-  return `array(select relname from pg_class where relnamespace = ${oid}
-  union all select typname from pg_type where typnamespace = ${oid}
-  union all select proname from pg_proc where pronamespace = ${oid})`;
+/** The expression for the id of `schema`. As a subquery, it is not evaluated for every row. */
+export function namespaceSql(schema: string): string {
+  return `(select to_regnamespace('${quoted(schema)}'))`;
+}
+
+/** The condition that `schema` has an object of each of these names. */
+export function hasAllSql(schema: string, names: readonly string[]): string {
+  return `${takenSql(schema, names)} @> '{${names}}'`;
+}
+
+/** The expression for those of `names` that objects in `schema` have. Indexes find them. */
+function takenSql(schema: string, names: readonly string[]): string {
+  return `array(select name from (select relname, relnamespace from pg_class
+  union all select typname, typnamespace from pg_type
+  union all select proname, pronamespace from pg_proc) o(name, namespace)
+  where name = any('{${names}}') and namespace = ${namespaceSql(schema)})`;
 }

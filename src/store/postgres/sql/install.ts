@@ -16,8 +16,9 @@ import { channelOf, quoted } from "../url.ts";
 import {
   addedSql,
   additionsSql,
+  hasAllSql,
   lacksRoutinesSql,
-  namesInSql,
+  namespaceSql,
   replaceRoutinesSql,
 } from "./additions.ts";
 import { readingSql } from "./reading.ts";
@@ -49,14 +50,14 @@ export function functionsVersionSql(schema: string): string {
 export function formerNameSql(schema: string): string {
   return `(select min(former) from pg_proc,
       substring(prosrc from '"([a-z0-9_]+)"[.]${MARKER_TABLE}') former
-    where pronamespace = to_regnamespace('${quoted(schema)}') and former <> '${schema}'
+    where pronamespace = ${namespaceSql(schema)} and former <> '${schema}'
       and proname = any('{${functionNames(schema)}}') and ${hasTablesSql(schema)})`;
 }
 
 /** The condition that `schema` has lost a function without which the store does not work. */
 export function lacksFunctionsSql(schema: string): string {
   return `(${functionsVersionSql(schema)} = ${FUNCTIONS_VERSION}
-    and not ${namesInSql(schema)} @> '{${functionNames(schema)}}')`;
+    and not ${hasAllSql(schema, functionNames(schema))})`;
 }
 
 /** The condition that a function of `schema` is outdated or lost. */
@@ -92,8 +93,8 @@ as $$ select ${FUNCTIONS_VERSION} $$;
 `;
 }
 
-function functionNames(schema: string): string {
-  return String(functionsSql(schema).match(/(?<=^create or replace \w+ "\w+"\.)\w+/gm));
+function functionNames(schema: string): string[] {
+  return functionsSql(schema).match(/(?<=^create or replace \w+ "\w+"\.)\w+/gm) ?? [];
 }
 
 /** A first installation must not replace a function of somebody else. */
