@@ -15,7 +15,7 @@ import {
   utimes,
   writeFile,
 } from "node:fs/promises";
-import { basename, dirname, join, relative } from "node:path";
+import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import {
   ensureInstalled,
   isMain,
@@ -29,18 +29,25 @@ import {
 
 const STAMP = "dist/.built";
 const MODULES = ".cache/modules";
-/** The entry modules of our threads and processes; see src/base/thread.ts. */
-const ENTRIES = [
+/** The entry modules of the threads that run only our own code; see src/base/thread.ts. */
+const THREADS = [
   "coordination/lease-thread.js",
   "probe/probe-thread.js",
   "store/embedded/writer-thread.js",
   "worker/isolation/runner-guard.js",
-  "worker/isolation/runner-process.js",
-  "worker/isolation/runner-thread.js",
 ];
+/** These load the user's tasks, so they share modules with the "etask" that those import. */
+const RUNNERS = ["worker/isolation/runner-process.js", "worker/isolation/runner-thread.js"];
+const ENTRIES = [...THREADS, ...RUNNERS];
+/** Entries that do not load "etask" first: one is for browsers, the other must start its guard. */
+const LIGHT = ["client/index.js", "worker/isolation/runner-process.js"];
 const PROGRAM = "cli/main.js";
+const SHEBANG = "#!/usr/bin/env node\n";
 const PAGE = "dashboard/page";
-const LARGE_FILE_BYTES = 200_000;
+const OWN_IMPORT = /\bimport\("(\.[^"]+)"\)/g;
+/** How the compiler writes an `import()` whose argument is no literal. */
+const COMPUTED_IMPORT = /\bimport(?=\(__rewriteRelativeImportExtension)/g;
+const ANY_LOADER = "(url) => import(/* webpackIgnore: true */ url)";
 const SOURCE_MAP_LINE = /^\/\/# sourceMappingURL/m;
 const UNBUILT = 'etask is not built: run "npm run build" in its folder';
 
@@ -119,56 +126,96 @@ async function arrangeTypes(work) {
   }
 }
 
-/** Code shared by several entries is placed in `parts/`. */
+/** Code shared by several entries is placed in `parts/`. Threads get their own copies. */
 async function joinModules(modules, work) {
-  const { build: bundle } = await import("esbuild");
+  const { build } = await import("esbuild");
   const { exports, bin } = await readManifest();
   const targets = [...Object.values(exports).map((each) => each.default), ...Object.values(bin)];
   const entries = targets.flatMap((path) => path?.slice("./dist/".length) ?? []);
-  await bundle({
-    absWorkingDir: ROOT,
-    entryPoints: [...entries, ...ENTRIES].map((path) => ({
-      in: join(modules, sourceOf(path)),
-      out: path.replace(/\.js$/, ""),
-    })),
-    outdir: work,
-    bundle: true,
-    splitting: true,
-    chunkNames: "parts/[hash]",
-    format: "esm",
-    platform: "node",
-    target: "node20",
-    packages: "external",
-    sourcemap: true,
-    logLevel: "warning",
-    plugins: [withoutDocComments],
-  });
+  const bundle = (paths, ...plugins) =>
+    build({
+      absWorkingDir: ROOT,
+      entryPoints: paths.map((path) => ({
+        in: join(ROOT, modules, sourceOf(path)),
+        out: path.replace(/\.js$/, ""),
+      })),
+      outdir: work,
+      bundle: true,
+      splitting: true,
+      chunkNames: "parts/[hash]",
+      format: "esm",
+      platform: "node",
+      target: "node20",
+      packages: "external",
+      sourcemap: true,
+      logLevel: "warning",
+      plugins: [...plugins, withoutDocComments],
+    });
+  await bundle([...entries, ...RUNNERS], withMainEntry(join(ROOT, modules)));
+  await bundle(THREADS);
 }
 
 /**
- * Moves the `import()` calls of each large file into a small file beside it. tsx rewrites every
- * file that has such a call, with a new source map, which for ours would cost a process 100 MiB.
+ * Keeps what "etask" imports in one part. esbuild makes a part for each set of entries that reach a
+ * module, which would be about 80 files, and would double the time to load them. So every entry and
+ * every target of `import()` is wrapped in a module that imports "etask" first.
+ */
+function withMainEntry(folder) {
+  const unwrapped = ["index.js", ...LIGHT].map((path) => join(folder, path));
+  const name = "with-main-entry";
+  const setup = (bundler) => {
+    bundler.onResolve({ filter: /\.js$/ }, ({ kind, path, resolveDir }) => {
+      if (kind !== "entry-point" && kind !== "dynamic-import") return undefined;
+      const target = resolve(resolveDir, path);
+      if (unwrapped.includes(target) || !existsSync(target)) return undefined;
+      return { namespace: name, path: relative(folder, target).replaceAll(sep, "/") };
+    });
+    bundler.onLoad({ filter: /./, namespace: name }, ({ path }) => ({
+      contents: `${path === PROGRAM ? SHEBANG : ""}import "./index.js"; export * from "./${path}";`,
+      resolveDir: folder,
+    }));
+  };
+  return { name, setup };
+}
+
+/**
+ * Moves the `import()` calls of each file into a small file beside it. tsx rewrites every file that
+ * has such a call, with a new source map, which for ours would cost a process 100 MiB.
  */
 async function moveDynamicImports(folder) {
   for (const name of (await readdir(folder)).filter((each) => each.endsWith(".js"))) {
     const text = await readFile(join(folder, name), "utf8");
-    if (text.length < LARGE_FILE_BYTES) continue;
-    const calls = [];
+    const loaders = [];
+    const call = (loader) => `$i${loaders.push(loader)}`;
     // Lines and columns stay, for the source map.
-    const moved = text.replace(/(?<=await )import\("[^"]+"\)/g, (call) =>
-      `$import${calls.push(call)}()`.padEnd(call.length),
-    );
-    if (calls.length === 0) continue;
-    const names = calls.map((_call, index) => `$import${index + 1}`);
+    const moved = text
+      .replace(OWN_IMPORT, (all, path) => `${call(ownLoader(path))}()`.padEnd(all.length))
+      .replace(COMPUTED_IMPORT, (all) => call(ANY_LOADER).padEnd(all.length));
+    if (loaders.length === 0) continue;
+    const names = loaders.map((_loader, index) => `$i${index + 1}`);
     const small = name.replace(/\.js$/, "-imports.js");
-    const exports = calls.map((call, index) => `export const ${names[index]} = () => ${call};\n`);
-    await writeFile(join(folder, small), exports.join(""));
+    const exports = loaders.map((loader, index) => `export const ${names[index]} = ${loader};\n`);
+    await writeFile(join(folder, small), isCommonJsText(small) + exports.join(""));
     const imports = `import { ${names.join(", ")} } from "./${small}";\n`;
     await writeFile(
       join(folder, name),
       moved.replace(SOURCE_MAP_LINE, (line) => imports + line),
     );
   }
+}
+
+/**
+ * In a CommonJS program, tsx compiles our files to CommonJS. `import()` would then load a second
+ * copy of etask as ES modules, with other classes and other state.
+ */
+function ownLoader(path) {
+  return `async () => isCommonJs ? module.require("${path}") : import("${path}")`;
+}
+
+/** True only if Node runs this very file as CommonJS: not in a bundle, nor in a test runner. */
+function isCommonJsText(file) {
+  return `const isCommonJs = typeof module === "object" && module?.constructor?.name === "Module" &&
+  module.filename?.endsWith("${file}");\n`;
 }
 
 /** The declarations and source maps have them already. Line numbers stay, for the source maps. */
@@ -246,7 +293,7 @@ export async function explainUnbuilt() {
   const { exports, bin } = await readManifest();
   const modules = Object.values(exports).flatMap(({ default: module }) => module ?? []);
   const texts = modules.map((path) => [path, `import '${UNBUILT}';\n`]);
-  const program = `#!/usr/bin/env node\nconsole.error('${UNBUILT}');\nprocess.exitCode = 1;\n`;
+  const program = `${SHEBANG}console.error('${UNBUILT}');\nprocess.exitCode = 1;\n`;
   for (const path of Object.values(bin)) texts.push([path, program]);
   for (const [path, text] of texts) {
     await mkdir(dirname(join(ROOT, path)), { recursive: true });

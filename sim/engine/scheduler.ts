@@ -9,6 +9,8 @@
  * An event may belong to a life, which is the time between a process's start and its death. Events
  * of a dead life are dropped; those of a paused one happen after the pause.
  */
+
+import { preloadModules } from "../../src/app/preload.ts";
 import type { CancelTimer } from "../../src/base/time/clock.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import type { Chance } from "./chance.ts";
@@ -55,6 +57,7 @@ export class Scheduler {
   constructor(chance: Chance, trace: Trace) {
     this.#chance = chance;
     this.trace = trace;
+    preloadModules();
   }
 
   /** Milliseconds of virtual time since the beginning. */

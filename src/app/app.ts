@@ -16,7 +16,7 @@ import { Queues } from "../broker/queues.ts";
 import type { RequestDeps } from "../broker/requests/carry-out.ts";
 import { RequestOrder, requireNoCodec } from "../broker/requests/request-order.ts";
 import { serveRequests } from "../broker/requests/serve-requests.ts";
-import { logFindings } from "../diagnosis/diagnose.ts";
+import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
 import { declareSchedules, NAMELESS } from "../schedule/declare-schedules.ts";
 import { Schedules } from "../schedule/schedules.ts";
 import { isOpenStore, openStore } from "../store/open-store.ts";
@@ -306,6 +306,8 @@ export class App implements AsyncDisposable {
     // A schedule from before the codec has a plain input. Its next run encodes it.
     const ticker: typeof runTicker = (beat, signal) =>
       runTicker({ ...beat, store: encodingStore(beat.store, coder) }, signal);
+    const logFindings: typeof runTicker = async (beat, signal) =>
+      (DIAGNOSIS.loaded ?? (await DIAGNOSIS.load())).logFindings(beat, signal);
     const beat = new Beat(
       this.store,
       this.#runtime,

@@ -1,8 +1,8 @@
 /**
  * The scheduler and housekeeper of the whole system.
  *
- * Every Beat takes part in a leader election. The leader runs the loops below, each defined in its
- * own file. No loop assumes that there is only one leader: all writes are compare-and-swap, so two
+ * Every Beat takes part in a leader election. The leader runs the loops that `leader.ts` lists.
+ * No loop assumes that there is only one leader: all writes are compare-and-swap, so two
  * leaders at once, or one that is cut off and continues for a moment, do no harm. All loops use the
  * leader's clock, so a Beat whose clock may be ahead does not lead (`clock-doubt.ts`).
  */
@@ -20,53 +20,12 @@ import { LEADER_KEY } from "../task/keys/keyspace.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { KNOWLEDGE } from "../task/records/may-touch.ts";
 import { encodeRecord } from "../task/records/records.ts";
-import { runAwayAgents } from "./away-agents.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
-import { runCallers } from "./callers.ts";
-import { runCleaner } from "./cleaner.ts";
 import { aheadOfOthers, DOUBT_MS, noteDoubt, rest } from "./clock-doubt.ts";
-import { runCompactor } from "./compactor.ts";
-import { runDeadlines } from "./deadlines.ts";
-import { runHeartbeat } from "./heartbeat.ts";
-import { runKeeper } from "./keeper.ts";
-import { type Leadership, OWN_LEADERS } from "./leadership.ts";
-import { runLeftovers } from "./leftovers.ts";
-import { runLostCalls } from "./lost-calls.ts";
-import { runLostWorkers } from "./lost-workers.ts";
-import { runPermitSweeper } from "./permit-sweeper.ts";
-import { runPromoter } from "./promoter.ts";
-import { runRefusedDeposits } from "./refused-deposits.ts";
-import { runRescueAudit } from "./rescue-audit.ts";
-import { runSpaceWatch } from "./space.ts";
-import { runStatistician } from "./statistician.ts";
+import type { Loops } from "./leader.ts";
+import { OWN_LEADERS } from "./leadership.ts";
+import { LEADER } from "./on-demand.ts";
 import { steadyClock } from "./steady-clock.ts";
-import { runSweeper, runWorkflowSweeper } from "./sweeper.ts";
-import { runTicker } from "./ticker.ts";
-
-type Loops = Readonly<Record<string, (beat: Leadership, signal: AbortSignal) => Promise<void>>>;
-
-/** The loops of the leading Beat. */
-const LOOPS: Loops = {
-  promoter: runPromoter,
-  deadlines: runDeadlines,
-  leftovers: runLeftovers,
-  callers: runCallers,
-  "away agents": runAwayAgents,
-  "lost calls": runLostCalls,
-  "lost workers": runLostWorkers,
-  "refused deposits": runRefusedDeposits,
-  ticker: runTicker,
-  "rescue audit": runRescueAudit,
-  sweeper: runSweeper,
-  "workflow sweeper": runWorkflowSweeper,
-  "permit sweeper": runPermitSweeper,
-  cleaner: runCleaner,
-  keeper: runKeeper,
-  statistician: runStatistician,
-  compactor: runCompactor,
-  space: runSpaceWatch,
-  heartbeat: runHeartbeat,
-};
 
 /** Takes part in the leader election, and runs the loops while it is the leader. */
 export class Beat implements AsyncDisposable {
@@ -74,7 +33,7 @@ export class Beat implements AsyncDisposable {
   readonly #runtime: Runtime;
   readonly #options: ResolvedBeatOptions;
   readonly #middleware: readonly Middleware[];
-  readonly #loops: Loops;
+  readonly #moreLoops: Loops;
   readonly #layout: LayoutMonitor | undefined;
   readonly #ending = new AbortController();
   #running: Promise<void> | undefined;
@@ -96,7 +55,7 @@ export class Beat implements AsyncDisposable {
     this.#runtime = runtime;
     this.#options = resolveBeatOptions(options);
     this.#middleware = middleware;
-    this.#loops = { ...LOOPS, ...moreLoops };
+    this.#moreLoops = moreLoops;
     this.#layout = layout;
   }
 
@@ -157,6 +116,8 @@ export class Beat implements AsyncDisposable {
   }
 
   async #stand(signal: AbortSignal): Promise<void> {
+    // Before the election, so that a Beat which cannot load its loops never leads.
+    if (!LEADER.loaded) await LEADER.load();
     if (this.#layout?.isStale) await this.#layout.refresh();
     const { clock, random } = this.#runtime;
     let id = "";
@@ -191,6 +152,7 @@ export class Beat implements AsyncDisposable {
     signal: AbortSignal,
     doubted: AbortController,
   ): Promise<void> {
+    const { LOOPS, runLeader } = LEADER.loaded ?? (await LEADER.load());
     this.#leader = leader;
     OWN_LEADERS.add(leader);
     publish("etask:beat:elected", { leader });
@@ -200,7 +162,7 @@ export class Beat implements AsyncDisposable {
     await runLeader(
       { ...this.#runtime, clock, store, leader, options, middleware, sinceOutageMs },
       signal,
-      this.#loops,
+      { ...LOOPS, ...this.#moreLoops },
     );
     this.#leader = undefined;
     OWN_LEADERS.delete(leader);
@@ -215,16 +177,4 @@ export class Beat implements AsyncDisposable {
     // A failure is ignored: this record is only informational, and the log has the same fact.
     noteDoubt(this.#store, aheadMs).catch(() => {});
   }
-}
-
-/** Runs all loops of a leading Beat until `signal` aborts. */
-export async function runLeader(
-  beat: Leadership,
-  signal: AbortSignal,
-  all: Loops = LOOPS,
-): Promise<void> {
-  const loops = Object.entries(all).map(([name, run]) =>
-    runLoop(name, beat, signal, (ends) => run(beat, ends)),
-  );
-  await Promise.all(loops);
 }

@@ -1,3 +1,4 @@
+import { preloadModules } from "../app/preload.ts";
 import { WaitTimeoutError } from "../base/errors.ts";
 import { type CancelTimer, type Clock, nextTurn, systemClock } from "../base/time/clock.ts";
 import { type Duration, durationMs } from "../base/time/duration.ts";
@@ -31,6 +32,7 @@ export class VirtualClock implements Clock {
   /** `now`: the initial wall time in milliseconds since the epoch. */
   constructor(now: number = Date.UTC(2030, 0, 1)) {
     this.#startedAt = now;
+    preloadModules();
   }
 
   /** Whole milliseconds, like real clocks. */

@@ -28,7 +28,8 @@ import type { WorkerRecord } from "../task/records/member-records.ts";
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
 import { Isolation } from "./isolation/isolation.ts";
-import { Incarnation, type WorkerDeps } from "./life.ts";
+import type { Incarnation, WorkerDeps } from "./life.ts";
+import { LIFE } from "./on-demand.ts";
 import { Autoscaler } from "./scale/autoscaler.ts";
 import type { Commit } from "./take/next-taker.ts";
 import { Slots } from "./take/slots.ts";
@@ -318,6 +319,7 @@ async function beginIncarnation(
   deps: WorkerDeps,
   before?: () => Promise<void>,
 ): Promise<Incarnation> {
+  const { Incarnation } = LIFE.loaded ?? (await LIFE.load());
   const { store, options, registry, slots, room } = deps;
   const worker = workerIdOf(options.name, deps.runtime.random.hex(8));
   if (before) await before();

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { HistoryCheck } from "../../sim/oracle/history-check.ts";
-import { runLeader } from "../../src/beat/beat.ts";
 import { resolveBeatOptions } from "../../src/beat/beat-options.ts";
+import { runLeader } from "../../src/beat/leader.ts";
 import { del } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";

@@ -210,7 +210,7 @@ describe("what the package does", () => {
     expect(await leanest.node("program.mjs")).toEqual({ ...said, stdout: '["memory",84]\n' });
   });
 
-  test("tasks run in a CommonJS program, of which tsx makes one with two copies of etask", async () => {
+  test("tasks run in a CommonJS program, for which tsx compiles etask to CommonJS", async () => {
     const [imports, ...program] = runsTasks("embedded:./store-2").trim().split("\n");
     const text = [imports, "async function main() {", ...program, "}", "main();"].join("\n");
     // A package that does not say what it is, is CommonJS.

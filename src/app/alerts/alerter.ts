@@ -16,9 +16,9 @@ import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { UNALERTED } from "../../diagnosis/codes.ts";
-import { findProblems, outageFindings } from "../../diagnosis/diagnose.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { forAlerts } from "../../diagnosis/gist.ts";
+import { DIAGNOSIS } from "../../diagnosis/on-demand.ts";
 import type { Part } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { Store } from "../../store/store.ts";
@@ -126,7 +126,9 @@ export class Alerter implements AsyncDisposable {
       this.#failedRounds += 1;
       const mustReport =
         this.#poster.isHeld || (this.#deputy.isHeld && this.#failedRounds >= DEPUTY_ROUNDS);
-      return mustReport ? outageFindings(this.#deps.store, this.#deps.clock, error) : [];
+      if (!mustReport) return [];
+      const { outageFindings } = DIAGNOSIS.loaded ?? (await DIAGNOSIS.load());
+      return outageFindings(this.#deps.store, this.#deps.clock, error);
     }
   }
 
@@ -140,6 +142,7 @@ export class Alerter implements AsyncDisposable {
   async #postFindings(): Promise<void> {
     const { store, clock, title } = this.#deps;
     const poster = this.#poster;
+    const { findProblems } = DIAGNOSIS.loaded ?? (await DIAGNOSIS.load());
     const finding = findProblems(store, clock, { see: forAlerts });
     const all = await within(finding, { signals: [this.#ending.signal] });
     const findings = all?.filter(({ code }) => code !== UNALERTED);

@@ -1,0 +1,13 @@
+import * as leader from "../beat/leader.ts";
+import { LEADER } from "../beat/on-demand.ts";
+import * as diagnosis from "../diagnosis/diagnose.ts";
+import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
+import * as life from "../worker/life.ts";
+import { LIFE } from "../worker/on-demand.ts";
+
+/** Provides the modules that are otherwise loaded on demand: virtual time waits for no file. */
+export function preloadModules(): void {
+  LIFE.loaded = life;
+  LEADER.loaded = leader;
+  DIAGNOSIS.loaded = diagnosis;
+}
