@@ -88,7 +88,9 @@ test("a producer loads a few files without the worker, and runs six statements",
   // The bundler writes the path of each module above it.
   const folders = new Set(text.match(/(?<=^\/\/ \.cache\/modules[^/]*\/).*(?=\/)/gm));
   expect(folders).toContain("broker/enqueue");
-  expect([...folders].filter((name) => /^worker\/(steps\/kinds|peers)|etcd/.test(name))).toEqual([]);
+  expect([...folders].filter((name) => /^worker\/(steps\/kinds|peers)|etcd/.test(name))).toEqual(
+    [],
+  );
   expect(text.match(/function (runLeader|logFindings)\(/g)).toBeNull();
   expect(texts.length).toBeLessThanOrEqual(FILES_MAX);
   expect(text.length).toBeLessThan(CHARACTERS_MAX);
