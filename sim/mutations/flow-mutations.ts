@@ -289,13 +289,16 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
       { file: "src/worker/take/next-taker.ts", find: " || !stealing.nothingWaits", replace: "" },
     ],
     caughtBy: ["I20"],
-    when: "No fault: one worker runs a long task, the other a long workflow, and a task is enqueued.",
+    when: "No fault: one worker runs a long task, the other a long workflow, and tasks are enqueued.",
     plan: definePlan({
-      cast: [worker("full", { concurrency: 1 }), worker("worker", { concurrency: 1, from: 1_000 })],
+      cast: [
+        worker("full", { concurrency: 1, queues: ["b"] }),
+        worker("worker", { concurrency: 1, queues: ["a", "b"], from: 1_000 }),
+      ],
       steps: [
-        { at: 500, act: order(1, { moves: ["hang"] }) },
+        { at: 500, act: order(1, { moves: ["hang"], queue: "b" }) },
         { at: 1_500, act: flow(2, Array(40).fill(all({ kind: "task", moves: ["work"] }))) },
-        { at: 5_000, act: order(6) },
+        ...Array.from({ length: 12 }, (_, n) => ({ at: 2_500, act: order(n + 3, { queue: "b" }) })),
       ],
     }),
   },
