@@ -78,7 +78,7 @@ export interface Store extends AsyncDisposable {
    * list is refused. {@link limits} and `store/limits.ts` are checked before anything is sent.
    *
    * @throws InvalidCommitError (`INVALID_COMMIT`) when `parts` break a rule or limit; nothing was
-   *   sent.
+   *   applied. A store that allows more parts than etcd may also limit what such a commit reads.
    * @throws LeaseLostError (`LEASE_LOST`) when a part that holds puts a key on a lease that does
    *   not exist; then no part is applied.
    * @throws StoreError with `applied` for all else.

@@ -59,6 +59,7 @@ test.each(["this release", "0.4.0"])(
     const schema = new URL(url).searchParams.get("schema");
     const [installed] = await server().sql(`select ${schema}.functions_version() as version`);
     expect(installed?.version === 3).toBe(by === "0.4.0");
+    expect(store.limits.commitPartsMax).toBe(by === "0.4.0" ? 96 : 512);
     const read = async () =>
       new Map((await store.range(prefixRange(""))).entries.map((entry) => [entry.key, entry]));
     await store.commit([
@@ -125,3 +126,18 @@ test("a bulk call and a worker fill their commits, and tasks start in order", as
   expect(fences.size).toBe(1);
   expect(started).toEqual(inputs);
 });
+
+test("a bulk call joins any number of tasks that have large inputs", async () => {
+  const job = current.defineTask<void>({ name: "job", run: () => {} });
+  const store = newStoreIn(server().url);
+  await using app = await current.createApp({ store, tasks: [job] });
+  const enqueue = (count: number) =>
+    job.delayMany(Array(count).fill(undefined), (_, n) => ({ id: `job-${n}` }));
+  await enqueue(500);
+  // Faster than sending such inputs. In hex, they exceed the longest string of Node.js.
+  await server().sql(`update ${new URL(store).searchParams.get("schema")}.entries
+    set value = value || repeat(' ', 550000)::bytea where key like 'task/%#spec'`);
+  const handles = await enqueue(501);
+  expect(handles.map(({ created }) => created)).toEqual([...Array(500).fill(false), true]);
+  expect(await app.store.get("task/job-500#spec")).toBeDefined();
+}, 120_000);

@@ -1,4 +1,5 @@
 import { messageOf } from "../../base/errors.ts";
+import type { AllLimits } from "../limits.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import { StoreUnavailableError } from "../store-errors.ts";
@@ -39,6 +40,7 @@ export class Database {
   readonly statements: Statements;
   /** The quoted name of the schema. */
   readonly s: string;
+  readonly limits: AllLimits;
   /** The id of the table `log`, which a restart and a failover keep. */
   readonly logOid: number;
   /** Whether the schema has the table and functions for requests. */
@@ -56,9 +58,11 @@ export class Database {
   #mayBeRenamed = false;
   #identifying: Promise<string | undefined> | undefined;
 
-  constructor(statements: Statements, s: string, { isUpgraded, logOid, missing }: Installed) {
+  constructor(statements: Statements, s: string, installed: Installed) {
+    const { isUpgraded, limits, logOid, missing } = installed;
     this.statements = statements;
     this.s = s;
+    this.limits = limits;
     this.logOid = logOid;
     this.hasRequests = !missing.includes("requests");
     this.#isUpgraded = isUpgraded;

@@ -3,6 +3,7 @@ import { messageOf } from "../../base/errors.ts";
 import { causesOf } from "../../base/values/causes.ts";
 import {
   HistoryLostError,
+  InvalidCommitError,
   LeaseLostError,
   StoreDeniedError,
   type StoreError,
@@ -112,6 +113,8 @@ export function postgresError(
   const cause = { cause: error };
   if (state === RAISED.isolation) return wrongIsolation(address, description);
   if (state === RAISED.leaseLost) return new LeaseLostError(detail);
+  // Without a cause, so that bulk calls split the commit.
+  if (state === RAISED.readsTooMuch) return new InvalidCommitError(`${text} Send fewer parts.`);
   if (state === RAISED.historyLost) return new HistoryLostError(description, Number(detail));
   if (state === RAISED.ahead) return new StoreUnavailableError(description, "no", error);
   if (state === "42501") return new StoreDeniedError(text, cause);

@@ -1,4 +1,5 @@
 import { publish } from "../../base/events/events.ts";
+import { type AllLimits, LARGE_LIMITS, POSTGRES_LIMITS } from "../limits.ts";
 import { StoreDeniedError, StoreRefusedError } from "../store-errors.ts";
 import type { Column } from "./answer.ts";
 import type { Row } from "./connection.ts";
@@ -14,6 +15,7 @@ import {
   formerNameSql,
   hasTablesSql,
   installSql,
+  LARGE_COMMITS_VERSION,
   needsFunctionsSql,
   UNTIMED_VERSION,
 } from "./sql/install.ts";
@@ -36,6 +38,8 @@ const REQUIRE_WRITABLE = `do $$ begin if current_setting('transaction_read_only'
 export interface Installed {
   /** False if it still has the functions of 0.3.0. */
   readonly isUpgraded: boolean;
+  /** What its functions allow. */
+  readonly limits: AllLimits;
   /** The additions that it lacks. */
   readonly missing: readonly string[];
   readonly logOid: number;
@@ -152,7 +156,9 @@ function accepted(schema: string, { facts, logOid }: Inspected): Installed {
   for (const warning of schemaWarnings(schema, facts)) {
     publish("etask:store:misconfigured", warning);
   }
-  return { isUpgraded: facts.functionsVersion >= UNTIMED_VERSION, missing: facts.missing, logOid };
+  const { functionsVersion, missing } = facts;
+  const limits = functionsVersion >= LARGE_COMMITS_VERSION ? POSTGRES_LIMITS : LARGE_LIMITS;
+  return { isUpgraded: functionsVersion >= UNTIMED_VERSION, limits, missing, logOid };
 }
 
 function explained(

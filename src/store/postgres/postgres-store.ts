@@ -7,7 +7,6 @@ import {
   checkCommit,
   LEASE_TTL_MS_MAX,
   LEASE_TTL_MS_MIN,
-  POSTGRES_LIMITS,
   RANGE_LIMIT_MAX,
 } from "../limits.ts";
 import type { Part } from "../part.ts";
@@ -89,7 +88,7 @@ export async function openPostgresStore(
 /** A store on PostgreSQL. A commit whose answer is lost fails with `applied: "unknown"`. */
 export class PostgresStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
-  readonly limits: AllLimits = POSTGRES_LIMITS;
+  readonly limits: AllLimits;
   readonly inbox: TickingInbox;
   readonly #database: Database;
   readonly #schema: string;
@@ -106,6 +105,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     { url, tend }: { readonly url: string | undefined; readonly tend: boolean },
   ) {
     this.url = url;
+    this.limits = database.limits;
     const isInUse = () => this.#watches.count > 0 || runtime.clock.monotonic() < this.#inUseUntil;
     this.inbox = new TickingInbox(
       database,

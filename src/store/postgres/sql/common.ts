@@ -8,6 +8,8 @@ export const RAISED = {
   ahead: "ET004",
   /** Nothing was written on this server yet, so its revisions may repeat those of another. */
   otherServer: "ET005",
+  /** The refused parts of a commit would read too much; it can be sent again in pieces. */
+  readsTooMuch: "ET006",
 } as const;
 
 /**

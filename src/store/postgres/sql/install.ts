@@ -33,6 +33,9 @@ export const FUNCTIONS_VERSION = 4;
 /** From this version on, no setting of a role cuts the wait for a replica short. */
 export const UNTIMED_VERSION = 2;
 
+/** From this version on, the reads of a large commit have a bound. */
+export const LARGE_COMMITS_VERSION = 4;
+
 /** The condition that `schema` has our tables. It needs no right on the schema. */
 export function hasTablesSql(schema: string): string {
   return `exists (select from pg_class c join pg_namespace n on n.oid = c.relnamespace

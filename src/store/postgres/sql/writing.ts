@@ -24,6 +24,7 @@
  *    flush. Writers that arrive meanwhile follow those rules, and share the next flush. With
  *    synchronous replicas all writers follow them, because that wait has no bound.
  */
+import { COMMIT_PARTS_MAX } from "../../limits.ts";
 import { newestIn, PINNED, packed, RAISED } from "./common.ts";
 import { inboxSql } from "./inbox.ts";
 import {
@@ -42,6 +43,12 @@ export const JUMP_MIN = 1_000_000;
 const SMALL_WRITES_MAX = 16;
 /** For this long after meeting another writer, a connection expects to meet more. */
 const CONTENDED_MS = 30;
+
+/**
+ * Most bytes that the refused parts of a large commit may read. They are read under the lock, and
+ * sent as one text. Commits of up to {@link COMMIT_PARTS_MAX} parts are exempt, as on every store.
+ */
+const READ_BYTES_MAX = 32 * 1_048_576;
 
 /** The start of a procedure that writes. Only a new transaction can choose its isolation level. */
 const READ_COMMITTED = `if current_setting('transaction_isolation') <> 'read committed' then
@@ -237,9 +244,14 @@ begin
       left join lateral (select created, modified from ${s}.entries where key = g.key offset 0) e
         on true
     where not ${holds("g", "e")};
+    read_keys := array(
+      select r.key from unnest(read_parts, read_keys) r(part, key) where r.part = any(refused));
+    if write_parts[cardinality(write_parts)] >= ${COMMIT_PARTS_MAX} and ${READ_BYTES_MAX} <
+      (select sum(length(e.value)) from ${s}.entries e where e.key = any(read_keys)) then
+      raise 'the commit reads too much' using errcode = '${RAISED.readsTooMuch}';
+    end if;
     select encode(string_agg(${packed("e")}, ''), 'hex') into reads
-    from ${s}.entries e where e.key = any(array(
-      select r.key from unnest(read_parts, read_keys) r(part, key) where r.part = any(refused)));
+    from ${s}.entries e where e.key = any(read_keys);
     select array_agg(w.key), array_agg(w.value), array_agg(w.lease)
     into write_keys, write_values, write_leases
     from unnest(write_parts, write_keys, write_values, write_leases) w(part, key, value, lease)
