@@ -274,6 +274,7 @@ export class Incarnation {
       others: () => this.#following.others,
       knows: (entry) => this.#knows(entry),
       hasPeerFor: (entry) => this.#roster.hasPeerFor(entry),
+      eventLoopDelayMs: () => room.sample?.eventLoopDelayMs ?? 0,
       enqueuedAt: this.#deps.enqueuedAt ?? (() => 0),
       hasRoom: () => room.idle,
       obstacle: (obstacle) => this.#presence.change({ obstacle }),

@@ -8,6 +8,7 @@ import { defineSignal } from "../../src/task/define/signal.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { shardOf } from "../../src/task/keys/ready-keys.ts";
 import type { AttemptContext } from "../../src/worker/run/attempt-context.ts";
+import { Worker } from "../../src/worker/worker.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { defineHeldTask } from "../support/tasks.ts";
 import { createWorld, type World } from "../support/world.ts";
@@ -196,6 +197,45 @@ test("take next: steps that start one by one and run in parallel are spread", as
   await startWorkers(world, [step, task], Array(2).fill({ concurrency: 50 }));
   await world.drive((await task.delay(undefined, { id: "t" })).result());
   expect(new Set(ran).size).toBe(2);
+});
+
+test.each([
+  ["chains leave a busy event loop for a new worker", 4, 50, 2],
+  ["chains stay on an event loop that keeps up", 4, 1, 1],
+  ["a single chain stays on a busy event loop", 1, 50, 1],
+])("take next: %s", async (_, chains, eventLoopDelayMs, workers) => {
+  await using world = createWorld();
+  const ran = new Set<string>();
+  const step = defineTask<void>({
+    name: "step",
+    run: (_, ctx) => {
+      ran.add(workerOf(ctx));
+      return world.clock.sleep(100 + 50 * world.random.next());
+    },
+  });
+  const task = defineTask<void>({
+    name: "task",
+    run: async (_, ctx) => {
+      for (let n = 0; n < 20; n += 1) await ctx.run(step, undefined, { as: `${n}` });
+    },
+  });
+  const app = await world.app([step, task]);
+  const { registry, host } = app;
+  const sample = () => ({ cpuUsed: 0, cpuOthers: 0, memoryFree: 1, eventLoopDelayMs });
+  const openMeter = () => ({ sample, close: () => {} });
+  const parts = { runtime: world, registry, host, resultBytesMax: 1_000, openMeter };
+  const first = new Worker({ ...parts, store: world.storage.open() }, { concurrency: 10 });
+  await world.drive(first.start());
+  await world.clock.advance(1_500);
+  const handles = [];
+  for (let n = 0; n < chains; n += 1) {
+    handles.push(await task.delay());
+    await world.clock.advance(10);
+  }
+  await app.createWorker().start();
+  await world.drive(Promise.all(handles.map((handle) => handle.result())));
+  await world.drive(first.stop());
+  expect(ran.size).toBe(workers);
 });
 
 test.each([

@@ -9,7 +9,8 @@
  *    search of the other workers' shards saw none. Once the next search is due, tasks go through
  *    the queue until it is done, so a chain never keeps a slot from a task that could be stolen.
  * 2. The task replaces one that ends or waits for it here, or no other worker could run it. So new
- *    tasks and fan-outs are spread over the workers by their shards. Each end takes only one task.
+ *    tasks and fan-outs are spread over the workers by their shards, and so are chains that wait
+ *    for each other's turn on the event loop. Each end takes only one task.
  * 3. The task needs only a slot: no permits, batch, idle host or strict order. It is no suspect,
  *    and no retry that this worker leaves to others.
  *
@@ -45,6 +46,9 @@ import type { TakenBatches } from "./taken-batches.ts";
  */
 const RECORDING_MAX = 2;
 
+/** From this delay of the event loop on, another worker starts a step sooner than this one. */
+const DELAY_MS_MAX = 10;
+
 /** Context of a {@link NextTaker}. */
 interface NextTakerDeps extends PickerDeps {
   readonly store: Store;
@@ -55,6 +59,7 @@ interface NextTakerDeps extends PickerDeps {
   readonly stealing: Stealing;
   readonly slotCallbacks: SlotCallbacks;
   hasPeerFor(entry: ReadyEntry): boolean;
+  eventLoopDelayMs(): number;
   enqueuedAt(): Revision;
   /** Whether the worker takes tasks now. */
   isOpen(): boolean;
@@ -141,10 +146,16 @@ export class NextTaker {
     const entry = readiedBy(part);
     if (!entry || !picker.nothingWaits(enqueuedAt()) || !stealing.nothingWaits) return undefined;
     const next = readReady(entry);
-    if (!next || (!replaces && hasPeerFor(next))) return undefined;
+    if (!next || ((!replaces || this.#isCrowded()) && hasPeerFor(next))) return undefined;
     // The part retries its own task, which must go through the queue.
     if (taskKey(next.record.id, "state") === part.witness) return undefined;
     return this.#mayStart(next) ? next : undefined;
+  }
+
+  /** Whether tasks besides the one that commits compete for a busy event loop. */
+  #isCrowded(): boolean {
+    const { slots, eventLoopDelayMs } = this.#deps;
+    return slots.used() + slots.recording > 1 && eventLoopDelayMs() >= DELAY_MS_MAX;
   }
 
   /** Whether the task needs only a slot, and may have one of this worker now. */

@@ -69,6 +69,8 @@ export interface TakerDeps
   readonly endedTrees: EndedTrees;
   /** Whether another live worker could run the task. */
   hasPeerFor(entry: ReadyEntry): boolean;
+  /** The longest delay of the event loop in the last sample of the host. */
+  eventLoopDelayMs(): number;
   /** The revision at which this worker's app last put a task into a queue. */
   enqueuedAt(): Revision;
   /** Whether idle tasks run that can be given back. */
