@@ -127,17 +127,22 @@ test("a bulk call and a worker fill their commits, and tasks start in order", as
   expect(started).toEqual(inputs);
 });
 
-test("a bulk call joins any number of tasks that have large inputs", async () => {
-  const job = current.defineTask<void>({ name: "job", run: () => {} });
+// Without a bound, 500 such inputs exceed the longest string of Node.js, and the process dies.
+test("a large commit may not read much, so a bulk call joins large tasks in pieces", async () => {
+  const job = current.defineTask<string>({ name: "job", run: () => {} });
   const store = newStoreIn(server().url);
-  await using app = await current.createApp({ store, tasks: [job] });
-  const enqueue = (count: number) =>
-    job.delayMany(Array(count).fill(undefined), (_, n) => ({ id: `job-${n}` }));
-  await enqueue(500);
-  // Faster than sending such inputs. In hex, they exceed the longest string of Node.js.
-  await server().sql(`update ${new URL(store).searchParams.get("schema")}.entries
-    set value = value || repeat(' ', 550000)::bytea where key like 'task/%#spec'`);
-  const handles = await enqueue(501);
-  expect(handles.map(({ created }) => created)).toEqual([...Array(500).fill(false), true]);
-  expect(await app.store.get("task/job-500#spec")).toBeDefined();
+  await using app = await current.createApp({ store, tasks: [job], payloadBytesMax: "1MiB" });
+  const options = (_: string, n: number) => ({ id: `job-${n}` });
+  await job.delayMany(Array(100).fill("x".repeat(350_000)), options);
+  const refused = Array.from({ length: 100 }, (_, n) => `task/job-${n}#spec`).map((key) => ({
+    guards: [keyAbsent(key)],
+    writes: [del(key)],
+    otherwise: [key],
+  }));
+  const parts = [...refused, { guards: [], writes: [put("other", VALUE)] }];
+  const counted = app.store.commit(parts).then(({ length }) => length);
+  await expect(counted).rejects.toMatchObject({ code: "INVALID_COMMIT", applied: "no" });
+  expect(await app.store.get("other")).toBeUndefined();
+  const handles = await job.delayMany(Array(101).fill(""), options);
+  expect(handles.map(({ created }) => created)).toEqual([...Array(100).fill(false), true]);
 }, 120_000);
