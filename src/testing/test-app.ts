@@ -19,7 +19,7 @@ import { PassingStore } from "../store/passing-store.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { PartResult, RangeOptions, RangePage, Store } from "../store/store.ts";
 import { appDefinitionOf, DEFINITION } from "../task/define/app-definition.ts";
-import { enterHost } from "../task/define/bindings.ts";
+import { enterHost, runFor } from "../task/define/bindings.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { expireRange, isHeartbeatKey, tasksRange } from "../task/keys/keyspace.ts";
 import { ensureLayout, LAYOUT_MAX } from "../task/records/meta.ts";
@@ -157,6 +157,11 @@ export class TestApp implements AsyncDisposable {
   run<Out>(task: BaseTask<void, Out>): Promise<Out>;
   run<In, Out>(task: BaseTask<In, Out>, input: In, options?: DelayOptions): Promise<Out>;
   async run(task: BaseTask, input?: unknown, options?: DelayOptions): Promise<unknown> {
+    if ("wrap" in task) {
+      // No app lists a canvas, and only its `delay` adds the plan to the input.
+      const canvas = await runFor(this.app.host, () => task.delay(input, options));
+      return this.until(canvas.result());
+    }
     if (!this.app.registry.runnable.find(task.name)) {
       const what = task.isDeclaration ? "an implementation of" : "the task";
       throw new InvalidOptionsError(`List ${what} ${task.name} in testApp({ tasks }) to run it.`);

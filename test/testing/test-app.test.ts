@@ -1,5 +1,6 @@
 import { setTimeout as realPause } from "node:timers/promises";
 import { afterEach, describe, expect, test, vi } from "vitest";
+import { chain } from "../../src/canvas/index.ts";
 import { batched, defineSchedule, defineSignal, defineTask } from "../../src/index.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { type TestApp, type TestAppOptions, testApp } from "../../src/testing/index.ts";
@@ -294,4 +295,15 @@ test("what is due happens at the same times as if all time was lived through", a
   ]);
   expect(skipped).toEqual(lived);
   expect(Object.keys(skipped)).toHaveLength(12);
+});
+
+test("run takes a canvas, and runs it in its own app", async () => {
+  const next = defineTask({ name: "next", run: (count: number) => count + 1 });
+  const t = await open({ tasks: [next] });
+  const other = await open({ tasks: [next] });
+  expect(await t.run(chain(next, next, next), 0, { priority: 7 })).toBe(3);
+  expect(await t.enqueued(next)).toMatchObject([{ priority: 7 }, { priority: 7 }, { priority: 7 }]);
+  expect(await other.enqueued()).toEqual([]);
+  const named = chain(next, next).derive({ name: "twice" });
+  await expect(t.run(named, 0)).rejects.toThrow("List the task twice in testApp({ tasks })");
 });
