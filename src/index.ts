@@ -30,7 +30,7 @@ export {
 export type { LogFacts, Logger } from "./base/events/event-log.ts";
 export type { LogLevel } from "./base/events/event-texts.ts";
 export type { AllEvents as Events } from "./base/events/retired-events.ts";
-export { PackageBundledError } from "./base/package-folder.ts";
+export { PackageBundledError, PackageReplacedError } from "./base/package-folder.ts";
 export type { Clock } from "./base/time/clock.ts";
 export type { Instant } from "./base/time/date.ts";
 export type { Duration } from "./base/time/duration.ts";

@@ -21,6 +21,11 @@ export class PackageBundledError extends EtaskError {
   readonly code = "PACKAGE_BUNDLED";
 }
 
+/** Thrown when a file of etask was removed after the process had started. */
+export class PackageReplacedError extends EtaskError {
+  readonly code = "PACKAGE_REPLACED";
+}
+
 let folder: URL | undefined;
 
 /**
@@ -82,6 +87,21 @@ function installedFor(place: string): { manifest: URL; version: string } | undef
   } catch {
     return undefined;
   }
+}
+
+/**
+ * The error to throw when one of our modules could not be imported: `error` itself, unless its file
+ * is gone.
+ */
+export function replaced(error: unknown): unknown {
+  const { code, message } = Object(error) as NodeJS.ErrnoException;
+  // A missing library has the same code, with "Cannot find package".
+  if (code !== "ERR_MODULE_NOT_FOUND" || !message.startsWith("Cannot find module")) return error;
+  return new PackageReplacedError(
+    `A file of etask ${VERSION} is missing, probably because node_modules was replaced after this ` +
+      `process started. Restart the process. ${message}`,
+    { cause: error },
+  );
 }
 
 /**

@@ -1,7 +1,7 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { Events } from "../base/events/event-payloads.ts";
 import { hasListeners, publish } from "../base/events/events.ts";
-import { unloadable } from "../base/package-folder.ts";
+import { replaced, unloadable } from "../base/package-folder.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
@@ -78,7 +78,7 @@ async function openDriver(
   const runtime = { clock: options.clock ?? systemClock, random: options.random ?? systemRandom };
   switch (location.driver) {
     case "memory": {
-      const { openMemoryStore } = await import("./memory/index.ts");
+      const { openMemoryStore } = await import("./memory/index.ts").catch(refuseOwn);
       return openMemoryStore({ clock: runtime.clock });
     }
     case "embedded": {
@@ -93,7 +93,7 @@ async function openDriver(
       return openEtcdStore({ ...runtime, ...address, url });
     }
     case "postgres": {
-      const { openPostgresStore } = await import("./postgres/postgres-store.ts");
+      const { openPostgresStore } = await import("./postgres/postgres-store.ts").catch(refuseOwn);
       const { inline = false, tend = true } = options;
       return openPostgresStore(location, { ...runtime, url, tend, isLeaseThread: inline && !tend });
     }
@@ -101,7 +101,12 @@ async function openDriver(
 }
 
 function refuse(error: unknown): never {
-  throw unloadable(error);
+  throw unloadable(replaced(error));
+}
+
+/** For a driver whose module imports no library. */
+function refuseOwn(error: unknown): never {
+  throw replaced(error);
 }
 
 /** Remembers the configuration that opened a store, because its URL cannot open it again. */

@@ -1,3 +1,5 @@
+import { replaced } from "../package-folder.ts";
+
 /**
  * A module that is loaded when it is first needed, so that a producer starts without it.
  *
@@ -12,8 +14,11 @@ export class OnDemand<Module> {
     this.#loader = loader;
   }
 
+  /** @throws PackageReplacedError (`PACKAGE_REPLACED`) when a deploy has removed its file. */
   async load(): Promise<Module> {
-    this.loaded ??= await this.#loader();
+    this.loaded ??= await this.#loader().catch((error: unknown) => {
+      throw replaced(error);
+    });
     return this.loaded;
   }
 }
