@@ -28,7 +28,7 @@ export class TakenBatches {
     return this.#next > 1;
   }
 
-  /** Returns the number of the next batch. Call {@link taken} for it, even if nothing was. */
+  /** Returns the number of the next batch. Call {@link taken} or {@link failed} for it. */
   begin(): number {
     this.#taking.add(this.#next);
     return this.#next++;
@@ -39,6 +39,11 @@ export class TakenBatches {
     this.#taking.delete(batch);
     if (ids.length > 0) this.#open.set(batch, { left: new Set(ids), going: false });
     return this.leftOver(batch);
+  }
+
+  /** A take has failed. If an earlier copy was applied, `unattended.ts` finds its tasks. */
+  failed(batch: number): void {
+    this.#taking.delete(batch);
   }
 
   /** Whether a task of a batch is being taken, or has no outcome yet. */

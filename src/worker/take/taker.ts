@@ -19,7 +19,8 @@
  * second case, a rescuer finds under `hand/` what was taken after all, as it does if the process
  * dies between the commit and the first call of a handler. If a take is refused because the
  * settings of its queue have changed, its tasks go back to their windows, and the settings are
- * noted. If it fails for another reason, they go back after a pause.
+ * noted. If it fails for another reason, they go back after a pause, and the worker's audit of
+ * `hand/` finds those that an earlier copy has taken.
  */
 import { onAbort } from "../../base/async/aborted.ts";
 import { pause } from "../../base/async/loop.ts";
@@ -339,7 +340,12 @@ export class Taker {
     };
     const entries = picked.map(({ entry }) => entry);
     const take = takeBatch(taker, batch, entries, runtime.clock.now());
-    const results = await commitUntilKnown(store, take.parts, runtime, session.lost);
+    const results = await commitUntilKnown(store, take.parts, runtime, session.lost).catch(
+      (error: unknown) => {
+        takenBatches.failed(batch);
+        throw error;
+      },
+    );
     const heldBack = take.heldBack(results);
     const held = heldBack.filter(mayPass);
     const attempts = take.attempts(results);
