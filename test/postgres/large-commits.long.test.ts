@@ -96,7 +96,8 @@ test("a commit looks up each key once, however many guards and writes name it", 
     guards: [keyAbsent("shared"), keyAbsent(`own/${n}`)],
     writes: [put(`own/${n}`, VALUE)],
   }));
-  await store.commit(parts);
+  // As large as the list of a take, which is stored apart from the log.
+  await store.commit([...parts, { guards: [], writes: [put("list", Buffer.alloc(10_000))] }]);
   // A backend reports its counts when it ends.
   await store.close();
   const count = `select idx_scan::int from pg_stat_user_indexes

@@ -113,7 +113,7 @@ create or replace function ${s}.write_if(head bigint,
   keys bytea[], vals bytea[], leases bigint[]
 ) returns bigint language plpgsql as $$
 declare written ${s}.entries[]; replaced ${s}.entries[]; places tid[]; bytes int;
-  has_large boolean; is_refused boolean;
+  archived bytea[]; has_large boolean; is_refused boolean;
 begin
   select
     array_agg(row(w.key, w.value, coalesce(o.created, head + 1), head + 1,
@@ -123,12 +123,13 @@ begin
       filter (where o.is_small),
     array_agg(o.ctid) filter (where o.is_small),
     sum(length(w.key) + coalesce(length(w.value), 0)),
-    bool_or(not o.is_small or length(w.value) >= ${LARGE_BYTES}),
+    array_agg(o.key) filter (where not o.is_small),
+    bool_or(length(w.value) >= ${LARGE_BYTES}),
     bool_or(not case when w.guarded is null then true
       when w.guarded = w.key then ${holds("w", "o")}
       else coalesce((select ${holds("w", "e")} from ${s}.entries e where e.key = w.guarded),
         w.kind = 0) end)
-  into written, replaced, places, bytes, has_large, is_refused
+  into written, replaced, places, bytes, archived, has_large, is_refused
   from (select unnest(keys) as key, unnest(vals) as value, unnest(leases) as lease,
       unnest(guard_keys) as guarded, unnest(guard_kinds) as kind, unnest(guard_revisions) as number
     ) w left join lateral (select ctid, *, length(value) < ${LARGE_BYTES} as is_small
@@ -136,10 +137,10 @@ begin
   if is_refused then return null; end if;
   if written is null then return head; end if;
   if places is not null then delete from ${s}.entries where ctid = any(places); end if;
-  if has_large then
+  if archived is not null then
     replaced := replaced
-      || array(select ${referenceTo(s, "e")} from ${s}.entries e where e.key = any(keys));
-    ${archiveSql(s, "keys", "head + 1")}
+      || array(select ${referenceTo(s, "e")} from ${s}.entries e where e.key = any(archived));
+    ${archiveSql(s, "archived", "head + 1")}
   end if;
   insert into ${s}.entries select * from unnest(written) w where w.value is not null;
   if has_large then
