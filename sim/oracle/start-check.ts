@@ -10,6 +10,7 @@
  */
 import type { WatchBatch } from "../../src/store/store.ts";
 import { isHeartbeatKey, nameOfKey } from "../../src/task/keys/keyspace.ts";
+import { isDeferred } from "../../src/task/records/current.ts";
 import { decodeWorker } from "../../src/task/records/decode-members.ts";
 import type { WorkerRecord } from "../../src/task/records/member-records.ts";
 import { decodeQueue, type QueueRecord } from "../../src/task/records/queue-record.ts";
@@ -198,10 +199,11 @@ export class StartCheck {
     return !this.#isOver(spec);
   }
 
-  /** A step starts no more once a task above it has ended. */
+  /** A step starts no more once a task above it has ended, or waits to run anew. */
   #isOver({ parent }: SpecRecord): boolean {
     if (!parent) return false;
     const { spec, state } = this.#history.tasks.get(parent.id) ?? {};
+    if (isDeferred(state)) return true;
     return !spec || (state !== undefined && isFinal(state.state)) || this.#isOver(spec);
   }
 }
