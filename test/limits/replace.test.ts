@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { listen } from "../../src/base/events/events.ts";
 import { operate } from "../../src/dashboard/operate.ts";
 import { prefixRange } from "../../src/store/range.ts";
@@ -117,6 +117,30 @@ test("replace: a cancel of the new task does not hide the earlier holder", async
   await t.begin("deaf");
   await t.world.drive((await t.call({ text: "B" })).cancel());
   expect((await t.end(await t.call({ text: "C" })))?.error?.code).toBe("REPLACED_TOO_LATE");
+});
+
+test("replace: a further call does not hide the earlier holder from the task that checks it", async () => {
+  await using t = await setUp();
+  await t.begin("deaf", { id: "first" });
+  const second = await t.call({ text: "B" });
+  const range = t.app.store.range.bind(t.app.store);
+  let last: Promise<{ id: string }> | undefined;
+  let marks = 0;
+  using _held = vi.spyOn(t.app.store, "range").mockImplementation(async (keys, options) => {
+    if (!last && /^replaced\/.*#first$/.test(keys.start)) {
+      last = t.publish.delay({ text: "C" });
+      await last;
+      marks = (await range(keys, options)).entries.length;
+    }
+    return range(keys, options);
+  });
+  await t.end(second);
+  expect((await t.end(await (last as NonNullable<typeof last>)))?.error?.code).toBe(
+    "REPLACED_TOO_LATE",
+  );
+  // Without the mark, only a cancel that arrives in time would keep B from starting.
+  expect(marks).toBe(1);
+  expect(t.log).toEqual(["A begins", "A ends"]);
 });
 
 test("replace: the verdict lasts while its task waits, and then no key is left", async () => {

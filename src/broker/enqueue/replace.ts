@@ -52,7 +52,8 @@ export async function replacePart(
   const soon = (earlier.length > 0 || inDoubt) && { checkAt: earlyCheck(now) };
   const writes = [
     ...(record?.checkAt ? [del(claimDeadlineKey(record.checkAt, claim))] : []),
-    ...settled.map((id) => del(replacedKey(claim, id))),
+    // The holder may be about to read the mark of the doubt; `staleMarkDeletes` removes it later.
+    ...settled.filter((id) => id !== inDoubt).map((id) => del(replacedKey(claim, id))),
     ...own.writes.filter(({ key }) => parseClaimDeadlineKey(key) === undefined),
     ...(cancel?.writes ?? []),
     ...(last && !cancel?.hasEnded ? [put(replacedKey(claim, last.id), encodeRecord({}))] : []),
