@@ -11,7 +11,7 @@ import { nodeProgram } from "../node-program.ts";
 import { importPeer, peerVersion } from "../packages/import-peer.ts";
 import { missingPostgres, postgresVersion, startPostgres } from "../servers/postgres.ts";
 import { openDataSource } from "./dbos-data-source.ts";
-import { type RunStep, runSteps } from "./workflows/steps.ts";
+import { ONLY_STEPS, type RunStep, runSteps } from "./workflows/steps.ts";
 
 /** What is used of DBOS. */
 interface DbosModule {
@@ -43,8 +43,6 @@ const NAME = "bench";
 const POLL_MS = 10;
 const STOP_MS_MAX = 30_000;
 
-const ONLY_STEPS = "it is compared only in function steps";
-
 /** DBOS Transact. It has workflows only, so a task of the warm-up is a workflow of one step. */
 export const dbos: Contender = {
   name: "dbos",
@@ -55,7 +53,7 @@ export const dbos: Contender = {
     "PostgreSQL: fsync and synchronous_commit on.",
   program: nodeProgram("dbos"),
   concurrency: CONCURRENCY,
-  cannot: { "fan-out": ONLY_STEPS, chains: ONLY_STEPS, diamonds: ONLY_STEPS },
+  cannot: ONLY_STEPS,
   missing: missingPostgres,
   versions: async () => [await peerVersion(PACKAGE), await postgresVersion()],
   start: startPostgres,

@@ -3,7 +3,7 @@ import type { Client, Connection, Contender, Job } from "../contender.ts";
 import { nodeProgram } from "../node-program.ts";
 import { importPeer, peerVersion } from "../packages/import-peer.ts";
 import { missingPostgres, postgresVersion, startPostgres } from "../servers/postgres.ts";
-import { runSteps } from "./workflows/steps.ts";
+import { ONLY_STEPS, runSteps } from "./workflows/steps.ts";
 
 /** What is used of OpenWorkflow. */
 interface OpenWorkflowModule {
@@ -47,8 +47,6 @@ const CONCURRENCY = 10;
 /** As for DBOS. It has no option for this, and its own pauses are up to a second. */
 const POLL_MS = 10;
 
-const ONLY_STEPS = "it is compared only in function steps";
-
 /** OpenWorkflow. It has workflows only, so a task of the warm-up is a workflow of one step. */
 export const openWorkflow: Contender = {
   name: "openworkflow",
@@ -59,7 +57,7 @@ export const openWorkflow: Contender = {
     "connections. PostgreSQL: fsync and synchronous_commit on.",
   program: nodeProgram("openworkflow"),
   concurrency: CONCURRENCY,
-  cannot: { "fan-out": ONLY_STEPS, chains: ONLY_STEPS, diamonds: ONLY_STEPS },
+  cannot: ONLY_STEPS,
   missing: missingPostgres,
   versions: async () => [
     await peerVersion(PACKAGE),

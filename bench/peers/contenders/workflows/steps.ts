@@ -1,4 +1,13 @@
-import type { Job } from "../../contender.ts";
+import type { Contender, Job } from "../../contender.ts";
+
+const REASON = "it is compared only in function steps";
+
+/** The scenarios that a library of function steps is left out of. */
+export const ONLY_STEPS: Contender["cannot"] = {
+  "fan-out": REASON,
+  chains: REASON,
+  diamonds: REASON,
+};
 
 /** Runs a function as a step. */
 export type RunStep = (name: string, call: () => Promise<Job>) => Promise<Job>;
