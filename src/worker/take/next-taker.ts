@@ -13,6 +13,7 @@
  *    for each other's turn on the event loop. Each end takes only one task.
  * 3. The task needs only a slot: no permits, batch, idle host or strict order. It is no suspect,
  *    and no retry that this worker leaves to others.
+ * 4. The worker is recording few outcomes; see {@link RECORDING_MAX}.
  *
  * If an answer was lost, a copy of the commit may have been applied, or may be yet. Nobody would
  * run that task. So all copies are made void, and then its state tells whether it was taken.
