@@ -102,6 +102,34 @@ test("session: it is lost when somebody empties the store, within the lease's ti
   expect(key()?.createRevision).toBe(again.createRevision);
 });
 
+test("session: an earlier value of its key, as after a restore, is replaced by the last one", async () => {
+  const { clock, storage, open, key } = setup();
+  const session = await open();
+  await session.put(Buffer.from("full"));
+  await session.put(Buffer.from("free"));
+  const restored = put("worker/w", Buffer.from("full"), session.lease.id);
+  storage.commit([{ guards: [], writes: [restored] }]);
+  await clock.advance(TTL_MS);
+  expect(key()).toMatchObject({ value: Buffer.from("free"), lease: session.lease.id });
+
+  const repaired = key();
+  await clock.advance(TTL_MS * 5);
+  expect(key()).toEqual(repaired);
+  await session.close();
+});
+
+test("session: a value whose write has failed is written within the lease's time", async () => {
+  const { clock, open, key, setAway } = setup();
+  const session = await open();
+  setAway(true);
+  await expect(session.put(Buffer.from("free"))).rejects.toThrow("away");
+  await clock.advance(TTL_MS * 0.1);
+  setAway(false);
+  await clock.advance(TTL_MS);
+  expect(key()?.value).toEqual(Buffer.from("free"));
+  await session.close();
+});
+
 test("session: a lease that is gone is noticed, at the latest with the next renewal", async () => {
   const { clock, storage, open } = setup();
   const session = await open();

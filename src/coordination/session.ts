@@ -11,6 +11,9 @@
  * lease's time. From then on others may rightly have taken over, and a process that is cut off
  * should stop its work instead of doing it twice. The key is read about once in that time.
  *
+ * **The key keeps the last value that was put.** Its process writes only changes, but a restore of
+ * the store brings back an earlier value. If the read finds another value, the last is put again.
+ *
  * Renewals run off the main thread, so a blocked event loop does not end a session, except with
  * `here`; the process only learns late of its end. A lost session closes itself: if it were renewed
  * when the store is back, its key would claim what nobody holds any more.
@@ -22,7 +25,15 @@
 import type { Runtime } from "../base/async/loop.ts";
 import { sharedAbort } from "../base/async/shared-abort.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
-import { del, type Guard, keyAbsent, keyCreatedAt, type Part, put } from "../store/part.ts";
+import {
+  del,
+  type Guard,
+  keyAbsent,
+  keyCreatedAt,
+  keyUnchanged,
+  type Part,
+  put,
+} from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
 import { LeaseLostError, StoreRefusedError } from "../store/store-errors.ts";
@@ -58,6 +69,8 @@ export class Session implements AsyncDisposable {
   readonly #runtime: Runtime;
   readonly #keeper: LeaseKeeper;
   readonly #lost = sharedAbort();
+  /** The last value that was put, even if its write has failed. */
+  #value: Uint8Array;
   #cancelCheck: CancelTimer = () => {};
   #closed: Promise<void> | undefined;
 
@@ -65,7 +78,7 @@ export class Session implements AsyncDisposable {
     store: Store,
     runtime: Runtime,
     key: string,
-    held: { lease: Lease; createRevision: Revision; keeper: LeaseKeeper },
+    held: { lease: Lease; createRevision: Revision; keeper: LeaseKeeper; value: Uint8Array },
   ) {
     this.#store = store;
     this.#runtime = runtime;
@@ -73,6 +86,7 @@ export class Session implements AsyncDisposable {
     this.lease = held.lease;
     this.createRevision = held.createRevision;
     this.#keeper = held.keeper;
+    this.#value = held.value;
     held.keeper.gone.then(() => this.#lose());
     this.#check();
   }
@@ -97,12 +111,9 @@ export class Session implements AsyncDisposable {
    *
    * @throws StoreError when the write failed or its outcome is unknown.
    */
-  async put(value: Uint8Array): Promise<boolean> {
-    const { key, lease } = this;
-    const writes = [put(key, value, lease.id)];
-    const part = { guards: [this.alive()], writes, witness: key };
-    const [result] = await this.#store.commit([part]);
-    return result?.applied === true;
+  put(value: Uint8Array): Promise<boolean> {
+    this.#value = value;
+    return this.#write(this.alive());
   }
 
   /** Asks the store now, not at the next renewal, whether the lease is gone. Never rejects. */
@@ -135,6 +146,13 @@ export class Session implements AsyncDisposable {
     return this.close();
   }
 
+  async #write(guard: Guard): Promise<boolean> {
+    const { key, lease } = this;
+    const writes = [put(key, this.#value, lease.id)];
+    const [result] = await this.#store.commit([{ guards: [guard], writes, witness: key }]);
+    return result?.applied === true;
+  }
+
   async #end(): Promise<void> {
     this.#cancelCheck();
     await this.#keeper.stop();
@@ -158,10 +176,16 @@ export class Session implements AsyncDisposable {
    * Read instead of watched, because a watch may fall silent, and a single key has no heartbeat.
    */
   async #checkKey(): Promise<void> {
+    const value = this.#value;
     const page = await this.#store.range(keyRange(this.key), { limit: 1 }).catch(() => undefined);
     // A stale read may show the store before the session existed.
     if (!page || page.revision < this.createRevision) return;
-    if (page.entries[0]?.createRevision !== this.createRevision) this.#lose();
+    const [entry] = page.entries;
+    if (entry?.createRevision !== this.createRevision) return this.#lose();
+    // A put during the read may have come after it.
+    if (this.#closed || value !== this.#value || Buffer.compare(entry.value, value) === 0) return;
+    // The guard refuses this if the read was stale. After a failure, the next check tries again.
+    await this.#write(keyUnchanged(this.key, entry.modRevision)).catch(() => {});
   }
 
   #lose(): void {
@@ -191,7 +215,8 @@ export async function openSession(
       { guards: [keyAbsent(key)], writes: [put(key, value, lease.id)], witness: key },
     ]);
     if (!result?.applied) throw new StoreRefusedError(`The session key ${key} already exists.`);
-    return new Session(store, runtime, key, { lease, createRevision: result.revision, keeper });
+    const held = { lease, createRevision: result.revision, keeper, value };
+    return new Session(store, runtime, key, held);
   } catch (error) {
     await keeper.stop();
     throw error;

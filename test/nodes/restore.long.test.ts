@@ -8,6 +8,8 @@ import { createApp } from "../../src/app/app.ts";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { defineTask } from "../../src/task/define/task.ts";
+import { agentIn, agentKey } from "../../src/task/read/live-agents.ts";
+import { ROOMY } from "../idle/support.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 
 const WAIT = { timeout: "90s" } as const;
@@ -39,16 +41,25 @@ test.concurrent.for([
     await using _agent = await serveAgent({
       ...{ store: server.url, name: "n", callsMax: 1 },
       methods: { hold },
+      idle: ROOMY,
     });
+    const agentSays = (expected: object) =>
+      vi.waitFor(async () => {
+        const entry = await app.store.get(agentKey("n"));
+        context.expect(entry && agentIn(entry)).toMatchObject(expected);
+      }, 30_000);
     await app.createWorker().start();
     const ids = [await local.delay("local"), ...(await format.delayMany(["sda", "sdb"]))].map(
       ({ id }) => id,
     );
     await vi.waitUntil(() => begun.length === 2, { timeout: 30_000 });
+    await agentSays({ free: 0 });
 
     await server.ctl("snapshot", "save", join(folder, "etask.db"));
     gate.resolve();
     await Promise.all(ids.map((id) => app.handle(id).result(WAIT)));
+    // The agent has nothing more to report, and the snapshot says that it is full.
+    await agentSays({ free: 1, room: { idle: true } });
     const later = await local.delay("later", { in: "1h" });
     await server.restore(join(folder, "etask.db"), ...flags);
 
