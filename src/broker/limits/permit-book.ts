@@ -7,6 +7,9 @@
  * stops running, or ends. A rate-limit permit stores its task's start time, and is reused when its
  * period is over.
  *
+ * A reservation lasts until its take has ended, even if another worker gets the permit and frees it
+ * meanwhile. Otherwise the next task would get the permit, and pass the one whose take is refused.
+ *
  * After a limit was lowered, permits above its number may still be held. Each of them blocks one
  * below, which must be free and is not issued meanwhile.
  *
@@ -154,7 +157,12 @@ export class PermitBook {
     if (before && !before.reserved && before.revision >= modRevision && !isNews) return pool;
     // Permits without a start count until they are given back.
     const { at } = (isForStart(value) && readOr({ key, value }, decodePermit)) || {};
-    const held = { revision: modRevision, ...(at !== undefined && { at }) };
+    const contested = before?.reserved ?? before?.contested;
+    const held = {
+      revision: modRevision,
+      ...(at !== undefined && { at }),
+      ...(contested && { contested }),
+    };
     this.#hold(pool, number, preempt ? { ...held, preempt } : held);
     return pool;
   }
@@ -338,17 +346,27 @@ export class PermitBook {
     return reserved > 0 && running < count * QUIET_SHARE;
   }
 
-  /** Ends a reservation: the permits were taken at `revision`, or not at all if that is absent. */
-  settle({ wanted }: Permits, revision?: Revision): void {
+  /**
+   * Ends a reservation: the permits were taken at `revision`, or not at all if that is absent.
+   * Returns whether that has made any of them free.
+   */
+  settle({ wanted }: Permits, revision?: Revision): boolean {
+    let hasFreed = false;
     for (const { pool, number, startRecord } of wanted) {
       const held = this.#pools.get(pool)?.held.get(number);
+      if (held?.contested) {
+        const { contested: _ended, ...issued } = held;
+        this.#hold(pool, number, issued);
+      }
       if (!held?.reserved) continue;
+      hasFreed ||= revision === undefined;
       if (revision !== undefined) {
         this.#hold(pool, number, startRecord ? { revision, at: startRecord.at } : { revision });
       } else if (held.revision === 0) this.#drop(pool, number);
       // Restore the previous start time, in case the rate limit's period has grown.
       else this.#hold(pool, number, { revision: held.revision, at: held.past ?? 0 });
     }
+    return hasFreed;
   }
 
   #choose(given: LimitRecord, now: number, lender?: Lender): Choice | PermitLack {
@@ -399,6 +417,7 @@ export class PermitBook {
   /** A reservation of an absent permit stays, but no longer replaces a past start. */
   #noteAbsent(pool: string, number: number, held: HeldPermit): void {
     if (held.reserved) this.#hold(pool, number, { ...held, revision: 0 });
+    else if (held.contested) this.#hold(pool, number, { revision: 0, reserved: true });
     else this.#drop(pool, number);
   }
 

@@ -259,7 +259,7 @@ export class PermitView {
   taken(permits: Permits, revision: Revision): void {
     // The view may already have seen these permits come and go.
     const isNews = revision > (this.#permitsSeen ?? 0);
-    this.#book.settle(permits, isNews ? revision : undefined);
+    if (this.#book.settle(permits, isNews ? revision : undefined)) this.#notifyWanted(permits);
     for (const { lentFor } of permits.wanted) if (lentFor) this.#lent.got();
   }
 
