@@ -73,3 +73,36 @@ describe.each(Object.entries(PLACES))("a retry in %s", (_name, options) => {
     expect(retry?.pauseMs).toBeLessThan(600);
   });
 });
+
+describe.each(["a timer", "a child"])("a step's retry after %s has woken its workflow", (by) => {
+  test.each([1, 2, 3, 4])("goes to the other worker, and soon (seed %i)", async (seed) => {
+    await using world = createWorld(seed);
+    const tries: { worker: string; at: number }[] = [];
+    const start = async (worker: string) => {
+      const child = defineTask({ name: "child", run: () => world.clock.sleep(60_000) });
+      const charge = () => {
+        if (tries.push({ worker, at: world.clock.now() }) === 1) throw new Error("refused");
+      };
+      const order = defineTask({
+        name: "order",
+        run: async (_: undefined, ctx) => {
+          const wait = async () => {
+            await (by === "a timer" ? ctx.sleep("pause", "1m") : ctx.run(child));
+            await ctx.step("note", () => {});
+          };
+          const retry = { ...RETRY, delay: "5m" } as const;
+          await Promise.all([ctx.step("charge", charge, { retry }), wait()]);
+        },
+      });
+      const app = await world.app([order, child]);
+      await world.drive(app.createWorker().start());
+      return order;
+    };
+    await start("a");
+    const handle = await world.drive((await start("b")).delay(undefined));
+    await world.drive(handle.result());
+    const [first, second] = tries;
+    expect(second?.worker).not.toBe(first?.worker);
+    expect(Number(second?.at) - Number(first?.at)).toBeLessThan(302_000);
+  });
+});

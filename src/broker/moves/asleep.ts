@@ -42,6 +42,8 @@ export interface StepStart {
 export interface Sleep extends Omit<AsleepRecord, "task"> {
   readonly kind: "asleep";
   readonly waitsFor: string;
+  /** When the last of the steps that have failed in this attempt is tried again. Not stored. */
+  readonly retryAt?: number;
   /** Hold while nothing has happened that the task has not seen. */
   readonly guards: readonly Guard[];
   readonly starts: readonly StepStart[];

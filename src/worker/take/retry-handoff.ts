@@ -10,6 +10,9 @@
  *   once when this worker's record says that it has left one.
  * - In a **line or a strict queue**, the retry keeps its place and this worker takes nothing behind
  *   it. All workers watch these, so the wait is short.
+ *
+ * A workflow may wake before the next try of its failed step is due. This worker leaves each such
+ * wake-up to the others too, because the workflow may stay awake until that try.
  */
 
 import { remember } from "../../base/collections/remember.ts";
@@ -17,6 +20,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { lacksKey } from "../../broker/moves/wait-again.ts";
+import type { Revision } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 
 /** How long a retry is left to the others, by where this worker has found it. */
@@ -39,8 +43,18 @@ interface RetryHandoffDeps {
 interface FailedAttempt {
   /** The count of attempts in the ready entry of its retry. */
   readonly attempt: number;
-  /** Set when the retry is first seen. */
-  leftUntil?: number;
+  /** When the next try of a workflow's step is due; 0 for the retry of a whole task. */
+  readonly dueAt: number;
+  /** Set when the task is first seen ready. */
+  wait?: Wait;
+}
+
+/** The time for which one ready entry is left to the others. */
+interface Wait {
+  readonly revision: Revision;
+  readonly until: number;
+  /** It has begun before the retry was due, so the retry may have a later entry. */
+  readonly isEarly: boolean;
 }
 
 /** The tasks whose last attempt has failed in one worker. */
@@ -56,11 +70,13 @@ export class RetryHandoff {
 
   /** Notes how an attempt ends. Call it before the commit, which may make the retry ready. */
   ending({ id, state: { attempt } }: Attempt, outcome: Outcome): void {
-    const note = (count: number) => remember(this.#failures, id, { attempt: count }, FAILURES_MAX);
+    const note = (count: number, dueAt = 0) =>
+      remember(this.#failures, id, { attempt: count, dueAt }, FAILURES_MAX);
     if (outcome.kind === "retry") note(attempt);
-    // A workflow that sleeps until the next try of a step uses no attempt.
-    else if (outcome.kind === "asleep" && outcome.failing) note(attempt - 1);
-    else if (lacksKey(outcome)) note(attempt - 1);
+    else if (outcome.kind === "asleep" && outcome.failing) {
+      // A sleep uses no attempt. If no step has failed in this one, an earlier note still holds.
+      if (outcome.retryAt !== undefined) note(attempt - 1, outcome.retryAt);
+    } else if (lacksKey(outcome)) note(attempt - 1);
     else this.#failures.delete(id);
   }
 
@@ -71,15 +87,17 @@ export class RetryHandoff {
     if (!failure || failure.attempt !== attempt || !this.#deps.hasPeerFor(entry)) return 0;
     const { clock, announce, wake } = this.#deps;
     const now = clock.monotonic();
-    if (failure.leftUntil === undefined) {
+    const { modRevision: revision } = entry;
+    if (!failure.wait || (failure.wait.isEarly && revision !== failure.wait.revision)) {
       if (place === "head" && now < this.#peersFullUntil) return 0;
-      failure.leftUntil = now + WAIT_MS[place];
+      const isEarly = clock.now() < failure.dueAt;
+      failure.wait = { revision, until: now + WAIT_MS[place], isEarly };
       if (place === "ownShard") announce(++this.#announced);
       // Timers may fire a moment early.
       if (place === "head") clock.after(WAIT_MS.head + 5, wake);
     }
-    if (now < failure.leftUntil) return failure.leftUntil - now;
-    this.#failures.delete(id);
+    if (now < failure.wait.until) return failure.wait.until - now;
+    if (!failure.wait.isEarly) this.#failures.delete(id);
     if (place === "head") this.#peersFullUntil = now + FULL_MS;
     return 0;
   }

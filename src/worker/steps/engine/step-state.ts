@@ -30,6 +30,8 @@ export type StepState =
       readonly until: number;
       readonly reason?: string;
       readonly failing?: FailingStep | undefined;
+      /** The pause was read from the step's record, so another worker may have begun it. */
+      readonly isResumed?: true;
     }
   /** Only another attempt can start it. */
   | { readonly is: "deferred" }

@@ -57,6 +57,7 @@ export class Waits {
   readonly #next = new Map<string, NextStep>();
   readonly #before = new Map<string, Revision>();
   #failing: FailingStep | undefined;
+  #retryAt: number | undefined;
   #until = Number.POSITIVE_INFINITY;
 
   /** `random` is `undefined` the first time that a task waits; see {@link pick}. */
@@ -152,6 +153,7 @@ export class Waits {
       ...(this.#next.size > 0 && { next: [...this.#next.values()] }),
       ...this.#warning,
       ...(this.#failing && { failing: this.#failing }),
+      ...(this.#retryAt !== undefined && { retryAt: this.#retryAt }),
       guards: [...new Map([...on, ...this.#before])].flatMap(([id, revision]) =>
         revision === undefined ? [] : [keyUnchanged(taskKey(id, "state"), revision)],
       ),
@@ -167,6 +169,8 @@ export class Waits {
     if (state.is === "paused") this.time(state.reason ?? step.name, state.until);
     if (state.is === "paused" && (!this.#failing || state.failing?.blocked))
       this.#failing = state.failing;
+    if (state.is === "paused" && state.failing && !state.isResumed)
+      this.#retryAt = Math.max(this.#retryAt ?? 0, state.until);
     step.work.waitsOn?.(this, wakes);
   }
 }

@@ -124,7 +124,8 @@ export class Tries {
     if (record.failure || (this.count > 0 && record.until === undefined)) this.failed = "earlier";
     const isPaused = this.failed || record.until !== undefined;
     const failing = record.failure && { tries: this.count, at: record.at, error: record.failure };
-    return isPaused ? { is: "paused", until: record.until ?? 0, failing } : { is: "ready" };
+    if (!isPaused) return { is: "ready" };
+    return { is: "paused", until: record.until ?? 0, failing, isResumed: true };
   }
 
   /** Whether the task's limits allow the next try in this attempt. */
