@@ -231,6 +231,7 @@ export class Incarnation {
   #createRetryHandoff(): RetryHandoff {
     return new RetryHandoff({
       clock: this.#deps.runtime.clock,
+      awakeMs: this.#deps.options.awakeMs,
       hasPeerFor: (entry) => this.#roster.hasPeerFor(entry),
       announce: (handoffs) => this.#presence.change({ handoffs }),
       wake: () => this.#taker.wake(),

@@ -106,3 +106,35 @@ describe.each(["a timer", "a child"])("a step's retry after %s has woken its wor
     expect(Number(second?.at) - Number(first?.at)).toBeLessThan(302_000);
   });
 });
+
+test.each([1, 2, 3, 4])("a step's retry delays no earlier wake-up (seed %i)", async (seed) => {
+  await using world = createWorld(seed);
+  const lateMs: number[] = [];
+  let tries = 0;
+  const charge = () => {
+    if (++tries === 1) throw new Error("refused");
+  };
+  const start = async () => {
+    const order = defineTask({
+      name: "order",
+      run: async (_: undefined, ctx) => {
+        const poll = async () => {
+          for (let round = 0; round < 5; round += 1) {
+            const at = await ctx.step(`before ${round}`, () => world.clock.now());
+            await ctx.sleep(`pause ${round}`, "1m");
+            await ctx.step(`after ${round}`, () => lateMs.push(world.clock.now() - at - 60_000));
+          }
+        };
+        const retry = { ...RETRY, delay: "10m" } as const;
+        await Promise.all([ctx.step("charge", charge, { retry }), poll()]);
+      },
+    });
+    await world.drive((await world.app([order])).createWorker().start());
+    return order;
+  };
+  await start();
+  const handle = await world.drive((await start()).delay(undefined));
+  await world.drive(handle.result());
+  expect(lateMs).toHaveLength(5);
+  expect(Math.max(...lateMs)).toBeLessThan(100);
+});

@@ -11,8 +11,8 @@
  * - In a **line or a strict queue**, the retry keeps its place and this worker takes nothing behind
  *   it. All workers watch these, so the wait is short.
  *
- * A workflow may wake before the next try of its failed step is due. This worker leaves each such
- * wake-up to the others too, because the workflow may stay awake until that try.
+ * A workflow may wake before the next try of its failed step is due. This worker leaves such a
+ * wake-up to the others only if the workflow may stay awake until that try.
  */
 
 import { remember } from "../../base/collections/remember.ts";
@@ -32,6 +32,8 @@ const FAILURES_MAX = 50_000;
 /** Dependencies of a {@link RetryHandoff}. */
 interface RetryHandoffDeps {
   readonly clock: Clock;
+  /** How long a workflow that waits stays in this worker's memory. */
+  readonly awakeMs: number;
   /** Whether another live worker could run the task. */
   hasPeerFor(entry: ReadyEntry): boolean;
   /** Tells the other workers how many retries this one has left in its shards so far. */
@@ -85,7 +87,8 @@ export class RetryHandoff {
     const { id, attempt } = entry.record;
     const failure = attempt === undefined ? undefined : this.#failures.get(id);
     if (!failure || failure.attempt !== attempt || !this.#deps.hasPeerFor(entry)) return 0;
-    const { clock, announce, wake } = this.#deps;
+    const { clock, awakeMs, announce, wake } = this.#deps;
+    if (clock.now() + awakeMs < failure.dueAt) return 0;
     const now = clock.monotonic();
     const { modRevision: revision } = entry;
     if (!failure.wait || (failure.wait.isEarly && revision !== failure.wait.revision)) {
