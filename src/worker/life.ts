@@ -140,7 +140,7 @@ export class Incarnation {
     this.#presence = new Presence(deps.runtime, session, record);
     this.#reportedStatus = { ...this.#currentStatus(), hanging: 0 };
     this.#tasks = withCanvas(registry);
-    const takenBatches = new TakenBatches(worker);
+    const takenBatches = new TakenBatches(worker, deps.runtime.clock);
     this.#book = options.statistics
       ? new MinuteStatistics(store, deps.runtime, worker, options.release)
       : undefined;
@@ -216,7 +216,7 @@ export class Incarnation {
     return new Inbox(this.#deps.store, this.#deps.runtime, this.worker, {
       cancelWanted: (id, cancelRequest) => this.#executor.cancel(id, cancelRequest),
       runs: (id) => this.#executor.runs(id),
-      listed: () => this.#unattended.wake(),
+      listed: () => this.#unattended.listed(),
     });
   }
 

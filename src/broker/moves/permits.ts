@@ -17,7 +17,7 @@ import type { Entry, Revision, Store } from "../../store/store.ts";
 import { StoreBusyError, StoreUnavailableError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { budgetPool, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
+import { budgetPool, PERMITS_RANGE, parsePermitKey } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
@@ -73,6 +73,8 @@ export interface PermitsOf {
   readonly worker: string;
   /** A revision at which the task had the permits. It has moved on since then. */
   readonly since: Revision;
+  /** The revision at which its attempt last changed its state, if it did. */
+  readonly heldAt?: Revision | undefined;
 }
 
 function isPermitOf(entry: Entry, { id, worker, since }: PermitsOf): boolean {
@@ -107,7 +109,7 @@ export async function endPreemption(
  */
 export async function freePermits(
   store: Store,
-  { id, parent, worker, since }: PermitsOf,
+  { id, parent, worker, since, heldAt = 0 }: PermitsOf,
   keys: readonly string[],
 ): Promise<void> {
   const stateKey = taskKey(id, "state");
@@ -115,11 +117,13 @@ export async function freePermits(
     const free = async () => {
       const entry = await getSince(store, key, since);
       if (!entry || !isPermitOf(entry, { id, worker, since })) return true;
-      const found = await getSince(store, stateKey, since);
+      const found = await getSince(store, stateKey, Math.max(since, heldAt));
       const state = found && readOr(found, decodeState);
       if (found && !state) return true;
       if (state && permitsIn(state).includes(key)) {
         if (state.state !== "running") return true;
+        // A restore has brought back an earlier state. The task's rescue frees its permits.
+        if (found.modRevision < heldAt) return true;
         throw new StoreUnavailableError(`The store returned a stale state of task ${id}.`, "no");
       }
       const guards = [
@@ -164,4 +168,19 @@ export async function freePermitsOf(
   }
   await commitEach(store, lent);
   return isAll;
+}
+
+/** Frees the permits that name a live worker and a task that it no longer has. */
+export async function freeUnusedPermits(
+  store: Store,
+  worker: string,
+  isUsed: (id: string, batch: number | undefined) => boolean,
+): Promise<void> {
+  const { entries, revision: since } = await listAll(store, PERMITS_RANGE);
+  for (const entry of entries) {
+    if (!parsePermitKey(entry.key)) continue;
+    const { id, hand, at, worker: holder } = readOr(entry, decodePermit) ?? {};
+    if (holder !== worker || id === undefined || at !== undefined || isUsed(id, hand)) continue;
+    await freePermits(store, { id, worker, since }, [entry.key]);
+  }
 }
