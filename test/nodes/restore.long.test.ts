@@ -54,10 +54,14 @@ test.concurrent.for([
     );
     await vi.waitUntil(() => begun.length === 2, { timeout: 30_000 });
     await agentSays({ free: 0 });
+    const isWaiting = async () => (await app.tasks.get(ids[2] as string))?.state === "scheduled";
+    await vi.waitUntil(isWaiting, { timeout: 30_000 });
 
     await server.ctl("snapshot", "save", join(folder, "etask.db"));
+    // Old revisions repeat fences, and an agent refuses a fence below one that it has seen.
+    if (flags.length === 0) await app.tasks.cancel(ids[2] as string);
     gate.resolve();
-    await Promise.all(ids.map((id) => app.handle(id).result(WAIT)));
+    await Promise.all(ids.map((id) => app.handle(id).settle(WAIT)));
     // The agent has nothing more to report, and the snapshot says that it is full.
     await agentSays({ free: 1, room: { idle: true } });
     const later = await local.delay("later", { in: "1h" });
