@@ -273,13 +273,13 @@ function oneIdPerShard(): Iterable<string> {
   return new Map(ids.map((id) => [shardOf(id), id])).values();
 }
 
-test("take next: a woken workflow whose step has failed here is left to other workers", async () => {
+test("take next: a workflow that wakes just before the retry of its step is left to others", async () => {
   await using world = createWorld();
   const calls: string[] = [];
-  const step = defineTask<void>({ name: "step", run: () => world.clock.sleep(500) });
+  const step = defineTask<void>({ name: "step", run: () => world.clock.sleep(5_000) });
   const task = defineTask<void>({
     name: "task",
-    retry: { attempts: 2, delay: "2s" },
+    retry: { attempts: 2, backoff: "constant", delay: "5500ms" },
     run: async (_, ctx) => {
       calls.push(workerOf(ctx));
       const flaky = () => {
@@ -288,7 +288,7 @@ test("take next: a woken workflow whose step has failed here is left to other wo
       await Promise.all([ctx.run(step), ctx.step("flaky", flaky)]);
     },
   });
-  await startWorkers(world, [step, task], [{ awake: 0 }, { awake: 0 }]);
+  await startWorkers(world, [step, task], [{ awake: "1s" }, { awake: "1s" }]);
   await world.drive((await task.delay(undefined, { id: "t" })).result());
   expect(calls[1]).not.toBe(calls[0]);
 });
