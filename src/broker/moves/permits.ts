@@ -17,7 +17,7 @@ import type { Entry, Revision, Store } from "../../store/store.ts";
 import { StoreBusyError, StoreUnavailableError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { budgetPool, PERMITS_RANGE, parsePermitKey } from "../../task/keys/limit-keys.ts";
+import { budgetPool, PERMITS_RANGE } from "../../task/keys/limit-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
@@ -157,11 +157,7 @@ export async function freePermitsOf(
   requireSince(goneAt, revision);
   const lent: Part[] = [];
   let isAll = true;
-  for (const entry of entries) {
-    if (budgetPool(entry.key) !== undefined) continue;
-    const permit = readOr(entry, decodePermit);
-    if (permit?.worker !== worker || permit.at !== undefined) continue;
-    const { id } = permit;
+  for (const { entry, id } of permitsNaming(worker, entries)) {
     if (id === undefined ? inUse.isLent(entry.key) : inUse.tasks.has(id)) isAll = false;
     else if (id === undefined) lent.push(freePart(entry.key, entry.modRevision));
     else await freePermits(store, { id, worker, since: goneAt }, [entry.key]);
@@ -177,10 +173,18 @@ export async function freeUnusedPermits(
   isUsed: (id: string, batch: number | undefined) => boolean,
 ): Promise<void> {
   const { entries, revision: since } = await listAll(store, PERMITS_RANGE);
-  for (const entry of entries) {
-    if (!parsePermitKey(entry.key)) continue;
-    const { id, hand, at, worker: holder } = readOr(entry, decodePermit) ?? {};
-    if (holder !== worker || id === undefined || at !== undefined || isUsed(id, hand)) continue;
+  for (const { entry, id, hand } of permitsNaming(worker, entries)) {
+    if (id === undefined || isUsed(id, hand)) continue;
     await freePermits(store, { id, worker, since }, [entry.key]);
+  }
+}
+
+/** The permits that name a worker, except start permits. */
+function* permitsNaming(worker: string, entries: readonly Entry[]) {
+  for (const entry of entries) {
+    if (budgetPool(entry.key) !== undefined) continue;
+    const permit = readOr(entry, decodePermit);
+    if (permit?.worker !== worker || permit.at !== undefined) continue;
+    yield { entry, id: permit.id, hand: permit.hand };
   }
 }
