@@ -59,9 +59,12 @@ test.concurrent.for([
 
     await server.ctl("snapshot", "save", join(folder, "etask.db"));
     // Old revisions repeat fences, and an agent refuses a fence below one that it has seen.
-    if (flags.length === 0) await app.tasks.cancel(ids[2] as string);
+    const cancelled = flags.length === 0 ? ids[2] : undefined;
+    if (cancelled) await app.tasks.cancel(cancelled);
     gate.resolve();
-    await Promise.all(ids.map((id) => app.handle(id).settle(WAIT)));
+    await Promise.all(
+      ids.filter((id) => id !== cancelled).map((id) => app.handle(id).result(WAIT)),
+    );
     // The agent has nothing more to report, and the snapshot says that it is full.
     await agentSays({ free: 1, room: { idle: true } });
     const later = await local.delay("later", { in: "1h" });
