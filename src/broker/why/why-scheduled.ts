@@ -16,6 +16,7 @@ import { isPaused } from "../../task/steps/paused.ts";
 import { openSteps } from "../retry/deferral.ts";
 import { openHooks } from "../retry/stop-hooks.ts";
 import { because, template, type WhyReason } from "./reason.ts";
+import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
 
 /** Precedes the refusal that a transactional step waits out. */
@@ -52,7 +53,7 @@ export async function whyScheduled(
   if (calls !== undefined) return [await whyCalled(store, now, calls, called), ...untimed];
   const leftMs = (summary.until ?? 0) - now;
   if (isPaused(task.state)) return [whyPaused(view, seen, now), ...untimed];
-  if (leftMs > 0) return [laterReason(task, seen, ageText(leftMs)), ...untimed];
+  if (leftMs > 0) return [laterReason(task, seen, leftText(leftMs)), ...untimed];
   if (untimed.length > 0) return untimed;
   return [because("due", `It was due ${ageText(-leftMs)} ago, and the Beat has not queued it yet`)];
 }
@@ -151,7 +152,7 @@ export async function whySteps(
     ...(first === undefined ? [] : [`the end of ${first}, which is ${itsState}`]),
     ...(signal === undefined ? [] : [`signal ${signal}`]),
     ...(signals.some(isCallbackSignal) ? ["a call with the token of its callback"] : []),
-    ...(until === undefined ? [] : [`a timer in ${ageText(until - now)}`]),
+    ...(until === undefined ? [] : [`a timer in ${leftText(until - now)}`]),
   ];
   const tree = `etask tasks tree ${id}`;
   const remedy =

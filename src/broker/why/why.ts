@@ -29,6 +29,7 @@ import { because, type See, type TaskWhy, template, type WhyReason } from "./rea
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
+import { whyOpenWaits } from "./why-open-waits.ts";
 import { withRetryAdvice } from "./why-retry.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
@@ -77,9 +78,11 @@ export async function whyOf(
       return { id, state: undefined, reasons: [reason], revision: 0 };
     }
     const now = clock.now();
+    const main = task ? await reasonsOf(store, now, task, see) : [];
     const reasons = task
       ? [
-          ...(await withRetryAdvice(store, now, task, await reasonsOf(store, now, task, see))),
+          ...(await withRetryAdvice(store, now, task, main)),
+          ...(await whyOpenWaits(store, now, task, main)),
           ...(await whyNoWorker(store, task)),
           ...(await whyUnknown(store, task)),
           ...(await whyUndo(store, task)),

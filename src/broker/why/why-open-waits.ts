@@ -1,0 +1,63 @@
+/**
+ * The waits of a workflow that no worker holds, and that is not asleep. That is so if its worker
+ * stopped or died shortly after the wait began, or if one of several waits has woken it. Its
+ * state then has no waits, so they are read from the records of its steps.
+ */
+
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Store } from "../../store/store.ts";
+import { mailRange } from "../../task/keys/step-keys.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { isCallbackSignal } from "../../task/steps/callback-token.ts";
+import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { racesIn, readAllSteps, type StepRecord } from "../../task/steps/step-record.ts";
+import { because, type WhyReason } from "./reason.ts";
+import { leftText } from "./time-left.ts";
+
+/** Most waits that are named, those that end first. */
+const WAITS_MAX = 5;
+
+/** What a workflow would still wait for if a worker took it now, given its other reasons. */
+export async function whyOpenWaits(
+  store: Store,
+  now: number,
+  { id, spec, state, cancel }: StoredTask,
+  reasons: readonly WhyReason[],
+): Promise<readonly WhyReason[]> {
+  const has = (code: WhyReason["code"]) => reasons.some((reason) => reason.code === code);
+  if (state?.steps !== 1 || cancel || spec.ending || has("parent-ended")) return [];
+  if (state.state !== "pending" && !has("worker-gone")) return [];
+  const { records, passed } = await readAllSteps(store, id, 0);
+  takeForgotten(spec, records);
+  const lost = new Set(racesIn(records).flatMap((race) => race.lost));
+  const open = [...records]
+    .filter(([key]) => !lost.has(key) && !Object.hasOwn(passed.steps, key))
+    .map(([key, { record }]) => ({ name: key, ...record }))
+    .filter((step) => isOpenWait(step, state.generation ?? 1, now))
+    .sort((a, b) => (a.until ?? Number.MAX_VALUE) - (b.until ?? Number.MAX_VALUE));
+  const texts = await inLanes(open.slice(0, WAITS_MAX), (step) => waitText(store, id, step, now));
+  const text = texts.filter((each) => each !== undefined).join(". ");
+  return text === "" ? [] : [because("steps", text, `etask tasks tree ${id}`)];
+}
+
+function isOpenWait(step: StepRecord, generation: number, now: number): boolean {
+  // After a manual retry, only a sleep is sure to keep its deadline.
+  if (step.done || (step.kind !== "time" && (step.generation ?? 1) !== generation)) return false;
+  return step.until === undefined ? step.kind === "signal" : step.until > now;
+}
+
+/** `undefined` if the step's signal has arrived. */
+async function waitText(
+  store: Store,
+  id: string,
+  { kind, name, of = name, until }: StepRecord & { readonly name: string },
+  now: number,
+): Promise<string | undefined> {
+  const left = until === undefined ? undefined : leftText(until - now);
+  if (kind === "time") return `Step ${name} sleeps for another ${left}`;
+  if (kind !== "signal") return `Step ${name} runs again in ${left}`;
+  const { entries } = await store.range(mailRange(id, of), { limit: 1 });
+  if (entries.length > 0) return undefined;
+  const what = isCallbackSignal(of) ? "its callback" : `signal ${of}`;
+  return `Step ${name} waits for ${what}${left ? `, and times out in ${left}` : ""}`;
+}
