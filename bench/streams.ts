@@ -62,8 +62,8 @@ async function startProgram(...args: readonly string[]) {
   };
 }
 
-function print(what: string, figures: string, goal: string): void {
-  console.log(`  ${what.padEnd(15)}${figures.padEnd(56)}goal: ${goal}`);
+function print(what: string, figures: string): void {
+  console.log(`  ${what.padEnd(15)}${figures}`);
 }
 
 async function measure(contender: Contender): Promise<void> {
@@ -73,16 +73,16 @@ async function measure(contender: Contender): Promise<void> {
   await using worker = await startProgram("worker", ...args);
   await using reader = await startProgram("reader", ...args);
   const one = await reader.ask("read", { streams: 1, from: now() + LEAD_MS.one, ms: ms / 4 });
-  print("1 stream", one.latency, "p50 of 25 ms");
+  print("1 stream", one.latency);
   const load = { streams, from: now() + LEAD_MS.many, ms };
   const [many, memory] = await Promise.all([reader.ask("read", load), worker.ask("memory", load)]);
   const offered = streams * CHUNKS_PER_SECOND;
-  print(`${streams} streams`, many.latency, `p99 below 200 ms, ${offered} chunks/s`);
-  print("worker", memory, "level");
-  print("reader", many.memory, "level");
+  print(`${streams} streams`, `${many.latency} (offered: ${offered} chunks/s)`);
+  print("worker", memory);
+  print("reader", many.memory);
   if (contender === dbos) return;
   const share = await reader.ask("budget", Math.ceil(ms / 6_000));
-  print("budget", `${(100 * share).toFixed(1)} % used`, "95 %");
+  print("budget", `${(100 * share).toFixed(1)} % used`);
 }
 
 try {

@@ -30,7 +30,6 @@ import { empty, input } from "./tasks.ts";
 const STORES = ["embedded", "etcd", "postgres"];
 const VARIANTS = ["plain", "two tags", "encrypted", "encrypted manually"] as const;
 type Variant = (typeof VARIANTS)[number];
-const COST_MAX: Partial<Record<Variant, number>> = { "two tags": 25, encrypted: 20 };
 const TENANT_TASKS = 1_000;
 const PAGE = 100;
 const LISTS = 20;
@@ -146,16 +145,15 @@ async function cost(start: Start): Promise<void> {
   for (const [variant, all] of speeds) {
     const { min, median, max } = spreadOf(all.map(({ rate }) => rate));
     const cpu = `${Math.round(spreadOf(all.map((each) => each.cpu)).median)} µs of CPU each`;
-    const verdict = variant === "plain" ? "" : `, costs ${costText(variant, all, plain)}`;
+    const verdict = variant === "plain" ? "" : `, costs ${costText(all, plain)}`;
     console.log(`  ${variant}: ${median} tasks/s (${min} to ${max}), ${cpu}${verdict}`);
   }
 }
 
-function costText(variant: Variant, speeds: readonly Speed[], plain: readonly Speed[]): string {
+function costText(speeds: readonly Speed[], plain: readonly Speed[]): string {
   const lost = speeds.map(({ rate }, round) => 1 - rate / (plain[round] as Speed).rate);
   const { min, median, max } = spreadOf(lost.map((share) => Math.round(100 * share)));
-  const goal = variant in COST_MAX ? ` (goal: ${COST_MAX[variant]} %)` : "";
-  return `${median} %${goal}, by round ${min} to ${max} %`;
+  return `${median} %, by round ${min} to ${max} %`;
 }
 
 async function profile(start: Start): Promise<void> {
@@ -180,7 +178,7 @@ async function list(app: App): Promise<void> {
     };
     times.push(await timed(read));
   }
-  console.log(`  first ${PAGE} of a tag among ${among} tasks: ${timesText(times)} (goal: 100 ms)`);
+  console.log(`  first ${PAGE} of a tag among ${among} tasks: ${timesText(times)}`);
 }
 
 /** The times from `delay` to result of another tenant's tasks, until `other` has settled. */

@@ -8,7 +8,13 @@ import type { Outcome } from "./figures.ts";
 import { describeMachine, pinToOneCore } from "./machine.ts";
 import { ensurePeers } from "./packages/import-peer.ts";
 import { drawChart } from "./report/chart.ts";
-import { aroundMarks, insertReport, type Report, writeReport } from "./report/markdown.ts";
+import {
+  aroundMarks,
+  insertReport,
+  type Report,
+  writeReport,
+  writeSummary,
+} from "./report/markdown.ts";
 import { expectedMs, roundsOf, runRounds } from "./rounds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
 import { clearPostgres } from "./servers/postgres.ts";
@@ -156,7 +162,7 @@ async function publish(
   if (chart) await writeFile(join(ROOT, `${path}.svg`), chart);
   if (place) {
     const page = await readFile(join(ROOT, PAGE), "utf8");
-    const tables = writeReport(report, { goals: false });
+    const tables = writeSummary(report);
     await writeFile(join(ROOT, PAGE), insertReport(page, tables, place.mark, place.chart));
     if (chart && place.chart) await writeFile(join(ROOT, CHART), chart);
   }

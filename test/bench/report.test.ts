@@ -1,7 +1,12 @@
 import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import type { Figures } from "../../bench/peers/figures.ts";
-import { insertReport, type Report, writeReport } from "../../bench/peers/report/markdown.ts";
+import {
+  insertReport,
+  type Report,
+  writeReport,
+  writeSummary,
+} from "../../bench/peers/report/markdown.ts";
 import { QUICK } from "../../bench/peers/sizes.ts";
 
 const DRAINS: Readonly<Record<string, Figures>> = {
@@ -35,10 +40,18 @@ test("a report shows CPU time directly after the rate", () => {
   expect(text).toContain("| graphile-tuned | **15,000** | 52.5 | 0.60 | 30.0 |");
 });
 
-test("a report compares rates and CPU time with their goals", () => {
+test("a report gives ratios without a verdict", () => {
   const text = writeReport(reportOn(2, 2));
-  expect(text).toContain("| processing, beside graphile-worker, tuned | ≥ 0.5 | **0.60** ✓ |");
-  expect(text).toContain("for a processed task, beside pg-boss | ≤ 1 | **1.20** missed |");
+  expect(text).toContain("| pg-boss | **6,000** | 125 | 1.50 | 100 |");
+  expect(text).not.toMatch(/goal|missed|✓/i);
+});
+
+test("a summary has the command, and a column for each contender", () => {
+  const text = writeSummary(reportOn(2, 2));
+  expect(text).toContain("`npm run bench -- peers`");
+  expect(text).toContain("| etask-postgres | graphile-tuned | pg-boss |");
+  expect(text).toContain("tasks/s | **9,000** | **15,000** | **6,000** |");
+  expect(text).toContain("| CPU [µs/task] | 150 | 52.5 | 125 |");
 });
 
 test.each([

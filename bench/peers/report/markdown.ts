@@ -10,7 +10,6 @@ import {
 } from "../figures.ts";
 import type { Machine } from "../machine.ts";
 import type { Sizes } from "../sizes.ts";
-import { goalLines } from "./goals.ts";
 
 /** All that is known of a run, as it is kept in bench/results. */
 export interface Report {
@@ -57,12 +56,12 @@ export function spreadIn(
   return spreadOf(own.map(({ figures }) => figures?.[figure] ?? Number.NaN));
 }
 
-/** The results as Markdown; `goals` adds the table that compares them with the goals. */
-export function writeReport(report: Report, { goals } = { goals: true }): string {
-  const { machine, versions, scenarios, contenders } = report;
+/** When, how and where a run was made. */
+function headOf(report: Report): readonly string[] {
+  const { machine, versions } = report;
   const kind = report.quick ? "quick run" : "full run";
   const ended = report.whole ? "" : ", ended before its time";
-  const lines = [
+  return [
     `Run of ${report.at.slice(0, 16).replace("T", " ")} UTC, ${kind}${ended}: ` +
       `${report.sizes.rounds} rounds, ${report.minutes.toFixed(1)} minutes: \`${report.command}\`.`,
     "",
@@ -73,13 +72,47 @@ export function writeReport(report: Report, { goals } = { goals: true }): string
     "",
     `Versions: ${versions.join(", ")}.`,
     "",
+  ];
+}
+
+/** The figures that a summary has besides the main one. */
+const SUMMARIZED: readonly FigureName[] = ["startP99", "cpu"];
+
+/** The main figures of a run in one table, with a column for each contender. */
+export function writeSummary(report: Report): string {
+  const { scenarios, contenders } = report;
+  const variants = scenarios.flatMap((scenario) => scenario.variants);
+  const rows = variants.flatMap(({ key, title }) => {
+    const spreads = (figure: FigureName) =>
+      contenders.map(({ name }) => spreadIn(report, name, key, figure));
+    const isMeasured = (figure: FigureName) => spreads(figure).some(Boolean);
+    const main = MAIN.find(isMeasured);
+    if (main === undefined) return [];
+    const others = SUMMARIZED.filter(isMeasured).map((figure) => [
+      FIGURES[figure].title,
+      ...spreads(figure).map((spread) => shown(spread?.median)),
+    ]);
+    return [
+      [`**${title}**: ${FIGURES[main].title}`, ...spreads(main).map(withExtremes)],
+      ...others,
+    ];
+  });
+  const head = ["", ...contenders.map(({ title }) => title)];
+  const table = [head, ["---", ...contenders.map(() => "---:")], ...rows];
+  return `${[...headOf(report), ...table.map(row)].join("\n")}\n`;
+}
+
+/** All figures of a run as Markdown, with the ratios between etask and each contender. */
+export function writeReport(report: Report): string {
+  const { scenarios, contenders } = report;
+  const lines = [
+    ...headOf(report),
     "Each cell is the median of the rounds, for the main figure with minimum and maximum in " +
       "parentheses. CPU is the time of clients and servers together. A column with × says how " +
       "many times better etask's main figure is on that store than the row's (etcd: one member; " +
       "embedded: separate processes).",
     "",
   ];
-  if (goals) lines.push(...goalLines(report));
   for (const { about, variants } of scenarios) {
     for (const [index, { key, title, rounds }] of variants.entries()) {
       lines.push(`### ${title}`, "", ...(index === 0 ? [about, ""] : []));
@@ -195,7 +228,7 @@ function absences(report: Report, key: string, rounds: number): readonly string[
 }
 
 /** A line of a table. */
-export function row(cells: readonly string[]): string {
+function row(cells: readonly string[]): string {
   return `| ${cells.join(" | ")} |`;
 }
 
@@ -203,7 +236,7 @@ function withExtremes(spread: Spread | undefined): string {
   if (spread === undefined) return "–";
   const median = `**${shown(spread.median)}**`;
   if (spread.min === spread.max) return median;
-  return `${median} (${shown(spread.min)} – ${shown(spread.max)})`;
+  return `${median} (${shown(spread.min)}–${shown(spread.max)})`;
 }
 
 /** A number with as many digits as mean something. */
