@@ -15,12 +15,6 @@ test("contents: the README links the contents page, which lists every page once"
   expect(listed.sort()).toEqual(manual);
 });
 
-test("contents: ten pages come first, then the chapters", () => {
-  expect(chapters[0]?.pages).toHaveLength(10);
-  const last = ["Workflows", "PostgreSQL", "AI", "Fleets", "Operating", "Reference"];
-  expect(chapters.map(({ title }) => title).slice(-last.length)).toEqual(last);
-});
-
 test("contents: CONTRIBUTING.md links the pages for contributors, and the manual does not", () => {
   const pages = filesIn("docs", /\.md$/).filter((path) => path.startsWith(CONTRIBUTING));
   expect(pages.filter((path) => !textOf("CONTRIBUTING.md").includes(`](${path}`))).toEqual([]);

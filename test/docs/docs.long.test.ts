@@ -4,10 +4,10 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { CommanderError } from "commander";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { allCommands } from "../cli/within.ts";
+import { allCommands, within } from "../cli/within.ts";
 import { FRAMEWORKS } from "../frameworks/sections.ts";
 import { textOf } from "../tidy/sources.ts";
-import { commandsOf, type Told } from "./commands.ts";
+import { commandsOf, type Told, wordsOf } from "./commands.ts";
 import { ASSISTANT_GUIDE, type Block, ORM_GUIDES, readPages } from "./pages.ts";
 import { type Project, writeProject } from "./project.ts";
 import { SESSION_MS_MAX, start, typeAll } from "./terminal.ts";
@@ -16,24 +16,26 @@ import { SESSION_MS_MAX, start, typeAll } from "./terminal.ts";
 // say what it says.
 
 const GETTING_STARTED = "docs/guides/getting-started.md";
+const WATCHING = "docs/reference/watching.md";
 const FLEET = "docs/guides/fleet.md";
 
-/** What another terminal does while a command of {@link GETTING_STARTED} waits for something. */
-const BESIDE = {
-  "npx tsx follow.ts": "npx tsx producer.ts",
-  "npx etask tasks watch --prefix copy/":
-    "npx etask enqueue file.copy --input '{\"parts\":2}' --id-prefix copy/ --wait",
-};
+const ENQUEUE = `npx etask enqueue file.copy --input '{"parts":2}' --id-prefix copy/`;
+
+/** What another terminal does while a command of {@link WATCHING} waits for something. */
+const BESIDE = { "npx tsx follow.ts": ENQUEUE, "npx etask tasks watch --prefix copy/": ENQUEUE };
 
 /** The blocks of other pages that are a session by themselves, by how they begin. */
 const SESSIONS = {
   "docs/cli.md": ["$ etask enqueue disk.format --input '{"],
-  "docs/guides/scheduling.md": ["$ etask schedules create bad", "$ etask schedules create nightly"],
+  "docs/reference/scheduling.md": [
+    "$ etask schedules create bad",
+    "$ etask schedules create nightly",
+  ],
 };
 
 /** What programs have in them that do not run by themselves. */
 const NOT_ALONE = [
-  / from "vitest";/, // Vitest runs them,
+  / from "(vitest|node:test)";/, // A test runner runs them,
   /\.(run|listen)\(/, // They serve until they are stopped,
   /"(https?|etcds?|postgres):|\.(pem|proto)"/, // or need hosts or files of their reader.
 ];
@@ -54,8 +56,12 @@ function blocksOf(path: string): readonly Block[] {
 }
 
 /** Runs a program in the project to its end. */
-async function run(words: readonly string[], env = {}): Promise<{ code: unknown; said: string }> {
-  const { lines, ended } = start(words, project.folder, env);
+async function run(
+  words: readonly string[],
+  env = {},
+  folder = project.folder,
+): Promise<{ code: unknown; said: string }> {
+  const { lines, ended } = start(words, folder, env);
   let said = "";
   for await (const line of lines) said += `${line}\n`;
   return { code: await ended, said };
@@ -75,7 +81,8 @@ test(
   async () => {
     const alone = project.programs.filter(
       ({ page, text }) =>
-        page !== GETTING_STARTED && !NOT_ALONE.some((pattern) => pattern.test(text)),
+        ![GETTING_STARTED, WATCHING].includes(page) &&
+        !NOT_ALONE.some((pattern) => pattern.test(text)),
     );
     const paths = alone.map(({ path }) => `./${path}`);
     const all = `for (const path of ${JSON.stringify(paths)}) {
@@ -90,15 +97,44 @@ test(
   SESSION_MS_MAX,
 );
 
-test("docs: the program of the README greets, and stops when it is told to", async () => {
-  const args = ["--import", "tsx", "README.md/welcome.ts"];
-  const env = { ...process.env, ETASK_STORE: "memory:" };
-  const program = spawn(process.execPath, args, { cwd: project.folder, env });
+test("docs: the program of the README greets and stops, and why shows its sleep", async () => {
+  const cwd = join(project.folder, "README.md");
+  const store = `embedded:${cwd}/.etask`;
+  const env = { ...process.env, ETASK_STORE: store };
+  const program = spawn(process.execPath, ["--import", "tsx", "welcome.ts"], { cwd, env });
   onTestFinished(() => void program.kill("SIGKILL"));
   expect(String((await once(program.stdout, "data"))[0])).toBe("Hello, new-user\n");
-  program.kill("SIGTERM");
+  program.kill("SIGINT");
   expect(await once(program, "exit")).toEqual([0, null]);
+
+  const list = await within("tasks", "list", "--store", store);
+  const [, id = "", state] = /^(\w+) +welcome +default +(\w+)/m.exec(list.stdout) ?? [];
+  const why = (await within("tasks", "why", id, "--store", store)).stdout.replaceAll(id, "ID");
+  // The README has both answers: for a workflow that the stop has requeued, and for one asleep.
+  const shown =
+    state === "pending" ? /^\$ npx etask tasks why ID\n([^`]+)\n```/m : /`(it resumes on .+)`/;
+  const [, answer = ""] = shown.exec(textOf("README.md")) ?? [];
+  expect(answer).toContain("3d");
+  expect(why).toContain(answer);
 });
+
+test.each(["docs/guides/testing.md", "docs/reference/testing.md"])(
+  "docs: node --test passes in the project of the first page, as %s says",
+  async (path) => {
+    await using own = await writeProject([]);
+    const folder = join(own.folder, "shop");
+    expect(await within("init", folder)).toMatchObject({ code: 0 });
+    for (const { text } of [...blocksOf(GETTING_STARTED), ...blocksOf(path)]) {
+      const [, name] = /^\/\/ (\S+)\n/.exec(text) ?? [];
+      if (name) await writeFile(join(folder, name), text);
+    }
+    const command = blocksOf(path).find(({ text }) => /^node .*--test /.test(text));
+    const [words = []] = wordsOf(command?.text ?? "");
+    const { code, said } = await run(words, {}, folder);
+    expect(code, said).toBe(0);
+    expect(said).toMatch(/ pass 1$/m);
+  },
+);
 
 test(
   "docs: tests pass",
@@ -121,7 +157,7 @@ test("docs: programs that serve keep their app open", () => {
   expect(servers.filter(({ text }) => /^(await )?using /m.test(text))).toEqual([]);
 });
 
-test.concurrent.each([GETTING_STARTED, FLEET])(
+test.concurrent.each([GETTING_STARTED, WATCHING, FLEET])(
   "docs: %s goes as it says",
   async (path) => {
     const folder = join(project.folder, path);

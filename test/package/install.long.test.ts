@@ -122,15 +122,17 @@ test.concurrent(
 test.concurrent(
   "install: the tests in docs/guides/testing.md pass",
   async () => {
-    const folder = await install(packed.tarball, "jest@30", "vitest@4");
-    const page = await readFile(join(ROOT, "docs/guides/testing.md"), "utf8");
+    const folder = await install(packed.tarball, "jest@30", "vitest@4", "tsx");
+    await runIn(folder, "npm", ["pkg", "set", "type=module"], 90_000);
+    const read = (part: string) => readFile(join(ROOT, "docs", part, "testing.md"), "utf8");
+    const page = (await read("guides")) + (await read("reference"));
     for (const [, text = "", name = ""] of page.matchAll(/```[jt]s\n(\/\/ (\S+)\n[\s\S]*?)```/g)) {
       await writeFile(join(folder, name), text);
     }
     const runners = [
-      ["node_modules/jest/bin/jest.js", "greet.test.js"],
+      ["node_modules/jest/bin/jest.js", "greet.test.cjs"],
       ["node_modules/vitest/vitest.mjs", "run", ".test.ts"],
-      ["--test", "greet.node.mjs", "time.node.mjs"],
+      ["--import", "tsx", "--test", "trial.node.ts", "time.node.mjs"],
     ];
     for (const args of runners) {
       const { code, stdout, stderr } = await runIn(folder, process.execPath, args, 90_000);
