@@ -2,9 +2,8 @@ import { availableParallelism } from "node:os";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { configDefaults, defineConfig, type ViteUserConfig } from "vitest/config";
-import { extent } from "./test/support/extent.ts";
 
-/** What takes long, and so runs with `npm test -- --all` alone. */
+/** Repetitions and large sizes, which `npm test` leaves out. */
 const LONG = "test/**/*.long.test.ts";
 /** What needs a browser; `npm test` leaves it out where there is none, and says so. */
 const BROWSER = "test/**/*.browser.test.ts";
@@ -12,11 +11,23 @@ const BROWSER = "test/**/*.browser.test.ts";
 const ALONE = "test/idle/hog.long.test.ts";
 
 /**
- * Folders whose tests only compute. They run first, beside lint and types, so that they cannot
- * starve the tests that wait for real leases and processes.
+ * Folders whose long tests only compute. They run first, so that they cannot starve the tests that
+ * wait for real leases and processes.
  */
 const COMPUTING = "test/{model,protocols,sim,tidy}";
-const PHASES = { computing: 1, waiting: 2, alone: 3 };
+/** Long tests that share processes as the quick ones do, which saves loading etask for each. */
+const SHARING = "test/{backend,beat,broker,limits,nodes,worker,workflows}/**/*.long.test.ts";
+/** They parse all sources once, in a process of their own, beside lint and types. */
+const TIDY = "test/tidy/*.test.ts";
+
+const UNIT = "src/**/*.test.ts";
+/** Unit tests that depend on the path of a source file, or load it twice. */
+const UNIT_OF_FILES = "src/**/{init-project,origin-modules,outside}.test.ts";
+/**
+ * Unit tests load the sources, so they need no build. A run of all tests has a build anyway, and is
+ * faster if they use its modules too. scripts/test.mjs sets the variable.
+ */
+const ON_SOURCES = process.env.ETASK_TESTS_BUILT ? UNIT_OF_FILES : UNIT;
 
 const ROOT = fileURLToPath(new URL(".", import.meta.url));
 
@@ -30,7 +41,7 @@ const compiledModules: NonNullable<ViteUserConfig["plugins"]>[number] = {
   resolveId(source, importer) {
     if (!source.startsWith(".") || importer === undefined) return null;
     const path = resolve(dirname(importer), source);
-    if (!path.startsWith(`${ROOT}src/`)) return null;
+    if (!path.startsWith(`${ROOT}src/`) || path.endsWith(".test.ts")) return null;
     return path.replace(`${ROOT}src/`, `${ROOT}.cache/modules/`).replace(/\.ts$/, ".js");
   },
 };
@@ -45,26 +56,31 @@ const seededProperties: NonNullable<ViteUserConfig["plugins"]>[number] = {
   },
 };
 
-const computing = {
-  sequence: { groupOrder: PHASES.computing },
-  maxWorkers: availableParallelism(),
-  // Most of what a simulation allocates is short-lived.
-  execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=64"],
-  // With the interop, each use of TypeScript's API goes through a proxy.
-  deps: { interopDefault: false },
-};
+function phase(groupOrder: number, maxWorkers: number) {
+  return { sequence: { groupOrder }, maxWorkers };
+}
 
-const waiting = {
-  sequence: { groupOrder: PHASES.waiting },
-  // More than the smallest machines have cores. The long tests start more processes each.
-  maxWorkers: extent(6, 4),
-};
+// Each process loads and optimizes etask again, so more of them cost more CPU time.
+const quick = { ...phase(2, Math.min(6, availableParallelism() + 1)), isolate: false };
+const computing = phase(3, availableParallelism());
+const waiting = phase(5, 4);
 
-/** A project for tests below `test/`. */
+/** A project whose tests run compiled modules. */
 function project(name: string, include: string[], exclude: string[], options: object) {
-  const test = { name, include, exclude: [...configDefaults.exclude, ...exclude], ...options };
+  const test = {
+    name,
+    include,
+    exclude: [...configDefaults.exclude, ...exclude],
+    globalSetup: "test/support/compile.ts",
+    ...options,
+  };
   return { extends: true as const, plugins: [compiledModules], test };
 }
+
+/** Most of what a test in virtual time allocates is short-lived. */
+const execArgv = ["--min-semi-space-size=32", "--max-semi-space-size=64"];
+/** With the interop, each use of a CommonJS package such as TypeScript goes through a proxy. */
+const deps = { interopDefault: false };
 
 export default defineConfig({
   plugins: [seededProperties],
@@ -80,22 +96,35 @@ export default defineConfig({
     silent: "passed-only",
     // Only slow ones are worth a line of their own while the tests run.
     slowTestThreshold: 5_000,
-    globalSetup: "test/support/compile.ts",
+    tags: [{ name: "long", description: "A repetition or a large size in a quick file." }],
     runner: "vitest.runner.ts",
     projects: [
-      project("computing", [`${COMPUTING}/*.test.ts`], [LONG], { ...computing, isolate: false }),
-      project("long-computing", [`${COMPUTING}/*.long.test.ts`], [], computing),
       {
         extends: true,
-        test: { name: "unit", include: ["src/**/*.test.ts"], ...waiting, isolate: false },
+        test: {
+          name: "sources",
+          include: [ON_SOURCES, TIDY],
+          exclude: [LONG],
+          ...phase(1, 1),
+          isolate: false,
+          execArgv,
+          deps,
+        },
       },
-      project("parts", ["test/**/*.test.ts"], [LONG, BROWSER, `${COMPUTING}/*`], {
-        ...waiting,
-        isolate: false,
+      project("quick", [UNIT, "test/**/*.test.ts"], [ON_SOURCES, TIDY, LONG, BROWSER], {
+        ...quick,
+        execArgv,
+        deps,
       }),
-      project("browser", [BROWSER], [], { ...waiting, isolate: false }),
-      project("long", [LONG], [ALONE, `${COMPUTING}/*`], waiting),
-      project("alone", [ALONE], [], { sequence: { groupOrder: PHASES.alone } }),
+      project("browser", [BROWSER], [], quick),
+      project("long-computing", [`${COMPUTING}/*.long.test.ts`], [], {
+        ...computing,
+        execArgv,
+        deps,
+      }),
+      project("long-sharing", [SHARING], [], { ...phase(4, 4), isolate: false, execArgv }),
+      project("long", [LONG], [ALONE, SHARING, `${COMPUTING}/*`], waiting),
+      project("alone", [ALONE], [], phase(6, 1)),
     ],
   },
 });

@@ -1,11 +1,24 @@
-import type { Suite, Task } from "@vitest/runner";
+import type { File, Suite, Task } from "@vitest/runner";
 import { VitestTestRunner } from "vitest/runners";
+import { recordCoverage } from "./test/support/coverage.ts";
 
 /**
  * Runs tests as Vitest does, but leaves out those that need a program which this system neither has
  * nor can install: `MissingProgram` in scripts/debian.mjs. `npm test` names these programs.
  */
 export default class Runner extends VitestTestRunner {
+  #writeCoverage: ((file: string) => Promise<void>) | undefined;
+
+  async onBeforeCollect(): Promise<void> {
+    const folder = process.env.ETASK_TESTS_COVERAGE;
+    if (folder) this.#writeCoverage = await recordCoverage(folder);
+  }
+
+  override async onAfterRunFiles([file]: File[] = []): Promise<void> {
+    if (file) await this.#writeCoverage?.(file.name);
+    super.onAfterRunFiles();
+  }
+
   override onAfterRunTask(test: Task): void {
     leaveOut(test);
     super.onAfterRunTask(test);

@@ -1,28 +1,37 @@
-// All checks that must pass before a change is merged: `npm test`, a few minutes. `npm test --
-// --all` adds everything that takes longer: the tests in files called `*.long.test.ts`, all release
-// lines of etcd, more runs of randomized tests, and real faults on each kind of store; `--chaos`
-// runs only the latter, see chaos/main.ts. Other arguments go to vitest, so `npm test -- src/base`
-// runs the tests of one folder.
+// `npm test`: lint, types and the quick tests. CONTRIBUTING.md says which tests are quick.
+//
+//   npm test -- PATH…       only the tests there, the long ones too; no lint and no types
+//   npm test -- --long      only what the quick run leaves out or runs at a smaller size
+//   npm test -- --chaos     only the storms of real faults on each kind of store
+//   npm test -- --all       everything, at full size
+//   npm test -- --coverage  also reports which lines have run
+//
+// Other arguments go to vitest.
 //
 // The last line is `N passed, N failed`, where lint, types and each kind of store count as one
 // test. Before it, failures are listed once more, and so are tests that could not run here.
 import { spawn } from "node:child_process";
-import { relative } from "node:path";
+import { mkdirSync, rmSync } from "node:fs";
+import { join, relative } from "node:path";
 import { ensureBrowser, findBrowser } from "./browser.mjs";
 import { buildIfStale } from "./build.mjs";
+import { reportCoverage } from "./coverage.mjs";
 import { hasPackages, MissingProgram } from "./debian.mjs";
+import { filesWithLongTests } from "./long-tests.mjs";
 import { ensurePostgres, ensurePostgres18, findPostgres } from "./postgres.mjs";
 import { complain, ensureInstalled, Refusal, ROOT, run, say } from "./setup.mjs";
 
 const ETCD_LINES = ["3.4", "3.5", "next"];
+const FLAGS = ["--all", "--long", "--chaos", "--coverage"];
+const COVERAGE = join(ROOT, "coverage");
 const SLOWEST = 10;
 /** Lines of a storm's findings that are repeated at the end. */
 const FINDINGS_MAX = 20;
 const FINDING_LENGTH_MAX = 300;
 /** Test files between two progress messages. */
 const PROGRESS_STEP = 20;
-/** The commit of 0.4.0, whose processes share a store with ours during a deploy. */
-const PREVIOUS_RELEASE = "dcff73f7";
+/** The commit of 0.5.0, whose processes share a store with ours during a deploy. */
+const PREVIOUS_RELEASE = "cfc0747b";
 /** Runs of chaos/main.ts, on each kind of store. Half of the processes run the `older` version. */
 const STORMS = [
   { members: "embedded", older: PREVIOUS_RELEASE },
@@ -34,27 +43,19 @@ const STORMS = [
 const STORM = ["--duration", "60s", "--seed", "9"];
 
 async function main() {
-  const args = process.argv.slice(2);
-  const all = args.includes("--all");
-  const chaos = all || args.includes("--chaos");
-  const rest = args.filter((arg) => arg !== "--all" && arg !== "--chaos");
   let passed = 0;
   let failures = [];
   let untried = [];
   try {
-    await timed("setup", async () => {
-      untried = await prepare(all);
-    });
-    const ended = [
-      // Lint and types run beside the first phase of the tests, which only computes.
-      ...(await Promise.all([
-        timed("tests", () => runTests(rest, all)),
-        check("lint", "@biomejs/biome/bin/biome", "check", "."),
-        check("types", "typescript/bin/tsc", "-p", "tsconfig.json", "--noEmit"),
-        check("types of the page", "typescript/bin/tsc", "-p", "web/tsconfig.json"),
-      ])),
-      ...(chaos ? [await timed("chaos", runStorms)] : []),
-    ];
+    await ensureInstalled();
+    const plan = await planOf(process.argv.slice(2));
+    if (plan.needsServers) untried = await timed("setup", () => prepare(plan.isFullSize));
+    // Lint and types run beside the first phase of the tests, which only computes.
+    const ended = await Promise.all([
+      ...(plan.hasTests ? [timed("tests", () => runTests(plan))] : []),
+      ...(plan.hasChecks ? startChecks() : []),
+    ]);
+    if (plan.hasStorms) ended.push(await timed("chaos", runStorms));
     passed = ended.reduce((sum, each) => sum + each.passed, 0);
     failures = ended.flatMap((each) => each.failures);
   } catch (error) {
@@ -67,9 +68,40 @@ async function main() {
   process.exit(failures.length > 0 ? 1 : 0);
 }
 
+/** What the arguments ask for. */
+async function planOf(args) {
+  const [all, long, chaos, coverage] = FLAGS.map((flag) => args.includes(flag));
+  const { parseCLI } = await import("vitest/node");
+  const rest = args.filter((arg) => !FLAGS.includes(arg));
+  const { filter, options } = parseCLI(["vitest", "run", ...rest]);
+  const hasPaths = filter.length > 0;
+  const isFiltered = hasPaths || options.testNamePattern !== undefined;
+  const isOfSources = (path) => /^(src|test\/tidy)(\/|$)/.test(relative(ROOT, path));
+  return {
+    filter: long && !hasPaths ? filesWithLongTests() : filter,
+    options,
+    coverage,
+    isFullSize: all || long || chaos,
+    hasTests: all || long || isFiltered || !chaos,
+    hasLongTests: all || long || hasPaths,
+    hasChecks: !isFiltered && (all || !(long || chaos)),
+    hasStorms: chaos || (all && !isFiltered),
+    needsServers: chaos || coverage || !hasPaths || !filter.every(isOfSources),
+  };
+}
+
+function startChecks() {
+  // Each further checker repeats much of the work of the first.
+  const tsc = ["typescript/bin/tsc", "--checkers", "1", "--noEmit", "-p"];
+  return [
+    check("lint", "@biomejs/biome/bin/biome", "check", "."),
+    check("types", ...tsc, "tsconfig.json"),
+    check("types of the page", ...tsc, "web/tsconfig.json"),
+  ];
+}
+
 /** Returns what is missing on this system, so that not everything can be tried. */
 async function prepare(all) {
-  await ensureInstalled();
   // Once for all test files, because apt locks its package lists.
   if (all && hasPackages()) await ensureBrowser();
   if (all) await ensurePostgres();
@@ -79,6 +111,8 @@ async function prepare(all) {
   const missing = [...(await Promise.all(ETCD_LINES.map(lookForServer))), lookForPostgres()];
   if (all) missing.push(lookForPostgres("postgres", 18), lookForPostgres("pgbouncer"));
   await building;
+  // Read by vitest.config.ts.
+  process.env.ETASK_TESTS_BUILT = "1";
   if (findBrowser()) return missing.flat();
   const how = hasPackages() ? "apt-get install chromium" : "install Chrome or Chromium";
   return [...missing.flat(), `a browser is missing; ${how}`];
@@ -130,16 +164,23 @@ async function listen(args, hear = () => {}) {
   return { code, said: String(Buffer.concat(said)) };
 }
 
-async function runTests(args, all) {
+async function runTests({ filter, options, coverage, isFullSize, hasLongTests }) {
   // Read by test/support/extent.ts.
-  if (all) process.env.ETASK_TESTS = "all";
-  const { parseCLI, startVitest } = await import("vitest/node");
-  const { filter, options } = parseCLI(["vitest", "run", ...args]);
+  if (isFullSize) process.env.ETASK_TESTS = "all";
+  if (coverage) {
+    rmSync(COVERAGE, { recursive: true, force: true });
+    mkdirSync(COVERAGE);
+    process.env.ETASK_TESTS_COVERAGE = COVERAGE;
+  }
+  const { startVitest } = await import("vitest/node");
   const browser = findBrowser() ? ["browser"] : [];
-  const long = all ? ["long-computing", "long", "alone"] : [];
-  const projects = ["computing", "unit", "parts", ...browser, ...long];
-  const reporters = ["default", createProgress()];
-  const vitest = await startVitest("test", filter, { project: projects, reporters, ...options });
+  const long = hasLongTests ? ["long*", "alone"] : [];
+  const vitest = await startVitest("test", filter, {
+    project: ["sources", "quick", ...browser, ...long],
+    reporters: ["default", createProgress()],
+    ...(!hasLongTests && { tagsFilter: ["!long"] }),
+    ...options,
+  });
   const files = vitest.state.getTestModules();
   const tests = files.flatMap((file) => [...file.children.allTests()]);
   const failures = [
@@ -149,6 +190,7 @@ async function runTests(args, all) {
   await vitest.close();
   if (files.length === 0) failures.push("vitest: there are no such tests");
   sayWhatIsSlow(tests);
+  if (coverage) reportCoverage(COVERAGE);
   for (const test of tests) {
     const { state, note } = test.result();
     if (state === "skipped" && note) say(`not tried: ${test.fullName}; ${note}`);

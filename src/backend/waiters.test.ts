@@ -1,6 +1,7 @@
 import { getEventListeners } from "node:events";
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { extent } from "../../test/support/extent.ts";
 import { createDeferred } from "../base/async/deferred.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { del, put } from "../store/part.ts";
@@ -151,7 +152,7 @@ test("waiters: no end is ever missed, whatever happens between enqueue, end and 
       }
       await waiters.close();
     }),
-    { numRuns: 300 },
+    { numRuns: extent(60, 300) },
   );
 });
 

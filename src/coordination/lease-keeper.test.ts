@@ -2,23 +2,22 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { systemClock } from "../base/time/clock.ts";
+import { realAs, systemClock } from "../base/time/clock.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { openStore } from "../store/open-store.ts";
 import { startLeaseKeeper } from "./lease-keeper.ts";
 
 test("a thread that cannot open its store says why, and nobody waits for its end", async () => {
-  const world = { clock: systemClock, random: systemRandom };
+  // No timer fires, so a wait for the end of the thread would never end.
+  const clock = realAs(systemClock, { ...systemClock, after: () => () => {} });
+  const world = { clock, random: systemRandom };
   const store = { ...createMemoryStorage().open(), url: "etcd://127.0.0.1:not-a-port" };
-  const startedAt = systemClock.monotonic();
   const starting = startLeaseKeeper(store, world);
   await expect(starting).rejects.toMatchObject({
     code: "STORE_UNAVAILABLE",
     cause: { message: expect.stringContaining("not-a-port") },
   });
-  // The time that a living thread gets for its end.
-  expect(systemClock.monotonic() - startedAt).toBeLessThan(5_000);
 });
 
 test("a lease that is gone ends no other lease of its thread", async () => {

@@ -12,7 +12,6 @@ import {
 } from "@opentelemetry/api";
 import type { App } from "../app/app.ts";
 import { listen } from "../base/events/events.ts";
-import { systemClock } from "../base/time/clock.ts";
 import { VERSION } from "../base/version.ts";
 import { AppMetrics } from "../metrics/app-metrics.ts";
 import { type Measured, single } from "../metrics/measured.ts";
@@ -66,7 +65,7 @@ export function observeApp(app: App, provider: MeterProvider): Disposable {
 
 /** Reports events from now on. Returns a function that stops it. */
 function feed(meter: Meter, app: App, lastValues: Gauges): () => void {
-  const metrics = new AppMetrics(app, systemClock);
+  const metrics = new AppMetrics(app, app.services.clock);
   const stops = [
     () => metrics[Symbol.dispose](),
     ...feedTimes(meter),

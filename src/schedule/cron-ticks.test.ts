@@ -15,7 +15,7 @@ const POLICIES: readonly DstRecord[] = [
   { missing: "skip", repeated: "both" },
 ];
 /** Of the zones, in the test that takes all of them with `--all`. */
-const EVERY = extent(7, 1);
+const EVERY = extent(23, 1);
 const [DEFAULT = { missing: "shift", repeated: "first" }] = POLICIES;
 
 function ticks(
@@ -221,7 +221,7 @@ test("schedules: any expression, zone, policy and moment agrees with a scan of t
         compareWithBrute(name, text, dst, from, from + DAY);
       },
     ),
-    { numRuns: 300 },
+    { numRuns: extent(60, 300) },
   );
 }, 120_000);
 
@@ -239,6 +239,6 @@ test("schedules: a wall-clock time that a zone never repeats runs once a day, ev
       }
       expect(Math.abs(count - 300)).toBeLessThanOrEqual(2);
     }),
-    { numRuns: 100 },
+    { numRuns: extent(20, 100) },
   );
 }, 120_000);

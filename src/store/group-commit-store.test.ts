@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { extent } from "../../test/support/extent.ts";
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { createGroupCommitStore, QUEUED_MS_MAX, WAITING_PARTS_MAX } from "./group-commit-store.ts";
@@ -379,7 +380,7 @@ test("group commit: results are those of the calls made one by one as they arriv
         expect(here && visibleEntry(here)).toEqual(there && visibleEntry(there));
       }
     }),
-    { numRuns: 300 },
+    { numRuns: extent(60, 300) },
   );
 });
 

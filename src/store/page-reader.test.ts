@@ -1,5 +1,6 @@
 import { array, asyncProperty, assert as check, constantFrom, integer, string } from "fast-check";
 import { expect, test } from "vitest";
+import { extent } from "../../test/support/extent.ts";
 import { createVirtualClock } from "../testing/virtual-clock.ts";
 import { createMemoryStorage } from "./memory/index.ts";
 import { PageReader, type RangeSource } from "./page-reader.ts";
@@ -50,7 +51,7 @@ test("pages: they equal those of the store itself, whatever the keys", async () 
         }
       },
     ),
-    { numRuns: 150 },
+    { numRuns: extent(30, 150) },
   );
 });
 

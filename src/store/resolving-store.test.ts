@@ -1,6 +1,7 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { extent } from "../../test/support/extent.ts";
 import { createDeferred } from "../base/async/deferred.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { systemRandom } from "../base/values/random.ts";
@@ -319,7 +320,7 @@ test("resolving: with 30 % of answers lost, nobody falsely believes to own a key
         expect((await memory.get(`k${key}`))?.version).toBe(1);
       }
     }),
-    { numRuns: 300 },
+    { numRuns: extent(60, 300) },
   );
 });
 

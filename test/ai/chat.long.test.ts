@@ -1,60 +1,19 @@
 /** `DurableChatTransport` and `createChatHandler`, with the SDK's own chat and no browser. */
-import * as ai from "ai";
-import { MockLanguageModelV4 } from "ai/test";
+import type * as ai from "ai";
 import express from "express";
 import { describe, expect, test } from "vitest";
-import { z } from "zod";
 import { runAgent } from "../../src/ai/index.ts";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { TURN_FAILED } from "../../src/client/chat-turn.ts";
 import { type ChatHandlerOptions, createTaskFeed } from "../../src/dashboard/index.ts";
 import { FinalError, type TaskContext } from "../../src/index.ts";
+import { agent, modelOf, textChunks } from "./mock-model.ts";
 import { type Answer, SECRET, serveChat } from "./served-chat.ts";
 import { withProviders } from "./support.ts";
 
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
 const gate = () => createDeferred<void>();
-const usage = {
-  inputTokens: { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0 },
-  outputTokens: { total: 1, text: 1, reasoning: 0 },
-};
-const textChunks = (delta: string) =>
-  [
-    { type: "text-start", id: "t" },
-    { type: "text-delta", id: "t", delta },
-    { type: "text-end", id: "t" },
-  ] as const;
-
-/** Says `text`; if the last message is "mail" or "mail mail", it calls that tool so often. */
-function modelOf(text: string, hold?: (said: string) => Promise<unknown> | undefined) {
-  return new MockLanguageModelV4({
-    async doStream({ prompt, abortSignal }) {
-      const said = prompt.at(-1)?.role === "user" ? JSON.stringify(prompt.at(-1)) : "";
-      const calls = (said.match(/mail/g) ?? []).map((toolName, at) => {
-        return { type: "tool-call", toolCallId: `call${at}`, toolName, input: "{}" } as const;
-      });
-      const finishReason = { unified: calls[0] ? "tool-calls" : "stop", raw: undefined } as const;
-      const stream = new ReadableStream({
-        async start(out) {
-          for (const chunk of calls[0] ? calls : textChunks(text)) out.enqueue(chunk);
-          abortSignal?.addEventListener("abort", () => out.error(abortSignal.reason));
-          await hold?.(said);
-          out.enqueue({ type: "finish", finishReason, usage });
-          out.close();
-        },
-      });
-      return { stream };
-    },
-  });
-}
-
-function agent(model = modelOf("Hi"), mails: string[] = []): Answer {
-  const mail = ai.tool({ inputSchema: z.object({}), execute: () => `sent ${mails.push("")}` });
-  const call = { model, tools: { mail }, stopWhen: ai.isStepCount(5) };
-  return (ctx, { messages, save }) =>
-    runAgent(ctx, { ...call, messages, toolApproval: { mail: "user-approval" } }, { save });
-}
 
 async function write(ctx: TaskContext, ...chunks: readonly object[]): Promise<void> {
   for (const chunk of chunks) await ctx.stream("chat").write(chunk);

@@ -9,7 +9,7 @@ import express from "express";
 import { DurableChatTransport } from "../../src/client/index.ts";
 import { type ChatHandlerOptions, createChatHandler } from "../../src/dashboard/index.ts";
 import { createApp, defineTask, type TaskContext, type TaskHandle } from "../../src/index.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 
 export const SECRET = "a secret of at least 32 characters";
 
@@ -20,6 +20,8 @@ export type Answer = (
 ) => Promise<unknown>;
 
 interface Setup {
+  /** By default, a tab is the chat of `@ai-sdk/react`. */
+  readonly createChat?: CreateChat;
   readonly handler?: Partial<ChatHandlerOptions>;
   readonly parser?: express.RequestHandler | undefined;
   /** Runs around the `delay` of each turn. */
@@ -27,18 +29,20 @@ interface Setup {
 }
 
 type Chat = ai.AbstractChat<ai.UIMessage>;
+type CreateChat = (init: ai.ChatInit<ai.UIMessage>) => Chat;
 
 /** The class behind `useChat`. */
-async function loadChat(): Promise<new (init: ai.ChatInit<ai.UIMessage>) => Chat> {
+async function loadChat(): Promise<CreateChat> {
   const { resolve } = createRequire(join(ROOT, "test/demo/packages/package.json"));
-  return (await import(pathToFileURL(resolve("@ai-sdk/react")).href)).Chat;
+  const { Chat } = await import(pathToFileURL(resolve("@ai-sdk/react")).href);
+  return (init) => new Chat(init);
 }
 
-function tabOf(Chat: Awaited<ReturnType<typeof loadChat>>, transport: DurableChatTransport) {
+function tabOf(createChat: CreateChat, transport: DurableChatTransport) {
   const errors: string[] = [];
   const sendAutomaticallyWhen = ai.lastAssistantMessageIsCompleteWithApprovalResponses;
   const onError = ({ message }: Error) => void errors.push(message);
-  const chat = new Chat({ id: "c", transport, sendAutomaticallyWhen, onError });
+  const chat = createChat({ id: "c", transport, sendAutomaticallyWhen, onError });
   return Object.assign(chat, {
     errors,
     cancel: () => transport.stop(chat.id),
@@ -86,7 +90,7 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
     },
     ...handler,
   });
-  const Chat = await loadChat();
+  const createChat = setup.createChat ?? (await loadChat());
   const site = express();
   const server = site.use("/chat", parser ?? [], chats.node).listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -97,7 +101,7 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
     turns: async () => (await app.tasks.list({ name: "turn" })).items,
     open({ user = "ada", follows = true } = {}) {
       const transport = new DurableChatTransport({ api, headers: { "x-user": user } });
-      const tab = tabOf(Chat, transport);
+      const tab = tabOf(createChat, transport);
       // As React's StrictMode does.
       if (follows) transport.follow(tab)();
       ends.push(follows ? transport.follow(tab) : () => {}, tab.stop);

@@ -9,7 +9,7 @@ import { type RunAgentOptions, runAgent } from "../../src/ai/index.ts";
 import { chatChunks } from "../../src/client/chat-stream.ts";
 import { type App, type AppOptions, defineTask, type TaskContext } from "../../src/index.ts";
 import { testApp } from "../../src/testing/index.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 import { type Api, type Script, startMockApi } from "./mock-api.ts";
 
 const PACKAGES = "test/demo/packages";

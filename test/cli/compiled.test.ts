@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { filesIn, textOf } from "../tidy/sources.ts";
+import { filesIn, textOf } from "../tidy/files.ts";
 
 // TypeScript 6.0 forgot to rewrite `import("./x.ts")` in a function that has a `using` declaration.
 // From the sources everything worked then; the compiled program did not find its own files.

@@ -65,7 +65,7 @@ test("queues drain and purge: a purge needs the name once more", async () => {
   expect(jsonLines(all.stdout)).toEqual([{ queue: "mail", removed: 1 }]);
 });
 
-test("queues purge: of a long queue it says how far it is", async () => {
+test("queues purge: of a long queue it says how far it is", { tags: "long" }, async () => {
   await using place = await makePlace();
   await place.within((app) =>
     Promise.all(Array.from({ length: 2_000 }, (_, n) => app.enqueue("x", n, { queue: "mail" }))),

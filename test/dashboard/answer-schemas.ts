@@ -1,7 +1,8 @@
 /** Derives the JSON Schema of each operation's answer from the return type of its `run`. */
 import { join } from "node:path";
 import ts from "@typescript/typescript6";
-import { nodesIn, ROOT, textOf } from "../tidy/sources.ts";
+import { ROOT, textOf } from "../tidy/files.ts";
+import { nodesIn } from "../tidy/sources.ts";
 
 const TABLE = join(ROOT, "src/app/operations/table.ts");
 const LINE_LENGTH_MAX = 100;

@@ -3,6 +3,7 @@ import type { Right } from "../../src/base/security/rights.ts";
 import { createClient } from "../../src/client/index.ts";
 import { defineTask } from "../../src/index.ts";
 import { defineFailingDeploy } from "../support/failed-deploy.ts";
+import { HELD_TIMEOUT_MS, holdTimeouts } from "../support/held-timeout.ts";
 import { failAll, serveDashboard } from "./support.ts";
 
 test("resolve: it needs the rights retry and edit, and records the user", async () => {
@@ -41,14 +42,18 @@ test("retry: skipWarnings leaves out the selected tasks whose plans warn", async
 });
 
 test("retry: skipWarnings leaves out an interrupted task with atMostOnce", async () => {
+  const { clock, fire } = holdTimeouts();
   const payout = defineTask({
     name: "payout",
     atMostOnce: true,
-    timeout: 20,
+    timeout: HELD_TIMEOUT_MS,
     run: (_: null, { signal }) =>
-      new Promise((_resolve, reject) => signal.addEventListener("abort", reject)),
+      new Promise((_resolve, reject) => {
+        signal.addEventListener("abort", reject);
+        clock.nextTurn(fire);
+      }),
   });
-  await using served = await serveDashboard([payout]);
+  await using served = await serveDashboard([payout], {}, { clock });
   await failAll(served.app, [await payout.delay(null, { id: "p" })]);
   const act = { action: "retry", tasks: [{ id: "p" }], skipWarnings: true } as const;
   const acted = await createClient({ url: served.url }).act(act);

@@ -1,9 +1,10 @@
 /** Workflows in progress: which there are, and for what they really wait. */
 import { expect, test } from "vitest";
-import { systemClock } from "../../src/base/time/clock.ts";
 import { createClient } from "../../src/client/index.ts";
+import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { defineSignal } from "../../src/task/define/signal.ts";
 import { defineTask } from "../../src/task/define/task.ts";
+import { createVirtualClock } from "../../src/testing/virtual-clock.ts";
 import { serveDashboard } from "./support.ts";
 
 const approved = defineSignal("approved");
@@ -60,14 +61,16 @@ test("dashboard: workflows in progress are listed, the oldest first, with what t
 });
 
 test("dashboard: kinds tell how long a workflow took from its enqueue to its end", async () => {
-  const pack = defineTask({ name: "pack", run: () => systemClock.sleep(300) });
+  const clock = createVirtualClock(Date.now() - 1_000);
+  const pack = defineTask({ name: "pack", run: () => clock.sleep(300) });
   const parcel = defineTask({ name: "parcel", run: (_: unknown, ctx) => ctx.run(pack) });
-  await using served = await serveDashboard([pack, parcel]);
+  const store = createMemoryStorage({ clock }).open();
+  await using served = await serveDashboard([pack, parcel], {}, { store, clock });
   const worker = served.app.createWorker({ drain: 0, awake: 0 });
-  await worker.start();
-  await (await parcel.delay(undefined)).result();
+  await clock.until(worker.start());
+  await clock.until((await parcel.delay(undefined)).result());
   // It writes its statistics when it stops.
-  await worker.stop();
+  await clock.until(worker.stop());
   const { rows } = await createClient({ url: served.url }).get("kinds");
   const [first, second] = rows;
   expect([first?.name, first?.lasted]).toEqual(["pack", undefined]);

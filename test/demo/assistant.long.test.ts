@@ -14,7 +14,7 @@ import { ASSISTANT_GUIDE, readPages } from "../docs/pages.ts";
 import { writeProject } from "../docs/project.ts";
 import { newStoreIn, postgresForFile } from "../support/postgres-harness.ts";
 import { Program } from "../support/program.ts";
-import { filesIn, ROOT, textOf } from "../tidy/sources.ts";
+import { filesIn, ROOT, textOf } from "../tidy/files.ts";
 
 const EXAMPLE = "examples/assistant";
 const PACKAGES = "test/demo/packages";

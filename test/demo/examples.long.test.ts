@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { compiledProgram } from "../support/compiled-program.ts";
 import { extent } from "../support/extent.ts";
 import { openFolder, Program } from "../support/program.ts";
-import { filesIn, textOf } from "../tidy/sources.ts";
+import { filesIn, textOf } from "../tidy/files.ts";
 
 const TIMEOUT_MS = 120_000;
 

@@ -8,7 +8,7 @@ import { SETUPS } from "../postgres/setups.ts";
 import { compiledProgram } from "../support/compiled-program.ts";
 import { newStoreIn, postgresForFile } from "../support/postgres-harness.ts";
 import { openFolder, Program } from "../support/program.ts";
-import { textOf } from "../tidy/sources.ts";
+import { textOf } from "../tidy/files.ts";
 import { expectDemo, expectFleet } from "./stories.ts";
 
 vi.setConfig({ testTimeout: 240_000 });

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { allCommands } from "../cli/within.ts";
-import { filesIn, textOf } from "../tidy/sources.ts";
+import { filesIn, textOf } from "../tidy/files.ts";
 
 // The files of examples/deploy, as far as they are about etask. The long tests beside this one run
 // them, or ask Docker Compose and Kubernetes about the rest.

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { runIn } from "../package/installed.ts";
-import { ROOT, textOf } from "../tidy/sources.ts";
+import { ROOT, textOf } from "../tidy/files.ts";
 import { findJudges, startKubernetesApi } from "./judges.ts";
 
 // Docker Compose and Kubernetes themselves read the files of examples/deploy.

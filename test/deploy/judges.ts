@@ -8,7 +8,7 @@ import { delimiter, join } from "node:path";
 import { freePort } from "../../scripts/etcd.mjs";
 import { runIn } from "../package/installed.ts";
 import { startEtcd } from "../support/etcd-server.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 
 /** They say of a file what is wrong with it. */
 const PROGRAMS = ["docker-compose", "kube-apiserver", "kubectl"];

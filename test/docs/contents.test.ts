@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { CONTENTS, chaptersOf } from "../../scripts/reference/contents.mjs";
-import { filesIn, ROOT, textOf } from "../tidy/sources.ts";
+import { filesIn, ROOT, textOf } from "../tidy/files.ts";
 
 const chapters = chaptersOf(textOf(CONTENTS));
 const CONTRIBUTING = "docs/contributing/";

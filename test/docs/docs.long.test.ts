@@ -6,7 +6,7 @@ import { CommanderError } from "commander";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { allCommands, within } from "../cli/within.ts";
 import { FRAMEWORKS } from "../frameworks/sections.ts";
-import { textOf } from "../tidy/sources.ts";
+import { textOf } from "../tidy/files.ts";
 import { commandsOf, type Told, wordsOf } from "./commands.ts";
 import { ASSISTANT_GUIDE, type Block, ORM_GUIDES, readPages } from "./pages.ts";
 import { type Project, writeProject } from "./project.ts";

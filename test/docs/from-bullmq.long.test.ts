@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { freePort } from "../../scripts/etcd.mjs";
 import { findRedis } from "../../scripts/redis.mjs";
 import { runIn } from "../package/installed.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 import { readPages } from "./pages.ts";
 import { writeProject } from "./project.ts";
 

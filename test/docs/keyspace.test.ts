@@ -10,7 +10,7 @@ import {
   type Remover,
 } from "../../src/task/keys/families.ts";
 import { SHAPES, type UserShape } from "../../src/task/keys/user-shapes.ts";
-import { ROOT, textOf } from "../tidy/sources.ts";
+import { ROOT, textOf } from "../tidy/files.ts";
 import { regenerated } from "./reference-tables.ts";
 
 const PAGE = "docs/contributing/keyspace.md";

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
-import { filesIn, ROOT, textOf } from "../tidy/sources.ts";
+import { filesIn, ROOT, textOf } from "../tidy/files.ts";
 
 const PAGES = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ...filesIn("docs", /\.md$/)];
 

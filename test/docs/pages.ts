@@ -1,4 +1,4 @@
-import { filesIn, textOf } from "../tidy/sources.ts";
+import { filesIn, textOf } from "../tidy/files.ts";
 
 /** A fenced block of a page. */
 export interface Block {

@@ -6,7 +6,7 @@ import { createProgram } from "../../src/cli/program.ts";
 import { serveAgent } from "../../src/kinds/rpc/index.ts";
 import { OPTION_TABLE } from "../../src/task/define/enqueue-options.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import { ROOT, textOf } from "../tidy/sources.ts";
+import { ROOT, textOf } from "../tidy/files.ts";
 import { readPages } from "./pages.ts";
 import { commandsText, optionsText, regenerated, waysText } from "./reference-tables.ts";
 

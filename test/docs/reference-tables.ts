@@ -18,7 +18,7 @@ import {
   type StepWay,
   type TopLevelWay,
 } from "../../src/task/define/option-cells.ts";
-import { filesIn, textOf } from "../tidy/sources.ts";
+import { filesIn, textOf } from "../tidy/files.ts";
 
 const MARKED = /(<!-- generated: (.+?) -->\n)[\s\S]*?(<!-- end -->)/g;
 const DEPRECATED = ["queues.configure", "schedules.upsert"];

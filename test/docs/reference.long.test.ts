@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { CONTENTS, chaptersOf } from "../../scripts/reference/contents.mjs";
 import { startBrowser } from "../dashboard/support.ts";
 import { ROOT, runIn } from "../package/installed.ts";
-import { textOf } from "../tidy/sources.ts";
+import { textOf } from "../tidy/files.ts";
 
 const BUILD_MS_MAX = 900_000;
 const SOON = { timeout: 30_000 };

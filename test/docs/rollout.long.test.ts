@@ -4,7 +4,7 @@ import * as etask from "../../src/index.ts";
 import * as rpc from "../../src/kinds/rpc/index.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { openCluster, until } from "../nodes/cluster.ts";
-import { textOf } from "../tidy/sources.ts";
+import { textOf } from "../tidy/files.ts";
 
 // Plays the rollout of the fleet guide. The first letter of a node's name is its rack.
 

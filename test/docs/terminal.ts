@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface, type Interface } from "node:readline";
 import { within } from "../cli/within.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 import { shownIn, wordsOf } from "./commands.ts";
 import type { Block } from "./pages.ts";
 

@@ -5,6 +5,7 @@ import { describe, expect, test } from "vitest";
 import { generateCodec, NESTED_ONLY } from "../../scripts/proto.mjs";
 import * as codec from "../../src/store/etcd/proto/generated/etcd.ts";
 import * as wire from "../../src/store/etcd/proto/wire.ts";
+import { extent } from "../support/extent.ts";
 
 const PROTO = new URL("../../src/store/etcd/proto/etcd.proto", import.meta.url);
 const GENERATED = new URL("../../src/store/etcd/proto/generated/etcd.ts", import.meta.url);
@@ -139,7 +140,7 @@ describe("codec", () => {
         const read = type.toObject(type.decode(bytes), CONVERSION);
         expect(essential(read)).toEqual(essential(theirs));
       }),
-      { numRuns: 200 },
+      { numRuns: extent(40, 200) },
     );
   });
 
@@ -151,7 +152,7 @@ describe("codec", () => {
         const read = functions[`decode${name}`]?.(bytes as never);
         expect(essential(read)).toEqual(essential(ours));
       }),
-      { numRuns: 200 },
+      { numRuns: extent(40, 200) },
     );
   });
 
@@ -219,7 +220,7 @@ describe("keys", () => {
         wire.writeKey(again, text);
         expect(wire.createReader(again.finish()).bytes()).toEqual(Buffer.from(bytes));
       }),
-      { numRuns: 500 },
+      { numRuns: extent(100, 500) },
     );
   });
 

@@ -2,7 +2,7 @@ import { cp, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { modifiedMs, Refusal, run, say } from "../../scripts/setup.mjs";
 import { pack } from "../package/installed.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 
 /** Names what is installed. It has a folder of its own, because nothing of it is for etask. */
 const PACKAGES = "test/frameworks/packages";

@@ -2,7 +2,7 @@ import { mkdir, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { wordsOf } from "../docs/commands.ts";
 import { type Block, readPages } from "../docs/pages.ts";
-import { textOf } from "../tidy/sources.ts";
+import { textOf } from "../tidy/files.ts";
 
 /** The page whose programs need frameworks that etask itself does without. */
 export const FRAMEWORKS = "docs/guides/frameworks.md";

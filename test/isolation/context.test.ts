@@ -4,11 +4,13 @@ import { createApp } from "../../src/app/app.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import type { Middleware } from "../../src/task/define/middleware.ts";
 import { defineTask } from "../../src/task/define/task.ts";
+import { extent } from "../support/extent.ts";
 import { actors, derived, inline, type Place, picky, shout } from "./compiled-tasks.ts";
 import { errorOf, startWorker } from "./support.ts";
 import type { Act } from "./tasks.ts";
 
-const each = test.each(actors);
+// Threads and processes share the code behind `ctx`.
+const each = test.each(extent(actors.slice(0, 1), [...actors]));
 const tasks = actors.map(([, task]) => task);
 
 test("isolation: handlers run where the definition says, and stay there", async () => {

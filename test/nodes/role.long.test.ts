@@ -4,7 +4,7 @@ import { createApp } from "../../src/app/app.ts";
 import { listen } from "../../src/base/events/events.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";
-import { textOf } from "../tidy/sources.ts";
+import { textOf } from "../tidy/files.ts";
 import { WAIT } from "./cluster.ts";
 
 /** The arguments of the etcdctl commands in the guide. */

@@ -15,6 +15,7 @@ import { put } from "../../src/store/part.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { LEADER_KEY } from "../../src/task/keys/keyspace.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
+import { createWorld } from "../support/world.ts";
 
 /** What Prometheus would be told by OpenTelemetry's own exporter. */
 function openMeter() {
@@ -45,13 +46,13 @@ function seriesOf(text: string): { types: string[]; series: string[] } {
 test("meter: Prometheus gets the same series as from etask/metrics", async () => {
   await using meter = openMeter();
   const hello = defineTask({ name: "hello", run: () => "world" });
-  const store = createMemoryStorage().open();
-  const telemetry = otel({ meterProvider: meter.meterProvider });
-  await using app = await createApp({ store, tasks: [hello], telemetry, logger: false });
-  using metrics = createMetrics(app);
-  await app.createWorker().start();
-  await (await hello.delay()).result();
-  await expect.poll(() => metrics.text()).toContain("etask_beat_leading 1");
+  await using world = createWorld();
+  const app = await world.app([hello], { telemetry: otel({ meterProvider: meter.meterProvider }) });
+  using metrics = createMetrics(app, { clock: world.clock });
+  await world.drive(app.createWorker().start());
+  await world.drive((await hello.delay()).result());
+  await world.clock.advance("5s");
+  expect(await metrics.text()).toContain("etask_beat_leading 1");
   const ours = seriesOf(await metrics.text());
   const theirs = seriesOf(await meter.text());
   // They leave out histograms without values, which we begin at 0.
@@ -85,25 +86,27 @@ test("meter: two apps of a process are not counted twice, and the second one tak
   expect(await meter.text()).toMatch(/etask_tasks_enqueued_total\{.*"two".*\} [23]\n/);
 });
 
-test("meter: what the store holds is told no more by who leads no more, nor after the app", async () => {
+test("meter: a process stops reporting the store when another one leads, or its app closes", async () => {
   await using meter = openMeter();
-  const telemetry = otel({ meterProvider: meter.meterProvider });
-  const store = createMemoryStorage().open();
-  const app = await createApp({ store, telemetry, logger: false });
+  await using world = createWorld();
+  const app = await world.app([], { telemetry: otel({ meterProvider: meter.meterProvider }) });
   await app.enqueue("waits");
-  app.createBeat().start();
+  const beat = app.createBeat();
+  beat.start();
   const told = async (name: string) =>
     new RegExp(`^${name}(?:\\{[^}]*\\})? (\\S+)$`, "m").exec(await meter.text())?.[1];
-  const soon = { timeout: 10_000 };
-  await expect.poll(() => told("etask_queue_waiting"), soon).toBe("1");
+  await world.clock.advance("5s");
+  expect(await told("etask_queue_waiting")).toBe("1");
+  await world.drive(beat.stop());
   // Another process, in a container with the same host name and process id.
-  const value = encodeRecord({ id: "other", host: hostname(), pid: process.pid, at: Date.now() });
-  await store.commit([{ guards: [], writes: [put(LEADER_KEY, value)] }]);
-  await expect.poll(() => told("etask_beat_leading"), soon).toBe("0");
+  const leader = { id: "other", host: hostname(), pid: process.pid, at: world.clock.now() };
+  await world.store.commit([{ guards: [], writes: [put(LEADER_KEY, encodeRecord(leader))] }]);
+  await world.clock.advance("5s");
+  expect(await told("etask_beat_leading")).toBe("0");
   // 0 would say that the queue is empty, and the store full.
   expect(await told("etask_queue_waiting")).toBe("NaN");
   expect(await told("etask_store_accepting")).toBe("NaN");
-  await app.close();
+  await world.drive(app.close());
   expect(await told("etask_worker_slots")).toBe("0");
   expect(await told("etask_tasks_enqueued_total")).toBe("1");
 });

@@ -16,7 +16,7 @@ import { testApp } from "../../src/testing/index.ts";
 import { makePlace } from "../cli/command.ts";
 import { CERTIFICATES, copiesOf, STRANGERS } from "../support/certificates.ts";
 import { handOver, type PostgresServer } from "../support/postgres-server.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 import { SETUPS } from "./setups.ts";
 import { noteWatch, putText } from "./support.ts";
 

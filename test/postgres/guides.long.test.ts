@@ -6,7 +6,7 @@ import { commandsOf, shownIn, wordsOf } from "../docs/commands.ts";
 import { ORM_GUIDES, readPages } from "../docs/pages.ts";
 import { writeProject } from "../docs/project.ts";
 import { start } from "../docs/terminal.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 import { ensureLibraries } from "./packages/import-library.ts";
 import { SETUPS } from "./setups.ts";
 import { connect } from "./support.ts";

@@ -11,7 +11,7 @@ import { countIn, prefixRange } from "../../src/store/range.ts";
 import { optionsFor } from "../../src/task/define/enqueue-options.ts";
 import { readPages } from "../docs/pages.ts";
 import { newStoreIn, postgresForFile } from "../support/postgres-harness.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 import { SETUPS } from "./setups.ts";
 import { connect } from "./support.ts";
 

@@ -18,7 +18,7 @@ import { runHandler, testApp } from "../../src/testing/index.ts";
 import { STEP_ROWS_SCHEMA } from "../../src/worker/steps/transaction/schema.ts";
 import { newStoreIn } from "../support/postgres-harness.ts";
 import { dropSessions } from "../support/sessions.ts";
-import { textOf } from "../tidy/sources.ts";
+import { textOf } from "../tidy/files.ts";
 import { type Database, SETUPS } from "./setups.ts";
 import { begin } from "./support.ts";
 

@@ -10,6 +10,7 @@ import {
   rpcTask,
 } from "../../src/kinds/rpc/index.ts";
 import type { TaskFailedError } from "../../src/task/failure.ts";
+import { HELD_TIMEOUT_MS, holdTimeouts } from "../support/held-timeout.ts";
 import { openFleet, stores } from "./support/fleet.ts";
 
 const WAIT = { timeout: "20s" } as const;
@@ -184,12 +185,19 @@ test("call: what a method throws fails the attempt with its name, code, cause an
 });
 
 test("call: a time limit reaches the method", async () => {
-  const slow = rpcTask<void>({ name: "slow", agent: "node-1", method: "slow", timeout: 200 });
-  await using fleet = await openFleet([slow]);
+  const slow = rpcTask<void>({
+    name: "slow",
+    agent: "node-1",
+    method: "slow",
+    timeout: HELD_TIMEOUT_MS,
+  });
+  const { clock, fire } = holdTimeouts();
+  await using fleet = await openFleet([slow], undefined, 1, { clock });
   const { held, called } = createHeld();
   await fleet.agent({ methods: { slow: held } });
   const handle = await slow.delay();
   const { signal } = await called;
+  fire();
   expect(await failureOf(handle.result(WAIT))).toMatchObject({ code: "ATTEMPT_TIMEOUT" });
   expect((signal.reason as CallAbortedError).reason).toBe("timeout");
 });

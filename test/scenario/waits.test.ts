@@ -8,7 +8,7 @@ import { compiledProgram } from "../support/compiled-program.ts";
 const ALONE = compiledProgram(new URL("./waits-alone.ts", import.meta.url));
 
 test("a wait with an end keeps its program alive until then, also in memory without a worker", () => {
-  const { status, stdout } = spawnSync(process.execPath, [ALONE], { timeout: 9_000 });
+  const { status, stdout } = spawnSync(process.execPath, [ALONE], { timeout: 100_000 });
   assert.deepEqual(stdout.toString().trim().split("\n"), [
     "result, timeout: WAIT_TIMEOUT",
     "result, signal: TimeoutError",
@@ -44,9 +44,9 @@ test("waits leave nothing on a signal that lives as long as the program, and war
     const handles = await task.delayMany(Array.from({ length: 12 }, () => undefined));
     await Promise.all(
       handles.flatMap((handle) => [
-        handle.result({ timeout: "9s", signal }),
+        handle.result({ timeout: "1h", signal }),
         app.backend.followLog(handle.id, { signal }).next(),
-        app.queues.drain("empty", { timeout: "9s", signal }),
+        app.queues.drain("empty", { timeout: "1h", signal }),
         untilOver(handle.watch({ signal })),
       ]),
     );

@@ -3,7 +3,7 @@ import { runFleet } from "../../sim/fleet/run-fleet.ts";
 import { findingText } from "../../sim/oracle/finding.ts";
 import { extent } from "../support/extent.ts";
 
-const SEEDS = extent(4, 60);
+const SEEDS = extent(1, 60);
 
 // `npm run sim -- --fleet --seed N` shows all of a failure.
 test(`fleet: the rules of agents hold in ${SEEDS} worlds`, async () => {
@@ -19,6 +19,6 @@ test.each(extent([], [2129500451, 3740000431]))("fleet: seed %i breaks no rule",
   expect((await runFleet(seed)).findings).toEqual([]);
 });
 
-test("fleet: a seed does the same twice, event by event", async () => {
+test("fleet: a seed does the same twice, event by event", { tags: "long" }, async () => {
   expect((await runFleet(101)).digest).toBe((await runFleet(101)).digest);
 });

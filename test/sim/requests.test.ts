@@ -19,6 +19,6 @@ test.each(extent([], [295, 900_150, 900_151]))("requests: seed %i breaks no rule
   expect((await runRequests(seed)).findings).toEqual([]);
 });
 
-test("requests: a seed does the same twice, event by event", async () => {
+test("requests: a seed does the same twice, event by event", { tags: "long" }, async () => {
   expect((await runRequests(5)).digest).toBe((await runRequests(5)).digest);
 });

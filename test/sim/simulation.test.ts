@@ -7,9 +7,10 @@ import { type Report, runPlan } from "../../sim/world/run.ts";
 import { taggedPlanOf } from "../../sim/world/tags.ts";
 import { extent } from "../support/extent.ts";
 
-const SEEDS_PER_TEST = extent(4, 20);
+const SEEDS_PER_TEST = extent(2, 20);
+const SEEDS_FOR_ALL_FAULTS = extent(4, 20);
 const GROUPS = extent([1], [1, 21, 41, 61]);
-const TWICE = extent([101], [101, 102, 103, 104, 105]);
+const TWICE = extent([], [101, 102, 103, 104, 105]);
 
 /** What to do about a failure: `npm run sim -- --seed {seed}` shows all of it. */
 function wrongWith({ plan, findings }: Report): string[] {
@@ -43,7 +44,10 @@ test.each(TWICE)("simulation: seed %d does the same twice, event by event", asyn
   expect(second.digest).toBe(first.digest);
 });
 
-test("simulation: no task needs the search for forgotten workflows or unknown tasks", async () => {
+test("simulation: no task needs the search for forgotten workflows or unknown tasks", {
+  tags: "long",
+  timeout: 300_000,
+}, async () => {
   const run = await simulationWith({
     name: "no safety nets",
     edits: [
@@ -59,9 +63,12 @@ test("simulation: no task needs the search for forgotten workflows or unknown ta
   for (let seed = 301; seed < 301 + SEEDS_PER_TEST / 2; seed += 1) {
     expect(wrongWith(await run(planOf(seed)))).toEqual([]);
   }
-}, 300_000);
+});
 
-test("simulation: one line is enough for a feature that older versions must not touch", async () => {
+test("simulation: one line is enough for a feature that older versions must not touch", {
+  tags: "long",
+  timeout: 300_000,
+}, async () => {
   const last = '{ version: 3, mark: ",", shard: 70, needs: beginsOnce },';
   // As if only the next version knew how to run steps that are tasks.
   const next = `{ version: 4, mark: "-", shard: 60, needs: ({ parent }, _counts, ended) =>
@@ -73,16 +80,19 @@ test("simulation: one line is enough for a feature that older versions must not 
   for (let seed = 401; seed < 401 + SEEDS_PER_TEST / 2; seed += 1) {
     expect(wrongWith(await run(planOf(seed)))).toEqual([]);
   }
-}, 300_000);
+});
 
-test("simulation: seeds differ, and together they use every kind of fault", async () => {
+test("simulation: seeds differ, and together they use every kind of fault", {
+  tags: "long",
+  timeout: 300_000,
+}, async () => {
   const digests = new Set<string>();
   const faults = new Set<string>();
-  for (let seed = 201; seed < 201 + SEEDS_PER_TEST; seed += 1) {
+  for (let seed = 201; seed < 201 + SEEDS_FOR_ALL_FAULTS; seed += 1) {
     const report = await runPlan(planOf(seed));
     digests.add(report.digest);
     for (const fault of report.faults.keys()) faults.add(fault);
   }
-  expect(digests.size).toBe(SEEDS_PER_TEST);
+  expect(digests.size).toBe(SEEDS_FOR_ALL_FAULTS);
   expect(faults.size).toBeGreaterThan(12);
-}, 300_000);
+});

@@ -165,7 +165,9 @@ test.each([
   expect(error.message).toMatch(says);
 });
 
-test("command: of output over the bound the end is kept, and it says how much is not there", async () => {
+test("command: of output over the bound the end is kept, and it says how much is not there", {
+  tags: "long",
+}, async () => {
   const script =
     'const b = Buffer.alloc(65536, "0123456789abcde\\n"); ' +
     "for (let i = 0; i < 320; i += 1) require('fs').writeSync(1, b); console.log('end')";

@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { expect, test } from "vitest";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 
 /** Runs a program that has `defineTask` and `testApp`, and returns how it ended. */
 async function run(program: string): Promise<{ code: unknown; said: string }> {

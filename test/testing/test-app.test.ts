@@ -288,7 +288,9 @@ async function liveThrough(pass: (t: TestApp) => Promise<void>): Promise<Starts>
   return starts;
 }
 
-test("what is due happens at the same times as if all time was lived through", async () => {
+test("what is due happens at the same times as if all time was lived through", {
+  tags: "long",
+}, async () => {
   const [lived, skipped] = await Promise.all([
     liveThrough((t) => t.clock.advance("40m")),
     liveThrough((t) => t.skip("40m")),

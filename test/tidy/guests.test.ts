@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { importsOf, readSources, textOf } from "./sources.ts";
+import { textOf } from "./files.ts";
+import { importsOf, readSources } from "./sources.ts";
 
 /**
  * The heart makes tasks run; its guests show it, watch over it, or are kinds of tasks. What they

@@ -1,10 +1,6 @@
-import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join, posix } from "node:path";
-import { fileURLToPath } from "node:url";
+import { dirname, posix } from "node:path";
 import ts from "@typescript/typescript6";
-
-/** The folder of the repository. */
-export const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));
+import { filesIn, textOf } from "./files.ts";
 
 /** A file that the rules look at. `path` is relative to the repository and has forward slashes. */
 export interface Source {
@@ -30,24 +26,15 @@ export function readSources(...folders: readonly string[]): readonly Source[] {
   return folders
     .flatMap((folder) => filesIn(folder, /\.(ts|mts|mjs|js)$/))
     .filter((path) => !path.includes("/proto/generated/") && !path.startsWith("bench/results/"))
-    .map((path) => parse(path));
+    .map(parseOnce);
 }
 
-/**
- * All files below a folder whose names match, as sorted paths. None when the folder is not there.
- */
-export function filesIn(folder: string, name: RegExp): readonly string[] {
-  const at = join(ROOT, folder);
-  if (!existsSync(at)) return [];
-  return readdirSync(at, { recursive: true, encoding: "utf8" })
-    .map((path) => posix.join(folder, path.replaceAll("\\", "/")))
-    .filter((path) => name.test(path) && !path.includes("node_modules/"))
-    .sort();
-}
+const parsed = new Map<string, Source>();
 
-/** The text of a file, or `""` when it is not there. */
-export function textOf(path: string): string {
-  return existsSync(join(ROOT, path)) ? readFileSync(join(ROOT, path), "utf8") : "";
+function parseOnce(path: string): Source {
+  const source = parsed.get(path) ?? parse(path);
+  parsed.set(path, source);
+  return source;
 }
 
 /** A file, or another text in its place. */

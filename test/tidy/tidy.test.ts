@@ -4,19 +4,17 @@ import ts from "@typescript/typescript6";
 import { test } from "vitest";
 import { sourceOf } from "../../scripts/build.mjs";
 import { ERROR_CODES } from "../../src/base/errors.ts";
+import { filesIn, ROOT, textOf } from "./files.ts";
 import {
   cyclesIn,
   endLineOf,
-  filesIn,
   importCycles,
   importsOf,
   lineOf,
   nodesIn,
   parse,
-  ROOT,
   readSources,
   type Source,
-  textOf,
 } from "./sources.ts";
 
 // The style of the house as a test. Each rule lists everything that breaks it; CONTRIBUTING.md says

@@ -1,6 +1,7 @@
 import ts from "@typescript/typescript6";
 import { expect, test } from "vitest";
-import { filesIn, lineOf, nodesIn, textOf } from "./sources.ts";
+import { filesIn, textOf } from "./files.ts";
+import { lineOf, nodesIn } from "./sources.ts";
 
 /** The stores with their wrappers, the helpers, and the taker's followers. */
 const HOMES = [

@@ -3,7 +3,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { writeProject } from "../docs/project.ts";
-import { ROOT } from "../tidy/sources.ts";
+import { ROOT } from "../tidy/files.ts";
 
 const MISTAKES = [
   ["input: z.number(), handler: (n: number) => n", "'handler' does not exist"],

@@ -189,7 +189,9 @@ test("run: ends by its signal, and leaves no listener on the process", async () 
   expect(listeners()).toBe(before);
 });
 
-test("start and stop: 50 times in a row and side by side lose and leave nothing", async () => {
+test("start and stop: 50 times in a row and side by side lose and leave nothing", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const quick = defineQuickTask("quick");
   const app = await world.app([quick]);

@@ -2,6 +2,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
+import { extent } from "../../../test/support/extent.ts";
 import { systemClock } from "../time/clock.ts";
 import { publish } from "./events.ts";
 
@@ -24,7 +25,8 @@ test("events: reach a subscriber that comes after others have left and garbage w
   const leave = () => {};
   const seen: unknown[] = [];
   const note = (event: unknown) => seen.push(event);
-  for (let round = 0; round < 20; round += 1) {
+  const rounds = extent(2, 20);
+  for (let round = 0; round < rounds; round += 1) {
     subscribe(name, leave);
     unsubscribe(name, leave);
     await systemClock.sleep(0);
@@ -34,5 +36,5 @@ test("events: reach a subscriber that comes after others have left and garbage w
     publish(name, { worker: `${round}`, released: 0 });
     unsubscribe(name, note);
   }
-  expect(seen).toHaveLength(20);
+  expect(seen).toHaveLength(rounds);
 });

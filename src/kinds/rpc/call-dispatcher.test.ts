@@ -181,7 +181,9 @@ test("dispatcher: an ended call keeps no input, and still knows its own request"
   expect(inputs.map((each) => each.deref())).toEqual([undefined, undefined, undefined]);
 });
 
-test("dispatcher: failures and progress count towards the size of ended calls", async () => {
+test("dispatcher: failures and progress count towards the size of ended calls", {
+  tags: "long",
+}, async () => {
   const clock = createVirtualClock();
   let calls = 0;
   const error = new Error("x".repeat(4_000));
@@ -220,7 +222,7 @@ test("dispatcher: a call that is not its turn is refused without having been acc
   expect(call).toEqual(["AGENT_BUSY", "not begun"]);
 });
 
-test("dispatcher: it remembers the fences of the latest tasks only", async () => {
+test("dispatcher: it remembers the fences of the latest tasks only", { tags: "long" }, async () => {
   const clock = createVirtualClock();
   const dispatcher = dispatcherOf(() => {}, clock);
   const call = async (task: string, fence: number) => {

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import fc from "fast-check";
 import protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
+import { extent } from "../../../test/support/extent.ts";
 import { COMMIT_PARTS_MAX, PART_OPS_MAX } from "../limits.ts";
 import { del, type Guard, keyAbsent, keyUnchanged, type Part, put, type Write } from "../part.ts";
 import { flatRequest } from "./flat-request.ts";
@@ -99,7 +100,7 @@ describe("the flat form", () => {
         expect(comparesOf(flat)).toHaveLength(parts.length + 1);
         expect(depthOf(flat)).toBeLessThanOrEqual(128);
       }),
-      { numRuns: 300 },
+      { numRuns: extent(60, 300) },
     );
   });
 

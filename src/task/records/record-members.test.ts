@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { extent } from "../../../test/support/extent.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
 import { decodeOver } from "../steps/over.ts";
 import { decodeStep } from "../steps/step-record.ts";
@@ -142,6 +143,6 @@ test.each(whole)("record members: a %s with any member of another kind is refuse
       const bytes = Buffer.from(JSON.stringify({ v: 1, ...record, [member]: other }));
       expect(() => decode(bytes)).toThrow(RecordMalformedError);
     }),
-    { seed: 37, numRuns: 200 },
+    { seed: 37, numRuns: extent(40, 200) },
   );
 });

@@ -142,7 +142,9 @@ test("enqueue: a name that the app does not know is taken as it is, one that it 
   await expect(app.enqueue("a b")).rejects.toThrow(refused("INVALID_OPTIONS", "task name"));
 });
 
-test("delayMany: 5,000 tasks keep their order, in as few commits as hold them", async () => {
+test("delayMany: 5,000 tasks keep their order, in as few commits as hold them", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const task = count();
   const { app, store } = await troubledApp(world, [task]);

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type App, createApp } from "../../../src/app/app.ts";
-import { systemClock } from "../../../src/base/time/clock.ts";
+import { type Clock, systemClock } from "../../../src/base/time/clock.ts";
 import { type Agent, type AgentOptions, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { openStore } from "../../../src/store/open-store.ts";
@@ -71,11 +71,11 @@ export async function openFleet(
   tasks: readonly RegisteredTask[],
   open: () => Promise<OpenedStore> = openMemory,
   concurrency = 10,
-  options: Omit<WorkerOptions, "concurrency"> = {},
+  { clock = systemClock, ...options }: Omit<WorkerOptions, "concurrency"> & { clock?: Clock } = {},
 ): Promise<Fleet> {
   const opened = await open();
   const { store } = opened;
-  const app = await createApp({ store, tasks });
+  const app = await createApp({ store, tasks, clock });
   await app.createWorker({ ...options, concurrency }).start();
   const agents: Agent[] = [];
   return {

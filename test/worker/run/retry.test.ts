@@ -177,7 +177,9 @@ test("retry: whatever a handler throws is an end that the store can hold", async
   for (const handle of handles) expect((await handle.state()).state).toBe("failed");
 });
 
-test("retry: hundreds of tasks with large failures are promoted all", async () => {
+test("retry: hundreds of tasks with large failures are promoted all", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const failed = new Set<string>();
   const task = defineTask({

@@ -50,7 +50,9 @@ test("tries: a step and a child show each one, and a workflow its first start", 
   }
 });
 
-test("tries: of 1,000 the first and the last stay, across a retry and a resolve", async () => {
+test("tries: of 1,000 the first and the last stay, across a retry and a resolve", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const often = { retry: { ...retry, attempts: 500, delay: 1 } };
   const flow = defineTask({

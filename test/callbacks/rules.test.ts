@@ -72,7 +72,9 @@ describe.each([0, 5_000])("awake %d ms", (awake) => {
   });
 });
 
-test("each of 70 rounds has its own token, and leaves no unread value", async () => {
+test("each of 70 rounds has its own token, and leaves no unread value", {
+  tags: "long",
+}, async () => {
   await using desk = await openDesk(async (ask, ctx, round) => {
     expect(await once(ask, ctx, round)).toEqual({ n: round });
     return round === 69 ? "done" : again(round + 1);

@@ -89,7 +89,9 @@ test("delayed: an input too large for a copy is promoted all the same", async ()
   expect(await world.drive(handle.result())).toBe(50_000);
 });
 
-test("delayed: a thousand tasks, several promoters at once: each starts once, none early", async () => {
+test("delayed: a thousand tasks, several promoters at once: each starts once, none early", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { task, starts } = defineNoting(world);
   await (await world.app([task])).createWorker({ concurrency: 50 }).start();

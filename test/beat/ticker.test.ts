@@ -245,7 +245,7 @@ test("ticker: a damaged schedule is reported and holds up no other", async () =>
   expect(bundle.ticked("zone").length).toBeGreaterThanOrEqual(4);
 });
 
-test("ticker: a thousand schedules of one instant are all on time", async () => {
+test("ticker: a thousand schedules of one instant are all on time", { tags: "long" }, async () => {
   await using bundle = await createScheduleWorld();
   const { world, app } = bundle;
   const names = Array.from({ length: 1_000 }, (_, n) => `s${n}`);

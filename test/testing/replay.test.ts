@@ -34,7 +34,9 @@ test("a test app replays after a function, unless its handlers stay awake", asyn
   expect(await t.run(setsVariable, undefined)).toBe("receipt ch_1");
 });
 
-test("the replays of a test app cost at most a few requests for each further step", async () => {
+test("the replays of a test app cost at most a few requests for each further step", {
+  tags: "long",
+}, async () => {
   const requestsFor = async (steps: number) => {
     let requests = 0;
     const flow = flowOf(async (ctx) => {

@@ -256,7 +256,9 @@ test.each(["task", "step"])("a cancel stops the pipe of a %s, and keeps its text
   expect([await end(), reader.ended, source.destroyed]).toEqual([["half"], "cancelled", true]);
 });
 
-test("a fast writer is batched and waits for the store; readers share a watch", async () => {
+test("a fast writer is batched and waits for the store; readers share a watch", {
+  tags: "long",
+}, async () => {
   const words = Array.from({ length: 20_000 }, (_, index) => `${index}`.padEnd(98));
   const go = createDeferred<void>();
   let written = 0;
@@ -279,7 +281,9 @@ test("a fast writer is batched and waits for the store; readers share a watch", 
   expect(store.watches).not.toContain("stream/");
 });
 
-test("a task holds 16 MiB of chunks that count, and those of a reset are deleted", async () => {
+test("a task holds 16 MiB of chunks that count, and those of a reset are deleted", {
+  tags: "long",
+}, async () => {
   const { world, handle, end } = await start(async (ctx) => {
     const fill = async () => {
       for (let index = 0; index < 64; index++) await say(ctx, "x".repeat(262_142));
@@ -345,7 +349,9 @@ test("a child that restarts with another input loses all its rounds", async () =
   expect(await storedOf(app.tasks.handle("job/child"))).toEqual(["left 0"]);
 });
 
-test("endless polling keeps a bounded number of resets, and all that counts", async () => {
+test("endless polling keeps a bounded number of resets, and all that counts", {
+  tags: "long",
+}, async () => {
   let polls = 0;
   const { world, handle, live, end } = await start(async (ctx, _, { clock }) => {
     await step(ctx, "first");
