@@ -4,9 +4,9 @@ export type { Agents } from "./app/agents.ts";
 export type { AlertOptions } from "./app/alerts/webhook.ts";
 export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app/app.ts";
 export type { Callbacks } from "./app/callbacks.ts";
-export { Backend, Broker, type TaskPage } from "./app/deprecated.ts";
 export type { EraseOptions, EraseReport, LeftItem, LeftReason } from "./app/erase/report.ts";
 export type { Findings, LastingFinding } from "./app/findings.ts";
+export { Backend, Broker, type TaskPage } from "./app/model.ts";
 export type {
   BackendWatchOptions,
   FollowLogOptions,

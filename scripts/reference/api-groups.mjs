@@ -13,7 +13,7 @@ const LEADING = {
   "More on tasks": `defineSchedule ScheduleOptions declareTask batched snooze retryAt LimitOptions
     UniqueOptions ThrottleOptions DebounceOptions Middleware Codec`,
   "Inspect and control": `Tasks TaskView TaskState TaskFilter Queues Limits Schedules Workers Agents
-    Callbacks Findings Beat Events`,
+    Callbacks Findings Broker Backend Beat Events`,
 };
 /** They lead the errors: most programs need no other. */
 const ERROR_BASICS = "isEtaskError ErrorCode EtaskError FinalError Applied";

@@ -44,11 +44,11 @@ import { type AppOptions, type AppPlan, appPlanOf, type Telemetry } from "./app-
 import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
 import { Callbacks } from "./callbacks.ts";
 import { DEFAULT_STORE, fallbackWarning } from "./default-store.ts";
-import { Backend, Broker } from "./deprecated.ts";
 import { AppHost, enqueuerOnFirstUse } from "./enqueuers.ts";
 import { erase } from "./erase/erase.ts";
 import type { EraseOptions, EraseReport } from "./erase/report.ts";
 import { Findings } from "./findings.ts";
+import { Backend, Broker } from "./model.ts";
 import { Tasks, Workers } from "./nouns.ts";
 import { type OpenTest, testFor } from "./open-tests.ts";
 import { openForSchedules } from "./opening.ts";
@@ -98,12 +98,9 @@ export class App implements AsyncDisposable {
   readonly store: Store;
   /** Show, cancel, edit and retry tasks. */
   readonly tasks: Tasks & TaskOperations;
-  /**
-   * @deprecated Use `app.tasks`, `app.queues` and `app.workers`. `broker.update` is `tasks.edit`
-   *   there, while `broker.edit(id, value)` replaces the task's input with `value`.
-   */
+  /** Enqueue, dequeue, update, remove and list waiting tasks. */
   readonly broker: Broker;
-  /** @deprecated Use `app.tasks`. */
+  /** Read and watch the state, progress and result of tasks. */
   readonly backend: Backend;
   /** Pause, drain, purge and configure queues. */
   readonly queues: Queues;
@@ -162,7 +159,7 @@ export class App implements AsyncDisposable {
       })),
       workers: () => workforce.workers,
     });
-    this.broker = new Broker(this.services, this.#runtime, payloadBytesMax);
+    this.broker = new Broker(this.services, this.#runtime, payloadBytesMax, registry);
     this.backend = new Backend(this.services, this.#runtime, this.services.editor);
     this.tasks = new Tasks(this) as App["tasks"];
     this.workers = new Workers(store, clock);

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { TaskPage } from "../../src/app/deprecated.ts";
+import type { TaskPage } from "../../src/app/model.ts";
 import type { App } from "../../src/index.ts";
 import { put } from "../../src/store/part.ts";
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";

@@ -45,7 +45,9 @@ test("reference: docs/options.md is up to date, and has every option", async () 
 });
 
 test("reference: only the page on upgrading uses deprecated names", () => {
-  const older = /\bapp\.(backend|broker|enqueue|handle)\b/;
+  const broker = /broker\.(?!(enqueue|dequeue|update|remove|list)\b)\w+/.source;
+  const backend = /backend\.(?!(get|update|remove|list|watch)\b)\w+/.source;
+  const older = new RegExp(`\\bapp\\.(${broker}|${backend}|enqueue|handle)\\b`);
   const found = readPages().filter(({ prose, blocks }) =>
     older.test([prose, ...blocks.map((block) => block.text)].join()),
   );

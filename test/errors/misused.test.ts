@@ -80,9 +80,9 @@ const NOTHING = [] as unknown as [never];
 /** What JavaScript may hand over where the parts of the model take objects. */
 const PARTS: readonly [call: string, (app: LooseApp) => unknown, message: string][] = [
   [
-    'broker.enqueue("x", {})',
-    (app) => app.broker.enqueue?.("x", {}),
-    'request must be an object { name, input, options }; got "x". The broker expects a ' +
+    "broker.enqueue(5, {})",
+    (app) => app.broker.enqueue?.(5, {}),
+    "request must be an object { name, input, options }; got 5. The broker expects a " +
       "request built by task.delay. To enqueue a task by name, call app.tasks.enqueue(",
   ],
   [

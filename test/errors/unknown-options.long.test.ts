@@ -118,6 +118,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["reschedule", ID, { in: "1s", ...BAD }],
     ["reschedule", ID, "now", BAD],
     ["signal", ID, go, 1, BAD],
+    ["enqueue", "job", 1, BAD],
     ["enqueue", requestOf(job, 1, 1_000, {}), BAD],
     ["enqueueEach", [].values(), { name: "job", queue: "default" }, BAD],
     ["enqueueMany", [], run, BAD],

@@ -50,10 +50,7 @@ export function takenRequest(
   return isInUndo() ? { ...request, input, byUndo: true } : { ...request, input };
 }
 
-/**
- * Users may call `app.broker` directly, and mistake its methods for `app.enqueue`, which takes
- * other arguments.
- */
+/** Users may pass `app.broker` a request that they have built themselves. */
 function requireRequest(given: unknown, at = ""): void {
   const { name, options } = Object(given) as Partial<EnqueueRequest>;
   if (typeof name === "string" && typeof options?.settings?.queue === "string") return;

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Broker } from "../../app/deprecated.ts";
+import { Broker } from "../../app/model.ts";
 import type { Random } from "../../base/values/random.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import { keyPresent, type Part, put } from "../../store/part.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Backend } from "../../../src/app/deprecated.ts";
+import { Backend } from "../../../src/app/model.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { defineQuickTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";

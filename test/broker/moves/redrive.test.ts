@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { Backend } from "../../../src/app/deprecated.ts";
+import { Backend } from "../../../src/app/model.ts";
 import type { RetryManyOptions } from "../../../src/broker/retry/retry-many.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { defineTask } from "../../../src/task/define/task.ts";

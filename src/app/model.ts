@@ -1,4 +1,4 @@
-/** `app.broker` and `app.backend`, for programs that predate `app.tasks`. */
+/** The Broker and the Backend of Celery's model: thin views of the services behind `app.tasks`. */
 
 import type { OwnWorker } from "../backend/attendance.ts";
 import type { BackendHandle, HandleFacts } from "../backend/backend-handle.ts";
@@ -29,10 +29,11 @@ import type {
   SignalArguments,
   TaskControl,
 } from "../task/define/control.ts";
+import type { DelayOptions } from "../task/define/enqueue-options.ts";
 import type { Coming, EnqueuedCount, EnqueueRequest } from "../task/define/enqueuer.ts";
 import type { TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import type { Middleware } from "../task/define/middleware.ts";
-import type { Registry } from "../task/define/registry.ts";
+import { Registry } from "../task/define/registry.ts";
 import type { ListOptions } from "../task/query/filter.ts";
 import type { ProgressView, TaskView } from "../task/read/view.ts";
 import { listTasks, type TaskItems, Tasks, type TasksDeps } from "./nouns.ts";
@@ -43,12 +44,21 @@ export interface TaskPage extends Omit<TaskItems, "items"> {
   readonly tasks: readonly TaskView[];
 }
 
-/** These classes also work without an app. The methods that they call need only its services. */
-function tasksOn(services: TaskServices): Tasks {
-  return new Tasks({ services } as TasksDeps);
+/** These classes also work without an app. The methods that they call need no more than this. */
+function tasksOn(services: TaskServices, registry = new Registry([])): Tasks {
+  return new Tasks({ services, registry } as TasksDeps);
 }
 
-/** @deprecated Use `app.tasks`, `app.queues` and `app.workers`. */
+/** Refuses calls such as `new Broker()` and `new Broker(url)`, which other task queues have. */
+function requireParts(name: "Broker" | "Backend", from: unknown, runtime?: Runtime): void {
+  if (from instanceof TaskServices || (Object(from) === from && runtime?.clock)) return;
+  throw new InvalidOptionsError(
+    `A ${name} belongs to an app, and is not created with new. ` +
+      `Call const app = await createApp({ store }), and use app.${name.toLowerCase()}.`,
+  );
+}
+
+/** Holds tasks until they are taken. Every app has one, as `app.broker`. */
 export class Broker implements TaskControl {
   readonly #services: TaskServices;
   readonly #tasks: Tasks;
@@ -62,18 +72,35 @@ export class Broker implements TaskControl {
     middleware?: readonly Middleware[],
     begin?: BeginNew,
   ) {
+    requireParts("Broker", from, runtime);
     const options = { registry, middleware, begin };
     this.#services =
       from instanceof TaskServices
         ? from
         : new TaskServices(withoutCodec(from), runtime, payloadBytesMax, options);
-    this.#tasks = tasksOn(this.#services);
+    this.#tasks = tasksOn(this.#services, registry);
   }
 
-  enqueue(...args: Parameters<Producer["enqueue"]>): Promise<EnqueueReceipt> {
-    return this.#services.producer.enqueue(...args);
+  /** Enqueues a task by name, and resolves when it is durable; see {@link Tasks.enqueue}. */
+  enqueue(
+    name: string,
+    input?: unknown,
+    options?: DelayOptions,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle>;
+  /** Enqueues a request that `task.delay` has built. */
+  enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<EnqueueReceipt>;
+  enqueue(
+    task: string | EnqueueRequest,
+    inputOrWait?: unknown,
+    options?: DelayOptions,
+    wait?: WaitOptions,
+  ): Promise<TaskHandle | EnqueueReceipt> {
+    if (typeof task === "string") return this.#tasks.enqueue(task, inputOrWait, options, wait);
+    return this.#services.producer.enqueue(task, inputOrWait as WaitOptions | undefined);
   }
 
+  /** @deprecated Use `app.tasks.enqueueMany`. */
   enqueueMany(
     requests: Iterable<Coming<EnqueueRequest>>,
     handleOf: HandleMaker,
@@ -82,21 +109,26 @@ export class Broker implements TaskControl {
     return this.#services.producer.enqueueMany(requests, handleOf, wait);
   }
 
+  /** @deprecated Use `task.delayMany`. */
   enqueueEach(...args: Parameters<Producer["enqueueEach"]>): Promise<EnqueuedCount> {
     return this.#services.producer.enqueueEach(...args);
   }
 
-  /** @deprecated Use `app.tasks.take`. */
+  /**
+   * Takes a waiting task, so that no worker gets it; see {@link Tasks.take}. The caller must end or
+   * release it. To only read a task, call {@link Backend.get}.
+   */
   async dequeue(id: string, ...extra: []): Promise<TakenTask | undefined> {
     requireNoOptions("dequeue", extra);
     return this.#tasks.take(id);
   }
 
-  /** @deprecated Use `app.tasks.edit`. */
+  /** Changes the queue, priority, input or due time of a waiting task; see {@link Tasks.edit}. */
   update(id: string, change: EditOptions): Promise<Revision> {
     return this.#services.editor.update(id, change);
   }
 
+  /** @deprecated Use `app.tasks.edit` with `in` or `at`. */
   async reschedule(id: string, when: Reschedule, ...extra: []): Promise<Revision> {
     requireNoOptions("reschedule", extra);
     return this.#services.editor.reschedule(id, when);
@@ -108,6 +140,7 @@ export class Broker implements TaskControl {
     return this.#services.editor.edit(id, input);
   }
 
+  /** @deprecated Use `app.tasks.signal`. */
   signal(...args: SignalArguments): Promise<Revision> {
     return this.#services.editor.signal(...args);
   }
@@ -117,29 +150,37 @@ export class Broker implements TaskControl {
     return this.#services.editor.sendAsking(...args);
   }
 
+  /** @deprecated Use `app.tasks.retry`. */
   retry(id: string, options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
+  /** @deprecated Use `app.tasks.retry`. */
   retry(id: string, options?: ManualRetryOptions & { dryRun?: false }): Promise<ManualRetryReceipt>;
+  /** @deprecated Use `app.tasks.retry`. */
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan> {
     return this.#tasks.retry(id, options);
   }
 
+  /** @deprecated Use `app.tasks.cancel`. */
   cancel(...args: Parameters<Tasks["cancel"]>): ReturnType<Tasks["cancel"]> {
     return this.#tasks.cancel(...args);
   }
 
+  /** @deprecated Use `app.tasks.resolve`. */
   resolve(...args: Parameters<Tasks["resolve"]>): ReturnType<Tasks["resolve"]> {
     return this.#tasks.resolve(...args);
   }
 
+  /** @deprecated Use `app.tasks.retryMany`. */
   retryMany(...args: Parameters<Tasks["retryMany"]>): ReturnType<Tasks["retryMany"]> {
     return this.#tasks.retryMany(...args);
   }
 
+  /** @deprecated Use `app.tasks.why`. */
   why(...args: Parameters<Tasks["why"]>): ReturnType<Tasks["why"]> {
     return this.#tasks.why(...args);
   }
 
+  /** Removes a task that waits or has ended. Returns whether it existed. */
   remove(...args: Parameters<Tasks["remove"]>): ReturnType<Tasks["remove"]> {
     return this.#tasks.remove(...args);
   }
@@ -168,13 +209,13 @@ export class Broker implements TaskControl {
     return listWorkers(this.#services.store);
   }
 
-  /** Returns tasks that are still held by `app.tasks.take` to their queues. */
+  /** @deprecated Use `app.close`, which also returns dequeued tasks to their queues. */
   close(): Promise<void> {
     return this.#services.consumer.close();
   }
 }
 
-/** @deprecated Use `app.tasks`. */
+/** Keeps the state, progress and result of tasks. Every app has one, as `app.backend`. */
 export class Backend {
   readonly #services: TaskServices;
   readonly #tasks: Tasks;
@@ -186,6 +227,7 @@ export class Backend {
     control: TaskControl,
     workers?: () => Iterable<OwnWorker>,
   ) {
+    requireParts("Backend", from, runtime);
     // `control` writes all payloads, so these services need no size limit of their own.
     this.#services =
       from instanceof TaskServices
@@ -194,49 +236,64 @@ export class Backend {
     this.#tasks = tasksOn(this.#services);
   }
 
+  /** Reads a task without changing it. Returns `undefined` if it does not exist. */
   get(...args: Parameters<Tasks["get"]>): ReturnType<Tasks["get"]> {
     return this.#tasks.get(...args);
   }
 
+  /** Yields every change of the matching tasks, in order; see {@link Tasks.watch}. */
   watch(...args: Parameters<Tasks["watch"]>): ReturnType<Tasks["watch"]> {
     return this.#tasks.watch(...args);
   }
 
+  /** @deprecated Use `app.tasks.log`. */
   log(...args: Parameters<Tasks["log"]>): ReturnType<Tasks["log"]> {
     return this.#tasks.log(...args);
   }
 
+  /** @deprecated Use `app.tasks.followLog`. */
   followLog(...args: Parameters<Tasks["followLog"]>): ReturnType<Tasks["followLog"]> {
     return this.#tasks.followLog(...args);
   }
 
+  /** @deprecated Use `app.tasks.tree`. */
   tree(...args: Parameters<Tasks["tree"]>): ReturnType<Tasks["tree"]> {
     return this.#tasks.tree(...args);
   }
 
+  /** Removes a task that waits or has ended. Returns whether it existed. */
   remove(...args: Parameters<Tasks["remove"]>): ReturnType<Tasks["remove"]> {
     return this.#tasks.remove(...args);
   }
 
+  /** Lists tasks in any state, with the filters of {@link Tasks.list}. */
   list(options?: ListOptions): Promise<TaskPage> {
     const found = listTasks(this.#services, options);
     return found.then(({ items, ...page }) => ({ tasks: items, ...page }));
   }
 
+  /** @deprecated Use `progress` of the task that `get` returns. */
   async progress(id: string, ...extra: []): Promise<ProgressView | undefined> {
     requireNoOptions("progress", extra);
     return (await this.get(id))?.progress;
   }
 
-  /** Records the progress of an attempt that runs outside of a `Worker`. */
+  /**
+   * Records the progress of a task that the caller holds, such as one from {@link Broker.dequeue}.
+   *
+   * @throws AttemptStaleError (`ATTEMPT_STALE`) unless that attempt is still running.
+   * @throws TaskNotFoundError (`TASK_NOT_FOUND`) for an unknown id.
+   */
   update(attempt: Pick<Attempt, "id" | "fence">, given: ProgressUpdate): Promise<void> {
     return updateProgress(this.#services.store, this.#services.clock, attempt, given);
   }
 
+  /** @deprecated A handle does this by itself while it waits. */
   attend(id: string): void {
     this.#services.parts.attendance.notice(id);
   }
 
+  /** @deprecated Only etask needs the ids of the tasks that this app waits for. */
   get awaited(): readonly string[] {
     return this.#services.awaited;
   }
@@ -252,6 +309,7 @@ export class Backend {
     return this.#services.handle(receipt);
   }
 
+  /** @deprecated Use `app.close`. */
   close(): Promise<void> {
     return this.#services.endWaits();
   }
