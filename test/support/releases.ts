@@ -6,8 +6,11 @@ import { promisify } from "node:util";
 import { MissingProgram } from "../../scripts/debian.mjs";
 import { ROOT } from "../../scripts/setup.mjs";
 
-/** 0.3.0 is the first release with the PostgreSQL store, and 0.4.0 the previous one. */
-const COMMITS = { "0.3.0": "03af8039", "0.4.0": "dcff73f7" } as const;
+/** 0.3.0 is the first release with the PostgreSQL store. */
+const COMMITS = { "0.3.0": "03af8039", "0.4.0": "dcff73f7", "0.5.0": "cfc0747b" } as const;
+
+/** The release whose processes share a store with ours during a rolling deploy. */
+export const PREVIOUS_RELEASE = "0.5.0";
 
 const run = promisify(execFile);
 
