@@ -1,0 +1,209 @@
+/**
+ * Finds the types that users build, implement or extend, in the declarations of a built release.
+ *
+ * These are the types of all parameters that can be reached from an export, and whatever such a
+ * type contains or returns. The parameters of callbacks count too, because a user's test calls a
+ * handler with a context of its own. A class with private fields does not: only etask can build it.
+ *
+ * A type is known by its path from an export, so that internal names may change. In a path, `(0)`
+ * is a first parameter, `()` a result, and `<0>` a type argument.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import ts from "@typescript/typescript6";
+
+/** What a release asks of its users' code. */
+export interface UserTypes {
+  readonly exports: readonly string[];
+  /** Every member of an abstract class. A new one may clash with a member of a user's subclass. */
+  readonly inherited: readonly string[];
+  /** The required members at each path. ` | ` separates the cases of unions and overloads. */
+  readonly required: Readonly<Record<string, string>>;
+}
+
+interface ReadOptions {
+  /** The release to compare with. Paths start only at its exports, so that they match its own. */
+  readonly like?: UserTypes;
+  /** Changes the text of each declaration file. */
+  readonly edit?: (text: string) => string;
+}
+
+/** Ends the paths into generic types that expand for ever. */
+const DEPTH_MAX = 8;
+const OR = " | ";
+
+/** Reads the package in the folder `root`. */
+export function readUserTypes(root: string, { like, edit }: ReadOptions = {}): UserTypes {
+  const { checker, exported } = compile(root, edit);
+  const roots = exported.filter(({ name }) => like?.exports.includes(name) ?? true);
+  const names = new Map(roots.toReversed().map(({ symbol, name }) => [symbol, name]));
+  const walk = new TypeWalk(checker, join(root, "dist"), names);
+  const inherited: string[] = [];
+  for (const [symbol, name] of names) {
+    const isClassToExtend = isAbstract(symbol);
+    const type = checker.getDeclaredTypeOfSymbol(symbol);
+    const value = checker.getTypeOfSymbol(symbol);
+    if (symbol.flags & ts.SymbolFlags.Value) walk.visit(name, value, false);
+    if (symbol.flags & ts.SymbolFlags.Type) walk.visit(name, type, isClassToExtend);
+    if (!isClassToExtend) continue;
+    const members = [...walk.membersOf(type), ...walk.membersOf(value)];
+    inherited.push(...members.map((member) => `${name}.${nameOf(member)}`));
+  }
+  const required = [...walk.required].map(([path, cases]) => [path, [...cases].sort().join(OR)]);
+  return {
+    exports: exported.map(({ name }) => name).sort(),
+    inherited: inherited.sort(),
+    required: Object.fromEntries(required.sort()),
+  };
+}
+
+/** The changes that can break code which was written for the release `before`. */
+export function breakingChanges(before: UserTypes, now: UserTypes): string[] {
+  const stricter = Object.entries(before.required).flatMap(([path, cases]) =>
+    casesIn(cases).flatMap((members) => {
+      const given = members.flatMap((member) => [member, member.replace(/=.*/, "")]);
+      const lacking = casesIn(now.required[path] ?? "").map((each) => without(each, given));
+      const [fewest = []] = lacking.sort((a, b) => a.length - b.length);
+      return fewest.map((member) => `${path} now requires ${member}`);
+    }),
+  );
+  return [
+    ...without(before.exports, now.exports).map((name) => `${name} is no longer exported`),
+    ...without(now.inherited, before.inherited).map((name) => `subclasses now inherit ${name}`),
+    ...new Set(stricter),
+  ];
+}
+
+function casesIn(text: string): string[][] {
+  return text.split(OR).map((members) => members.split(" ").filter(Boolean));
+}
+
+function without(names: readonly string[], others: readonly string[]): string[] {
+  return names.filter((name) => !others.includes(name));
+}
+
+function compile(root: string, edit = (text: string) => text) {
+  const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+  const entries = Object.entries<{ types?: { default?: string } }>(exports).flatMap(
+    ([path, { types }]) => (types?.default ? [{ path, file: join(root, types.default) }] : []),
+  );
+  const lib = ["lib.es2023.d.ts", "lib.esnext.disposable.d.ts"];
+  const options = { module: ts.ModuleKind.NodeNext, strict: true, types: [], lib };
+  const host = ts.createCompilerHost(options);
+  host.jsDocParsingMode = ts.JSDocParsingMode.ParseNone;
+  host.readFile = (file) => {
+    const text = ts.sys.readFile(file);
+    return text && file.startsWith(join(root, "dist")) ? edit(text) : text;
+  };
+  const program = ts.createProgram({ rootNames: entries.map(({ file }) => file), options, host });
+  const checker = program.getTypeChecker();
+  const exported = entries.flatMap(({ path, file }) => {
+    const module = checker.getSymbolAtLocation(program.getSourceFile(file) as ts.SourceFile);
+    return checker.getExportsOfModule(module as ts.Symbol).map((each) => ({
+      name: `${path}/${each.name}`.slice("./".length),
+      symbol: each.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(each) : each,
+    }));
+  });
+  return { checker, exported };
+}
+
+function isAbstract({ declarations = [] }: ts.Symbol): boolean {
+  return declarations.some((each) => ts.getCombinedModifierFlags(each) & ts.ModifierFlags.Abstract);
+}
+
+/** The compiler appends a serial number to the name of a member whose key is a symbol. */
+function nameOf(member: ts.Symbol): string {
+  return member.name.replace(/^__@(\w+)@\d+$/, "[$1]");
+}
+
+class TypeWalk {
+  readonly required = new Map<string, Set<string>>();
+  readonly #checker: ts.TypeChecker;
+  readonly #dist: string;
+  readonly #names: ReadonlyMap<ts.Symbol | undefined, string>;
+  readonly #built = new Set<ts.Symbol>();
+
+  constructor(checker: ts.TypeChecker, dist: string, names: ReadonlyMap<ts.Symbol, string>) {
+    this.#checker = checker;
+    this.#dist = dist;
+    this.#names = names;
+  }
+
+  /** The members that etask declares, without private fields. */
+  membersOf(type: ts.Type): ts.Symbol[] {
+    return type.getProperties().filter((each) => !each.name.startsWith("#") && this.#isOurs(each));
+  }
+
+  /** Walks a type, and records its required members if users build it. */
+  visit(path: string, given: ts.Type, isBuilt: boolean, above: readonly ts.Type[] = []): void {
+    const bound = given.flags & ts.TypeFlags.Instantiable ? given.getConstraint() : given;
+    const type = bound?.getNonNullableType();
+    if (!type || above.includes(type) || above.length > DEPTH_MAX) return;
+    const isRoot = above.length === 0;
+    for (const one of type.isUnion() ? type.types : [type]) {
+      if (!(one.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection))) continue;
+      const isPrivate = one.getProperties().some(({ name }) => name.startsWith("#"));
+      if (isBuilt) this.#record(path, one, isPrivate);
+      this.#visitItems(path, one, isBuilt, [...above, type]);
+      const symbols = [type.aliasSymbol, one.aliasSymbol, one.symbol];
+      const exported = isRoot ? undefined : symbols.find((each) => this.#names.has(each));
+      if (exported && isBuilt) this.#visitBuilt(exported);
+      // An export has paths of its own. Any other class with private fields is internal.
+      if (exported || (isPrivate && !isRoot)) continue;
+      this.#visitMembers(path, one, isBuilt && !isPrivate, [...above, type]);
+    }
+  }
+
+  #visitBuilt(symbol: ts.Symbol): void {
+    if (this.#built.has(symbol)) return;
+    this.#built.add(symbol);
+    this.visit(`${this.#names.get(symbol)}`, this.#checker.getDeclaredTypeOfSymbol(symbol), true);
+  }
+
+  #visitItems(path: string, type: ts.Type, isBuilt: boolean, above: readonly ts.Type[]): void {
+    const checker = this.#checker;
+    const isGeneric = (type as ts.ObjectType).objectFlags & ts.ObjectFlags.Reference;
+    const typeArguments = isGeneric ? checker.getTypeArguments(type as ts.TypeReference) : [];
+    for (const [at, inner] of [...typeArguments, type.getStringIndexType()].entries()) {
+      if (inner) this.visit(`${path}<${at}>`, inner, isBuilt, above);
+    }
+  }
+
+  #visitMembers(path: string, type: ts.Type, isBuilt: boolean, above: readonly ts.Type[]): void {
+    const checker = this.#checker;
+    for (const member of this.membersOf(type)) {
+      this.visit(`${path}.${nameOf(member)}`, checker.getTypeOfSymbol(member), isBuilt, above);
+    }
+    for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
+      if (!signature.declaration || !this.#isPublic(signature.declaration)) continue;
+      for (const [at, parameter] of signature.parameters.entries()) {
+        this.visit(`${path}(${at})`, checker.getTypeOfSymbol(parameter), true, above);
+      }
+      this.visit(`${path}()`, signature.getReturnType(), isBuilt, above);
+    }
+  }
+
+  #record(path: string, type: ts.Type, isPrivate: boolean): void {
+    const members = this.membersOf(type).filter((each) => !isPrivate || isAbstract(each));
+    if (members.length === 0) return;
+    const required = members.filter(({ flags }) => !(flags & ts.SymbolFlags.Optional));
+    const names = required.map((member) => {
+      // Such a value tells the cases of a union apart.
+      const value = this.#checker.getTypeOfSymbol(member);
+      return value.isStringLiteral() ? `${nameOf(member)}=${value.value}` : nameOf(member);
+    });
+    const cases = this.required.get(path) ?? new Set();
+    this.required.set(path, cases.add(names.sort().join(" ")));
+  }
+
+  #isOurs({ declarations = [] }: ts.Symbol): boolean {
+    return declarations.some((each) => each.getSourceFile().fileName.startsWith(this.#dist));
+  }
+
+  /** Whether etask declares it for users. The build gives internal declarations this comment. */
+  #isPublic(node: ts.Node): boolean {
+    const comment = node.getFullText().slice(0, node.getLeadingTriviaWidth());
+    const isInternal = comment.includes("@deprecated Internal.");
+    return !isInternal && node.getSourceFile().fileName.startsWith(this.#dist);
+  }
+}
