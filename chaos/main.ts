@@ -70,6 +70,7 @@ async function open(seed: number, logs: string, older?: URL): Promise<Place> {
 interface Programs {
   readonly program: URL;
   readonly older?: URL;
+  readonly olderVersion?: string;
 }
 
 async function chaos(seed: number, directory: string, programs: Programs): Promise<boolean> {
@@ -135,7 +136,10 @@ async function storms(first: number, runs: number): Promise<boolean> {
   const { beside } = values;
   await using compiled = await compileProgram();
   await using older = beside === undefined ? undefined : await compileProgram(beside);
-  const programs = { program: compiled.program, ...(older && { older: older.program }) };
+  const programs = {
+    program: compiled.program,
+    ...(older && { older: older.program, olderVersion: older.version }),
+  };
   const broken: number[] = [];
   const failed: number[] = [];
   for (let seed = first; seed < first + runs; seed++) {

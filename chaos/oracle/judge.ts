@@ -45,8 +45,8 @@ export interface Case {
   readonly compared: number;
   /** Whether the run waited until retention was over. */
   readonly cleaned: boolean;
-  /** Whether processes of the previous release took part. */
-  readonly isBeside: boolean;
+  /** Whether processes of 0.4.0 took part, which guarantee less about new runs. */
+  readonly isBeside040: boolean;
   /** The results of checks that only this kind of store has. */
   readonly placeRows?: readonly Row[];
 }
@@ -118,7 +118,7 @@ function rerunRows(run: Case): Row[] {
  * with another input. That removes them first, and deletes `removing/{id}` as the new run begins.
  */
 function isOlderRetry({ invariant, revision, subject }: Finding, run: Case): boolean {
-  if (!run.isBeside || invariant !== "W7") return false;
+  if (!run.isBeside040 || invariant !== "W7") return false;
   const { events = [] } = run.history.find((each) => each.revision === revision) ?? {};
   const has = (type: string, key: string) =>
     events.some((it) => it.type === type && it.key === key);

@@ -15,7 +15,7 @@ export interface KeyVerdict {
 export function checkKeys(
   uses: readonly KeyUse[],
   attempts: ReadonlyMap<string, Taken>,
-  { isBeside }: { readonly isBeside: boolean },
+  { isBeside040 }: { readonly isBeside040: boolean },
 ): KeyVerdict {
   const findings: ChaosFinding[] = [];
   const byPiece = new Map<string, KeyUse[]>();
@@ -35,7 +35,7 @@ export function checkKeys(
     const other = earlier.find(({ key }) => key !== use.key);
     if (other) find(`has another key in ${use.release} than`, other);
     // In 0.4.0, a key comes back with an earlier input.
-    const work = isBeside ? JSON.stringify([use.id, spec.input, step]) : piece;
+    const work = isBeside040 ? JSON.stringify([use.id, spec.input, step]) : piece;
     const first = byKey.get(use.key) ?? { work, use };
     byKey.set(use.key, first);
     if (first.work !== work) find("has the key of other work", first.use);

@@ -56,15 +56,15 @@ export class RerunCheck {
   laterAttempts = 0;
   /** Every attempt, by `id@fence`. */
   readonly attempts = new Map<string, Taken>();
-  readonly #isBeside: boolean;
+  readonly #isBeside040: boolean;
   readonly #history = new HistoryCheck();
   readonly #known = new Map<string, Taken>();
   readonly #old = new Map<string, Old[]>();
   /** Tasks that had open tasks below them when they ended. */
   readonly #leftOpen = new Set<string>();
 
-  constructor(history: readonly WatchBatch[], { isBeside }: { readonly isBeside: boolean }) {
-    this.#isBeside = isBeside;
+  constructor(history: readonly WatchBatch[], { isBeside040 }: { readonly isBeside040: boolean }) {
+    this.#isBeside040 = isBeside040;
     for (const recorded of history) {
       const steps = this.#history.step(recorded).filter(({ id }) => id.startsWith(RERUN_PREFIX));
       for (const { id, next } of steps) if (!next || isFinal(next.state)) this.#old.delete(id);
@@ -103,7 +103,7 @@ export class RerunCheck {
   }
 
   #begin(top: string, way: Way, since: number): void {
-    const guarantee = this.#isBeside ? BESIDE[way] : "ended";
+    const guarantee = this.#isBeside040 ? BESIDE[way] : "ended";
     const open = this.#openBelow(top);
     if (this.#leftOpen.delete(top) || open.length > 0) this.ways.push(way);
     for (const [id, { state }] of open) {
@@ -117,7 +117,8 @@ export class RerunCheck {
       this.findings.push({ invariant, revision, subject: id, what });
     const [old] = this.#old.get(id) ?? [];
     if (old) find("N1", `it starts although ${old.top} began a new run (${textOf(old)})`);
-    else if (!this.#isBeside && this.#isForgotten(spec)) find("N1", "it starts although forgotten");
+    else if (!this.#isBeside040 && this.#isForgotten(spec))
+      find("N1", "it starts although forgotten");
     if ((next?.generation ?? 1) > 1 || (spec.round ?? 1) > 1) this.laterAttempts += 1;
     for (const [other, olds] of this.#old) {
       const awaited = olds.find(({ top, guarantee }) => top === id && guarantee === "ended");

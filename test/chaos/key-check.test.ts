@@ -4,7 +4,7 @@ import type { Taken } from "../../chaos/oracle/rerun-check.ts";
 import type { SpecRecord } from "../../src/task/records/records.ts";
 
 /** The findings when one step gets these keys, in attempts that have these inputs. */
-function findings(isBeside: boolean, ...tries: (readonly [input: string, key: string])[]) {
+function findings(isBeside040: boolean, ...tries: (readonly [input: string, key: string])[]) {
   const attempts = new Map<string, Taken>();
   let inputs = 0;
   const uses = tries.map(([input, key], fence) => {
@@ -12,7 +12,7 @@ function findings(isBeside: boolean, ...tries: (readonly [input: string, key: st
     attempts.set(`t@${fence}`, { spec: { input } as SpecRecord, createdAt: 1, inputs });
     return { id: "t", fence, step: "charge", key, release: `r${fence}` };
   });
-  return checkKeys(uses, attempts, { isBeside }).findings.map(({ what }) => what);
+  return checkKeys(uses, attempts, { isBeside040 }).findings.map(({ what }) => what);
 }
 
 test.each([true, false])("keys: a step has one, and shares it with none; beside: %s", (beside) => {

@@ -1,5 +1,7 @@
-/** What an older version has left in a store, from `workflows-COMMIT.json`. */
+/** What an older version has left in a store, from `workflows-COMMIT.json` or `.json.gz`. */
+import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
+import { gunzipSync } from "node:zlib";
 import { put } from "../../src/store/part.ts";
 import type { World } from "../support/world.ts";
 
@@ -14,7 +16,10 @@ interface Left {
  */
 export async function restore({ storage }: World, commit: string): Promise<string[]> {
   const file = new URL(`./workflows-${commit}.json`, import.meta.url);
-  const { effects, records }: Left = JSON.parse(await readFile(file, "utf8"));
+  const json = existsSync(file)
+    ? await readFile(file)
+    : gunzipSync(await readFile(new URL(`${file}.gz`)));
+  const { effects, records }: Left = JSON.parse(json.toString());
   const entries = Object.entries(records);
   const last = Math.max(...entries.map(([, [, modified]]) => modified));
   while (storage.revision < last) {

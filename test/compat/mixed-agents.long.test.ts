@@ -1,4 +1,4 @@
-/** Calls by labels between workers and agents of the real 0.4.0 and of this release. */
+/** Calls by labels between workers and agents of an older release and of this one. */
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
@@ -9,15 +9,20 @@ import * as currentRpc from "../../src/kinds/rpc/index.ts";
 import { createMemoryStorage } from "../../src/store/memory/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
-import { buildRelease } from "../support/releases.ts";
+import { buildRelease, PREVIOUS_RELEASE } from "../support/releases.ts";
 
 const WAIT = { timeout: "30s" } as const;
 const labels = { zone: "b" };
 
 type Release = "old" | "new";
 
-async function openMixed(options: { atMostOnce?: boolean; agent?: string } = {}) {
-  const folder = await buildRelease("0.4.0");
+const OLDER = [PREVIOUS_RELEASE, "0.4.0"] as const;
+
+async function openMixed(
+  older: (typeof OLDER)[number],
+  options: { atMostOnce?: boolean; agent?: string } = {},
+) {
+  const folder = await buildRelease(older);
   const old: typeof current = await import(join(folder, "dist/index.js"));
   const oldRpc: typeof currentRpc = await import(join(folder, "dist/tasks/rpc/index.js"));
   const releases = { old: { ...old, ...oldRpc }, new: { ...current, ...currentRpc } };
@@ -76,23 +81,46 @@ function narrow(store: Store, Denied: new (message: string, ...rest: never[]) =>
   return store;
 }
 
-test("an agent of 0.4.0 records a call by labels, which then survives a deploy", async () => {
-  await using mixed = await openMixed();
-  await Promise.all([mixed.agent("old", "a"), mixed.agent("old", "b")]);
-  const worker = await mixed.worker("new");
-  const handle = await mixed.app.enqueue("work", undefined);
-  const { call, end } = await mixed.begun(1);
-  const { fence } = call;
-  expect(mixed.records()).toBe(1);
-  await worker.stop();
-  await mixed.worker("new");
-  await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
-  end("done");
-  expect([await handle.result(WAIT), mixed.calls.length]).toEqual(["done", 1]);
-});
+test.each(OLDER)(
+  "an agent of %s records a call by labels, which then survives a deploy",
+  async (older) => {
+    await using mixed = await openMixed(older);
+    await Promise.all([mixed.agent("old", "a"), mixed.agent("old", "b")]);
+    const worker = await mixed.worker("new");
+    const handle = await mixed.app.enqueue("work", undefined);
+    const { call, end } = await mixed.begun(1);
+    const { fence } = call;
+    expect(mixed.records()).toBe(1);
+    await worker.stop();
+    await mixed.worker("new");
+    await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+    end("done");
+    expect([await handle.result(WAIT), mixed.calls.length]).toEqual(["done", 1]);
+  },
+);
+
+test.each([
+  ["old", "new"],
+  ["new", "old"],
+] as const)(
+  "beside the previous release, a call by labels passes from %s to %s workers",
+  async (from, to) => {
+    await using mixed = await openMixed(PREVIOUS_RELEASE);
+    await Promise.all([mixed.agent(to, "a"), mixed.worker(to, ["other"])]);
+    const worker = await mixed.worker(from);
+    const handle = await mixed.app.enqueue("work", undefined);
+    const { call, end } = await mixed.begun(1);
+    const { fence } = call;
+    await worker.stop();
+    await mixed.worker(to);
+    await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+    end("done");
+    expect([await handle.result(WAIT), mixed.calls.length]).toEqual(["done", 1]);
+  },
+);
 
 test("beside a worker of 0.4.0, a call by labels ends with its worker", async () => {
-  await using mixed = await openMixed();
+  await using mixed = await openMixed("0.4.0");
   await Promise.all([mixed.agent("new", "a"), mixed.agent("new", "b")]);
   await mixed.worker("old", ["other"]);
   const worker = await mixed.worker("new");
@@ -111,26 +139,29 @@ test("beside a worker of 0.4.0, a call by labels ends with its worker", async ()
   expect(lines.map(({ text }) => text)).toEqual(["one", "two"]);
 });
 
-test("a worker that takes over from one of 0.4.0 repeats no line of the log", async () => {
-  await using mixed = await openMixed({ agent: "a" });
-  const [old] = await Promise.all([mixed.worker("old"), mixed.agent("new", "a")]);
-  const handle = await mixed.app.enqueue("work", undefined);
-  const texts = async () => (await mixed.app.tasks.log(handle.id)).lines.map(({ text }) => text);
-  const { call, end } = await mixed.begun(1);
-  const { fence } = call;
-  call.log("one");
-  await vi.waitUntil(async () => (await texts()).length > 0, { timeout: 30_000 });
-  await old.stop();
-  await mixed.worker("new");
-  await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
-  call.log("two");
-  end("done");
-  await handle.result(WAIT);
-  expect(await texts()).toEqual(["one", "two"]);
-});
+test.each(OLDER)(
+  "a worker that takes over from one of %s repeats no line of the log",
+  async (older) => {
+    await using mixed = await openMixed(older, { agent: "a" });
+    const [old] = await Promise.all([mixed.worker("old"), mixed.agent("new", "a")]);
+    const handle = await mixed.app.enqueue("work", undefined);
+    const texts = async () => (await mixed.app.tasks.log(handle.id)).lines.map(({ text }) => text);
+    const { call, end } = await mixed.begun(1);
+    const { fence } = call;
+    call.log("one");
+    await vi.waitUntil(async () => (await texts()).length > 0, { timeout: 30_000 });
+    await old.stop();
+    await mixed.worker("new");
+    await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+    call.log("two");
+    end("done");
+    await handle.result(WAIT);
+    expect(await texts()).toEqual(["one", "two"]);
+  },
+);
 
 test("a Beat of 0.4.0 releases the tasks that wait by labels", async () => {
-  await using mixed = await openMixed();
+  await using mixed = await openMixed("0.4.0");
   await mixed.worker("old", ["other"]);
   await vi.waitUntil(() => mixed.values("beat/leader").length > 0, { timeout: 30_000 });
   await mixed.worker("new");
@@ -142,10 +173,14 @@ test("a Beat of 0.4.0 releases the tasks that wait by labels", async () => {
   await mixed.begun(1);
 });
 
-test.each(["old", "new"] as const)(
-  "an unrecorded call that has waited for an older one begins once (%s agent)",
-  async (release) => {
-    await using mixed = await openMixed({ atMostOnce: true });
+test.each([
+  ["old", "0.4.0"],
+  ["old", PREVIOUS_RELEASE],
+  ["new", PREVIOUS_RELEASE],
+] as const)(
+  "an unrecorded call that has waited for an older one begins once (%s agent, beside %s)",
+  async (release, older) => {
+    await using mixed = await openMixed(older, { atMostOnce: true });
     const agent = await mixed.agent(release, "a", false);
     await mixed.worker("new");
     const handle = await mixed.app.enqueue("work", { deaf: true });

@@ -1,15 +1,18 @@
-/** New runs during a deploy from 0.4.0, and during its rollback. */
+/** New runs during a deploy from the previous release or from 0.4.0, and during its rollback. */
 import { beforeAll, describe, expect, test } from "vitest";
 import { del } from "../../src/store/part.ts";
 import { overKey } from "../../src/task/keys/step-keys.ts";
-import { buildRelease } from "../support/releases.ts";
+import { buildRelease, PREVIOUS_RELEASE } from "../support/releases.ts";
 import { type Fleet, type Member, openFleet, type Release } from "./mixed-fleet.ts";
 import { endFirstRun, FIRST, ID, requestRun, WAYS, type Way } from "./new-runs.ts";
 
 const OLD: Member[] = ["old worker", "old Beat"];
 const NEW: Member[] = ["new worker", "new Beat"];
 
-beforeAll(() => buildRelease("0.4.0").then(() => {}), 300_000);
+beforeAll(async () => {
+  await buildRelease("0.4.0");
+  await buildRelease(PREVIOUS_RELEASE);
+}, 600_000);
 
 /** Who runs the first run, who is live at the call, who calls, and who is live afterwards. */
 type Mix = readonly [first: Member[], atCall: Member[], caller: Release, after: Member[]];
@@ -44,8 +47,8 @@ async function play(fleet: Fleet, way: Way, mix: Mix): Promise<void> {
 }
 
 const MIXES: Readonly<Record<string, Mix>> = {
-  "0.4.0 alone": [OLD, OLD, "old", OLD],
-  "0.4.0 alone, without a Beat at first": [["old worker"], ["old worker"], "old", OLD],
+  "the old release alone": [OLD, OLD, "old", OLD],
+  "the old release alone, without a Beat at first": [["old worker"], ["old worker"], "old", OLD],
   "an old Beat leads": [
     ["new worker"],
     ["new worker", "old Beat"],
@@ -66,50 +69,64 @@ const MIXES: Readonly<Record<string, Mix>> = {
 };
 
 describe.each(WAYS)("a new run by %s", (way) => {
+  test.each(Object.entries(MIXES))(
+    "waits for old steps beside the previous release: %s",
+    async (_, mix) => {
+      await using fleet = await openFleet(PREVIOUS_RELEASE);
+      expect(await begin(fleet, way, mix)).toBe("accepted");
+      await fleet.become(mix[3]);
+      await expectEnd(fleet);
+      expect(fleet.judge({ isBeside040: false })).toMatchObject({
+        findings: [],
+        ways: expect.arrayContaining([way]),
+      });
+    },
+  );
+
   test.each(Object.entries(MIXES))("is as safe as in 0.4.0: %s", async (_, mix) => {
-    await using fleet = await openFleet();
+    await using fleet = await openFleet("0.4.0");
     await play(fleet, way, mix);
-    expect(fleet.judge({ isBeside: true })).toMatchObject({
+    expect(fleet.judge({ isBeside040: true })).toMatchObject({
       findings: [],
       ways: expect.arrayContaining([way]),
     });
   });
 
   test("is as safe as in 0.4.0 while the old worker has no session", async () => {
-    await using fleet = await openFleet();
+    await using fleet = await openFleet("0.4.0");
     await fleet.world.drive(fleet.callers.new.app.createWorker({ queues: ["other"] }).start());
     await play(fleet, way, [["old worker"], [], "new", OLD]);
-    expect(fleet.judge({ isBeside: true })).toMatchObject({
+    expect(fleet.judge({ isBeside040: true })).toMatchObject({
       findings: [],
       ways: expect.arrayContaining([way]),
     });
   });
 
   test("waits for all old steps two minutes after the last old worker", async () => {
-    await using fleet = await openFleet();
+    await using fleet = await openFleet("0.4.0");
     await fleet.become(["old worker", "new worker"]);
     await fleet.become(["new worker"]);
     await fleet.world.clock.advance("2m");
     expect(await begin(fleet, way, [["new worker"], [], "new", NEW])).toBe("accepted");
     await fleet.become(NEW);
     await expectEnd(fleet);
-    expect(fleet.judge({ isBeside: false }).findings).toEqual([]);
+    expect(fleet.judge({ isBeside040: false }).findings).toEqual([]);
   });
 
   test("waits for all old steps once the deploy is over", async () => {
-    await using fleet = await openFleet();
+    await using fleet = await openFleet("0.4.0");
     await play(fleet, way, [["new worker"], [], "new", NEW]);
-    expect(fleet.judge({ isBeside: false }).findings).toEqual([]);
+    expect(fleet.judge({ isBeside040: false }).findings).toEqual([]);
   });
 
   test("ends if it is deferred when all new processes stop", async () => {
-    await using fleet = await openFleet();
+    await using fleet = await openFleet("0.4.0");
     await play(fleet, way, [["new worker"], ["new worker"], "new", OLD]);
   });
 });
 
 test("the checks find what 0.4.0 does wrong", async () => {
-  await using fleet = await openFleet();
+  await using fleet = await openFleet("0.4.0");
   await play(fleet, "from", [["old worker"], [], "old", OLD]);
   for (const edition of [2, 1]) {
     await fleet.world.drive(
@@ -117,30 +134,39 @@ test("the checks find what 0.4.0 does wrong", async () => {
     );
     await expectEnd(fleet);
   }
-  const broken = fleet.judge({ isBeside: false }).findings.map((text) => text.slice(0, 2));
+  const broken = fleet.judge({ isBeside040: false }).findings.map((text) => text.slice(0, 2));
   expect(new Set(broken)).toEqual(new Set(["N1", "N2", "N3"]));
-  expect(fleet.judge({ isBeside: true }).findings).toEqual([]);
+  expect(fleet.judge({ isBeside040: true }).findings).toEqual([]);
 });
 
 test.each([
-  ["old", "new"],
-  ["new", "old"],
-] as const)("after another input, a step keeps its key from %s to %s workers", async (from, to) => {
-  await using fleet = await openFleet();
-  const { world, callers } = fleet;
-  await fleet.become(NEW);
-  await world.drive(callers.new.payroll.delay(FIRST, { id: ID }));
-  await expectEnd(fleet);
-  await fleet.become([`${from} worker`]);
-  expect(await requestRun(fleet, "input", from)).toBe("accepted");
-  await world.clock.advance(100);
-  await fleet.become([`${to} worker`, `${to} Beat`]);
-  await expectEnd(fleet);
-  expect(fleet.judge({ isBeside: true })).toMatchObject({ findings: [], shared: 1 });
-});
+  ["old", "new", PREVIOUS_RELEASE],
+  ["new", "old", PREVIOUS_RELEASE],
+  ["old", "new", "0.4.0"],
+  ["new", "old", "0.4.0"],
+] as const)(
+  "after another input, a step keeps its key from %s to %s workers (%s)",
+  async (from, to, older) => {
+    await using fleet = await openFleet(older);
+    const { world, callers } = fleet;
+    await fleet.become(NEW);
+    await world.drive(callers.new.payroll.delay(FIRST, { id: ID }));
+    await expectEnd(fleet);
+    await fleet.become([`${from} worker`]);
+    expect(await requestRun(fleet, "input", from)).toBe("accepted");
+    await world.clock.advance(100);
+    await fleet.become([`${to} worker`, `${to} Beat`]);
+    await expectEnd(fleet);
+    expect(fleet.judge({ isBeside040: older === "0.4.0" })).toMatchObject({
+      findings: [],
+      // Since 0.5.0, the task that has the step also has a key of its own.
+      shared: older === "0.4.0" ? 1 : 2,
+    });
+  },
+);
 
 test("a new worker reruns a child whose steps are open, although an old one is live", async () => {
-  await using fleet = await openFleet();
+  await using fleet = await openFleet("0.4.0");
   const { drive } = fleet.world;
   const { app } = fleet.callers.old;
   await drive(app.createWorker({ queues: ["other"] }).start());
@@ -154,7 +180,7 @@ test("a new worker reruns a child whose steps are open, although an old one is l
 });
 
 test("the Beat goes on cancelling old steps after an old worker has deleted over/", async () => {
-  await using fleet = await openFleet();
+  await using fleet = await openFleet("0.4.0");
   const { world, callers } = fleet;
   await begin(fleet, "from", [["new worker"], [], "new", NEW]);
   await fleet.become(["new Beat"]);
@@ -171,7 +197,7 @@ test("the Beat goes on cancelling old steps after an old worker has deleted over
 describe("a caller of 0.4.0 and a deferred run", () => {
   /** A retry with another input that waits for old steps, while nothing else runs. */
   async function openDeferred(): Promise<Fleet> {
-    const fleet = await openFleet();
+    const fleet = await openFleet("0.4.0");
     expect(await begin(fleet, "input", [["new worker"], [], "new", NEW])).toBe("accepted");
     expect(await fleet.callers.old.app.tasks.get(ID)).toMatchObject({ state: "scheduled" });
     return fleet;
@@ -186,7 +212,7 @@ describe("a caller of 0.4.0 and a deferred run", () => {
     await fleet.become(NEW);
     await expectEnd(fleet);
     expect(await app.tasks.get(ID)).toMatchObject({ priority: 9 });
-    expect(fleet.judge({ isBeside: false }).findings).toEqual([]);
+    expect(fleet.judge({ isBeside040: false }).findings).toEqual([]);
   });
 
   test("a cancel ends it, and the next retry is deferred again", async () => {
@@ -195,7 +221,7 @@ describe("a caller of 0.4.0 and a deferred run", () => {
     expect(await requestRun(fleet, "retry", "new")).toBe("accepted");
     await fleet.become(NEW);
     await expectEnd(fleet);
-    expect(fleet.judge({ isBeside: false }).findings).toEqual([]);
+    expect(fleet.judge({ isBeside040: false }).findings).toEqual([]);
   });
 
   test("after a cancel, its old steps end too", async () => {
@@ -203,7 +229,7 @@ describe("a caller of 0.4.0 and a deferred run", () => {
     await fleet.world.drive(fleet.callers.old.app.tasks.cancel(ID));
     await fleet.become(NEW);
     await expectEnd(fleet, "cancelled");
-    expect(fleet.judge({ isBeside: false }).findings).toEqual([]);
+    expect(fleet.judge({ isBeside040: false }).findings).toEqual([]);
   });
 
   test("it keeps the time to which the caller postpones it", async () => {

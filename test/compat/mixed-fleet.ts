@@ -1,27 +1,26 @@
 /**
- * Apps of the real 0.4.0 and of this release on one store. They share a virtual clock, so that a
+ * Apps of an older release and of this one on one store. They share a virtual clock, so that a
  * test decides what happens between two commits. They run the workflows of the chaos tests, and
  * are judged by the same checks.
  */
-import { join } from "node:path";
 import { defineReruns, type KeyUse, RERUN_QUEUE } from "../../chaos/actors/reruns/workflows.ts";
 import { chaosFindingText } from "../../chaos/oracle/finding.ts";
 import { checkKeys } from "../../chaos/oracle/key-check.ts";
 import { RerunCheck } from "../../chaos/oracle/rerun-check.ts";
 import * as current from "../../src/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import { buildRelease } from "../support/releases.ts";
 import { createWorld } from "../support/world.ts";
+import { loadRelease, type Version } from "./load-release.ts";
 
-/** `old` is 0.4.0. */
+/** `old` is the release that the fleet was opened with. */
 export type Release = "old" | "new";
 /** A process that runs until it is stopped. */
 export type Member = `${Release} ${"worker" | "Beat"}`;
 
 /** Creates a fleet without members, and with a caller of each release. */
-export async function openFleet(seed = 1) {
-  const old: typeof current = await import(join(await buildRelease("0.4.0"), "dist/index.js"));
-  const world = createWorld(seed);
+export async function openFleet(older: Version) {
+  const old = await loadRelease(older);
+  const world = createWorld();
   const { clock, random, storage, drive } = world;
   const keys: KeyUse[] = [];
   const open = async (release: Release) => {
@@ -50,7 +49,7 @@ export async function openFleet(seed = 1) {
       await clock.settle();
     }
   };
-  const judge = (options: { readonly isBeside: boolean }) => {
+  const judge = (options: { readonly isBeside040: boolean }) => {
     const { findings, attempts, ways } = new RerunCheck(storage.log, options);
     const { findings: ofKeys, shared } = checkKeys(keys, attempts, options);
     return { findings: [...findings, ...ofKeys].map(chaosFindingText), ways, shared };

@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { ROOT } from "../../scripts/setup.mjs";
-import { buildRelease } from "../support/releases.ts";
+import { buildRelease, PREVIOUS_RELEASE } from "../support/releases.ts";
 
 async function surfaceOf(folder: string): Promise<ReadonlySet<string>> {
   const args = ["--import", "tsx", "test/compat/surface.ts", folder];
@@ -11,16 +11,22 @@ async function surfaceOf(folder: string): Promise<ReadonlySet<string>> {
   return new Set(stdout.split("\n"));
 }
 
-test("every export, option, flag, route and error code of 0.4.0 is still there", async () => {
-  const before = [...(await surfaceOf(await buildRelease("0.4.0")))];
-  const samples = [
-    "value etask/codec encrypt(0).keys",
-    "type etask ManualRetryOptions.rerun",
-    "command etask tasks retry --from",
-    "http /tasks.retry.from",
-    "error TASK_NOT_ENDED",
-  ];
-  expect(before).toEqual(expect.arrayContaining(samples));
-  const now = await surfaceOf(ROOT);
-  expect(before.filter((name) => !now.has(name))).toEqual([]);
-}, 300_000);
+const RELEASES = ["0.4.0", PREVIOUS_RELEASE] as const;
+
+test.each(RELEASES)(
+  "every export, option, flag, route and error code of %s is still there",
+  async (release) => {
+    const before = [...(await surfaceOf(await buildRelease(release)))];
+    const samples = [
+      "value etask/codec encrypt(0).keys",
+      "type etask ManualRetryOptions.rerun",
+      "command etask tasks retry --from",
+      "http /tasks.retry.from",
+      "error TASK_NOT_ENDED",
+    ];
+    expect(before).toEqual(expect.arrayContaining(samples));
+    const now = await surfaceOf(ROOT);
+    expect(before.filter((name) => !now.has(name))).toEqual([]);
+  },
+  300_000,
+);

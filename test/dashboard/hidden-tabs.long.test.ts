@@ -127,7 +127,7 @@ test("tabs: hidden ones hold no connection, and miss neither a chunk nor the end
   }
 });
 
-test("tabs: a hidden one also lets go of a feed of the previous release", async () => {
+test("tabs: a hidden one also lets go of a feed of 0.4.0", async () => {
   const folder = await buildRelease("0.4.0");
   const old = await import(`${folder}/dist/index.js`);
   const { createTaskFeed: createOldFeed } = await import(`${folder}/dist/dashboard/index.js`);
