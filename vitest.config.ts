@@ -17,8 +17,8 @@ const ALONE = "test/idle/hog.long.test.ts";
 const COMPUTING = "test/{model,protocols,sim,tidy}";
 /** Long tests that share processes as the quick ones do, which saves loading etask for each. */
 const SHARING = "test/{backend,beat,broker,limits,nodes,worker,workflows}/**/*.long.test.ts";
-/** They parse all sources once, in a process of their own, beside lint and types. */
-const TIDY = "test/tidy/*.test.ts";
+/** They parse all sources, in a process of their own, beside lint and types. */
+const TIDY = "test/{tidy/*,compat/user-types}.test.ts";
 
 const UNIT = "src/**/*.test.ts";
 /** Unit tests that depend on the path of a source file, or load it twice. */

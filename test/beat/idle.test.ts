@@ -68,24 +68,22 @@ function enqueueDelayed({ clock, random, storage }: World, count: number): void 
   }
 }
 
-test(
-  "delayed: many tasks for next week cost the Beat not one read or write more than none",
-  { tags: "long" },
-  async () => {
-    await using empty = createWorld();
-    await empty.app();
-    const without = await idleCost(empty);
+test("delayed: many tasks for next week cost the Beat not one read or write more than none", {
+  tags: "long",
+  timeout: 240_000,
+}, async () => {
+  await using empty = createWorld();
+  await empty.app();
+  const without = await idleCost(empty);
 
-    await using world = createWorld();
-    await world.app();
-    enqueueDelayed(world, TASKS);
-    const due = await world.store.range(prefixRange("due/2"), { limit: 1, count: true });
-    expect(due.count).toBe(TASKS);
-    const withTasks = await idleCost(world);
+  await using world = createWorld();
+  await world.app();
+  enqueueDelayed(world, TASKS);
+  const due = await world.store.range(prefixRange("due/2"), { limit: 1, count: true });
+  expect(due.count).toBe(TASKS);
+  const withTasks = await idleCost(world);
 
-    expect(withTasks.asked).toEqual(without.asked);
-    expect(withTasks.asked.commits).toBeLessThanOrEqual(IDLE_MS / 10_000 + 1);
-    expect(Math.abs(withTasks.grown)).toBeLessThan(8 * 1_048_576);
-  },
-  240_000,
-);
+  expect(withTasks.asked).toEqual(without.asked);
+  expect(withTasks.asked.commits).toBeLessThanOrEqual(IDLE_MS / 10_000 + 1);
+  expect(Math.abs(withTasks.grown)).toBeLessThan(8 * 1_048_576);
+});

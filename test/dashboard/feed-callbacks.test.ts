@@ -96,7 +96,9 @@ test("callback: a late or unknown token is gone", async () => {
   }
 });
 
-test("callback: without a worker, the value is saved for the next one", async () => {
+test("callback: without a worker, the value is saved for the next one", {
+  tags: "long",
+}, async () => {
   await using served = await serveApproval();
   await served.worker.stop();
   expect((await served.send(json(VALUE))).status).toBe(202);

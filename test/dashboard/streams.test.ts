@@ -78,7 +78,6 @@ test("streams: only CR and LF end a line, wherever the chunks are cut", async ()
 
 test.each(extent<readonly ("node" | "fetch")[]>(["node"], ["node", "fetch"]))(
   "streams: a server closes although pages follow it, through %s",
-  { timeout: 10_000 },
   async (by) => {
     await using served = await serve(by);
     const { feed, server, url, signal } = served;

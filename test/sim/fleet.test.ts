@@ -6,7 +6,7 @@ import { extent } from "../support/extent.ts";
 const SEEDS = extent(1, 60);
 
 // `npm run sim -- --fleet --seed N` shows all of a failure.
-test(`fleet: the rules of agents hold in ${SEEDS} worlds`, async () => {
+test(`fleet: the rules of agents hold up to seed ${SEEDS}`, async () => {
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const { findings, takes } = await runFleet(seed);
     expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);

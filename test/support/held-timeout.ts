@@ -7,7 +7,7 @@ export const HELD_TIMEOUT_MS = 77 * 60_000;
 export function holdTimeouts(): { readonly clock: Clock; fire(): void } {
   const held = new Set<() => void>();
   const after: Clock["after"] = (ms, action) => {
-    if (Math.abs(ms - HELD_TIMEOUT_MS) > 60_000) return systemClock.after(ms, action);
+    if (Math.abs(ms - HELD_TIMEOUT_MS) > 1_000) return systemClock.after(ms, action);
     held.add(action);
     return () => held.delete(action);
   };
