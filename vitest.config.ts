@@ -90,6 +90,7 @@ export default defineConfig({
     hookTimeout: 120_000,
     expect: { poll: { timeout: 30_000 } },
     retry: 0,
+    sequence: JSON.parse(process.env.ETASK_TESTS_SEQUENCE ?? "{}"),
     // What was compiled already is for Node to load.
     server: { deps: { external: [/\/\.cache\/(modules|programs)\//] } },
     // What handlers and workers say is of interest where a test fails.

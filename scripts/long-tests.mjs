@@ -3,9 +3,9 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ROOT } from "./setup.mjs";
 
-/** The quick run of CI has no browser. */
+// The quick run installs neither a browser nor PostgreSQL.
 const LONG_FILE = /\.(long|browser)\.test\.ts$/;
-const SCALES = /\/extent\.ts"|tags: "long"/;
+const SCALES = /\/(extent|postgres-server)\.ts"|tags: "long"/;
 
 /** The test files that do more at full size than in the quick run. */
 export function filesWithLongTests() {
@@ -22,7 +22,7 @@ function testFilesIn(folder) {
   });
 }
 
-/** Whether the file, or a helper that it imports, uses `extent` or the tag. */
+/** Whether the file, or a helper that it imports, uses `extent`, the tag or PostgreSQL. */
 function scales(file) {
   const reached = new Set([file]);
   for (const path of reached) {

@@ -78,12 +78,12 @@ async function planOf(args) {
   const isFiltered = hasPaths || options.testNamePattern !== undefined;
   const isOfSources = (path) => /^(src|test\/tidy)(\/|$)/.test(relative(ROOT, path));
   return {
-    filter: long && !hasPaths ? filesWithLongTests() : filter,
+    filter: long && !all && !hasPaths ? filesWithLongTests() : filter,
     options,
     coverage,
     isFullSize: all || long || chaos,
-    hasTests: all || long || isFiltered || !chaos,
-    hasLongTests: all || long || hasPaths,
+    hasTests: all || long || isFiltered || coverage || !chaos,
+    hasLongTests: all || long || chaos || hasPaths,
     hasChecks: !isFiltered && (all || !(long || chaos)),
     hasStorms: chaos || (all && !isFiltered),
     needsServers: chaos || coverage || !hasPaths || !filter.every(isOfSources),
@@ -172,6 +172,9 @@ async function runTests({ filter, options, coverage, isFullSize, hasLongTests })
     mkdirSync(COVERAGE);
     process.env.ETASK_TESTS_COVERAGE = COVERAGE;
   }
+  // As an option, it would replace the phases of the projects. Read by vitest.config.ts.
+  const { sequence = {}, ...others } = options;
+  process.env.ETASK_TESTS_SEQUENCE = JSON.stringify(sequence);
   const { startVitest } = await import("vitest/node");
   const browser = findBrowser() ? ["browser"] : [];
   const long = hasLongTests ? ["long*", "alone"] : [];
@@ -179,7 +182,7 @@ async function runTests({ filter, options, coverage, isFullSize, hasLongTests })
     project: ["sources", "quick", ...browser, ...long],
     reporters: ["default", createProgress()],
     ...(!hasLongTests && { tagsFilter: ["!long"] }),
-    ...options,
+    ...others,
   });
   const files = vitest.state.getTestModules();
   const tests = files.flatMap((file) => [...file.children.allTests()]);

@@ -81,21 +81,17 @@ export class Broker implements TaskControl {
     this.#tasks = tasksOn(this.#services, registry);
   }
 
-  /** Enqueues a task by name, and resolves when it is durable; see {@link Tasks.enqueue}. */
-  enqueue(
-    name: string,
-    input?: unknown,
-    options?: DelayOptions,
-    wait?: WaitOptions,
-  ): Promise<TaskHandle>;
-  /** Enqueues a request that `task.delay` has built. */
-  enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<EnqueueReceipt>;
+  /**
+   * Enqueues a task, and resolves to its id when it is durable. Pass a name, an input and options,
+   * as to {@link Tasks.enqueue}, or a request that `task.delay` has built and its wait options.
+   */
+  // Overloads would break the types of users' subclasses and fakes.
   enqueue(
     task: string | EnqueueRequest,
     inputOrWait?: unknown,
     options?: DelayOptions,
     wait?: WaitOptions,
-  ): Promise<TaskHandle | EnqueueReceipt> {
+  ): Promise<EnqueueReceipt> {
     if (typeof task === "string") return this.#tasks.enqueue(task, inputOrWait, options, wait);
     return this.#services.producer.enqueue(task, inputOrWait as WaitOptions | undefined);
   }

@@ -1,3 +1,4 @@
+import { InvalidOptionsError } from "../base/errors.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireKnownKeys } from "../base/values/options.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
@@ -40,6 +41,12 @@ export async function updateProgress(
   if (percent !== undefined) clampPercent(percent);
   if (advance !== undefined) requirePercent(advance);
   const update = { ...given, detail: detailOf(given.detail) };
+  if (typeof attempt === "string") {
+    throw new InvalidOptionsError(
+      "Only the holder of a task can update its progress. " +
+        "Pass the task that app.broker.dequeue(id) has returned, not its id.",
+    );
+  }
   const id = requireId(attempt?.id);
   const report = async () => {
     const task = await readTask(store, id);

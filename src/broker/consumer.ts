@@ -47,7 +47,7 @@ import { endedBy } from "./moves/over.ts";
 import { Parents } from "./moves/parents.ts";
 import { freePermits, permitsIn } from "./moves/permits.ts";
 import { settleRefused } from "./moves/refused-takes.ts";
-import { forgetHandPart } from "./moves/rescue.ts";
+import { forgetHandPart, outcomeUnknown } from "./moves/rescue.ts";
 import { isTooLate, mayPass, type TakerFacts, takeBatch, waiterOf } from "./moves/take.ts";
 import { readQueueSettings } from "./queues/queue-settings.ts";
 
@@ -155,6 +155,7 @@ export class Consumer {
     const facts: TakerFacts = {
       worker,
       alive: session.alive(),
+      ...(task.spec.atMostOnce && { began: SESSION_TTL_MS }),
       settingsRevision: () => settings.revision,
       refusedAt: this.#refusedAt.get(worker) ?? 0,
     };
@@ -285,7 +286,7 @@ export class Consumer {
         throw staleError(attempt);
       }
     };
-    const giveBack = (signal: AbortSignal) => finish({ kind: "released" }, signal);
+    const giveBack = (signal: AbortSignal) => finish(outcomeAtClose(attempt), signal);
     this.#held.add(giveBack);
     return {
       id: attempt.id,
@@ -330,6 +331,13 @@ export class Consumer {
 
 type HeldTask = TakenTask & { [FINISH](outcome: Outcome): Promise<void> };
 type TakenFacts = [spec: SpecRecord, settings: QueueRecord, lost: AbortSignal];
+
+/** The holder of a task with `atMostOnce` may have done its work, so it must not begin again. */
+function outcomeAtClose({ state, ready }: Attempt): Outcome {
+  if (!state.began) return { kind: "released" };
+  const error = outcomeUnknown(ready, "the app that held it was closed");
+  return { kind: "failed", error, reason: "no-retry" };
+}
 
 function staleError({ id, state }: Attempt): AttemptStaleError {
   return new AttemptStaleError(

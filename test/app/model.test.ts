@@ -1,6 +1,8 @@
 import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { Backend, Broker, createApp, defineTask, type TakenTask } from "../../src/index.ts";
+import { WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
+import { createWorld } from "../support/world.ts";
 
 function open() {
   const format = defineTask({ name: "format", queue: "disks", run: (device: string) => device });
@@ -25,7 +27,7 @@ test("broker: dequeue takes a task, while get only reads it", async () => {
   expect(await app.backend.get(handle.id)).toMatchObject({ state: "running" });
   expect(await app.broker.dequeue(handle.id)).toBeUndefined();
   await taken?.succeed("done");
-  expect(await handle.result()).toBe("done");
+  expect((await app.backend.get(handle.id))?.result).toBe("done");
 });
 
 test("backend: only the holder of a task updates its progress", async () => {
@@ -68,7 +70,30 @@ test("model: the published types deprecate all members but those of the model", 
   const types = await readFile(new URL("../../dist/app/model.d.ts", import.meta.url), "utf8");
   const supported = types.replaceAll(/@deprecated[\s\S]*?\*\/\n.*/g, "");
   expect(supported.match(/(?<=class )\w+|(?<=^ {4}(get )?)\w+(?=\()/gm)).toEqual([
-    ...["Broker", "enqueue", "enqueue", "dequeue", "update", "remove", "list"],
+    ...["Broker", "enqueue", "dequeue", "update", "remove", "list"],
     ...["Backend", "get", "watch", "remove", "list", "update"],
   ]);
+});
+
+test.each(["dies", "closes its app"])("broker: atMostOnce holds if the holder %s", async (end) => {
+  await using world = createWorld();
+  const format = defineTask({ name: "format", atMostOnce: true, run: () => "again" });
+  const holder = await world.app([format]);
+  const other = await world.app([format]);
+  const handle = await format.delay(undefined);
+  await (await holder.broker.dequeue(handle.id))?.release();
+  expect(await holder.broker.dequeue(handle.id)).toBeDefined();
+  const [session] = (await world.store.range(WORKERS_RANGE)).entries;
+  await world.drive(end === "dies" ? world.store.revoke(String(session?.lease)) : holder.close());
+  await other.createWorker().start();
+  await world.drive(handle.settle());
+  expect(await handle.state()).toMatchObject({
+    state: "failed",
+    error: { code: "OUTCOME_UNKNOWN" },
+  });
+});
+
+test("backend: update says that an id is not enough", async () => {
+  await using app = await open();
+  await expect(app.backend.update("a" as never, { percent: 1 })).rejects.toThrow("broker.dequeue");
 });

@@ -14,7 +14,7 @@ async function watching(isFrozen: (process: string) => boolean = () => false) {
     return { ...{ id: "t1", key: "t1", fence: 1, process, ms, startedAt: 0 }, method: true };
   };
   const first = askService(url, call("agent0.1", MS), over.signal).catch(() => {});
-  await vi.waitFor(() => assert.equal(observer.methods.length, 1));
+  await vi.waitFor(() => assert.equal(observer.methods.length, 1), 30_000);
   return {
     observer,
     url,

@@ -83,7 +83,7 @@ describe("names", () => {
     await using app = await setup();
     const handle = await echo.delay(queue, { queue });
     await app.createWorker({ queues: [queue] }).start();
-    expect(await handle.result({ timeout: "5s" })).toBe(queue);
+    expect(await handle.result()).toBe(queue);
   });
 
   test.each([...badNames, "t".repeat(101)])("a task name that is %o is refused", async (name) => {
@@ -102,7 +102,7 @@ describe("names", () => {
     await using app = await openMemoryApp({ tasks: [task] });
     const handle = await app.enqueue(name);
     await app.createWorker().start();
-    expect(await handle.result({ timeout: "5s" })).toBe(name);
+    expect(await handle.result()).toBe(name);
   });
 });
 
@@ -191,7 +191,7 @@ describe("numbers", () => {
     });
     await using app = await openMemoryApp({ tasks: [task] });
     await app.createWorker().start();
-    await (await task.delay(1)).result({ timeout: "5s" });
+    await (await task.delay(1)).result();
     expect(seen).toEqual(["INVALID_OPTIONS", "INVALID_OPTIONS"]);
     if (value === undefined) return;
     const { id } = await task.delay(1);

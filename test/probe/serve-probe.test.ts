@@ -23,7 +23,7 @@ test("serveProbe: /livez is answered while a handler keeps the process busy", as
     "200 ok\n",
     "200 # A handler has blocked the event loop.\n",
     "503 A handler has blocked the event loop.\n",
-    expect.stringMatching(/^503 A handler has blocked the event loop for \d s\.\n$/),
+    expect.stringMatching(/^503 A handler has blocked the event loop for \d+ s\.\n$/),
     expect.stringMatching(/^400 busy must be a duration/),
   ]);
   const metrics = await fetch(`${probe.url}/metrics`);

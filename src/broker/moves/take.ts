@@ -85,6 +85,8 @@ export interface TakerFacts {
   readonly worker: string;
   readonly release?: string | undefined;
   readonly alive: Guard;
+  /** Set if the take also records that a task with `atMostOnce` has begun: the state's `began`. */
+  readonly began?: number;
   /** The revision of a queue's settings as the worker knows them; 0 without a record. */
   settingsRevision(queue: string): Revision;
   /**
@@ -305,8 +307,9 @@ function running(state: StateRecord, form: Form): Running {
 }
 
 /** The state of a task that is taken for the first time. Its position is that of its spec. */
-function freshState({ worker, release }: TakerFacts, hand: number, at: number): StateRecord {
-  const state = { state: "running", attempt: 1, worker, hand, takenAt: at, at } as const;
+function freshState({ worker, release, began }: TakerFacts, hand: number, at: number): StateRecord {
+  const taken = { state: "running", attempt: 1, worker, hand, takenAt: at, at } as const;
+  const state = began === undefined ? taken : { ...taken, began };
   return release === undefined ? state : { ...state, release };
 }
 

@@ -17,7 +17,7 @@ import { leftText } from "./time-left.ts";
 /** Most waits that are named, those that end first. */
 const WAITS_MAX = 5;
 
-/** What a workflow would still wait for if a worker took it now, given its other reasons. */
+/** The waits that a workflow has begun and that have not ended, given its other reasons. */
 export async function whyOpenWaits(
   store: Store,
   now: number,
@@ -26,7 +26,9 @@ export async function whyOpenWaits(
 ): Promise<readonly WhyReason[]> {
   const has = (code: WhyReason["code"]) => reasons.some((reason) => reason.code === code);
   if (state?.steps !== 1 || cancel || spec.ending || has("parent-ended")) return [];
-  if (state.state !== "pending" && !has("worker-gone")) return [];
+  // Reading all steps is costly, and a workflow that is only queued will soon sleep again.
+  const isUnserved = state.state === "pending" && has("no-worker");
+  if (!isUnserved && !has("worker-gone")) return [];
   const { records, passed } = await readAllSteps(store, id, 0);
   takeForgotten(spec, records);
   const lost = new Set(racesIn(records).flatMap((race) => race.lost));
@@ -36,8 +38,10 @@ export async function whyOpenWaits(
     .filter((step) => isOpenWait(step, state.generation ?? 1, now))
     .sort((a, b) => (a.until ?? Number.MAX_VALUE) - (b.until ?? Number.MAX_VALUE));
   const texts = await inLanes(open.slice(0, WAITS_MAX), (step) => waitText(store, id, step, now));
-  const text = texts.filter((each) => each !== undefined).join(". ");
-  return text === "" ? [] : [because("steps", text, `etask tasks tree ${id}`)];
+  // With a signal that has arrived, the workflow may continue at once.
+  if (texts.length === 0 || texts.includes(undefined)) return [];
+  if (open.length > WAITS_MAX) texts.push(`It has ${open.length} open waits in all`);
+  return [because("steps", texts.join(". "), `etask tasks tree ${id}`)];
 }
 
 function isOpenWait(step: StepRecord, generation: number, now: number): boolean {
