@@ -10,21 +10,29 @@
  * slow and fails. With `--tags`, their tasks have tags. `--hooks` runs tasks with `onFailed`
  * (`hooks/`), and `--large` gives some tasks of the usual plans inputs that etcd would refuse.
  *
+ * `--cluster` runs up to 24 workers (`cluster/`). With one seed, `--timeline MS` prints the commits
+ * and handlers of the last MS milliseconds, and `--worker w2` adds that worker's reads and watches.
+ *
  * `npm run sim -- --mutations [--only NAME]`: puts known bugs back, one at a time, and runs the
  * plan that must find each; with a name, or a part of one, it also prints the events.
  */
 import { execFileSync, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
-import { fileURLToPath } from "node:url";
 import { readOptions } from "../test/support/program-options.ts";
-import { runFleet } from "./fleet/run-fleet.ts";
-import { runHooks } from "./hooks/run-hooks.ts";
+import { openBundle } from "./bundle.ts";
+import { clusterPlanOf } from "./cluster/random-plan.ts";
+import { clusterText, costText, timelineOf } from "./cluster/report.ts";
 import { MUTATIONS } from "./mutations/mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { findingText } from "./oracle/finding.ts";
-import { runReplace } from "./replace/run-replace.ts";
-import { runRequests } from "./requests/run-requests.ts";
-import { addCounts, nothing, planFor, type SeedsAnswer, type SeedsTask } from "./seeds.ts";
+import {
+  addCounts,
+  nothing,
+  otherWorld,
+  planFor,
+  type SeedsAnswer,
+  type SeedsTask,
+} from "./seeds.ts";
 import { minimise } from "./world/minimise.ts";
 import type { Plan } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
@@ -48,6 +56,9 @@ const { values, number } = readOptions(import.meta.url, {
   requests: { type: "boolean", default: false },
   hooks: { type: "boolean", default: false },
   replace: { type: "boolean", default: false },
+  cluster: { type: "boolean", default: false },
+  timeline: { type: "string" },
+  worker: { type: "string" },
   codec: { type: "boolean", default: false },
   tags: { type: "boolean", default: false },
   large: { type: "boolean", default: false },
@@ -55,6 +66,17 @@ const { values, number } = readOptions(import.meta.url, {
   only: { type: "string" },
 });
 
+const MODES = [
+  "cluster",
+  "replace",
+  "fleet",
+  "hooks",
+  "requests",
+  "codec",
+  "tags",
+  "large",
+] as const;
+const TIMELINE_MS_MAX = 3_600_000;
 const RUNS_MAX = 1_000_000;
 const SEED_MAX = 2 ** 32;
 const runsOr = (usual: number) => (values.runs === undefined ? usual : number("runs", 1, RUNS_MAX));
@@ -68,7 +90,7 @@ process.stdout.write("", () => process.exit());
 
 async function many(first: number, runs: number): Promise<void> {
   const startedAt = performance.now();
-  const { twice, fleet, requests, hooks, replace, codec, tags, large } = values;
+  await using program = await openBundle("sim/seeds-process.ts");
   const answers: SeedsAnswer[] = [];
   const size = Math.min(PROCESS_RUNS, Math.ceil(runs / jobs));
   const firsts = Array.from({ length: Math.ceil(runs / size) }, (_, at) => first + at * size);
@@ -76,20 +98,7 @@ async function many(first: number, runs: number): Promise<void> {
   const lane = async () => {
     for (const from of left) {
       const count = Math.min(size, first + runs - from);
-      answers.push(
-        await inProcess({
-          first: from,
-          count,
-          twice,
-          fleet,
-          requests,
-          hooks,
-          replace,
-          codec,
-          tags,
-          large,
-        }),
-      );
+      answers.push(await inProcess(program.path, { ...values, first: from, count }));
     }
   };
   await Promise.all(Array.from({ length: jobs }, lane));
@@ -97,24 +106,14 @@ async function many(first: number, runs: number): Promise<void> {
   const seconds = (performance.now() - startedAt) / 1_000;
   for (const { seed, text } of all.failures) say(`seed ${seed}: ${text}`);
   if (all.failures.length > 0) {
-    const mode = replace
-      ? "--replace "
-      : hooks
-        ? "--hooks "
-        : fleet
-          ? "--fleet "
-          : requests
-            ? "--requests "
-            : codec
-              ? "--codec "
-              : "";
-    const more = `${tags ? "--tags " : ""}${large ? "--large " : ""}`;
-    say(`Replay one with: npm run sim -- ${mode}${more}--seed ${all.failures[0]?.seed}`);
+    const flags = MODES.filter((mode) => values[mode]).map((mode) => `--${mode} `);
+    say(`Replay one with: npm run sim -- ${flags.join("")}--seed ${all.failures[0]?.seed}`);
     process.exitCode = 1;
   }
   say(`${all.events} events, ${all.revisions} revisions, ${(all.virtualMs / 3.6e6).toFixed(1)} h`);
   say(`${all.tasks} orders, ${all.takes} attempts, ${all.ends} ends`);
-  if (!fleet) say(`played: ${textOf(all.played)}`);
+  if (!values.fleet) say(`played: ${textOf(all.played)}`);
+  if (values.cluster) say(costText(all.played));
   say(`went wrong: ${textOf(all.faults)}`);
   say(
     `${all.runs} seeds at ${commit()} in ${seconds.toFixed(1)} s ` +
@@ -123,26 +122,18 @@ async function many(first: number, runs: number): Promise<void> {
 }
 
 async function one(seed: number): Promise<void> {
-  const other = values.replace
-    ? runReplace
-    : values.hooks
-      ? runHooks
-      : values.fleet
-        ? runFleet
-        : values.requests
-          ? runRequests
-          : undefined;
-  const planned = other ? undefined : await runPlan(planFor(seed, values));
-  const report = planned ?? (await (other ?? runFleet)(seed));
+  const other = await otherWorld(values)?.(seed);
+  const report = other ?? (await runPlan(planFor(seed, values)));
   say(`seed ${seed} at ${commit()}: ${report.events} events, digest ${report.digest}`);
+  if (values.cluster) tellCluster(seed, report);
   if (report.findings.length === 0) {
     say("Nothing was found.");
     return;
   }
   process.exitCode = 1;
   tell(report);
-  if (!planned) return;
-  const { report: small, runs } = await minimise(planned, MINIMISE_RUNS);
+  if (other) return;
+  const { report: small, runs } = await minimise(report as Report, MINIMISE_RUNS);
   say(`\nThe smallest plan that breaks the same, after ${runs} runs:`);
   for (const line of planText(small.plan)) say(line);
   tell(small);
@@ -152,7 +143,16 @@ function tell({ findings, trace }: Omit<Report, "plan">): void {
   const [first] = findings;
   if (!first) return;
   say(findingText(first));
+  if (values.cluster && values.timeline !== undefined) return;
   for (const line of trace.last(LINES, first.subject, "incident:", "peace")) say(`  ${line}`);
+}
+
+function tellCluster(seed: number, report: Omit<Report, "plan">): void {
+  for (const line of clusterText(clusterPlanOf(seed))) say(`  ${line}`);
+  say(costText(Object.fromEntries(report.played ?? [])));
+  if (values.timeline === undefined) return;
+  const ms = number("timeline", 1, TIMELINE_MS_MAX);
+  for (const line of timelineOf(report, ms, values.worker)) say(`  ${line}`);
 }
 
 function planText({ cast, rates, incidents, steps }: Plan): string[] {
@@ -186,11 +186,9 @@ async function mutations(only: string): Promise<boolean> {
   return missed === 0 && chosen.length > 0;
 }
 
-function inProcess(task: SeedsTask): Promise<SeedsAnswer> {
+function inProcess(program: string, task: SeedsTask): Promise<SeedsAnswer> {
   return new Promise((resolve, reject) => {
-    const child = fork(fileURLToPath(new URL("./seeds-process.ts", import.meta.url)), {
-      execArgv: ["--import", "tsx"],
-    });
+    const child = fork(program, { execArgv: [] });
     child.once("message", (answer) => resolve(answer as SeedsAnswer));
     child.once("error", reject);
     child.once("exit", (code) =>

@@ -1,5 +1,6 @@
 /** Runs some seeds and sums their results. */
 
+import { runCluster } from "./cluster/run-cluster.ts";
 import { runFleet } from "./fleet/run-fleet.ts";
 import { runHooks } from "./hooks/run-hooks.ts";
 import { findingText } from "./oracle/finding.ts";
@@ -26,12 +27,25 @@ export interface SeedsTask {
   readonly hooks?: boolean;
   /** Run worlds with `unique.replace` instead. */
   readonly replace?: boolean;
+  /** Run clusters of many workers instead. */
+  readonly cluster?: boolean;
   /** Give all processes of the usual plans a codec. */
   readonly codec?: boolean;
   /** Give their tasks tags. */
   readonly tags?: boolean;
   /** Give some of their tasks inputs that etcd would refuse. */
   readonly large?: boolean;
+}
+
+/** Runs a seed in the kind of world that the modes ask for; `undefined` for the usual plans. */
+export function otherWorld(
+  modes: Omit<SeedsTask, "first" | "count">,
+): ((seed: number) => Promise<Counts>) | undefined {
+  if (modes.cluster) return runCluster;
+  if (modes.replace) return runReplace;
+  if (modes.fleet) return runFleet;
+  if (modes.hooks) return runHooks;
+  return modes.requests ? runRequests : undefined;
 }
 
 /** The usual plan of a seed, in these modes. */
@@ -64,13 +78,7 @@ export interface Failure {
 export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
   const answer = nothing();
   for (let seed = task.first; seed < task.first + task.count; seed += 1) {
-    const other = task.replace
-      ? runReplace
-      : task.fleet
-        ? runFleet
-        : task.hooks
-          ? runHooks
-          : task.requests && runRequests;
+    const other = otherWorld(task);
     const run = () => (other ? other(seed) : runPlan(planFor(seed, task)));
     const report = await run();
     add(answer, report);

@@ -1,5 +1,6 @@
 /** Checks a run by everything that is known of it: the history, the journals, and what is left. */
 import type {
+  ClusterInvariant,
   Finding,
   HookInvariant,
   Invariant,
@@ -193,6 +194,7 @@ type CommonInvariant = Exclude<
   | OperatorInvariant
   | SagaInvariant
   | RequestInvariant
+  | ClusterInvariant
   | ReplaceInvariant
   | HookInvariant
 >;

@@ -3,6 +3,7 @@
  * simulation found them. Each is a small change of a source file, and each must be found; otherwise
  * the checks have become blind.
  */
+import type { ClusterPlan } from "../cluster/plan.ts";
 import type { Invariant } from "../oracle/finding.ts";
 import type { Plan } from "../world/plan.ts";
 import { ATTEMPT_MUTATIONS } from "./attempt-mutations.ts";
@@ -10,6 +11,7 @@ import { BLAME_MUTATIONS } from "./blame-mutations.ts";
 import { BUDGET_MUTATIONS } from "./budget-mutations.ts";
 import { CARRY_MUTATIONS } from "./carry-mutations.ts";
 import { CLOCK_MUTATIONS } from "./clock-mutations.ts";
+import { CLUSTER_MUTATIONS } from "./cluster-mutations.ts";
 import { FLOW_MUTATIONS } from "./flow-mutations.ts";
 import { IDLE_MUTATIONS } from "./idle-mutations.ts";
 import { LIMIT_MUTATIONS } from "./limit-mutations.ts";
@@ -34,7 +36,7 @@ export interface Mutation {
   /** What happens in its plan, in one sentence. */
   readonly when: string;
   /** A plan that finds the bug with any seed, and finds nothing in the unchanged sources. */
-  readonly plan: Plan;
+  readonly plan: Plan | ClusterPlan;
 }
 
 /** A change of one file, in which `find` must occur exactly once. */
@@ -61,4 +63,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...BUDGET_MUTATIONS,
   ...IDLE_MUTATIONS,
   ...START_MUTATIONS,
+  ...CLUSTER_MUTATIONS,
 ];

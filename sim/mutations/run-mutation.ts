@@ -1,28 +1,29 @@
 /** Puts a known bug into the sources and runs its plan. */
-import { randomUUID } from "node:crypto";
-import { readFile, rm } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { build } from "esbuild";
-import type { Report, runPlan } from "../world/run.ts";
+import { openBundle, ROOT } from "../bundle.ts";
+import type { runPlan } from "../world/run.ts";
 import type { Mutation } from "./mutations.ts";
-
-const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+import type { AnyReport, runAnyPlan } from "./run-any-plan.ts";
 
 /**
  * Runs the plan of a mutation once with each seed, which decides latencies and the order of events.
  *
  * @throws Error when an edit no longer fits the source.
  */
-export async function runMutation(mutation: Mutation, seeds: readonly number[]): Promise<Report[]> {
-  const run = await simulationWith(mutation);
-  const reports: Report[] = [];
+export async function runMutation(
+  mutation: Mutation,
+  seeds: readonly number[],
+): Promise<AnyReport[]> {
+  const built = await builtWith(mutation, "sim/mutations/run-any-plan.ts");
+  const run = built.runAnyPlan as typeof runAnyPlan;
+  const reports: AnyReport[] = [];
   for (const seed of seeds) reports.push(await run({ ...mutation.plan, seed }));
   return reports;
 }
 
 /** Whether a run has found the bug. */
-export function isCaught({ caughtBy }: Mutation, { findings }: Report): boolean {
+export function isCaught({ caughtBy }: Mutation, { findings }: AnyReport): boolean {
   return findings[0] !== undefined && caughtBy.includes(findings[0].invariant);
 }
 
@@ -42,33 +43,8 @@ export async function builtWith(
   changes: Pick<Mutation, "name" | "edits">,
   entry: string,
 ): Promise<Record<string, unknown>> {
-  const sources = await editedSources(changes);
-  // Inside the repository, so that packages are found.
-  const outfile = join(ROOT, ".cache", "programs", `mutation-${randomUUID()}.mjs`);
-  try {
-    await build({
-      entryPoints: [join(ROOT, entry)],
-      outfile,
-      bundle: true,
-      format: "esm",
-      platform: "node",
-      target: "node20",
-      packages: "external",
-      plugins: [
-        {
-          name: "edits",
-          setup: ({ onLoad }) =>
-            onLoad({ filter: /\.ts$/ }, ({ path }) => {
-              const contents = sources.get(path);
-              return contents === undefined ? undefined : { contents, loader: "ts" };
-            }),
-        },
-      ],
-    });
-    return await import(outfile);
-  } finally {
-    await rm(outfile, { force: true });
-  }
+  await using bundle = await openBundle(entry, await editedSources(changes));
+  return await import(bundle.path);
 }
 
 /** The edited files of a mutation, by path. */

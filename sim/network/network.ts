@@ -50,7 +50,6 @@ export interface Writer {
   readonly late: boolean;
 }
 
-const LATENCY_MS = 2;
 const SLOW_MS_MAX = 2_000;
 const LEASE_LATE_MS_MAX = 8_000;
 
@@ -76,6 +75,10 @@ export class Network {
   mayCompact = true;
   /** Told of each commit that a process sends. */
   onCommit: (parts: readonly Part[]) => void = () => {};
+  /** Told of each commit that the store has judged. */
+  onResults: (writer: Writer, results: readonly PartResult[]) => void = () => {};
+  /** The usual time that a message takes, one way. */
+  latencyMs = { min: 0.1, max: 2 };
   /** Whether tasks of this world have tags. */
   hasTags = false;
   /** The database in which the store lives, if it has an inbox. */
@@ -114,7 +117,7 @@ export class Network {
 
   /** The latency of a message. */
   delayMs(slow: "slow" | "watchLag", asked: Asked): number {
-    const usual = this.chance.between(0.1, LATENCY_MS);
+    const usual = this.chance.between(this.latencyMs.min, this.latencyMs.max);
     const strike = this.strike(slow, asked);
     return strike ? (strike.ms ?? this.chance.between(usual, SLOW_MS_MAX)) : usual;
   }
@@ -124,7 +127,9 @@ export class Network {
     const judged = this.database?.prepare(parts) ?? parts;
     this.#writer = { process, parts, late };
     try {
-      return this.storage.commit(judged);
+      const results = this.storage.commit(judged);
+      this.onResults(this.#writer, results);
+      return results;
     } finally {
       this.#writer = undefined;
     }

@@ -56,6 +56,7 @@ export type Invariant =
   | RequestInvariant
   | HookInvariant
   | ReplaceInvariant
+  | ClusterInvariant
   | "P1"
   | "P2";
 
@@ -67,6 +68,9 @@ export type ReplaceInvariant = `U${1 | 2 | 3}`;
 
 /** The same in `sim/requests`. */
 export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;
+
+/** The same in `sim/cluster`. */
+export type ClusterInvariant = `M${1 | 2 | 3 | 4}`;
 
 /** The same in `sim/hooks`. */
 export type HookInvariant = "H1" | "H2";

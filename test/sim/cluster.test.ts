@@ -1,0 +1,19 @@
+import { expect, test } from "vitest";
+import { runCluster } from "../../sim/cluster/run-cluster.ts";
+import { findingText } from "../../sim/oracle/finding.ts";
+import { extent } from "../support/extent.ts";
+
+const SEEDS = extent(4, 100);
+
+// `npm run sim -- --cluster --seed N` shows all of a failure.
+test(`cluster: tasks start in time and in order in ${SEEDS} worlds`, async () => {
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
+    const { findings, takes } = await runCluster(seed);
+    expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
+    expect(takes).toBeGreaterThan(0);
+  }
+}, 300_000);
+
+test("cluster: a seed does the same twice, event by event", { tags: "long" }, async () => {
+  expect((await runCluster(5)).digest).toBe((await runCluster(5)).digest);
+});
