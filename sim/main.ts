@@ -188,7 +188,8 @@ async function mutations(only: string): Promise<boolean> {
 
 function inProcess(program: string, task: SeedsTask): Promise<SeedsAnswer> {
   return new Promise((resolve, reject) => {
-    const child = fork(program, { execArgv: [] });
+    // Most objects of a world die young, so a larger young generation saves collections.
+    const child = fork(program, { execArgv: ["--max-semi-space-size=64"] });
     child.once("message", (answer) => resolve(answer as SeedsAnswer));
     child.once("error", reject);
     child.once("exit", (code) =>

@@ -28,10 +28,11 @@ interface Shape {
 /** The plan of a seed. */
 export function clusterPlanOf(seed: number): ClusterPlan {
   const chance = chanceFor(seed, "cluster");
+  if (seed % 20 === 0) return steadyBacklogOf(seed, chance);
   const size = sizeOf(chance);
   const load = chance.pick(LOADS);
-  const isLong = size <= 3 && chance.happens(0.03);
-  const usualMs = load > 1 ? chance.pick([6_000, 14_000]) : chance.pick([2_000, 5_000]);
+  const isLong = size <= 3 && chance.happens(0.01);
+  const usualMs = load > 1 ? chance.pick([4_000, 4_000, 10_000]) : chance.pick([1_500, 4_000]);
   const busyMs = isLong ? 2 * MINUTE_MS : usualMs;
   const queues = QUEUES.slice(0, chance.pick([1, 1, 2, 3]));
   const shape = { chance, queues, types: typesOf(chance), load, busyMs };
@@ -44,6 +45,27 @@ export function clusterPlanOf(seed: number): ClusterPlan {
     outages: outagesOf(size, shape),
     queueConcurrency: Object.fromEntries(bounded.map((queue) => [queue, 1 + chance.below(3)])),
     endsAt: busyMs + TAIL_MS,
+  };
+}
+
+/**
+ * One worker stays full while the others have a lasting backlog of one priority. Other plans are
+ * too short or too mixed for a task to be passed again and again.
+ */
+function steadyBacklogOf(seed: number, chance: Chance): ClusterPlan {
+  const others = 1 + chance.below(2);
+  const type = chance.pick<TaskType>(["plain", "plain", "sharedWide"]);
+  const gapMs = 150;
+  const backlog = Array.from({ length: 110 }, (_, index) => ({
+    at: 2 * SETUP_MS + index * gapMs,
+    ms: others * gapMs * chance.between(1.5, 2.5),
+    type,
+  }));
+  return {
+    seed,
+    workers: Array.from({ length: 1 + others }, () => ({ concurrency: 1 })),
+    arrivals: [{ at: SETUP_MS, ms: MINUTE_MS }, ...backlog],
+    endsAt: backlog.length * gapMs,
   };
 }
 

@@ -13,7 +13,7 @@ export function costText(played: Readonly<Record<string, number>>): string {
 }
 
 /** The workers and queues of a plan. */
-export function clusterText({ workers, queueConcurrency }: ClusterPlan): string[] {
+export function clusterText({ workers, queueConcurrency = {} }: ClusterPlan): string[] {
   const round = (_key: string, value: unknown) =>
     typeof value === "number" ? Math.round(value) : value;
   return [
