@@ -286,7 +286,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     bug: "A worker takes step after step, and never a task that waits in the shard of a full worker.",
     source: "considered during development",
     edits: [
-      { file: "src/worker/take/next-taker.ts", find: " || !stealing.nothingWaits", replace: "" },
+      { file: "src/worker/take/next-taker.ts", find: " || !helping.nothingWaits", replace: "" },
     ],
     caughtBy: ["I20"],
     when: "No fault: one worker runs a long task, the other a long workflow, and tasks are enqueued.",

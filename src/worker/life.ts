@@ -1,7 +1,7 @@
 /**
  * One life of a worker: from its registration under a fresh random id to the end of its session.
  *
- * During it the worker opens a session, follows the other workers and the shards that it prefers,
+ * During it the worker opens a session, follows the other workers and the shards that it owns,
  * takes and runs tasks, and rescues those of dead workers. Its life ends when it is stopped or its
  * session is lost. After a loss its handlers are told to stop, and the worker starts a new life
  * under a new id. Ids are never reused, so records written under the old one cannot be mistaken for
@@ -31,7 +31,7 @@ import type { Coder } from "../task/codec/coder.ts";
 import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { RunnableTasks } from "../task/define/registry.ts";
-import { takesFrom } from "../task/keys/names.ts";
+import { ALL_QUEUES, takesFrom } from "../task/keys/names.ts";
 import { noteRelease } from "../task/read/releases.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import type { SpecRecord } from "../task/records/records.ts";
@@ -60,14 +60,18 @@ import type { NextTaker } from "./take/next-taker.ts";
 import type { Pressure } from "./take/picker.ts";
 import { QueueSettings } from "./take/queue-settings.ts";
 import { windowSize } from "./take/ready-window.ts";
-import { RetryHandoff } from "./take/retry-handoff.ts";
 import { NO_SLOT } from "./take/slot-handle.ts";
 import type { Slots } from "./take/slots.ts";
 import { TakenBatches } from "./take/taken-batches.ts";
 import { Taker, type TakerDeps } from "./take/taker.ts";
+import { OwnMark } from "./take/turns/own-mark.ts";
+import { RetryHandoff } from "./take/turns/retry-handoff.ts";
+import { Turns } from "./take/turns/turns.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
 
 const KINDS_REPORTED_MAX = 1_000;
+/** A shard with waiting tasks is read afresh more often than this. */
+const IDLE_SEEN_MS = 120_000;
 
 /** Dependencies that all lives of a worker share. */
 export interface WorkerDeps {
@@ -113,6 +117,9 @@ export class Incarnation {
   readonly #settings: QueueSettings;
   readonly #inbox: Inbox;
   readonly #roster: Roster;
+  readonly #turns: Turns;
+  readonly #mark: OwnMark;
+  #idleSeenAt = Number.NEGATIVE_INFINITY;
   readonly #retries: RetryHandoff;
   readonly #rescuer: Rescuer;
   readonly #unattended: Unattended;
@@ -154,6 +161,9 @@ export class Incarnation {
     const own = { worker, session, record, permits: this.#permits };
     this.departure = new Departure({ store, clock: deps.runtime.clock, ...own });
     this.#inbox = this.#createInbox();
+    this.#roster = this.#createRoster();
+    this.#turns = this.#createTurns();
+    this.#mark = this.#createMark();
     this.#retries = this.#createRetryHandoff();
     this.#deferredRuns = new DeferredRuns(store, deps.runtime);
     this.#executor = new Executor({
@@ -184,13 +194,6 @@ export class Incarnation {
     });
     this.#executor.awake.report = (awake) => this.#presence.change({ awake });
     this.#executor.keyWaits.report = (keyWaits) => this.#presence.change({ keyWaits });
-    this.#roster = new Roster(worker, {
-      changed: () => this.#following.assign(),
-      vanished: (other, known) => this.#rescuer.vanished(other, known),
-      retryLeft: () => this.#taker.expectRetries(),
-      outcomesReported: () => this.#recent?.wake(),
-      unlisted: () => void session.checkLease(),
-    });
     this.#following = this.#followQueues();
     this.#endedTrees = this.#createEndedTrees();
     this.#facts = { options, tasks: this.#tasks, endedTrees: this.#endedTrees };
@@ -204,6 +207,41 @@ export class Incarnation {
     const giveUp = AbortSignal.any([ends, this.#session.lost]);
     setMaxListeners(0, giveUp);
     return { store: this.#deps.store, runtime: this.#deps.runtime, giveUp };
+  }
+
+  #createRoster(): Roster {
+    return new Roster(this.worker, {
+      changed: () => {
+        this.#turns.workersChanged();
+        this.#following.assign();
+      },
+      vanished: (other, known) => this.#rescuer.vanished(other, known),
+      retryLeft: (other) => this.#turns.retryLeftBy(other),
+      outcomesReported: () => this.#recent?.wake(),
+      unlisted: () => void this.#session.checkLease(),
+    });
+  }
+
+  #createTurns(): Turns {
+    return new Turns({
+      runtime: this.#deps.runtime,
+      worker: this.worker,
+      queues: this.#deps.options.queues,
+      workers: this.#roster.workers,
+      // During a drain, no taker keeps the mark up to date.
+      wake: () => (this.#stopTaking.signal.aborted ? this.#mark.check() : this.#taker.wake()),
+    });
+  }
+
+  #createMark(): OwnMark {
+    return new OwnMark({
+      store: this.#deps.store,
+      clock: this.#deps.runtime.clock,
+      session: this.#session,
+      worker: this.worker,
+      queues: this.#deps.options.queues,
+      marks: this.#turns.marks,
+    });
   }
 
   #createEndedTrees(): EndedTrees {
@@ -232,8 +270,11 @@ export class Incarnation {
     return new RetryHandoff({
       clock: this.#deps.runtime.clock,
       awakeMs: this.#deps.options.awakeMs,
-      hasPeerFor: (entry) => this.#roster.hasPeerFor(entry),
-      announce: (handoffs) => this.#presence.change({ handoffs }),
+      turns: this.#turns,
+      announce: (handoffs, isUrgent) => {
+        if (isUrgent) this.#presence.changeNow({ handoffs });
+        else this.#presence.change({ handoffs });
+      },
       wake: () => this.#taker.wake(),
     });
   }
@@ -272,9 +313,11 @@ export class Incarnation {
       ...this.#facts,
       endedTrees: this.#endedTrees,
       followers: () => this.#following.followers,
-      others: () => this.#following.others,
+      following: this.#following,
+      mark: this.#mark,
+      seesIdleTasks: () => runtime.clock.monotonic() - this.#idleSeenAt < IDLE_SEEN_MS,
       knows: (entry) => this.#knows(entry),
-      hasPeerFor: (entry) => this.#roster.hasPeerFor(entry),
+      turns: this.#turns,
       eventLoopDelayMs: () => room.sample?.eventLoopDelayMs ?? 0,
       enqueuedAt: this.#deps.enqueuedAt ?? (() => 0),
       hasRoom: () => room.idle,
@@ -291,6 +334,7 @@ export class Incarnation {
     const following = {
       ...{ store, runtime, queues: options.queues },
       roster: this.#roster,
+      turns: this.#turns,
       retries: this.#retries,
       settings: this.#settings,
       permits: this.#permits,
@@ -391,6 +435,7 @@ export class Incarnation {
       runLoop("older workers", runtime, ends, (signal) =>
         this.#roster.recordOlder(store, runtime, signal),
       ),
+      runLoop("marks", runtime, ends, (signal) => this.#turns.marks.follow(store, signal)),
       runLoop("queues", runtime, ends, (signal) =>
         this.#settings.follow(store, signal, runtime.clock),
       ),
@@ -418,6 +463,7 @@ export class Incarnation {
     await aborted(AbortSignal.any([stop, this.#session.lost]));
     const lost = this.#session.lost.aborted;
     this.#stopTaking.abort();
+    this.#mark.set({ queues: [ALL_QUEUES] });
     this.#presence.end();
     this.#recent?.end();
     await Promise.all([taking, following, this.#unattended.settled()]);
@@ -425,7 +471,9 @@ export class Incarnation {
     forgetLoss();
     if (!lost) await this.#executor.abandonedHandlers.wakeRecent();
     this.#ending.abort();
+    this.#mark.end();
     await Promise.all([...loops, this.#following.ended()]);
+    this.#turns.end();
     if (!lost) await this.#inbox.clear().catch(() => {});
     if (!lost) await this.#book?.close().catch(() => {});
     await this.departure.leave(this.#taker.wasRefused);
@@ -479,6 +527,7 @@ export class Incarnation {
   }
 
   #knows(task: ReadyEntry): boolean {
+    if (task.position.idle) this.#idleSeenAt = this.#deps.runtime.clock.monotonic();
     const obstacle = foreign(task, this.#facts);
     if (obstacle?.code === "kind-unknown") this.#reportKind(task.record);
     return obstacle === undefined;

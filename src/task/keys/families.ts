@@ -94,6 +94,7 @@ const TABLE = {
   permit: { userData: "none", removedBy: "handler" },
   held: { userData: "none", removedBy: "handler" },
   worker: { userData: "none", removedBy: "lease" },
+  full: { userData: "none", removedBy: "lease" },
   agent: { userData: "none", removedBy: "lease" },
   reclaimed: { userData: "none", removedBy: "lease" },
   lost: { userData: "none", removedBy: "beat" },

@@ -8,6 +8,8 @@ import {
   type AwayRecord,
   DRAIN,
   type DrainRecord,
+  FULL,
+  type FullRecord,
   KEY_WAITS,
   KNOWN_NODE,
   type LeaderRecord,
@@ -46,6 +48,9 @@ const GUARDS: Guards<MemberKinds> = {
 
 /** Reads a worker's entry. */
 export const decodeWorker: Decoder<WorkerRecord> = decoder(GUARDS, WORKER);
+
+/** Reads a worker's mark. */
+export const decodeFull: Decoder<FullRecord> = decoder(COMMON, FULL);
 
 /** Reads an agent's entry. */
 export const decodeAgent: Decoder<AgentRecord> = decoder(GUARDS, AGENT);

@@ -114,7 +114,7 @@ export const WORKER = {
   keyWaits: "keyWaits?",
   /** 1 if its `payloadBytesMax` is above 1 MiB. */
   large: "number?",
-  /** How many retries it has left to other workers so far. They search when this rises. */
+  /** How many retries it has left to other workers so far. They look when this rises. */
   handoffs: "number?",
   /** Absent: nothing keeps it from starting tasks, or no slot is free. */
   obstacle: "obstacle?",
@@ -132,6 +132,17 @@ export const WORKER = {
 
 /** `worker/{worker}` */
 export interface WorkerRecord extends Knowledge, RecordOf<typeof WORKER, MemberKinds> {}
+
+/** The fields of {@link FullRecord}. */
+export const FULL = {
+  /** The queues for which it has no free slot: `*` for all, and none once it has room again. */
+  queues: "texts",
+  /** 1 if it has seen idle tasks lately, and cannot start one. */
+  idle: "number?",
+} as const;
+
+/** `full/{digest}/{worker}` */
+export interface FullRecord extends RecordOf<typeof FULL> {}
 
 /** The checked fields of {@link RoomRecord}. */
 export const ROOM = {

@@ -47,6 +47,12 @@ export class Presence {
     if (!this.#waiting) this.#write();
   }
 
+  /** Takes a change that other workers wait for, and writes it without a pause. */
+  changeNow(change: PresenceChange): void {
+    this.#record = { ...this.#record, ...change };
+    this.#write();
+  }
+
   /** Stops writing. */
   end(): void {
     this.#ended = true;
@@ -55,6 +61,7 @@ export class Presence {
 
   #write(): void {
     const record = this.#record;
+    this.#waiting?.();
     this.#waiting = undefined;
     if (this.#ended || record === this.#written) return;
     const written = this.#session.put(encodeRecord(record)).then(

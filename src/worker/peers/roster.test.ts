@@ -3,6 +3,7 @@ import type { Entry, WatchEvent } from "../../store/store.ts";
 import { workerKey } from "../../task/keys/keyspace.ts";
 import { QUEUE_SHARDS } from "../../task/keys/ready-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
+import { Candidates } from "../take/turns/candidates.ts";
 import { Roster } from "./roster.ts";
 
 const SHARDS = Array.from({ length: QUEUE_SHARDS }, (_, shard) => shard);
@@ -39,7 +40,9 @@ function rosterOf(self: string, entries: readonly Entry[]) {
 
 function preferred(self: string, entries: readonly Entry[], queue = "q"): number[] {
   const { roster } = rosterOf(self, entries);
-  return SHARDS.filter((shard) => roster.shareOf(queue, shard) !== undefined);
+  return SHARDS.filter(
+    (shard) => new Candidates(self, roster.workers).shareOf(queue, shard) !== undefined,
+  );
 }
 
 const WORKERS = ["w1", "w2", "w3", "w4"];

@@ -1,51 +1,39 @@
-/**
- * A live view of all workers, from the keys under `worker/`.
- *
- * It determines which shards a worker prefers: workers that take from a queue and know the same
- * kinds of tasks divide its shards evenly (see `shares.ts`). Workers with other kinds divide all
- * shards again among themselves, so that every kind is preferred by workers that know it. A
- * preference is not ownership: while the views of two workers differ, both or neither may prefer a
- * shard, which costs no more than a lost race or a later steal.
- */
+/** A live view of all workers, from the keys under `worker/`. */
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
-import { remember } from "../../base/collections/remember.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
 import { takesFrom } from "../../task/keys/names.ts";
-import { firstShardLike } from "../../task/keys/ready-keys.ts";
 import { isOlderWorker, recordOlderWorker } from "../../task/processes/older-workers.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/decode-members.ts";
-import { knowledgeIn, mayTakeFrom, mayTouch } from "../../task/records/may-touch.ts";
-import type { Knowledge, OutcomeCounts, WorkerRecord } from "../../task/records/member-records.ts";
-import { type Share, sharesOf, weigh } from "../take/shares.ts";
+import { knowledgeIn } from "../../task/records/may-touch.ts";
+import type { OutcomeCounts, WorkerRecord } from "../../task/records/member-records.ts";
+import type { Peer } from "../take/turns/candidates.ts";
+import { weigh } from "../take/turns/shares.ts";
 
 /** Callbacks of a {@link Roster}. */
 export interface RosterEvents {
-  /** Called after every change that may affect a preference, and after the first read. */
+  /** Called after every change that may affect who takes a task, and after the first read. */
   changed(): void;
   /** Called when a known worker is gone, with its last record. */
   vanished(worker: string, known: WorkerRecord): void;
   /** Called when a list of all workers lacks this one, as after a restore from an older backup. */
   unlisted?(): void;
   /** Called when another worker has left a retry to the others. */
-  retryLeft?(): void;
+  retryLeft?(worker: string): void;
   /** Called when a worker reports its recent outcomes. */
   outcomesReported?(): void;
 }
 
-/** The workers as last seen, and the preferences of this one. */
+/** The workers as last seen. */
 export class Roster implements FollowerSink {
   readonly #self: string;
   readonly #events: RosterEvents;
   readonly #workers = new Map<string, Rostered>();
-  /** This worker's shares by group of shards, cached until a worker changes. */
-  readonly #shares = new Map<string, ReadonlyMap<number, Share>>();
   #known = false;
   /** The id of a worker older than 0.5.0. */
   #older: string | undefined;
@@ -95,41 +83,9 @@ export class Roster implements FollowerSink {
     return [...this.#workers.values()].some(({ record }) => takesFrom(record.queues, queue));
   }
 
-  /** Whether another live worker could run the task, if it had room. */
-  hasPeerFor({ record: task, position }: ReadyEntry): boolean {
-    return [...this.#workers].some(([worker, { record }]) => {
-      const serves = takesFrom(record.queues, position.queue) && record.kinds.includes(task.name);
-      return worker !== this.#self && serves && mayTouch(record, task, task);
-    });
-  }
-
-  /** The share of a shard that this worker takes first; `undefined`: none. */
-  shareOf(queue: string, shard: number): Share | undefined {
-    // Shards that only some workers may take from are divided in the same way, among those workers.
-    const first = firstShardLike(shard);
-    const group = `${queue}/${first}`;
-    let shares = this.#shares.get(group);
-    if (!shares) {
-      const alike = this.#alike(queue, (worker) => mayTakeFrom(worker, shard));
-      shares = sharesOf(this.#self, alike, queue);
-      remember(this.#shares, group, shares, SHARES_MAX);
-    }
-    return shares.get(shard - first);
-  }
-
-  /** The share of a queue's tasks with limits that this worker takes first. */
-  partOf(queue: string): Share {
-    const alike = this.#alike(queue, takesLimited);
-    return { part: alike.sort().indexOf(this.#self), count: alike.length };
-  }
-
-  /** Whether this worker is the first to take from a line of tasks with limits. */
-  prefersLine(queue: string, line: string): boolean {
-    const own = weigh(this.#self, line);
-    return this.#alike(queue, takesLimited).every((worker) => {
-      const weight = weigh(worker, line);
-      return weight < own || (weight === own && worker <= this.#self);
-    });
+  /** The workers by id. The map follows their changes. */
+  get workers(): ReadonlyMap<string, Peer> {
+    return this.#workers;
   }
 
   /** Whether this worker is the first to rescue the tasks of `vanished`. */
@@ -164,7 +120,7 @@ export class Roster implements FollowerSink {
         const now = this.#add(event.entry);
         changed ||= now?.text !== before?.text;
         const hasLeftRetry = now?.record.handoffs !== before?.record.handoffs;
-        if (hasLeftRetry && worker !== this.#self) this.#events.retryLeft?.();
+        if (hasLeftRetry && worker !== this.#self) this.#events.retryLeft?.(worker);
       } else if (before) {
         this.#workers.delete(worker);
         changed = true;
@@ -186,35 +142,14 @@ export class Roster implements FollowerSink {
     return rostered;
   }
 
-  /** This worker, and the others of the queue that know the same kinds and pass `knowsEnough`. */
-  #alike(queue: string, knowsEnough: (worker: Knowledge) => boolean): string[] {
-    const kinds = this.#workers.get(this.#self)?.kindsText;
-    const alike = [this.#self];
-    for (const [worker, { record, kindsText }] of this.#workers) {
-      if (worker === this.#self || !takesFrom(record.queues, queue)) continue;
-      if (!knowsEnough(record)) continue;
-      if (kinds === undefined || kindsText === kinds) alike.push(worker);
-    }
-    return alike;
-  }
-
   #changed(): void {
-    this.#shares.clear();
     this.#older = [...this.#workers].find(([, { record }]) => isOlderWorker(record))?.[0];
     if (this.#older !== undefined) this.#olderSeen.wake();
     this.#events.changed();
   }
 }
 
-/** A worker of all queues meets any number of them. */
-const SHARES_MAX = 10_000;
-const LIMITED = { limits: [] };
-const takesLimited = (worker: Knowledge): boolean => mayTouch(worker, LIMITED);
-
-interface Rostered {
-  readonly record: WorkerRecord;
-  /** Equal for workers that know the same kinds. */
-  readonly kindsText: string;
-  /** Changes whenever a preference may; other fields of the record do not affect it. */
+interface Rostered extends Peer {
+  /** Changes whenever the candidates of a task may; other fields of the record do not affect it. */
   readonly text: string;
 }

@@ -1,44 +1,38 @@
 /**
- * Follows what one worker takes from: the shards that it prefers, all shards of a queue with strict
+ * Follows what one worker takes from: the shards that it owns, all shards of a queue with strict
  * order, and the lines of tasks with limits where there are any. This changes with the live workers
- * and with the settings of the queues.
+ * and with the settings of the queues. `turns/helping.ts` adds shards of other workers for a while.
  */
 
+import { isDeepStrictEqual } from "node:util";
+import { onAbort } from "../../base/async/aborted.ts";
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
-import type { Store } from "../../store/store.ts";
+import type { Revision, Store } from "../../store/store.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
 import { isRareShard, readyRange, shardRange } from "../../task/keys/ready-keys.ts";
 import { ApartGate } from "./apart-gate.ts";
 import { findQueues } from "./find-queues.ts";
 import { LineFollower } from "./limits/line-follower.ts";
 import type { PermitView } from "./limits/permit-view.ts";
-import type { TakingSource } from "./picker.ts";
 import type { QueueSettings } from "./queue-settings.ts";
-import type { RetryHandoff } from "./retry-handoff.ts";
 import { ShardFollower } from "./shard-follower.ts";
-import type { ShardToRead } from "./shard-search.ts";
-import { isInShare, type Share, WHOLE } from "./shares.ts";
-
-/** The other workers, as far as they affect this one. */
-export interface Peers {
-  /** Whether the workers were read at least once. */
-  readonly known: boolean;
-  /** The share of a shard that this worker takes before others do; `undefined`: none. */
-  shareOf(queue: string, shard: number): Share | undefined;
-  /** The share of the tasks with limits that it takes before others do. */
-  partOf(queue: string): Share;
-  /** Whether it is the first to take from a line. */
-  prefersLine(queue: string, line: string): boolean;
-}
+import type { TakingSource } from "./taking-source.ts";
+import { HelpedShard } from "./turns/helped-shard.ts";
+import type { RetryHandoff } from "./turns/retry-handoff.ts";
+import type { SearchedShard, ShardToRead } from "./turns/shard-search.ts";
+import { isInShare, type Share, WHOLE } from "./turns/shares.ts";
+import type { Turns } from "./turns/turns.ts";
 
 /** Context of {@link Followers}. */
 interface FollowersDeps {
   readonly store: Store;
   readonly runtime: Runtime;
   readonly queues: readonly string[];
-  readonly roster: Peers;
+  /** Whether the workers were read at least once. */
+  readonly roster: { readonly known: boolean };
+  readonly turns: Turns;
   readonly settings: QueueSettings;
   readonly permits: PermitView;
   readonly retries: Pick<RetryHandoff, "waitMs">;
@@ -71,8 +65,10 @@ export class Followers {
   readonly #gate: ApartGate;
   readonly #shards = new Map<string, Followed>();
   readonly #lines = new Map<string, LineFollower>();
+  readonly #helped = new Map<string, HelpedShard>();
+  readonly #helpStops = new Map<string, AbortController>();
   readonly #loops = new Set<Promise<void>>();
-  #followers: readonly TakingSource[] = [];
+  #followers: readonly TakingSource[] | undefined;
   #others: readonly ShardToRead[] = [];
   #followsLimits = false;
 
@@ -95,15 +91,48 @@ export class Followers {
 
   /** Sources to take from. */
   get followers(): readonly TakingSource[] {
+    this.#followers ??= [
+      ...Array.from(this.#shards.values(), ({ follower }) => follower),
+      ...this.#lines.values(),
+      ...this.#helped.values(),
+    ];
     return this.#followers;
   }
 
   /**
-   * Shards to steal from: those that other workers prefer, and those of which this worker has only
-   * a share. Empty until the other workers are known.
+   * The shards with tasks of other workers, in queues that are not paused. The array is replaced
+   * only when they change. Empty until the other workers are known, and after the end.
    */
   get others(): readonly ShardToRead[] {
-    return this.#others;
+    return this.#ends.aborted ? [] : this.#others;
+  }
+
+  /** Those of them that are followed now, by the start of their range. */
+  get helped(): ReadonlyMap<string, HelpedShard> {
+    return this.#helped;
+  }
+
+  /** Follows the tasks of other workers in a shard, from the head that a search has read. */
+  help(head: SearchedShard): void {
+    const { queue, shard, except, start } = head.shard;
+    const includes = ({ record }: ReadyEntry) => !except || !isInShare(except, record.id);
+    const changed = () => {
+      helped.reconsider();
+      this.#deps.changed();
+    };
+    const deps = { ...this.#shardDeps(queue), includes, changed };
+    const follower = new ShardFollower(deps, queue, shard, head);
+    const helped = new HelpedShard(this.#deps, head.shard, follower, head.revision);
+    this.#helped.set(start, helped);
+    this.#helpStops.set(start, this.#start(follower, shard));
+    this.#followers = undefined;
+  }
+
+  stopHelping({ start }: ShardToRead): void {
+    this.#helpStops.get(start)?.abort();
+    this.#helpStops.delete(start);
+    this.#helped.delete(start);
+    this.#followers = undefined;
   }
 
   /** Looks for queues, rare shards and lines until `ends` aborts, or until all are found. */
@@ -118,7 +147,11 @@ export class Followers {
     for (const [queue, stop] of this.#queues) {
       if (queues.has(queue)) continue;
       stop.abort();
-      for (const shard of this.#gate.shardsOf(queue)) this.#shards.delete(nameOf({ queue, shard }));
+      for (const shard of this.#gate.shardsOf(queue)) {
+        const name = nameOf({ queue, shard });
+        this.#shards.get(name)?.stop.abort();
+        this.#shards.delete(name);
+      }
       this.#gate.forget(queue);
       this.#lines.delete(queue);
       this.#queues.delete(queue);
@@ -131,9 +164,9 @@ export class Followers {
     this.assign();
   }
 
-  #endsOf(queue: string, ...more: AbortSignal[]): AbortSignal {
+  #endsOf(queue: string): AbortSignal {
     const { signal } = this.#queues.get(queue) as AbortController;
-    return AbortSignal.any([this.#ends, signal, ...more]);
+    return AbortSignal.any([this.#ends, signal]);
   }
 
   /** Resolves when nothing is followed any more. */
@@ -146,17 +179,22 @@ export class Followers {
     for (const { shard, follower } of this.#shards.values()) {
       if (isRareShard(shard)) follower.rescan();
     }
+    for (const { shard, follower } of this.#helped.values()) {
+      if (isRareShard(shard.shard)) follower.rescan();
+    }
     for (const follower of this.#lines.values()) follower.rescan();
   }
 
   /** Starts and stops followers as the current workers and settings require. */
   assign(): void {
-    const { roster, settings, changed } = this.#deps;
+    const { roster, turns, settings, changed } = this.#deps;
     if (!roster.known || !settings.known || this.#ends.aborted) return;
     for (const shard of this.#names()) {
       const name = nameOf(shard);
       const followed = this.#shards.get(name);
-      const share = this.#isStrict(shard.queue) ? WHOLE : roster.shareOf(shard.queue, shard.shard);
+      const share = this.#isStrict(shard.queue)
+        ? WHOLE
+        : turns.candidates.shareOf(shard.queue, shard.shard);
       if (share?.part === followed?.share.part && share?.count === followed?.share.count) continue;
       followed?.stop.abort();
       if (share) this.#shards.set(name, this.#follow(shard, share));
@@ -165,45 +203,49 @@ export class Followers {
     for (const queue of this.#queues.keys()) {
       if (this.#gate.hasLines(queue) && !this.#lines.has(queue)) this.#followLines(queue);
     }
-    const shards = Array.from(this.#shards.values(), ({ follower }) => follower);
-    this.#followers = [...shards, ...this.#lines.values()];
-    this.#others = this.#notFollowed();
+    this.#followers = undefined;
+    const others = this.#notOwned();
+    if (!isDeepStrictEqual(others, this.#others)) {
+      for (const { shard } of this.#helped.values()) this.stopHelping(shard);
+      this.#others = others;
+    }
     changed();
   }
 
   #follow({ queue, shard }: ShardName, share: Share): Followed {
-    const { knows, retries } = this.#deps;
-    const follower = new ShardFollower(
-      {
-        ...this.#deps,
-        knows: (entry) => isInShare(share, entry.record.id) && knows(entry),
-        hiddenMs: (entry) => (this.#isStrict(queue) ? 0 : retries.waitMs(entry, "ownShard")),
-        nothingWaits: () => this.#survey.nothingWaits(),
-      },
-      queue,
-      shard,
-    );
+    const includes = ({ record }: ReadyEntry) => isInShare(share, record.id);
+    const follower = new ShardFollower({ ...this.#shardDeps(queue), includes }, queue, shard);
+    return { queue, shard, share, follower, stop: this.#start(follower, shard) };
+  }
+
+  #shardDeps(queue: string) {
+    const { retries, turns } = this.#deps;
+    return {
+      ...this.#deps,
+      hiddenMs: (entry: ReadyEntry) => (this.#isStrict(queue) ? 0 : retries.waitMs(entry, "shard")),
+      nothingWaits: () => this.#survey.nothingWaits(),
+      seen: (revision: Revision) => turns.sightings.note(revision),
+    };
+  }
+
+  /** `AbortSignal.any` would leave a trace of each short-lived follower on the worker's signal. */
+  #start(follower: ShardFollower, shard: number): AbortController {
     const stop = new AbortController();
-    const ends = this.#endsOf(queue, stop.signal);
-    this.#loop(`shard ${queue}/${shard}`, ends, (signal) => follower.run(signal));
-    return { queue, shard, share, follower, stop };
+    const forget = onAbort(this.#ends, () => stop.abort());
+    onAbort(stop.signal, forget);
+    this.#loop(`shard ${follower.queue}/${shard}`, stop.signal, (signal) => follower.run(signal));
+    return stop;
   }
 
   #followLines(queue: string): void {
-    const { store, roster, permits } = this.#deps;
+    const { store, permits } = this.#deps;
     if (!this.#followsLimits) {
       this.#followsLimits = true;
       this.#loop("limits", this.#ends, (signal) => permits.followLimits(store, signal));
       this.#loop("permits", this.#ends, (signal) => permits.followPermits(store, signal));
     }
-    const follower = new LineFollower(
-      {
-        ...this.#deps,
-        share: () => (this.#isStrict(queue) ? WHOLE : roster.partOf(queue)),
-        prefers: (line) => roster.prefersLine(queue, line),
-      },
-      queue,
-    );
+    const isStrict = () => this.#isStrict(queue);
+    const follower = new LineFollower({ ...this.#deps, isStrict }, queue);
     this.#lines.set(queue, follower);
     this.#loop(`lines ${queue}`, this.#endsOf(queue), (signal) => follower.run(signal));
   }
@@ -219,11 +261,12 @@ export class Followers {
     return this.#deps.settings.of(queue).record.order === "strict";
   }
 
-  #notFollowed(): ShardToRead[] {
+  #notOwned(): ShardToRead[] {
     return this.#names().flatMap(({ queue, shard }) => {
       const except = this.#shards.get(nameOf({ queue, shard }))?.share;
       const range = shardRange(queue, shard);
-      return except?.count === 1 ? [] : [{ queue, except, ...range }];
+      const { paused } = this.#deps.settings.of(queue).record;
+      return except?.count === 1 || paused ? [] : [{ queue, shard, except, ...range }];
     });
   }
 

@@ -6,11 +6,11 @@ import { encodeRecord, type ReadyRecord } from "../../task/records/records.ts";
 import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { resolveWorkerOptions } from "../worker-options.ts";
-import { type Here, obstacleTo, startable } from "./may-start.ts";
+import { type Here, obstacleTo, obstacleTo } from "./may-start.ts";
 import { Probation } from "./probation.ts";
 import { QueueSettings } from "./queue-settings.ts";
 import { Slots } from "./slots.ts";
-import { TaskBatches } from "./task-batches.ts";
+import { type Fit, TaskBatches } from "./task-batches.ts";
 
 interface Case {
   readonly places?: number;
@@ -53,6 +53,16 @@ function taskOf(
 
 const IDLE = { idle: true } as const;
 const PAUSED = { paused: { at: 0 } };
+
+/** How many of these tasks may start together, and what stops the next one. */
+function startable(tasks: readonly ReadyEntry[], here: Here, fit: Fit) {
+  for (const [count, task] of tasks.entries()) {
+    const next = obstacleTo(task, here, fit);
+    if (next) return { count, next };
+    fit.add(task);
+  }
+  return { count: tasks.length, next: undefined };
+}
 
 test.each<readonly [string, ReadyEntry, Case, string | undefined]>([
   ["an ordinary task", taskOf(), {}, undefined],

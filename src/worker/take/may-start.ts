@@ -2,8 +2,8 @@
  * Decides whether a task may start in this worker now, and if not, why.
  *
  * Everything that a worker takes is checked here: tasks in the windows of its shards and lines
- * (`picker.ts`), stolen tasks (`stealing.ts`), and tasks that become ready when another one ends
- * here (`next-taker.ts`). Each rule is one function in one of the lists below, next to its text.
+ * (`picker.ts`), and tasks that become ready when another one ends here (`next-taker.ts`).
+ * Each rule is one function in one of the lists below, next to its text.
  *
  * The store checks again by the guards of the take, so a rule with outdated data costs a refused
  * take. An obstacle that has lasted for a second is reported to people (`unused-slots.ts`).
@@ -14,14 +14,15 @@ import { counted } from "../../base/text/counted.ts";
 import { startedTogether } from "../../broker/moves/suspects.ts";
 import { isPreemptible, isTooLate, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Registry } from "../../task/define/registry.ts";
+import { ALL_QUEUES } from "../../task/keys/names.ts";
 import type { ObstacleCode } from "../../task/records/member-records.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "../worker-options.ts";
 import type { EndedTrees } from "./ended-trees.ts";
 import type { Probation } from "./probation.ts";
 import type { QueueSettings } from "./queue-settings.ts";
-import type { RetryHandoff } from "./retry-handoff.ts";
 import type { Slots } from "./slots.ts";
 import type { Fit } from "./task-batches.ts";
+import type { RetryHandoff } from "./turns/retry-handoff.ts";
 
 /** Why a task does not start. */
 export interface StartObstacle {
@@ -157,22 +158,12 @@ export function isStrict(queue: string, { settings }: Pick<Here, "settings">): b
   return settings.of(queue).record.order === "strict";
 }
 
-/**
- * How many of these tasks may start together, counted from the first, and what stops the next one.
- */
-export function startable(
-  tasks: readonly ReadyEntry[],
-  here: Here,
-  fit: Fit,
-): { readonly count: number; readonly next: StartObstacle | undefined } {
-  let count = 0;
-  for (const task of tasks) {
-    const next = obstacleTo(task, here, fit);
-    if (next) return { count, next };
-    fit.add(task);
-    count += 1;
-  }
-  return { count, next: undefined };
+/** The queues of which no further task may start for lack of a slot; `*` stands for all. */
+export function fullQueues({ slots, probation, settings }: Here): readonly string[] {
+  if (slots.free === 0 || probation.suspect) return [ALL_QUEUES];
+  const isFull = (queue: string) =>
+    slots.used(queue) >= (settings.of(queue).record.concurrency ?? Number.POSITIVE_INFINITY);
+  return slots.queues.filter(isFull).sort();
 }
 
 /**

@@ -7,7 +7,7 @@
  *
  * 1. The worker knows of no waiting task that it could start: none is in its windows, and its last
  *    search of the other workers' shards saw none. Once the next search is due, tasks go through
- *    the queue until it is done, so a chain never keeps a slot from a task that could be stolen.
+ *    the queue until it is done, so a chain never keeps a slot from a task that waits elsewhere.
  * 2. The task replaces one that ends or waits for it here, or no other worker could run it. So new
  *    tasks and fan-outs are spread over the workers by their shards, and so are chains that wait
  *    for each other's turn on the event loop. Each end takes only one task.
@@ -38,7 +38,6 @@ import { isStrict, obstacleTo } from "./may-start.ts";
 import type { Picker, PickerDeps } from "./picker.ts";
 import { readReady } from "./read-ready.ts";
 import type { SlotCallbacks } from "./slots.ts";
-import type { Stealing } from "./stealing.ts";
 import type { TakenBatches } from "./taken-batches.ts";
 
 /**
@@ -57,9 +56,9 @@ interface NextTakerDeps extends PickerDeps {
   readonly session: Session;
   readonly takenBatches: TakenBatches;
   readonly picker: Picker;
-  readonly stealing: Stealing;
   readonly slotCallbacks: SlotCallbacks;
-  hasPeerFor(entry: ReadyEntry): boolean;
+  /** Called when a take has occupied a slot, before its commit. */
+  occupied(): void;
   eventLoopDelayMs(): number;
   enqueuedAt(): Revision;
   /** Whether the worker takes tasks now. */
@@ -142,12 +141,12 @@ export class NextTaker {
   }
 
   #nextAfter(part: Part, replaces: boolean): ReadyEntry | undefined {
-    const { slots, picker, stealing, isOpen, enqueuedAt, hasPeerFor } = this.#deps;
+    const { slots, picker, helping, isOpen, enqueuedAt, turns } = this.#deps;
     if (!isOpen() || slots.free === 0 || slots.recording > RECORDING_MAX) return undefined;
     const entry = readiedBy(part);
-    if (!entry || !picker.nothingWaits(enqueuedAt()) || !stealing.nothingWaits) return undefined;
+    if (!entry || !picker.nothingWaits(enqueuedAt()) || !helping.nothingWaits) return undefined;
     const next = readReady(entry);
-    if (!next || ((!replaces || this.#isCrowded()) && hasPeerFor(next))) return undefined;
+    if (!next || ((!replaces || this.#isCrowded()) && turns.hasPeerFor(next))) return undefined;
     // The part retries its own task, which must go through the queue.
     if (taskKey(next.record.id, "state") === part.witness) return undefined;
     return this.#mayStart(next) ? next : undefined;
@@ -167,7 +166,7 @@ export class NextTaker {
     if (isSuspect(record) || isStrict(position.queue, this.#deps)) return false;
     if (!followers().some(({ queue }) => queue === position.queue)) return false;
     if (obstacleTo(next, this.#deps, batches.fit(slots.free))) return false;
-    return retries.waitMs(next, "ownShard") === 0;
+    return retries.waitMs(next, "shard") === 0;
   }
 
   /** Commits `part` with the take; if that is refused, without it. */
@@ -179,6 +178,7 @@ export class NextTaker {
   ): Promise<PartResult> {
     const { slots } = this.#deps;
     const answered = slots.occupy([take.next.position.queue]);
+    this.#deps.occupied();
     let result: PartResult;
     try {
       result = await commit(take.end.part);

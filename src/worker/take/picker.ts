@@ -7,17 +7,19 @@
  * before it. A queue is skipped if it is paused, or if this worker runs as many of its tasks as it
  * may.
  *
- * Whether the next task may start is decided by `may-start.ts`. If a task waits for a slot, no
- * other task that needs one goes before it.
+ * Whether the next task may start is decided by `may-start.ts`, and whether this worker takes it by
+ * `turns/`. If a task waits for a slot, no other task that needs one goes before it.
  */
 
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { isIdleOrder, readyLevel } from "../../task/keys/ready-keys.ts";
-import type { LimitRecord } from "../../task/records/limit-record.ts";
-import { type Here, obstacleTo, roomIn } from "./may-start.ts";
-import type { TaskBatches } from "./task-batches.ts";
+import { idlePrefix, isIdleOrder, levelOf, readyLevel } from "../../task/keys/ready-keys.ts";
+import { type Here, isStrict, obstacleTo, roomIn } from "./may-start.ts";
+import type { TakingSource, TakingWindow } from "./taking-source.ts";
+import type { Fit, TaskBatches } from "./task-batches.ts";
+import type { Helping } from "./turns/helping.ts";
+import type { Turns } from "./turns/turns.ts";
 
 /** Most tasks per take. With the `hand/` entry they leave a third of a commit for outcomes. */
 export function pickedMax(store: Store): number {
@@ -30,56 +32,19 @@ export interface Picked {
   putBack(): void;
 }
 
-/** The next tasks to take from one source, in taking order. */
-export interface TakingWindow {
-  /** Approximate number of tasks in it. */
-  readonly size: number;
-  /** Number of tasks at its head that are not idle. */
-  readonly ordinary: number;
-  readonly head: ReadyEntry | undefined;
-  /** The position of {@link head} in taking order; see `readyOrder`. */
-  readonly headOrder: string | undefined;
-  /** Everything before this position in taking order is known; `undefined`: everything is. */
-  readonly knownBefore: string | undefined;
-  /**
-   * Removes the head, to take it from the store. `undefined`: it can no longer start, and another
-   * task is the head.
-   */
-  takeHead(): ReadyEntry | undefined;
-  /** Puts back a task that could not be taken from the store. */
-  putBack(entry: ReadyEntry): void;
-  /** Forgets a removed task that no worker should take. */
-  pass(entry: ReadyEntry): void;
-  /** Whether tasks in it can start only when a permit of this pool is given back. */
-  waitsFor?(pool: string): boolean;
-  /** Whether tasks in it wait for a permit of any pool. */
-  readonly lacksPermit?: boolean;
-  /** The limits of those tasks that are not idle, in order. */
-  neededOf?(pool: string): Iterable<readonly LimitRecord[]>;
-}
-
-/** Tasks of one queue that this worker follows. */
-export interface TakingSource {
-  readonly queue: string;
-  readonly window: TakingWindow;
-  /** The revision up to which it knows of changes. */
-  readonly revision: Revision;
-  /** Whether more is being read; the worker is notified when that is done. */
-  readonly refilling: boolean;
-  /** Reads on in the background if few tasks are left. */
-  refillSoon(): void;
-}
-
 /** Context of a {@link Picker}. */
 export interface PickerDeps extends Here {
   readonly store: Store;
   readonly batches: TaskBatches;
-  /** Followers of the shards that this worker prefers now, and of lines. */
+  readonly turns: Turns;
+  readonly helping: Pick<Helping, "mayFindAbove" | "nothingWaits">;
+  /** The shards and lines that this worker follows now. */
   followers(): readonly TakingSource[];
 }
 
 /** A worker of all queues meets any number of them. */
 const TURNS_MAX = 10_000;
+const IDLE_LEVEL = idlePrefix("");
 
 /** Tasks that are not idle and wait for a slot, because the worker or their queue has none left. */
 export interface Pressure {
@@ -107,7 +72,9 @@ export class Picker {
   nothingWaits(since: Revision): boolean {
     const followers = this.#deps.followers();
     if (!followers.some(({ revision }) => revision >= since)) return false;
-    return followers.every(({ queue, window: { ordinary, knownBefore } }) => {
+    return followers.every(({ queue, window }) => {
+      window.claimAbove?.(IDLE_LEVEL);
+      const { ordinary, knownBefore } = window;
       const isRead = knownBefore === undefined || isIdleOrder(knownBefore);
       return (isRead && ordinary === 0) || roomIn(queue, this.#deps) <= 0;
     });
@@ -116,7 +83,8 @@ export class Picker {
   /** Removes and returns the next tasks for this many slots, in taking order of all windows. */
   pick(places: number, withIdle: boolean): Picked[] {
     const followers = this.#deps.followers();
-    if (followers.every(({ window }) => window.size === 0)) return [];
+    if (followers.every(({ window }) => window.size === 0 && !window.claimAbove)) return [];
+    const shared = followers.filter(({ window }) => window.claimAbove);
     const fit = this.#deps.batches.fit(places);
     const passed = new Set<string>();
     const isOpen = (queue: string) => {
@@ -128,7 +96,7 @@ export class Picker {
     const picked = new Map<string, Picked>();
     const most = pickedMax(this.#deps.store);
     while (picked.size < most && (fit.places < fit.most || fit.gathers())) {
-      const window = this.#next(queues);
+      const window = this.#nextOrClaimed(queues, shared);
       const head = window?.head;
       if (!window || !head) break;
       const { queue, idle } = head.position;
@@ -141,6 +109,12 @@ export class Picker {
         queues = open();
         continue;
       }
+      if (!isOver && !this.#isTurnOf(window, head, fit)) {
+        passed.add(queue);
+        queues = open();
+        continue;
+      }
+      if (this.#deps.helping.mayFindAbove(queue, levelOf(head.position))) break;
       const entry = window.takeHead();
       if (!entry) continue;
       if (isOver) {
@@ -161,6 +135,32 @@ export class Picker {
       if (!isOpen(queue)) queues = open();
     }
     return [...picked.values()];
+  }
+
+  /** Whether this worker takes the head of a window now, rather than another worker. */
+  #isTurnOf(window: TakingWindow, head: ReadyEntry, fit: Fit): boolean {
+    const { turns, slots } = this.#deps;
+    if (!window.claimAbove) {
+      return turns.isOwnersTurn(head) || isStrict(head.position.queue, this.#deps);
+    }
+    // A task that is taken ahead would wait here, beside the free slot of another worker.
+    const hasSlot = fit.places < slots.free || fit.joins(fit.kindOf(head));
+    return hasSlot || !window.isHeadOfOthers || !turns.hasPeerWithRoom(head);
+  }
+
+  /** The window to take from, after the `shared` ones have claimed what must go before it. */
+  #nextOrClaimed(queues: Windows, shared: readonly TakingSource[]): TakingWindow | undefined {
+    let next = this.#next(queues);
+    for (const { queue, window } of shared) {
+      let level = next?.headOrder && readyLevel(next.headOrder);
+      while (queues.has(queue) && window.claimAbove?.(level)) {
+        next = this.#next(queues);
+        const claimed = next?.headOrder && readyLevel(next.headOrder);
+        if (claimed === level) break;
+        level = claimed;
+      }
+    }
+    return next;
   }
 
   /** The window to take from; `undefined` if the first task may not have been read yet. */

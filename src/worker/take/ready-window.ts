@@ -3,7 +3,7 @@ import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { idlePrefix, readyOrder } from "../../task/keys/ready-keys.ts";
-import type { TakingWindow } from "./picker.ts";
+import type { TakingWindow } from "./taking-source.ts";
 
 const TAKEN_MAX = 4_096;
 const SIZE_MIN = 32;

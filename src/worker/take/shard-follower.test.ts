@@ -54,6 +54,8 @@ describe("shard follower", () => {
         store,
         runtime,
         knows: () => true,
+        includes: () => true,
+        seen: () => {},
         hiddenMs: () => 0,
         changed: () => changes.resolve(),
         nothingWaits: async () => false,

@@ -1,5 +1,5 @@
 /**
- * Keeps the window of one shard up to date while this worker prefers the shard: reads the shard's
+ * Keeps the window of one shard up to date while this worker follows the shard: reads the shard's
  * head, then watches it from an earlier revision (`ready-feed.ts`).
  *
  * Every 30 s the shard is read afresh (`rounds.ts`), unless nothing waits in any queue of this
@@ -10,7 +10,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
-import type { Revision } from "../../store/store.ts";
+import type { Entry, Revision } from "../../store/store.ts";
 import { shardRange } from "../../task/keys/ready-keys.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { type FeedDeps, ReadyFeed } from "./ready-feed.ts";
@@ -25,8 +25,20 @@ interface ShardDeps extends FeedDeps {
   /** Whether no task waits in any queue of this worker; the answer may be cached. */
   nothingWaits(): Promise<boolean>;
   readonly capacity: number;
+  /** Whether a task is in the part of the shard that is followed. */
+  includes(entry: ReadyEntry): boolean;
   /** For how long a task stays out of the window, because it is left to other workers. */
   hiddenMs(entry: ReadyEntry): number;
+  /** Called with each revision at which tasks were seen. */
+  seen(revision: Revision): void;
+}
+
+/** The first entries of a shard. */
+export interface ShardHead {
+  readonly entries: readonly Entry[];
+  /** Every entry below this key is among them. */
+  readonly horizon: string;
+  readonly revision: Revision;
 }
 
 /** Follows one shard. */
@@ -34,16 +46,28 @@ export class ShardFollower {
   readonly queue: string;
   /** The revision up to which it knows of changes. */
   revision: Revision = 0;
+  /** When tasks last left the window that this worker had not taken, and how many. */
+  takenByOthers: { readonly at: number; readonly count: number } = { at: -Infinity, count: 0 };
+  /** The number of tasks that this worker cannot run. */
+  skipped = 0;
   readonly #deps: ShardDeps;
   readonly #feed: ReadyFeed;
   readonly #rounds: Rounds;
   /** The timers of the hidden tasks, by key. */
   readonly #hidden = new Map<string, CancelTimer>();
+  #head: ShardHead | undefined;
 
-  constructor(deps: ShardDeps, queue: string, shard: number) {
+  /** With a `head` that has just been read, the first round needs no read. */
+  constructor(deps: ShardDeps, queue: string, shard: number, head?: ShardHead) {
+    this.#head = head;
     this.#deps = deps;
     this.queue = queue;
-    const knows = (entry: ReadyEntry) => deps.knows(entry) && !this.#hide(entry);
+    const knows = (entry: ReadyEntry) => {
+      if (!deps.includes(entry)) return false;
+      if (deps.knows(entry)) return !this.#hide(entry);
+      this.skipped += 1;
+      return false;
+    };
     this.#feed = new ReadyFeed({ ...deps, knows }, shardRange(queue, shard), deps.capacity);
     const isIdle = () => this.window.size === 0 && deps.nothingWaits();
     this.#rounds = new Rounds(deps.runtime, this.window.range, RESCAN_MS, isIdle);
@@ -65,20 +89,36 @@ export class ShardFollower {
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
-    const { store, changed } = this.#deps;
-    const after = await currentRevision(store);
-    this.#feed.restart(after);
-    await this.refill();
+    const { store, runtime, changed, seen } = this.#deps;
+    const after = await this.#restart();
     this.revision = after;
     for await (const { events, revision } of store.watch(this.window.range, { after, signal })) {
       this.revision = revision;
       let isNews = false;
+      let count = 0;
       for (const event of events) {
         if (event.type === "delete") this.#forgetHidden(event.key);
-        isNews = this.#feed.apply(event) || isNews;
+        if (!this.#feed.apply(event)) continue;
+        isNews = true;
+        if (event.type === "delete") count += 1;
       }
+      if (count > 0) this.takenByOthers = { at: runtime.clock.monotonic(), count };
+      if (isNews) seen(revision);
       if (isNews) changed();
     }
+  }
+
+  /** Fills the window afresh, and returns the revision from which to watch. */
+  async #restart(): Promise<Revision> {
+    const head = this.#head;
+    this.#head = undefined;
+    const after = head?.revision ?? (await currentRevision(this.#deps.store));
+    this.#feed.restart(after);
+    if (head) {
+      this.window.extend(head.horizon);
+      for (const entry of head.entries) this.#feed.insert(entry);
+    } else await this.refill();
+    return after;
   }
 
   /** Returns whether the task is hidden. It enters the window later, unless it is gone by then. */
@@ -87,7 +127,7 @@ export class ShardFollower {
     this.#forgetHidden(entry.key);
     if (ms === 0) return false;
     const show = () => {
-      this.#hidden.delete(entry.key);
+      if (this.#hide(entry)) return;
       if (this.window.wants(entry)) this.window.insert(entry);
       this.#deps.changed();
     };

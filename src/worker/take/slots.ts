@@ -100,6 +100,11 @@ export class Slots {
     return queue === undefined ? this.#taken : (this.#byQueue.get(queue) ?? 0);
   }
 
+  /** The queues of those tasks. */
+  get queues(): string[] {
+    return [...this.#byQueue.keys()];
+  }
+
   /** Changes the number of slots. */
   resize(capacity: number): void {
     const more = capacity > this.#capacity;

@@ -1,16 +1,16 @@
 /**
  * Takes tasks, as many as there are free slots, and passes them to the executor.
  *
- * Tasks come from the windows of the shards that this worker prefers (`picker.ts`), so one worker
- * alone picks strictly by priority and the order of enqueueing. If all windows are empty, it
- * steals (`stealing.ts`). Idle tasks are taken last, when neither had other tasks.
+ * Tasks come from the windows of the shards and lines that this worker follows (`picker.ts`), so
+ * one worker alone picks strictly by priority and the order of enqueueing. `turns/` divides the
+ * tasks among several workers. Idle tasks are taken last.
  *
  * Takes are committed in batches, a few of them in parallel. Slots are occupied before a take is
  * sent, and freed for each task that another worker got. A queue with strict order has one take
  * under way at a time, because takes can overtake each other.
  *
  * If other tasks wait without a slot, one idle task is given back for each, if its `preempt` option
- * allows that. While such idle tasks run, stealing continues even if all slots are in use, and
+ * allows that. While such idle tasks run, searches continue even if all slots are in use, and
  * nothing is taken ahead (`take-ahead.ts`), because they make room only for tasks that wait in
  * queues.
  *
@@ -44,16 +44,17 @@ import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { EndedTrees } from "./ended-trees.ts";
 import { PermitAsks } from "./limits/permit-asks.ts";
 import type { PermitView } from "./limits/permit-view.ts";
-import { isStrict, roomIn, together } from "./may-start.ts";
+import { fullQueues, isStrict, roomIn, together } from "./may-start.ts";
 import { NextTaker } from "./next-taker.ts";
-import { type Picked, Picker, type PickerDeps, pickedMax } from "./picker.ts";
+import { type Picked, Picker, type PickerDeps, type Pressure, pickedMax } from "./picker.ts";
 import { Probation } from "./probation.ts";
 import { ownSlot, type SlotHandle, sharedSlot } from "./slot-handle.ts";
 import type { SlotCallbacks } from "./slots.ts";
-import { Stealing, type StealingDeps } from "./stealing.ts";
 import type { TakenBatches } from "./taken-batches.ts";
 import type { TaskBatch } from "./task-batch.ts";
 import { TaskBatches } from "./task-batches.ts";
+import { Helping, type HelpingDeps } from "./turns/helping.ts";
+import type { OwnMark } from "./turns/own-mark.ts";
 import { UnusedSlots, type UnusedSlotsDeps } from "./unused-slots.ts";
 
 const TAKES_IN_FLIGHT = 3;
@@ -61,21 +62,22 @@ const FAILED_PAUSE_MS = 1_000;
 
 /** Context of a {@link Taker}, without what it creates itself. */
 export interface TakerDeps
-  extends Omit<StealingDeps & UnusedSlotsDeps, "batches" | "probation" | "strictTakes"> {
+  extends Omit<HelpingDeps & UnusedSlotsDeps, "batches" | "helping" | "probation" | "strictTakes"> {
   readonly worker: string;
   readonly release: string | undefined;
   readonly session: Session;
   readonly takenBatches: TakenBatches;
   readonly permits: PermitView;
   readonly endedTrees: EndedTrees;
-  /** Whether another live worker could run the task. */
-  hasPeerFor(entry: ReadyEntry): boolean;
+  readonly mark: OwnMark;
+  /** Whether this worker has seen an idle task lately. */
+  seesIdleTasks(): boolean;
   /** The longest delay of the event loop in the last sample of the host. */
   eventLoopDelayMs(): number;
   /** The revision at which this worker's app last put a task into a queue. */
   enqueuedAt(): Revision;
-  /** Whether idle tasks run that can be given back. */
-  canPreempt(): boolean;
+  /** Gives back as many idle tasks as these tasks need slots. */
+  preempt(pressure: Pressure): void;
   /** Runs a taken task in its slot and records the outcome. Never rejects. */
   run(attempt: Attempt, slot: SlotHandle, batch?: TaskBatch): Promise<void>;
   /** Gives a taken task back without running it. Never rejects. */
@@ -108,11 +110,9 @@ export class Taker {
   readonly #wakeup = new Wakeup();
   readonly #takes = new Set<Promise<void>>();
   readonly #picker: Picker;
-  /** Takes under way that include tasks that are not idle. */
-  #urgentTakes = 0;
   /** Queues with strict order from which a take is under way. */
   readonly #strictTakes = new Set<string>();
-  readonly #stealing: Stealing;
+  readonly #helping: Helping;
   readonly #asks: PermitAsks;
   readonly #freePlaces: UnusedSlots;
   /** The revision at which this worker last made its takes void; see `refused-takes.ts`. */
@@ -126,10 +126,9 @@ export class Taker {
       probation: new Probation(deps.runtime.clock, wake),
       strictTakes: this.#strictTakes,
     };
-    this.#deps = { ...deps, ...own };
+    this.#helping = new Helping({ ...deps, ...own }, wake);
+    this.#deps = { ...deps, ...own, helping: this.#helping };
     this.#picker = new Picker(this.#deps);
-    const take = (picked: readonly Picked[], signal: AbortSignal) => this.#take(picked, signal);
-    this.#stealing = new Stealing(this.#deps, { take, wake });
     this.#freePlaces = new UnusedSlots(this.#deps);
     this.#asks = new PermitAsks({ ...deps, clock: deps.runtime.clock, wake });
     deps.permits.listen((pool) => {
@@ -138,7 +137,7 @@ export class Taker {
     this.next = new NextTaker({
       ...this.#deps,
       picker: this.#picker,
-      stealing: this.#stealing,
+      occupied: () => this.#updateMark(true),
       slotCallbacks: this.#slotCallbacks,
       isOpen: () => this.#isTaking && deps.settings.known,
       taker: () => this.#facts(),
@@ -161,12 +160,6 @@ export class Taker {
     this.#wakeup.wake();
   }
 
-  /** Another worker has left a retry in its shards, and more may follow. */
-  expectRetries(): void {
-    this.#stealing.hurry();
-    this.wake();
-  }
-
   /** Takes until `signal` aborts, then waits for the takes under way. */
   async run(signal: AbortSignal): Promise<void> {
     const { settings } = this.#deps;
@@ -179,7 +172,11 @@ export class Taker {
     try {
       while (!signal.aborted) {
         const room = this.#isWorthTaking() || this.#deps.canPreempt();
-        if (settings.known && room && this.#takes.size < TAKES_IN_FLIGHT) await this.#fill(signal);
+        const takes = this.#takes.size;
+        const fills = settings.known && room && takes < TAKES_IN_FLIGHT;
+        if (fills) this.#fill(signal);
+        this.#helping.update(fills);
+        this.#updateMark(this.#takes.size > takes);
         if (settings.known && this.#deps.canPreempt()) {
           for (const pressure of this.#picker.pressures()) this.#deps.preempt(pressure);
           const { wants } = this.#deps.permits;
@@ -194,7 +191,6 @@ export class Taker {
     } finally {
       forget();
       stop();
-      this.#stealing.end();
       this.#deps.probation.end();
       this.#asks.end();
       this.#freePlaces.end();
@@ -219,18 +215,28 @@ export class Taker {
   }
 
   /** Starts as many takes as slots and windows allow. */
-  async #fill(signal: AbortSignal): Promise<void> {
+  #fill(signal: AbortSignal): void {
     for (const follower of this.#deps.followers()) {
       // It rings when it has read on, or when a failed read should be repeated.
       follower.refillSoon();
     }
     this.#takeFromWindows(false, signal);
-    const hasPlace = this.#deps.slots.free > 0 || this.#deps.canPreempt();
-    if (this.#urgentTakes === 0 && hasPlace) await this.#stealing.steal(signal);
     if (this.#deps.hasRoom()) this.#takeFromWindows(true, signal);
     this.#deps.batches.hurryHolders((pool) =>
       this.#deps.followers().some(({ window }) => window.waitsFor?.(pool)),
     );
+  }
+
+  /** Tells the other workers whether this one has room. `isTaking`: a take has just begun. */
+  #updateMark(isTaking: boolean): void {
+    const { mark, slots, hasRoom, seesIdleTasks } = this.#deps;
+    if (!mark.isShared) return;
+    const queues = fullQueues(this.#deps);
+    const takesIdle = hasRoom() && slots.free >= Math.min(2, slots.capacity);
+    // With quick handlers, slots are filled and freed faster than a mark reaches the others.
+    const isQuick = slots.takenMax > slots.capacity;
+    const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
+    mark.set(!takesIdle && seesIdleTasks() ? { queues, idle: 1 } : { queues }, joinsCommit);
   }
 
   /** Asks idle tasks for the permits of tasks that have a slot here, or would get one. */
@@ -262,9 +268,7 @@ export class Taker {
   #takeBatch(picked: readonly Picked[], signal: AbortSignal): void {
     const { runtime, batches, probation } = this.#deps;
     const queues = picked.map(({ entry }) => entry.position.queue);
-    const urgent = picked.some(({ entry }) => !entry.position.idle) ? 1 : 0;
     const strict = queues.filter((queue) => isStrict(queue, this.#deps));
-    this.#urgentTakes += urgent;
     for (const queue of strict) this.#strictTakes.add(queue);
     const places = batches.occupy(picked.map(({ entry }) => entry));
     if (probation.suspect) batches.hurry();
@@ -313,7 +317,6 @@ export class Taker {
       })
       .finally(() => {
         this.#takes.delete(take);
-        this.#urgentTakes -= urgent;
         for (const queue of strict) this.#strictTakes.delete(queue);
         this.wake();
       });
@@ -350,6 +353,7 @@ export class Taker {
     const held = heldBack.filter(mayPass);
     const attempts = take.attempts(results);
     const ms = runtime.clock.monotonic() - pick.at;
+    this.#deps.turns.took(ms);
     const isTimed = ({ permits }: ReadyEntry) => permits?.startBy !== undefined || permits?.costs;
     if (entries.some(isTimed)) this.#deps.permits.took(ms);
     const unsure = new Set(held.map(({ entry }) => entry));

@@ -5,8 +5,8 @@
  * reported once, and withdrawn after there was none for {@link OVER_MS}: at a limit that is just
  * reached, obstacles come and go all the time, and each change is written to the store.
  *
- * Beside a suspect, a worker does not even look for tasks to steal. So this obstacle is reported
- * even if no waiting task is known.
+ * Beside a suspect, a worker does not even follow the shards of others. So this obstacle is
+ * reported even if no waiting task is known.
  */
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { OBSTACLE_CODES, type ObstacleRecord } from "../../task/records/member-records.ts";

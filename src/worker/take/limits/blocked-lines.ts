@@ -65,10 +65,9 @@ export class BlockedLines<Waiting> {
   /** Whether any item can start only when a permit is given back. */
   get isShort(): boolean {
     for (const [pool, { size }] of this.#lacking) {
-      // Items that wait for no pool are stored under an empty name.
-      if (pool !== "" && size > 0) return true;
+      if (size > 0) return true;
       // Nobody looks at an empty pool twice.
-      if (size === 0) this.#lacking.delete(pool);
+      this.#lacking.delete(pool);
     }
     return false;
   }

@@ -7,6 +7,7 @@ import { formOf } from "../../../task/records/form.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { createSeededRandom } from "../../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
+import { Turns } from "../turns/turns.ts";
 import { LineFollower } from "./line-follower.ts";
 import type { PermitView } from "./permit-view.ts";
 
@@ -39,10 +40,11 @@ test("line follower: other work has its turn after a few lines of a page", async
     return { guards: [], writes: [put(key, formOf(record).encode(record))] };
   });
   await store.commit(parts);
+  const runtime = { clock, random: createSeededRandom(1) };
   const follower = new LineFollower(
     {
       store,
-      runtime: { clock, random: createSeededRandom(1) },
+      runtime,
       permits: {
         rankOf: () => undefined,
         listen: () => () => {},
@@ -50,8 +52,8 @@ test("line follower: other work has its turn after a few lines of a page", async
       } as unknown as PermitView,
       knows: () => true,
       changed: () => {},
-      share: () => ({ part: 0, count: 1 }),
-      prefers: () => true,
+      isStrict: () => false,
+      turns: new Turns({ runtime, worker: "w", queues: [], workers: new Map(), wake: () => {} }),
       retries: { waitMs: () => 0 },
     },
     "default",

@@ -22,8 +22,8 @@ import {
   namesOfLine,
 } from "../../../task/keys/limit-keys.ts";
 import { currentRevision } from "../../../task/read/current-revision.ts";
-import type { TakingSource } from "../picker.ts";
 import { Rounds } from "../rounds.ts";
+import type { TakingSource } from "../taking-source.ts";
 import { Lines, type LinesDeps } from "./lines.ts";
 
 const RESCAN_MS = 120_000;
@@ -91,7 +91,7 @@ export class LineFollower implements TakingSource {
     const { store, changed } = this.#deps;
     const range = linesRange(this.queue);
     const after = await currentRevision(store);
-    this.window.restart();
+    this.window.restart(after);
     // With older data, a line could stay hidden until the next round.
     const reading = this.#readAll(readingSince(store, after), range, signal);
     // Events that arrive meanwhile do not wait for the end of this.
@@ -99,6 +99,7 @@ export class LineFollower implements TakingSource {
     try {
       for await (const { events, revision } of store.watch(range, { after, signal })) {
         this.revision = revision;
+        this.#deps.turns.sightings.note(revision);
         for (const event of events) this.window.apply(event);
         if (events.length > 0) changed();
       }

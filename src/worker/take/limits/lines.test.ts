@@ -4,7 +4,9 @@ import type { Entry } from "../../../store/store.ts";
 import { lineKey, lineOf, poolOf } from "../../../task/keys/limit-keys.ts";
 import { formOf } from "../../../task/records/form.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
+import { createSeededRandom } from "../../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../../testing/virtual-clock.ts";
+import { Turns } from "../turns/turns.ts";
 import { Lines } from "./lines.ts";
 import type { PermitView } from "./permit-view.ts";
 
@@ -33,14 +35,16 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
     reserve: (limits: readonly LimitRecord[]) =>
       lack(limits) ? undefined : { guards: [], wanted: [] },
   };
+  const runtime = { clock, random: createSeededRandom(1) };
   const lines = new Lines({
+    runtime,
     store: createMemoryStorage({ clock }).open(),
     clock,
     permits: permits as unknown as PermitView,
     knows: () => true,
     changed: () => {},
-    share: () => ({ part: 0, count: 1 }),
-    prefers: () => true,
+    isStrict: () => false,
+    turns: new Turns({ runtime, worker: "w", queues: [], workers: new Map(), wake: () => {} }),
     retries: { waitMs: () => 0 },
   });
   for (const [at, key] of ["a", "b"].entries()) {

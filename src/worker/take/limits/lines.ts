@@ -17,22 +17,29 @@
  * known until its turn comes (`far-lines.ts`). One turn of the event loop checks at most
  * {@link READS_MAX} lines, so that the process can do other work.
  *
- * All workers of a queue see all lines; `line-shares.ts` decides which worker takes what.
+ * All workers of a queue see all lines; `turns/line-choice.ts` decides which worker takes what.
  */
+
+import type { Clock } from "../../../base/time/clock.ts";
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
 import { afterKey, prefixRange } from "../../../store/range.ts";
-import type { Entry, WatchEvent } from "../../../store/store.ts";
+import type { Entry, Revision, WatchEvent } from "../../../store/store.ts";
 import { lineRange, poolOf } from "../../../task/keys/limit-keys.ts";
 import { readyOrder } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
-import type { TakingWindow } from "../picker.ts";
 import { readReady } from "../read-ready.ts";
 import { type FeedDeps, ReadyFeed } from "../ready-feed.ts";
+import type { TakingWindow } from "../taking-source.ts";
+import {
+  type ChosenTask,
+  LineChoice,
+  type LineChoiceDeps,
+  type SharedLine,
+} from "../turns/line-choice.ts";
 import { BlockedLines } from "./blocked-lines.ts";
 import { FarLines } from "./far-lines.ts";
-import { ownOf, PATIENCE_MS, type SharedLine, type SharingDeps } from "./line-shares.ts";
 import { type LineName, LineTurns, placeOf } from "./line-turns.ts";
 import type { PermitView } from "./permit-view.ts";
 
@@ -49,7 +56,8 @@ const COMING_MAX = 64;
 const READS_MAX = 256;
 
 /** Context of {@link Lines}. */
-export interface LinesDeps extends FeedDeps, SharingDeps {
+export interface LinesDeps extends FeedDeps, LineChoiceDeps {
+  readonly clock: Clock;
   readonly permits: PermitView;
 }
 
@@ -58,10 +66,9 @@ interface Line extends LineName, SharedLine {
   at?: { readonly map: OrderedMap<Line>; readonly order: string } | undefined;
 }
 
-interface Next {
+interface Next extends ChosenTask {
   readonly line: Line;
   readonly order: string;
-  readonly entry: ReadyEntry;
 }
 
 /** The lines of one queue. */
@@ -73,6 +80,7 @@ export class Lines implements TakingWindow {
   #open = new OrderedMap<Line>();
   /** Lines that wait for a permit. */
   readonly #aside: BlockedLines<Line>;
+  readonly #choice: LineChoice<Line>;
   readonly #low = new Set<Line>();
   readonly #far: FarLines<LineName>;
   /** Lines that were far, and are being read. */
@@ -89,6 +97,7 @@ export class Lines implements TakingWindow {
       deps.changed();
     };
     this.#aside = new BlockedLines(deps.clock, changed);
+    this.#choice = new LineChoice(deps);
     this.#far = new FarLines(deps.clock, changed);
     this.#turns = new LineTurns(deps.clock, (limit) => deps.permits.numberOf(limit));
   }
@@ -108,6 +117,20 @@ export class Lines implements TakingWindow {
 
   get headOrder(): string | undefined {
     return this.#find()?.order;
+  }
+
+  get isHeadOfOthers(): boolean {
+    return this.#find()?.turn.isFirst === false;
+  }
+
+  claimAbove(level: string | undefined): boolean {
+    for (let line = this.#choice.claimAbove(level); line; line = this.#choice.claimAbove(level)) {
+      this.#file(line);
+      const next = this.#find();
+      // Otherwise the line has lost its permit meanwhile.
+      if (next && (level === undefined || next.order < level)) return true;
+    }
+    return false;
   }
 
   /** A line that has not been read yet counts as one that starts later. */
@@ -165,6 +188,7 @@ export class Lines implements TakingWindow {
 
   /** Reads more of long lines of which little is known, and reads lines that come near. */
   refill(): readonly Promise<void>[] {
+    for (const line of this.#choice.due()) this.#file(line);
     this.#bringNear();
     const low = [...this.#low];
     this.#low.clear();
@@ -180,7 +204,9 @@ export class Lines implements TakingWindow {
   }
 
   /** Forgets all lines. Until {@link allRead}, there may be lines that are not known. */
-  restart(): void {
+  restart(after: Revision): void {
+    this.#choice.watchedFrom ||= after;
+    this.#choice.clear();
     this.#isReading = true;
     this.#next = undefined;
     // One by one, 100,000 lines would block the event loop.
@@ -223,6 +249,7 @@ export class Lines implements TakingWindow {
       this.#deps.permits.deleted(event.key, gone);
       if (!known || !gone) return;
       // Another worker has taken it.
+      this.#choice.takenByOther(known, event.modRevision);
       this.#turns.had(known, limitsOf(gone));
       this.#file(known);
       return;
@@ -271,11 +298,11 @@ export class Lines implements TakingWindow {
         this.#file(line);
       } else if (!this.#skipOverBudget(line, head)) {
         const obstacle = this.#deps.permits.obstacle(limitsOf(head), head);
-        const entry = obstacle ? undefined : ownOf(line, head, this.#deps);
-        if (entry) return { line, order, entry };
+        const chosen = obstacle ? undefined : this.#choice.choose(line, head);
+        if (chosen) return { line, order, entry: chosen.entry, turn: chosen.turn };
         if (obstacle?.budget) this.#deps.permits.waits(limitsOf(head), head, obstacle);
         if (obstacle) this.#putAside(line, this.#orderOf(line), obstacle);
-        else this.#putAside(line, order, { pool: LEFT, until: 0 });
+        else this.#leave(line);
       }
     }
     this.#deps.clock.nextTurn(() => {
@@ -313,11 +340,12 @@ export class Lines implements TakingWindow {
 
   #putAside(line: Line, order: string, { pool, until }: { pool: string; until: number }): void {
     this.#leave(line);
-    const isFar = pool !== LEFT && this.#lines.size > NEAR_MAX;
+    line.since = "blocked";
+    const isFar = this.#lines.size > NEAR_MAX;
     if (isFar) this.#moveAway(line, order, pool);
     else line.at = { map: this.#aside.put(pool, order, line), order };
     if (!Number.isFinite(until)) return;
-    const ms = pool === LEFT ? PATIENCE_MS : Math.max(1, until - this.#deps.clock.now());
+    const ms = Math.max(1, until - this.#deps.clock.now());
     (isFar ? this.#far : this.#aside).wakeAt(pool, until, ms);
   }
 
@@ -357,6 +385,7 @@ export class Lines implements TakingWindow {
   #file(line: Line): void {
     this.#next = undefined;
     this.#leave(line);
+    this.#choice.forget(line);
     this.#coming.delete(line);
     const { feed } = line;
     if (feed.window.size === 0 && feed.window.complete) {
@@ -412,9 +441,6 @@ export class Lines implements TakingWindow {
     return line;
   }
 }
-
-/** Pool name for lines whose next task is left to another worker. No real pool has it. */
-const LEFT = "";
 
 /** The limits of which a task still needs permits. */
 function limitsOf({ record }: ReadyEntry): readonly LimitRecord[] {

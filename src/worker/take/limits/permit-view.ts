@@ -88,6 +88,11 @@ export class PermitView {
     return this.#limitsSeen !== undefined && this.#permitsSeen !== undefined;
   }
 
+  /** The revision up to which permits are in the view. */
+  get revision(): Revision {
+    return this.#permitsSeen ?? 0;
+  }
+
   /** Calls `listener` when there may be room. Returns a function that ends this. */
   listen(listener: RoomListener): () => void {
     this.#listeners.add(listener);

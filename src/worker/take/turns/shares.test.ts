@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { QUEUE_SHARDS, shardOf } from "../../task/keys/ready-keys.ts";
-import { createSeededRandom } from "../../testing/seeded-random.ts";
-import { isInShare, type Share, sharesOf } from "./shares.ts";
+import { QUEUE_SHARDS, shardOf } from "../../../task/keys/ready-keys.ts";
+import { createSeededRandom } from "../../../testing/seeded-random.ts";
+import { isInShare, ownersOf, type Share } from "./shares.ts";
 
 const SHARDS = Array.from({ length: QUEUE_SHARDS }, (_, shard) => shard);
 
@@ -18,6 +18,13 @@ function divide(workers: readonly string[], queue = "q") {
 function owners(workers: readonly string[]): (string | undefined)[] {
   const shares = divide(workers);
   return SHARDS.map((shard) => workers.find((_, index) => shares[index]?.has(shard)));
+}
+
+function sharesOf(worker: string, workers: readonly string[], queue: string) {
+  const shares = ownersOf(workers, queue).map((owners, shard) => {
+    return [shard, { part: owners.indexOf(worker), count: owners.length }] as const;
+  });
+  return new Map(shares.filter(([, { part }]) => part >= 0));
 }
 
 test("shares: each task has one worker, in whatever order the workers are listed", () => {

@@ -2,12 +2,11 @@
  * Leaves the retry of a task that has failed in this worker to the other workers.
  *
  * The worker may be the cause, and would otherwise get every attempt, because a task keeps its
- * shard. No record says whether another worker has room, but one that has takes the retry. So this
- * worker waits for as long as the others need to find it, and only then takes it itself. Without
- * another worker that can run the task, it does not wait.
+ * owner. So while another worker that can run the task has room, this one lets its turn pass, for a
+ * bounded time. Without such a worker, it does not wait.
  *
- * - In a **shard**, the retry is skipped meanwhile. The others find it by stealing, and look at
- *   once when this worker's record says that it has left one.
+ * - In a **shard**, the retry is skipped meanwhile. This worker's record says that it has left one,
+ *   so the next candidate follows the shard.
  * - In a **line or a strict queue**, the retry keeps its place and this worker takes nothing behind
  *   it. All workers watch these, so the wait is short.
  *
@@ -15,16 +14,21 @@
  * wake-up to the others only if the workflow may stay awake until that try.
  */
 
-import { remember } from "../../base/collections/remember.ts";
-import type { Clock } from "../../base/time/clock.ts";
-import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
-import type { ReadyEntry } from "../../broker/moves/take.ts";
-import { lacksKey } from "../../broker/moves/wait-again.ts";
-import type { Revision } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempts/attempt.ts";
+import { remember } from "../../../base/collections/remember.ts";
+import type { Clock } from "../../../base/time/clock.ts";
+import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
+import { lacksKey } from "../../../broker/moves/wait-again.ts";
+import type { Revision } from "../../../store/store.ts";
+import type { Attempt } from "../../../task/attempts/attempt.ts";
+import type { Turns } from "./turns.ts";
 
 /** How long a retry is left to the others, by where this worker has found it. */
-const WAIT_MS = { ownShard: 3_000, otherShard: 2_000, head: 500 };
+const WAIT_MS = { shard: 1_500, head: 500 };
+/** In a shard, it is also left this long to workers that are full, and may have room in a moment. */
+const FULL_PEERS_MS = 150;
+/** The others watch for further retries for longer than this after an announcement. */
+const ANNOUNCED_MS = 3_500;
 /** If nobody took the head, the others count as full for this long, so that waits do not add up. */
 const FULL_MS = 3_000;
 const FAILURES_MAX = 50_000;
@@ -34,10 +38,9 @@ interface RetryHandoffDeps {
   readonly clock: Clock;
   /** How long a workflow that waits stays in this worker's memory. */
   readonly awakeMs: number;
-  /** Whether another live worker could run the task. */
-  hasPeerFor(entry: ReadyEntry): boolean;
+  readonly turns: Pick<Turns, "hasPeerFor" | "hasPeerWithRoom">;
   /** Tells the other workers how many retries this one has left in its shards so far. */
-  announce(count: number): void;
+  announce(count: number, isUrgent: boolean): void;
   /** Called when a wait at the head is over. */
   wake(): void;
 }
@@ -54,7 +57,7 @@ interface FailedAttempt {
 /** The time for which one ready entry is left to the others. */
 interface Wait {
   readonly revision: Revision;
-  readonly until: number;
+  readonly since: number;
   /** It has begun before the retry was due, so the retry may have a later entry. */
   readonly isEarly: boolean;
 }
@@ -64,6 +67,7 @@ export class RetryHandoff {
   readonly #deps: RetryHandoffDeps;
   readonly #failures = new Map<string, FailedAttempt>();
   #announced = 0;
+  #announcedAt = Number.NEGATIVE_INFINITY;
   #peersFullUntil = 0;
 
   constructor(deps: RetryHandoffDeps) {
@@ -82,26 +86,35 @@ export class RetryHandoff {
     else this.#failures.delete(id);
   }
 
-  /** For how much longer this worker leaves the task to the others; 0 if it may take it. */
-  waitMs(entry: ReadyEntry, place: "ownShard" | "otherShard" | "head"): number {
+  /** For how long this worker leaves the task to the others before it asks again; 0: not at all. */
+  waitMs(entry: ReadyEntry, place: "shard" | "head"): number {
     const { id, attempt } = entry.record;
     const failure = attempt === undefined ? undefined : this.#failures.get(id);
-    if (!failure || failure.attempt !== attempt || !this.#deps.hasPeerFor(entry)) return 0;
-    const { clock, awakeMs, announce, wake } = this.#deps;
+    if (!failure || failure.attempt !== attempt || !this.#deps.turns.hasPeerFor(entry)) return 0;
+    const { clock, awakeMs, turns, wake } = this.#deps;
     if (clock.now() + awakeMs < failure.dueAt) return 0;
     const now = clock.monotonic();
     const { modRevision: revision } = entry;
     if (!failure.wait || (failure.wait.isEarly && revision !== failure.wait.revision)) {
       if (place === "head" && now < this.#peersFullUntil) return 0;
       const isEarly = clock.now() < failure.dueAt;
-      failure.wait = { revision, until: now + WAIT_MS[place], isEarly };
-      if (place === "ownShard") announce(++this.#announced);
+      failure.wait = { revision, since: now, isEarly };
+      if (place === "shard") this.#announce(now);
       // Timers may fire a moment early.
       if (place === "head") clock.after(WAIT_MS.head + 5, wake);
     }
-    if (now < failure.wait.until) return failure.wait.until - now;
+    const hasRoom = turns.hasPeerWithRoom(entry);
+    if (place === "head" && !hasRoom) return 0;
+    const leftMs = failure.wait.since + (hasRoom ? WAIT_MS[place] : FULL_PEERS_MS) - now;
+    if (leftMs > 0) return Math.min(Math.ceil(leftMs), FULL_PEERS_MS);
     if (!failure.wait.isEarly) this.#failures.delete(id);
     if (place === "head") this.#peersFullUntil = now + FULL_MS;
     return 0;
+  }
+
+  #announce(now: number): void {
+    this.#announced += 1;
+    this.#deps.announce(this.#announced, now - this.#announcedAt > ANNOUNCED_MS);
+    this.#announcedAt = now;
   }
 }

@@ -8,8 +8,8 @@
  * all processes that know the same workers compute the same shares, and a worker that comes or goes
  * moves about as many shards as it has.
  */
-import { hash } from "../../base/values/hash.ts";
-import { QUEUE_SHARDS } from "../../task/keys/ready-keys.ts";
+import { hash } from "../../../base/values/hash.ts";
+import { QUEUE_SHARDS } from "../../../task/keys/ready-keys.ts";
 
 /** A part of a shard's tasks: one of `count` parts of about the same size. */
 export interface Share {
@@ -23,32 +23,28 @@ export const WHOLE: Share = { part: 0, count: 1 };
 
 /** Whether a task of the shard belongs to the share. */
 export function isInShare({ part, count }: Share, id: string): boolean {
-  // Divide first: `hash % QUEUE_SHARDS` is the same for every task in a shard.
-  return count === 1 || Math.floor(hash(id) / QUEUE_SHARDS) % count === part;
+  return partOf(id, count) === part;
 }
 
-/** The shares of one of the `workers`, by shard. */
-export function sharesOf(
-  worker: string,
-  workers: readonly string[],
-  queue: string,
-): ReadonlyMap<number, Share> {
+/** The part to which a task belongs, if its shard has `count` shares. */
+export function partOf(id: string, count: number): number {
+  // Divide first: `hash % QUEUE_SHARDS` is the same for every task in a shard.
+  return count === 1 ? 0 : Math.floor(hash(id) / QUEUE_SHARDS) % count;
+}
+
+/** For each shard, the owners of its shares. */
+export function ownersOf(workers: readonly string[], queue: string): readonly string[][] {
   const links = Math.max(workers.length, QUEUE_SHARDS);
   const ofWorkers = new Places<string>(links, workers.length);
   const ofShards = new Places<number>(links, QUEUE_SHARDS);
-  const together = new Map<number, string[]>();
+  const owners = Array.from({ length: QUEUE_SHARDS }, (): string[] => []);
   for (const pair of pairsByWeight(workers, queue)) {
     if (!ofWorkers.free(pair.worker) || !ofShards.free(pair.shard)) continue;
     ofWorkers.use(pair.worker);
     ofShards.use(pair.shard);
-    together.set(pair.shard, [...(together.get(pair.shard) ?? []), pair.worker]);
+    owners[pair.shard]?.push(pair.worker);
   }
-  const shares = new Map<number, Share>();
-  for (const [shard, sharers] of together) {
-    const part = sharers.sort().indexOf(worker);
-    if (part >= 0) shares.set(shard, { part, count: sharers.length });
-  }
-  return shares;
+  return owners.map((each) => each.sort());
 }
 
 /**

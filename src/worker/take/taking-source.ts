@@ -1,0 +1,51 @@
+/** What a worker takes from: its own shards, shards of other workers, and lines. */
+import type { ReadyEntry } from "../../broker/moves/take.ts";
+import type { Revision } from "../../store/store.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
+
+/** The next tasks to take from one source, in taking order. */
+export interface TakingWindow {
+  /** Approximate number of tasks in it. */
+  readonly size: number;
+  /** Number of tasks at its head that are not idle. */
+  readonly ordinary: number;
+  readonly head: ReadyEntry | undefined;
+  /** The position of {@link head} in taking order; see `readyOrder`. */
+  readonly headOrder: string | undefined;
+  /** Everything before this position in taking order is known; `undefined`: everything is. */
+  readonly knownBefore: string | undefined;
+  /**
+   * Removes the head, to take it from the store. `undefined`: it can no longer start, and another
+   * task is the head.
+   */
+  takeHead(): ReadyEntry | undefined;
+  /** Puts back a task that could not be taken from the store. */
+  putBack(entry: ReadyEntry): void;
+  /** Forgets a removed task that no worker should take. */
+  pass(entry: ReadyEntry): void;
+  /** Whether another worker was to take {@link head}. */
+  readonly isHeadOfOthers?: boolean;
+  /**
+   * Only windows that leave tasks to other workers have this. It is called before the worker takes
+   * a task of `level`, or none at all, and returns whether a left task has become the head instead.
+   */
+  claimAbove?(level: string | undefined): boolean;
+  /** Whether tasks in it can start only when a permit of this pool is given back. */
+  waitsFor?(pool: string): boolean;
+  /** Whether tasks in it wait for a permit of any pool. */
+  readonly lacksPermit?: boolean;
+  /** The limits of those tasks that are not idle, in order. */
+  neededOf?(pool: string): Iterable<readonly LimitRecord[]>;
+}
+
+/** Tasks of one queue that this worker follows. */
+export interface TakingSource {
+  readonly queue: string;
+  readonly window: TakingWindow;
+  /** The revision up to which it knows of changes. */
+  readonly revision: Revision;
+  /** Whether more is being read; the worker is notified when that is done. */
+  readonly refilling: boolean;
+  /** Reads on in the background if few tasks are left. */
+  refillSoon(): void;
+}

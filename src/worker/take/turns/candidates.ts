@@ -1,0 +1,171 @@
+/**
+ * The candidates of each task: the workers that may take it, in the order in which they are asked.
+ * Every worker computes the same lists from the records under `worker/`.
+ *
+ * Workers of a queue that know the same task types form a team. Each team divides all tasks among
+ * its members, so that every type has candidates that know it. A task's first candidate is its
+ * owner. Workers of 0.5.0 compute the same owners, and are no candidates for other tasks.
+ */
+import { remember } from "../../../base/collections/remember.ts";
+import { isOlderVersion } from "../../../base/version.ts";
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
+import type { KeyRange } from "../../../store/range.ts";
+import { fullRange } from "../../../task/keys/full-keys.ts";
+import { ALL_QUEUES, takesFrom } from "../../../task/keys/names.ts";
+import { firstShardLike } from "../../../task/keys/ready-keys.ts";
+import { mayTakeFrom, mayTouch } from "../../../task/records/may-touch.ts";
+import type { WorkerRecord } from "../../../task/records/member-records.ts";
+import { ownersOf, partOf, type Share, weigh } from "./shares.ts";
+
+/** A worker of all queues meets any number of them. */
+const CACHED_MAX = 10_000;
+const LIMITED = { limits: [] };
+
+/** A live worker. */
+export interface Peer {
+  readonly record: WorkerRecord;
+  /** Equal for workers that know the same task types. */
+  readonly kindsText: string;
+}
+
+/** Ids of workers, the owner first. */
+export type CandidateList = readonly string[];
+
+/** The other workers of one queue. */
+interface QueuePeers {
+  readonly all: readonly string[];
+  /** Those of other teams that write marks. */
+  readonly ofOtherTeams: readonly string[];
+  /** Whether one is older than 0.6.0. */
+  readonly hasOlder: boolean;
+}
+
+/** The lists for one set of live workers. Create another when the set changes. */
+export class Candidates {
+  readonly #self: string;
+  readonly #workers: ReadonlyMap<string, Peer>;
+  readonly #team: string | undefined;
+  readonly #older = new Set<string>();
+  readonly #peers = new Map<string, QueuePeers>();
+  readonly #ofShards = new Map<string, readonly (readonly CandidateList[])[]>();
+  readonly #ofLimited = new Map<string, readonly CandidateList[]>();
+  readonly #ofLines = new Map<string, CandidateList>();
+
+  constructor(self: string, workers: ReadonlyMap<string, Peer>) {
+    this.#self = self;
+    this.#workers = workers;
+    this.#team = workers.get(self)?.kindsText;
+    for (const [worker, { record }] of workers) {
+      if (isOlderVersion(record.version, "0.6.0")) this.#older.add(worker);
+    }
+  }
+
+  /** The range with the marks of all workers that share one of these queues, if there are any. */
+  marksRange(queues: readonly string[]): KeyRange | undefined {
+    const own = fullRange(queues);
+    const isShared = (queue: string) => queue === ALL_QUEUES || takesFrom(queues, queue);
+    const ranges = [...this.#workers]
+      .filter(([worker]) => worker !== this.#self && !this.#older.has(worker))
+      .filter(([, { record }]) => record.queues.some(isShared))
+      .map(([, { record }]) => fullRange(record.queues));
+    if (ranges.length === 0) return undefined;
+    return ranges.every(({ start }) => start === own.start) ? own : fullRange();
+  }
+
+  peersIn(queue: string): QueuePeers {
+    return cached(this.#peers, queue, () => {
+      const all = [...this.#workers]
+        .filter(([worker, { record }]) => worker !== this.#self && takesFrom(record.queues, queue))
+        .map(([worker]) => worker);
+      return {
+        all,
+        ofOtherTeams: all.filter((worker) => !this.#isInTeam(worker) && !this.#older.has(worker)),
+        hasOlder: all.some((worker) => this.#older.has(worker)),
+      };
+    });
+  }
+
+  /** Whether a worker of the task's queue could run the task, if it had room. */
+  canRun(worker: string, { record: task }: ReadyEntry): boolean {
+    const record = this.#workers.get(worker)?.record;
+    if (!record) return false;
+    return record.kinds.includes(task.name) && mayTouch(record, task, task);
+  }
+
+  /** Whether the team of this other worker knows the task too, and is asked first. */
+  isTeamBefore(worker: string, task: ReadyEntry): boolean {
+    const weightOf = (team = "") => weigh(team, task.record.id);
+    const team = this.#workers.get(worker)?.kindsText;
+    return this.canRun(worker, task) && weightOf(team) > weightOf(this.#team);
+  }
+
+  /** One list for each share of a shard. */
+  ofShard(queue: string, shard: number): readonly CandidateList[] {
+    const first = firstShardLike(shard);
+    const shards = cached(this.#ofShards, `${queue}/${first}`, () => {
+      const team = this.#teamIn(queue, (record) => mayTakeFrom(record, shard));
+      return ownersOf(team, queue).map((owners, at) =>
+        owners.map((owner) => this.#listOf(owner, team, `${owner}/${at}`)),
+      );
+    });
+    return shards[shard - first] ?? [];
+  }
+
+  /** The share of a shard that this worker owns; `undefined`: none. */
+  shareOf(queue: string, shard: number): Share | undefined {
+    const lists = this.ofShard(queue, shard);
+    const part = lists.findIndex(([owner]) => owner === this.#self);
+    return part < 0 ? undefined : { part, count: lists.length };
+  }
+
+  /** One list for each share of the queue's tasks with limits. */
+  ofLimited(queue: string): readonly CandidateList[] {
+    return cached(this.#ofLimited, queue, () => {
+      const team = this.#teamIn(queue, (record) => mayTouch(record, LIMITED));
+      return team.map((owner) => this.#listOf(owner, team, owner));
+    });
+  }
+
+  /** The list for a whole line, whose tasks would otherwise compete for its few permits. */
+  ofLine(queue: string, line: string): CandidateList {
+    return cached(this.#ofLines, line, () => {
+      const weightOf = ([owner = ""]: CandidateList) => weigh(owner, line);
+      return this.ofLimited(queue).reduce((best, list) =>
+        weightOf(list) >= weightOf(best) ? list : best,
+      );
+    });
+  }
+
+  #isInTeam(worker: string): boolean {
+    return this.#team === undefined || this.#workers.get(worker)?.kindsText === this.#team;
+  }
+
+  #teamIn(queue: string, knowsEnough: (record: WorkerRecord) => boolean): string[] {
+    const others = this.peersIn(queue).all.filter((worker) => {
+      const record = this.#workers.get(worker)?.record;
+      return record && this.#isInTeam(worker) && knowsEnough(record);
+    });
+    return [this.#self, ...others].sort();
+  }
+
+  #listOf(owner: string, team: readonly string[], subject: string): CandidateList {
+    const others = team
+      .filter((worker) => worker !== owner && !this.#older.has(worker))
+      .map((worker) => ({ worker, weight: weigh(worker, subject) }))
+      .sort((one, other) => other.weight - one.weight);
+    return [owner, ...others.map(({ worker }) => worker)];
+  }
+}
+
+/** The list of the share that a task belongs to. */
+export function listFor({ record }: ReadyEntry, shares: readonly CandidateList[]): CandidateList {
+  return shares[partOf(record.id, shares.length)] ?? [];
+}
+
+function cached<Value>(cache: Map<string, Value>, key: string, compute: () => Value): Value {
+  const known = cache.get(key);
+  if (known) return known;
+  const value = compute();
+  remember(cache, key, value, CACHED_MAX);
+  return value;
+}

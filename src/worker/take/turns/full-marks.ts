@@ -1,0 +1,89 @@
+/**
+ * A live view of which workers are full, from the keys under `full/`.
+ *
+ * A worker without peers follows nothing. If all its peers serve the same queues, it follows only
+ * their marks, and hears nothing of other workers. The range has no heartbeat, so it is listed again
+ * from time to time (`rounds.ts`).
+ */
+import type { Runtime } from "../../../base/async/loop.ts";
+import { Wakeup } from "../../../base/async/wakeup.ts";
+import { type FollowerSink, follow } from "../../../coordination/follower.ts";
+import type { Entry, KeyRange, Revision, Store, WatchBatch } from "../../../store/store.ts";
+import { fullRange, workerOfFullKey } from "../../../task/keys/full-keys.ts";
+import { readOr } from "../../../task/read/task-reader.ts";
+import { decodeFull } from "../../../task/records/decode-members.ts";
+import type { FullRecord } from "../../../task/records/member-records.ts";
+import { Rounds } from "../rounds.ts";
+
+const RELIST_MS = 60_000;
+
+/** A worker's mark, and the revision at which it was written. */
+export interface FullMark extends FullRecord {
+  readonly revision: Revision;
+}
+
+const NEVER_FULL: FullMark = { queues: [], revision: 0 };
+
+/** The marks of a worker and its peers. */
+export class FullMarks implements FollowerSink {
+  readonly #changed: () => void;
+  readonly #marks = new Map<string, FullMark>();
+  readonly #rounds: Rounds;
+  readonly #needed = new Wakeup();
+  #range: KeyRange | undefined;
+
+  constructor(runtime: Runtime, changed: () => void) {
+    this.#changed = changed;
+    this.#rounds = new Rounds(runtime, fullRange(), RELIST_MS);
+  }
+
+  /** Whether there are peers, which read this worker's mark. */
+  get isShared(): boolean {
+    return this.#range !== undefined;
+  }
+
+  of(worker: string): FullMark {
+    return this.#marks.get(worker) ?? NEVER_FULL;
+  }
+
+  /** Notes a mark, unless a later one is known. */
+  note(worker: string, mark: FullMark): void {
+    if (mark.revision > this.of(worker).revision) this.#marks.set(worker, mark);
+  }
+
+  /** Sets the range to follow; `undefined`: none. */
+  cover(range: KeyRange | undefined): void {
+    if (range?.start === this.#range?.start) return;
+    this.#range = range;
+    this.#rounds.end();
+    this.#needed.wake();
+  }
+
+  /** Keeps the view up to date until `signal` aborts; throws what the store throws. */
+  async follow(store: Store, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      const range = this.#range;
+      if (range) await this.#rounds.next(signal, (ends) => follow(store, range, this, ends));
+      else await this.#needed.wait(signal);
+    }
+  }
+
+  reset(entries: readonly Entry[]): void {
+    this.#marks.clear();
+    for (const entry of entries) this.#add(entry);
+    this.#changed();
+  }
+
+  apply({ events }: WatchBatch): void {
+    for (const event of events) {
+      if (event.type === "put") this.#add(event.entry);
+      else this.#marks.delete(workerOfFullKey(event.key));
+    }
+    if (events.length > 0) this.#changed();
+  }
+
+  #add(entry: Entry): void {
+    const record = readOr(entry, decodeFull);
+    if (record) this.note(workerOfFullKey(entry.key), { ...record, revision: entry.modRevision });
+  }
+}

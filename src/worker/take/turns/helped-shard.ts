@@ -1,0 +1,158 @@
+/**
+ * The tasks of other workers in one shard, as a window that shows those whose turn has come.
+ *
+ * The owner takes from the head of the shard. So while other workers take from it too, this one
+ * chooses at random among the later tasks of the same priority.
+ */
+import type { Runtime } from "../../../base/async/loop.ts";
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
+import type { Revision } from "../../../store/store.ts";
+import { levelOf, readyLevel, readyOrder } from "../../../task/keys/ready-keys.ts";
+import type { ShardFollower } from "../shard-follower.ts";
+import type { TakingSource, TakingWindow } from "../taking-source.ts";
+import { listFor } from "./candidates.ts";
+import { amongOwn } from "./own-first.ts";
+import type { ShardToRead } from "./shard-search.ts";
+import type { TaskTurn, Turns } from "./turns.ts";
+
+const KNOWN_MAX = 512;
+
+/** Dependencies of a {@link HelpedShard}. */
+interface HelpedDeps {
+  readonly runtime: Runtime;
+  readonly turns: Turns;
+}
+
+interface Next {
+  readonly entry: ReadyEntry;
+  readonly order: string;
+}
+
+/** A shard that this worker follows for a while, although it does not own the tasks. */
+export class HelpedShard implements TakingSource, TakingWindow {
+  readonly shard: ShardToRead;
+  readonly follower: ShardFollower;
+  readonly queue: string;
+  readonly window: TakingWindow = this;
+  readonly isHeadOfOthers = true;
+  /** The worker's own enqueues may have gone to other shards. */
+  readonly revision = 0;
+  /** When this worker last had a reason to follow the shard. */
+  neededAt: number;
+  readonly #deps: HelpedDeps;
+  readonly #watchedFrom: Revision;
+  #next: Next | "none" | undefined;
+  /** The first task of the shard, and since when it is. */
+  #first: { readonly entry: ReadyEntry | undefined; readonly since: number } | undefined;
+
+  constructor(deps: HelpedDeps, shard: ShardToRead, follower: ShardFollower, from: Revision) {
+    this.#deps = deps;
+    this.shard = shard;
+    this.queue = shard.queue;
+    this.follower = follower;
+    this.#watchedFrom = from;
+    this.neededAt = deps.runtime.clock.monotonic();
+  }
+
+  get size(): number {
+    return this.head ? this.follower.window.size : 0;
+  }
+
+  get ordinary(): number {
+    return this.head ? this.follower.window.ordinary : 0;
+  }
+
+  get head(): ReadyEntry | undefined {
+    return this.#find()?.entry;
+  }
+
+  get headOrder(): string | undefined {
+    return this.#find()?.order;
+  }
+
+  /** What is unread delays only lower priorities. */
+  get knownBefore(): string | undefined {
+    const { knownBefore } = this.follower.window;
+    return knownBefore === undefined ? undefined : `${readyLevel(knownBefore) || "0"}~`;
+  }
+
+  get refilling(): boolean {
+    return this.follower.refilling;
+  }
+
+  refillSoon(): void {
+    this.reconsider();
+    this.follower.refillSoon();
+  }
+
+  /** Forgets which task is next: tasks, marks or the time have changed. */
+  reconsider(): void {
+    this.#next = undefined;
+  }
+
+  takeHead(): ReadyEntry | undefined {
+    const { window } = this.follower;
+    const index = window.entries.indexOf(this.head as ReadyEntry);
+    this.reconsider();
+    this.neededAt = this.#deps.runtime.clock.monotonic();
+    return index < 0 ? undefined : window.takeAt(index);
+  }
+
+  putBack(entry: ReadyEntry): void {
+    this.follower.window.putBack(entry);
+    this.reconsider();
+  }
+
+  pass(entry: ReadyEntry): void {
+    this.follower.window.pass(entry);
+  }
+
+  claimAbove(level: string | undefined): boolean {
+    const { head, entries } = this.follower.window;
+    if (level === undefined || !head || levelOf(head.position) >= level) return false;
+    const entry = entries.find((each) => this.#deps.turns.isOverdue(each, this.#watchedFrom));
+    if (!entry || levelOf(entry.position) >= level) return false;
+    this.#next = { entry, order: readyOrder(entry.key) };
+    return true;
+  }
+
+  #find(): Next | undefined {
+    if (this.follower.window.size === 0) return undefined;
+    this.#next ??= this.#choose() ?? "none";
+    return this.#next === "none" ? undefined : this.#next;
+  }
+
+  #choose(): Next | undefined {
+    const now = this.#deps.runtime.clock.monotonic();
+    for (const entry of this.follower.window.entries) {
+      const { at, isFirst } = this.#turnAt(entry);
+      if (at <= now) {
+        const order = amongOwn(readyOrder(entry.key));
+        return { entry: isFirst ? entry : this.#awayFromOthers(entry, now), order };
+      }
+      this.#deps.turns.wakeAt(at);
+    }
+    return undefined;
+  }
+
+  /** A task in place of `first` that other workers are unlikely to be taking. */
+  #awayFromOthers(first: ReadyEntry, now: number): ReadyEntry {
+    const { turns, runtime } = this.#deps;
+    const { window, takenByOthers } = this.follower;
+    if (this.#first?.entry !== first) this.#first = { entry: first, since: now };
+    if (now - takenByOthers.at >= turns.contestedMs) return first;
+    window.grow(Math.min(KNOWN_MAX, 8 * takenByOthers.count));
+    const level = levelOf(first.position);
+    const end = window.entries.findLastIndex(({ position }) => levelOf(position) === level) + 1;
+    // If the first task stays, its owner is not among those that take.
+    const start = now - this.#first.since < turns.patienceMs ? Math.floor(end / 2) : 0;
+    const entry = window.entries[start + Math.floor(runtime.random.next() * (end - start))];
+    return entry && this.#turnAt(entry).at <= now ? entry : first;
+  }
+
+  #turnAt(entry: ReadyEntry): TaskTurn {
+    const { turns } = this.#deps;
+    const shares = turns.candidates.ofShard(this.queue, this.shard.shard);
+    return turns.turnAt(entry, listFor(entry, shares));
+  }
+}

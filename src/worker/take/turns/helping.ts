@@ -1,0 +1,251 @@
+/**
+ * Decides which shards of other workers this one follows, so that it sees the tasks whose turn may
+ * come. It begins to follow a shard after a search has read its head, if
+ *
+ * - it stands in for the owner, which is full (`turns.ts`), or
+ * - a task has waited there that goes before this worker's own (`own-first.ts`).
+ *
+ * It stops when neither has been so for a few seconds.
+ *
+ * A worker that takes tasks or has room searches every {@link SEARCH_MS}. A full worker does not,
+ * so it searches before its next take. What a search finds and does not follow is remembered as a
+ * lead, which causes another search once it goes before the worker's own tasks.
+ */
+import { inLanes } from "../../../base/async/lanes.ts";
+import { publish } from "../../../base/events/events.ts";
+import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
+import type { Store } from "../../../store/store.ts";
+import { isIdleOrder, readyLevel, readyOrder } from "../../../task/keys/ready-keys.ts";
+import type { Followers } from "../following.ts";
+import { type Here, roomIn } from "../may-start.ts";
+import { readReady } from "../read-ready.ts";
+import { aheadOfOwn } from "./own-first.ts";
+import { type SearchedShard, ShardSearch, type ShardToRead } from "./shard-search.ts";
+import { isInShare } from "./shares.ts";
+import { PATIENCE_MS, type Turns } from "./turns.ts";
+
+/** With the patience for a frozen owner and a take, this stays below 2 s. */
+const SEARCH_MS = 1_600;
+/** Spreads the searches of workers that have started together. */
+const JITTER_MS = 40;
+/** A search runs beside the takes for this long. Takes also wait for a search at most this long. */
+const GRACE_MS = 100;
+const FAILED_PAUSE_MS = 1_000;
+/** A shard is followed for this long after it was needed: a worker that was full soon is again. */
+const LINGER_MS = 3_000;
+/** The same for a shard with many tasks of unknown types, which are costly to read again. */
+const SKIPPED = { count: 32, lingerMs: 30_000 };
+/** The position of the first task in a queue without any. */
+const NO_TASK = "~";
+
+/** Dependencies of {@link Helping}. */
+export interface HelpingDeps extends Here {
+  readonly store: Store;
+  readonly turns: Turns;
+  readonly following: Pick<Followers, "followers" | "others" | "helped" | "help" | "stopHelping">;
+  /** Whether this worker can run tasks of that kind. */
+  knows(entry: ReadyEntry): boolean;
+  /** Whether idle tasks run that can be given back. */
+  canPreempt(): boolean;
+}
+
+/** A position from which tasks may wait in a shard that is not followed. */
+interface Lead {
+  readonly queue: string;
+  readonly order: string;
+  /** Until this monotonic time, they are left to their owner. */
+  readonly at: number;
+}
+
+const LONG_AGO = Number.NEGATIVE_INFINITY;
+
+/** The searches of one worker. */
+export class Helping {
+  readonly #deps: HelpingDeps;
+  readonly #wake: () => void;
+  readonly #search: ShardSearch;
+  #leads: Lead[] = [];
+  /** The shards of other workers as of the last search, and when the next one is due. */
+  #searched: { readonly others: readonly ShardToRead[]; readonly dueAt: number } | undefined;
+  /** When the search began that is under way, or that has just failed. */
+  #searchingSince: number | undefined;
+  #standIns: { readonly version: string; readonly shards: Set<ShardToRead> } | undefined;
+
+  constructor(deps: HelpingDeps, wake: () => void) {
+    this.#deps = deps;
+    this.#wake = wake;
+    this.#search = new ShardSearch(deps.store, deps.runtime.clock);
+  }
+
+  /** Whether no search is due, and none has left a task that is not idle. */
+  get nothingWaits(): boolean {
+    if (this.#deps.following.others.length === 0) return true;
+    const now = this.#now;
+    const waits = (lead: Lead) => lead.at <= now && !isIdleOrder(lead.order) && this.#isOpen(lead);
+    return now < this.#dueAt && !this.#leads.some(waits);
+  }
+
+  /** Whether a task must wait for a search, which may find one of a higher priority. */
+  mayFindAbove(queue: string, level: string): boolean {
+    const { following, turns } = this.#deps;
+    if (following.others.length === 0) return false;
+    const late = this.#now - GRACE_MS;
+    if ((this.#searchingSince ?? Number.POSITIVE_INFINITY) <= late) return false;
+    const isAbove = (lead: Lead) =>
+      lead.at <= late && lead.queue === queue && readyLevel(lead.order) < level;
+    if (this.#dueAt > late && !this.#leads.some(isAbove)) return false;
+    this.#begin();
+    turns.wakeAt((this.#searchingSince ?? late) + GRACE_MS);
+    return true;
+  }
+
+  /** Call this after taking. `hadRoom`: the worker has taken tasks, or could have. */
+  update(hadRoom: boolean): void {
+    const { following, turns } = this.#deps;
+    if (following.others.length === 0) return;
+    const needed = this.#neededAsStandIn();
+    this.#stopUnneeded(needed);
+    if (!hadRoom || this.#searchingSince !== undefined) return;
+    let dueAt = needed.every(({ start }) => following.helped.has(start)) ? this.#dueAt : LONG_AGO;
+    const own = this.#leads.length > 0 ? this.#ownFirst() : undefined;
+    for (const lead of this.#leads) {
+      const isAbove = readyLevel(lead.order) < readyLevel(own?.get(lead.queue) ?? NO_TASK);
+      if (isAbove && this.#isOpen(lead)) dueAt = Math.min(dueAt, lead.at);
+    }
+    if (dueAt <= this.#now) this.#begin();
+    else turns.wakeAt(dueAt);
+  }
+
+  get #now(): number {
+    return this.#deps.runtime.clock.monotonic();
+  }
+
+  get #dueAt(): number {
+    return this.#searched?.others === this.#deps.following.others ? this.#searched.dueAt : LONG_AGO;
+  }
+
+  /** Whether this worker may start tasks at that position when it has a slot. */
+  #isOpen({ queue, order }: Omit<Lead, "at">): boolean {
+    return roomIn(queue, this.#deps) > 0 && (!isIdleOrder(order) || this.#deps.hasRoom());
+  }
+
+  /** The position of the first task that this worker has, or may have, in each queue. */
+  #ownFirst(): Map<string, string> {
+    const first = new Map<string, string>();
+    for (const { queue, window } of this.#deps.following.followers) {
+      const order = window.headOrder ?? window.knownBefore ?? NO_TASK;
+      if (order < (first.get(queue) ?? NO_TASK)) first.set(queue, order);
+    }
+    return first;
+  }
+
+  /** The shards for whose owners this worker stands in, if it has a slot and no task for it. */
+  #neededAsStandIn(): ShardToRead[] {
+    const { slots, turns, following, hasRoom, canPreempt } = this.#deps;
+    if (slots.free === 0 && !canPreempt()) return [];
+    const version = `${turns.version} ${hasRoom()}`;
+    if (this.#standIns?.version !== version || this.#dueAt === LONG_AGO) {
+      const standsIn = ({ queue, shard }: ShardToRead) => turns.standsIn(queue, shard, hasRoom());
+      this.#standIns = { version, shards: new Set(following.others.filter(standsIn)) };
+    }
+    if (this.#standIns.shards.size === 0) return [];
+    const own = this.#ownFirst();
+    return [...this.#standIns.shards].filter(({ queue }) => {
+      const first = own.get(queue);
+      return (first === undefined || isIdleOrder(first)) && roomIn(queue, this.#deps) > 0;
+    });
+  }
+
+  #stopUnneeded(needed: readonly ShardToRead[]): void {
+    const { following, turns } = this.#deps;
+    const now = this.#now;
+    for (const { start } of needed) {
+      const helped = following.helped.get(start);
+      if (helped) helped.neededAt = now;
+    }
+    for (const { shard, follower, neededAt } of following.helped.values()) {
+      const until = neededAt + (follower.skipped > SKIPPED.count ? SKIPPED.lingerMs : LINGER_MS);
+      if (now < until) {
+        turns.wakeAt(until);
+        continue;
+      }
+      // A search that is under way omits this shard, and would forget its lead.
+      if (this.#searchingSince !== undefined) return;
+      const order = follower.window.headOrder ?? follower.window.knownBefore;
+      if (order !== undefined) this.#leads.push({ queue: shard.queue, order, at: LONG_AGO });
+      following.stopHelping(shard);
+    }
+  }
+
+  #begin(): void {
+    if (this.#searchingSince !== undefined) return;
+    const end = () => {
+      this.#searchingSince = undefined;
+      this.#wake();
+    };
+    this.#searchingSince = this.#now;
+    this.#searchAll(this.#searchingSince).then(end, (error: unknown) => {
+      if (this.#deps.following.others.length === 0) return end();
+      publish("etask:loop:failed", { loop: "taker", error });
+      this.#deps.runtime.clock.after(FAILED_PAUSE_MS, end);
+    });
+  }
+
+  async #searchAll(startedAt: number): Promise<void> {
+    const { following, turns, runtime } = this.#deps;
+    const { others } = following;
+    const found = await this.#read(others.filter(({ start }) => !following.helped.has(start)));
+    if (others !== following.others) return;
+    const own = this.#ownFirst();
+    const needed = new Set(this.#neededAsStandIn());
+    this.#leads = [];
+    for (const head of found) {
+      turns.sightings.note(head.revision);
+      const leads = this.#leadsIn(head);
+      const first = own.get(head.shard.queue);
+      const goesFirst = ({ at, order }: Lead) =>
+        at <= this.#now && (first === undefined || order < aheadOfOwn(first));
+      const isWanted = leads.some((lead) => goesFirst(lead) && this.#isOpen(lead));
+      if (isWanted || needed.has(head.shard)) following.help(head);
+      else this.#leads.push(...leads);
+    }
+    const periodMs = SEARCH_MS + JITTER_MS * (2 * runtime.random.next() - 1);
+    // A store that answers slowly gets a rest between two searches.
+    this.#searched = { others, dueAt: Math.max(startedAt, this.#now - GRACE_MS) + periodMs };
+  }
+
+  /** In a queue with a backlog, only what goes before this worker's own tasks is read. */
+  async #read(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
+    const { followers } = this.#deps.following;
+    const bounds = new Map<string, string>();
+    for (const [queue, first] of this.#ownFirst()) {
+      const isLong = followers.some((it) => it.queue === queue && it.window.knownBefore);
+      if (isLong && first !== "") bounds.set(queue, aheadOfOwn(first));
+    }
+    const bounded = shards.filter(({ queue }) => bounds.has(queue));
+    const found = await Promise.all([
+      this.#search.heads(shards.filter(({ queue }) => !bounds.has(queue))),
+      inLanes(bounded, (shard) => this.#search.before(shard, bounds.get(shard.queue) ?? "")),
+    ]);
+    return found.flat();
+  }
+
+  /** The first task that has only just been seen, and the first one that may have waited. */
+  #leadsIn({ shard, entries, horizon }: SearchedShard): Lead[] {
+    const { turns, runtime, knows } = this.#deps;
+    const { queue, except } = shard;
+    const leads: Lead[] = [];
+    for (const entry of entries) {
+      const task = readReady(entry);
+      if (!task || !knows(task) || isTooLate(task, runtime.clock.now())) continue;
+      if (except && isInShare(except, task.record.id)) continue;
+      const order = readyOrder(task.key);
+      const waitedMs = this.#now - turns.sightings.timeOf(task.modRevision);
+      if (waitedMs >= PATIENCE_MS - GRACE_MS) return [...leads, { queue, order, at: LONG_AGO }];
+      // It may have been there ever since the last search.
+      if (leads.length === 0) leads.push({ queue, order, at: this.#dueAt + PATIENCE_MS });
+    }
+    if (horizon < shard.end) leads.push({ queue, order: readyOrder(horizon), at: LONG_AGO });
+    return leads;
+  }
+}

@@ -1,0 +1,215 @@
+/**
+ * Applies the turns to lines of tasks with limits, which all workers of a queue follow.
+ *
+ * While a limit has permits for all known tasks of a line, each task has its own candidates.
+ * Otherwise only the head may start, and the line has one list, so that workers do not race for
+ * the same permits.
+ *
+ * A line without a task for this worker is left to the others until its turn comes, or the marks
+ * change. In a backlog, all workers are full and any may take any task. While others are taking,
+ * the worker then prefers lines with a task that it owns, for a short time.
+ */
+import type { Runtime } from "../../../base/async/loop.ts";
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
+import type { Revision } from "../../../store/store.ts";
+import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
+import { openLimits } from "../../../task/records/index-entries.ts";
+import type { PermitView } from "../limits/permit-view.ts";
+import type { ReadyFeed } from "../ready-feed.ts";
+import { listFor } from "./candidates.ts";
+import { amongOwn } from "./own-first.ts";
+import type { RetryHandoff } from "./retry-handoff.ts";
+import { AT_ONCE, BRIEF_MS, type StartableSince, type TaskTurn, type Turns } from "./turns.ts";
+
+/** Dependencies of a {@link LineChoice}. */
+export interface LineChoiceDeps {
+  readonly runtime: Runtime;
+  readonly turns: Turns;
+  readonly retries: Pick<RetryHandoff, "waitMs">;
+  readonly permits: Pick<PermitView, "room" | "hasSpare" | "obstacle" | "revision">;
+  /** Whether every worker takes the first task of the queue. */
+  isStrict(): boolean;
+}
+
+/** A line from which several workers may take. */
+export interface SharedLine {
+  readonly key: string;
+  readonly feed: ReadyFeed;
+  /** Since when its head may start; `blocked`: not when it was last checked. */
+  since?: StartableSince | "blocked";
+  /** It had fewer permits than tasks when it was last checked. */
+  isScarce?: boolean;
+  /** The task that this worker has passed for its own, and when it first did. */
+  passed?: { readonly key: string; readonly at: number };
+  /** The task that this worker takes out of turn. */
+  claimed?: ReadyEntry;
+}
+
+/** A task of a line, and this worker's turn at it. */
+export interface ChosenTask {
+  readonly entry: ReadyEntry;
+  readonly turn: TaskTurn;
+}
+
+/** The choices of one worker among the lines of one queue. */
+export class LineChoice<Line extends SharedLine> {
+  /** The revision from which the lines were first watched. */
+  watchedFrom: Revision = 0;
+  readonly #deps: LineChoiceDeps;
+  readonly #left = new Map<Line, ChosenTask>();
+  /** The left lines need another look at this time, or with another version of the turns. */
+  #leftUntil = Number.POSITIVE_INFINITY;
+  #leftVersion = 0;
+  /** No left line is more urgent than this. */
+  #leftLevel: string | undefined;
+  #takenByOtherAt = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: LineChoiceDeps) {
+    this.#deps = deps;
+  }
+
+  /** The task to take now from a line whose `head` may start; `undefined`: the line is left. */
+  choose(line: Line, head: ReadyEntry): ChosenTask | undefined {
+    const { turns, runtime, isStrict } = this.#deps;
+    const now = runtime.clock.monotonic();
+    const isShared = turns.candidates.peersIn(head.position.queue).all.length > 0 && !isStrict();
+    const chosen = isShared ? this.#next(line, head, now) : { entry: head, turn: AT_ONCE };
+    const { entry, turn } = chosen;
+    let until = turn.at;
+    if (this.#isLeftRetry(entry)) until = now + BRIEF_MS;
+    else if (until <= now && !turn.isFirst && this.#isContested(now)) {
+      if (line.passed?.key !== head.key) line.passed = { key: head.key, at: now };
+      until = line.passed.at + turns.contestedMs;
+    }
+    if (until <= now) return chosen;
+    const level = levelOf(entry.position);
+    if (this.#left.size === 0) this.#leftVersion = turns.version;
+    if (level <= (this.#leftLevel ?? level)) this.#leftLevel = level;
+    this.#left.set(line, chosen);
+    this.#leftUntil = Math.min(this.#leftUntil, until);
+    turns.wakeAt(until);
+    return undefined;
+  }
+
+  /** Notes that another worker has taken a task of the line at `revision`. */
+  takenByOther(line: Line, revision: Revision): void {
+    this.#takenByOtherAt = this.#deps.runtime.clock.monotonic();
+    if (line.isScarce) line.since = { at: this.#takenByOtherAt, revision };
+  }
+
+  /** Notes that a line is no longer left, if it was. */
+  forget(line: Line): void {
+    this.#left.delete(line);
+  }
+
+  /** Returns the left lines if they need another look, and forgets them. */
+  due(): readonly Line[] {
+    const { turns, runtime } = this.#deps;
+    if (this.#left.size === 0) return this.clear();
+    const isDue = runtime.clock.monotonic() >= this.#leftUntil;
+    if (isDue || turns.version !== this.#leftVersion) return this.clear();
+    turns.wakeAt(this.#leftUntil);
+    return [];
+  }
+
+  /** Forgets all left lines, and returns them. */
+  clear(): readonly Line[] {
+    const lines = [...this.#left.keys()];
+    this.#left.clear();
+    this.#leftUntil = Number.POSITIVE_INFINITY;
+    this.#leftLevel = undefined;
+    return lines;
+  }
+
+  /** Chooses a left line that is not left after all; see `TakingWindow.claimAbove`. */
+  claimAbove(level: string | undefined): Line | undefined {
+    const { turns, runtime } = this.#deps;
+    if (this.#left.size === 0 || (level && level <= (this.#leftLevel ?? level))) return undefined;
+    const now = runtime.clock.monotonic();
+    const mayClaim = ({ entry, turn }: ChosenTask, { feed }: Line) => {
+      if (level === undefined) return turn.at <= now;
+      // An old task may wait behind a new one of a higher priority.
+      const isOverdue = (each: ReadyEntry) =>
+        levelOf(each.position) < level && turns.isOverdue(each, this.watchedFrom);
+      if (levelOf(entry.position) >= level) return false;
+      return turn.at <= now || feed.window.entries.some(isOverdue);
+    };
+    const lines = [...this.#left].filter(
+      ([line, chosen]) => mayClaim(chosen, line) && !this.#isLeftRetry(chosen.entry),
+    );
+    if (lines.length === 0) return undefined;
+    // Other workers are choosing among the same lines.
+    const [line, { entry }] = this.#anyOf(lines);
+    line.claimed = entry;
+    return line;
+  }
+
+  /** The best task of the line for this worker: one whose turn has come, or comes first. */
+  #next(line: Line, head: ReadyEntry, now: number): ChosenTask {
+    const { turns, permits } = this.#deps;
+    const { entries } = line.feed.window;
+    const limits = openLimits(head.record, head.record);
+    if (line.since === "blocked") line.since = { at: now, revision: permits.revision };
+    const { since, claimed } = line;
+    line.isScarce = permits.room(limits) < entries.length;
+    if (claimed && entries.includes(claimed)) {
+      const mayPassHead = !line.isScarce && this.#mayStartBeside(head, claimed);
+      return { entry: mayPassHead ? claimed : head, turn: AT_ONCE };
+    }
+    if (line.isScarce && permits.hasSpare(limits)) return { entry: head, turn: AT_ONCE };
+    if (since && since.revision > permits.revision && now < since.at + BRIEF_MS) {
+      // The permit that another worker's take has used is not in the view yet.
+      return { entry: head, turn: { at: since.at + BRIEF_MS, isFirst: false } };
+    }
+    if (!line.isScarce) return this.#among(entries, since, now);
+    const candidates = turns.candidates.ofLine(head.position.queue, line.key);
+    return { entry: head, turn: turns.turnAt(head, candidates, since) };
+  }
+
+  #among(
+    entries: readonly ReadyEntry[],
+    since: StartableSince | undefined,
+    now: number,
+  ): ChosenTask {
+    const { turns } = this.#deps;
+    const head = entries[0] as ReadyEntry;
+    const shares = turns.candidates.ofLimited(head.position.queue);
+    const open: ChosenTask[] = [];
+    let soonest: ChosenTask | undefined;
+    for (const entry of entries) {
+      if (!this.#mayStartBeside(head, entry) || this.#isLeftRetry(entry)) continue;
+      const turn = turns.turnAt(entry, listFor(entry, shares), since);
+      const [oldest] = open;
+      if (turn.at > now) {
+        if (!soonest || turn.at < soonest.turn.at) soonest = { entry, turn };
+      } else if (!turn.isFirst) open.push({ entry, turn });
+      else if (oldest && amongOwn(readyOrder(oldest.entry.key)) < readyOrder(entry.key)) break;
+      else return { entry, turn };
+    }
+    if (open.length > 1 && this.#isContested(now)) return this.#anyOf(open);
+    return open[0] ?? soonest ?? { entry: head, turn: AT_ONCE };
+  }
+
+  /** The tasks of a line may differ in their priorities and costs. */
+  #mayStartBeside(head: ReadyEntry, entry: ReadyEntry): boolean {
+    if (entry === head) return true;
+    const { position, record } = entry;
+    if (position.priority !== head.position.priority || position.idle !== head.position.idle) {
+      return false;
+    }
+    const hasCost = record.limits?.some(({ cost }) => cost !== undefined);
+    return !hasCost || !this.#deps.permits.obstacle(openLimits(record, record), entry);
+  }
+
+  #isLeftRetry(entry: ReadyEntry): boolean {
+    return this.#deps.retries.waitMs(entry, "head") > 0;
+  }
+
+  #isContested(now: number): boolean {
+    return now - this.#takenByOtherAt < this.#deps.turns.contestedMs;
+  }
+
+  #anyOf<Item>(items: readonly Item[]): Item {
+    return items[Math.floor(this.#deps.runtime.random.next() * items.length)] as Item;
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Writes the mark that tells other workers for which queues this one has no free slot.
+ *
+ * A worker becomes full by a take and gets room by an outcome. The mark is written in the same turn
+ * of the event loop, so the group commit sends both together. Any other change costs a commit, and
+ * is written only if it lasts for {@link STEADY_MS}.
+ *
+ * The wanted mark is compared with the stored one, so a late copy of an earlier write or a restore
+ * is corrected too.
+ */
+import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
+import type { Session } from "../../../coordination/session.ts";
+import { put } from "../../../store/part.ts";
+import type { Store } from "../../../store/store.ts";
+import { fullKey } from "../../../task/keys/full-keys.ts";
+import type { FullRecord } from "../../../task/records/member-records.ts";
+import { encodeRecord } from "../../../task/records/records.ts";
+import type { FullMarks } from "./full-marks.ts";
+
+const STEADY_MS = 30;
+const FAILED_PAUSE_MS = 1_000;
+
+/** Dependencies of an {@link OwnMark}. */
+interface OwnMarkDeps {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly session: Session;
+  readonly worker: string;
+  readonly queues: readonly string[];
+  readonly marks: FullMarks;
+}
+
+/** The mark of one life of a worker. */
+export class OwnMark {
+  readonly #deps: OwnMarkDeps;
+  readonly #key: string;
+  #wanted: FullRecord = { queues: [] };
+  #cancelTimer: CancelTimer | undefined;
+  #isWriting = false;
+  #hasEnded = false;
+
+  constructor(deps: OwnMarkDeps) {
+    this.#deps = deps;
+    this.#key = fullKey(deps.worker, deps.queues);
+  }
+
+  /** Whether any other worker reads the mark. */
+  get isShared(): boolean {
+    return this.#deps.marks.isShared;
+  }
+
+  /** Sets the mark. `joinsCommit`: a take or an outcome is being committed in this turn. */
+  set(wanted: FullRecord, joinsCommit = false): void {
+    this.#wanted = wanted;
+    if (this.#isWriting) return;
+    if (!this.#isDue()) this.#stopTimer();
+    else if (joinsCommit) void this.#write();
+    else this.#writeAfter(STEADY_MS);
+  }
+
+  /** Writes the mark again if the stored one differs. */
+  check(): void {
+    this.set(this.#wanted);
+  }
+
+  /** Stops writing. The key goes with the worker's lease. */
+  end(): void {
+    this.#hasEnded = true;
+    this.#stopTimer();
+  }
+
+  #isDue(): boolean {
+    const { marks, worker, session } = this.#deps;
+    if (this.#hasEnded || session.lost.aborted || !marks.isShared) return false;
+    const { queues, idle } = marks.of(worker);
+    return idle !== this.#wanted.idle || queues.join() !== this.#wanted.queues.join();
+  }
+
+  async #write(): Promise<void> {
+    const { store, session, marks, worker } = this.#deps;
+    this.#stopTimer();
+    if (!this.#isDue()) return;
+    const mark = this.#wanted;
+    const writes = [put(this.#key, encodeRecord(mark), session.lease.id)];
+    this.#isWriting = true;
+    // Takes and outcomes report what is wrong with the store.
+    const [result] = await store.commit([{ guards: [session.alive()], writes }]).catch(() => []);
+    this.#isWriting = false;
+    if (result?.applied) marks.note(worker, { ...mark, revision: result.revision });
+    const isStored = marks.of(worker).revision === result?.revision;
+    if (this.#isDue()) this.#writeAfter(isStored ? STEADY_MS : FAILED_PAUSE_MS);
+  }
+
+  #writeAfter(ms: number): void {
+    this.#cancelTimer ??= this.#deps.clock.after(ms, () => void this.#write());
+  }
+
+  #stopTimer(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+  }
+}

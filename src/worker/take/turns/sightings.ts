@@ -1,0 +1,49 @@
+import type { Clock } from "../../../base/time/clock.ts";
+import type { Revision } from "../../../store/store.ts";
+
+/** Revisions that are seen within this time share one entry. */
+const GRAIN_MS = 5;
+const KEPT_MAX = 4_096;
+/** If only lower revisions are seen for this long, the store was restored. */
+const RESTORED_MS = 10_000;
+
+interface Sighting {
+  revision: Revision;
+  readonly at: number;
+}
+
+/**
+ * When this worker first saw the store at each revision. That tells for how long a task has at
+ * least been ready, without trusting the clock of another host.
+ */
+export class Sightings {
+  readonly #clock: Clock;
+  #seen: Sighting[] = [];
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Notes that the store has reached a revision. */
+  note(revision: Revision): void {
+    const at = this.#clock.monotonic();
+    const last = this.#seen.at(-1);
+    if (last && revision <= last.revision) {
+      if (revision < last.revision && at - last.at > RESTORED_MS) this.#seen = [{ revision, at }];
+    } else if (last && at - last.at < GRAIN_MS) last.revision = revision;
+    else if (this.#seen.push({ revision, at }) > KEPT_MAX) this.#seen.splice(0, KEPT_MAX / 2);
+  }
+
+  /** The monotonic time at which a revision was first known. */
+  timeOf(revision: Revision): number {
+    if (revision > (this.#seen.at(-1)?.revision ?? -1)) this.note(revision);
+    let low = 0;
+    let high = this.#seen.length - 1;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#seen[middle] as Sighting).revision < revision) low = middle + 1;
+      else high = middle;
+    }
+    return (this.#seen[low] as Sighting).at;
+  }
+}

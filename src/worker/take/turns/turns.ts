@@ -1,0 +1,226 @@
+/**
+ * Decides when it is this worker's turn to take a task. README.md in this folder has the rule.
+ *
+ * Nothing here is needed for correctness: a wrong answer costs a lost race or a later start.
+ */
+import type { Runtime } from "../../../base/async/loop.ts";
+import type { CancelTimer } from "../../../base/time/clock.ts";
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
+import type { Revision } from "../../../store/store.ts";
+import { takesFrom } from "../../../task/keys/names.ts";
+import { type CandidateList, Candidates, type Peer } from "./candidates.ts";
+import { FullMarks } from "./full-marks.ts";
+import { Sightings } from "./sightings.ts";
+
+/** The least time that each earlier candidate with room gets. */
+export const PATIENCE_MS = 150;
+/** The least time for a candidate that may not want the task, or may not see it. */
+export const BRIEF_MS = 25;
+/** Both are at least this many times as long as a take, so a slow store causes no races. */
+const TAKES_AWAITED = 3;
+/** A longer take has met an outage, which says nothing about the next one. */
+const TAKE_MS_MAX = 2_000;
+/** For this many takes' time after another worker's take, one more may be under way. */
+const TAKES_CONTESTED = 20;
+/** From this age on, a task is taken out of turn rather than passed by a lower priority. */
+const OVERDUE_MS = 1_500;
+/** A worker announces the retries that it leaves to others only every few seconds. */
+const LEAVES_RETRIES_MS = 7_000;
+
+/** A worker's turn at one task. */
+export interface TaskTurn {
+  /** The monotonic time from which it may take the task. */
+  readonly at: number;
+  /** No other worker is expected to try at the same time. */
+  readonly isFirst: boolean;
+}
+
+/** The turn of a task's first candidate. */
+export const AT_ONCE: TaskTurn = { at: Number.NEGATIVE_INFINITY, isFirst: true };
+
+/** When a task became able to start, if that was after it became ready. */
+export interface StartableSince {
+  readonly at: number;
+  readonly revision: Revision;
+}
+
+/** Dependencies of {@link Turns}. */
+interface TurnsDeps {
+  readonly runtime: Runtime;
+  readonly worker: string;
+  readonly queues: readonly string[];
+  /** The live workers. Call {@link Turns.workersChanged} when one comes or goes. */
+  readonly workers: ReadonlyMap<string, Peer>;
+  /** Called when a turn may have come. */
+  wake(): void;
+}
+
+/** The turns of one worker. */
+export class Turns {
+  readonly marks: FullMarks;
+  readonly sightings: Sightings;
+  candidates: Candidates;
+  /** Rises whenever the workers or their marks change, which outdates all earlier answers. */
+  version = 0;
+  readonly #deps: TurnsDeps;
+  readonly #ownList: CandidateList;
+  /** The workers that leave retries to others, each with the timer that ends this. */
+  readonly #leavingRetries = new Map<string, CancelTimer>();
+  #takeMs = 0;
+  #alarm: { readonly at: number; readonly cancel: CancelTimer } | undefined;
+
+  constructor(deps: TurnsDeps) {
+    this.#deps = deps;
+    this.#ownList = [deps.worker];
+    this.marks = new FullMarks(deps.runtime, () => this.#changed());
+    this.sightings = new Sightings(deps.runtime.clock);
+    this.candidates = new Candidates(deps.worker, deps.workers);
+  }
+
+  /** This worker's turn at a task with these candidates. */
+  turnAt(task: ReadyEntry, candidates: CandidateList, since?: StartableSince): TaskTurn {
+    const { worker: self } = this.#deps;
+    const { queue, idle = false } = task.position;
+    const revision = Math.max(task.modRevision, since?.revision ?? 0);
+    const hasRoom = (worker: string) => this.#hasRoom(worker, queue, idle);
+    const hadRoom = (worker: string) =>
+      hasRoom(worker) && this.marks.of(worker).revision < revision;
+    // A worker that gets room later does not pass those that may be taking the task already.
+    const isLate = !hadRoom(self);
+    const counts = isLate ? hasRoom : hadRoom;
+    const peers = this.candidates.peersIn(queue);
+    let before = 0;
+    for (const worker of candidates) {
+      if (worker === self) break;
+      if (counts(worker)) before += 1;
+    }
+    const isBefore = (worker: string) =>
+      counts(worker) && this.candidates.isTeamBefore(worker, task);
+    if (peers.ofOtherTeams.some(isBefore)) before += 1;
+    const mayBeTaking = (worker: string) => hadRoom(worker) && this.candidates.canRun(worker, task);
+    const yields = isLate && peers.all.some(mayBeTaking);
+    const isFirst = before === 0 && (!isLate || candidates[0] === self);
+    if (isFirst && !yields) return AT_ONCE;
+    // The worker on which a task has failed leaves its retry to the next one.
+    const eachMs = this.#atLeast(task.record.attempt ? BRIEF_MS : PATIENCE_MS);
+    const waitMs = before * eachMs + (yields ? this.#atLeast(BRIEF_MS) : 0);
+    const seenAt = this.sightings.timeOf(task.modRevision);
+    const waitMsMax = peers.hasOlder ? olderWaitMs(task) : waitMs;
+    return { at: Math.max(seenAt, since?.at ?? seenAt) + Math.min(waitMs, waitMsMax), isFirst };
+  }
+
+  /** Whether it is this worker's turn at a task that it owns. If not, it is woken then. */
+  isOwnersTurn(task: ReadyEntry): boolean {
+    if (!this.marks.isShared) return true;
+    const turn = this.turnAt(task, this.#ownList);
+    if (turn === AT_ONCE || turn.at <= this.#deps.runtime.clock.monotonic()) return true;
+    this.wakeAt(turn.at);
+    return false;
+  }
+
+  /** Whether this worker is the first with room for tasks of a shard that another one owns. */
+  standsIn(queue: string, shard: number, takesIdle: boolean): boolean {
+    const { worker: self } = this.#deps;
+    return this.candidates.ofShard(queue, shard).some((list) => {
+      const [owner = self] = list;
+      if (owner === self) return false;
+      const firstWithRoom = (idle: boolean, except?: string) =>
+        list.find((it) => it === self || (it !== except && this.#hasRoom(it, queue, idle)));
+      const first = firstWithRoom(false) ?? self;
+      if (first === self) return true;
+      if (this.#leavingRetries.has(first) && firstWithRoom(false, first) === self) return true;
+      return takesIdle && this.marks.of(first).idle === 1 && firstWithRoom(true) === self;
+    });
+  }
+
+  /** Whether another live worker could run the task, if it had room. */
+  hasPeerFor(task: ReadyEntry): boolean {
+    const { all } = this.candidates.peersIn(task.position.queue);
+    return all.some((worker) => this.candidates.canRun(worker, task));
+  }
+
+  /** Whether another live worker could run the task now. */
+  hasPeerWithRoom(task: ReadyEntry): boolean {
+    const { queue, idle = false } = task.position;
+    const { all } = this.candidates.peersIn(queue);
+    return all.some((it) => this.#hasRoom(it, queue, idle) && this.candidates.canRun(it, task));
+  }
+
+  /** Whether a task may have waited too long to be passed. Before `watchedFrom`, any may have. */
+  isOverdue({ modRevision }: ReadyEntry, watchedFrom: Revision): boolean {
+    const waitedMs = this.#deps.runtime.clock.monotonic() - this.sightings.timeOf(modRevision);
+    return modRevision <= watchedFrom || waitedMs >= OVERDUE_MS;
+  }
+
+  /** The time that an earlier candidate gets. */
+  get patienceMs(): number {
+    return this.#atLeast(PATIENCE_MS);
+  }
+
+  /** For this long after another worker has taken a task, it may be taking the next one. */
+  get contestedMs(): number {
+    return TAKES_CONTESTED * this.#takeMs;
+  }
+
+  /** Notes how long a take, or another commit, has lasted. */
+  took(ms: number): void {
+    if (ms <= TAKE_MS_MAX) this.#takeMs = Math.max(ms, this.#takeMs / 2);
+  }
+
+  workersChanged(): void {
+    const { worker, workers, queues } = this.#deps;
+    this.candidates = new Candidates(worker, workers);
+    this.marks.cover(this.candidates.marksRange(queues));
+    this.#changed();
+  }
+
+  /** Notes that a worker has left a retry to the others, and that more may follow. */
+  retryLeftBy(worker: string): void {
+    const end = () => {
+      this.#leavingRetries.delete(worker);
+      this.#changed();
+    };
+    this.#leavingRetries.get(worker)?.();
+    this.#leavingRetries.set(worker, this.#deps.runtime.clock.after(LEAVES_RETRIES_MS, end));
+    this.#changed();
+  }
+
+  /** Wakes the worker at a monotonic time, or earlier. Ask again after each wake-up. */
+  wakeAt(at: number): void {
+    if (at >= (this.#alarm?.at ?? Number.POSITIVE_INFINITY)) return;
+    const { clock } = this.#deps.runtime;
+    this.#alarm?.cancel();
+    // Timers may fire a moment early.
+    const cancel = clock.after(at - clock.monotonic() + 1, () => {
+      this.#alarm = undefined;
+      this.#deps.wake();
+    });
+    this.#alarm = { at, cancel };
+  }
+
+  /** Cancels all timers. */
+  end(): void {
+    this.#alarm?.cancel();
+    for (const cancel of this.#leavingRetries.values()) cancel();
+  }
+
+  #hasRoom(worker: string, queue: string, isIdle: boolean): boolean {
+    const mark = this.marks.of(worker);
+    if (takesFrom(mark.queues, queue)) return false;
+    return !isIdle || (!mark.idle && this.#deps.workers.get(worker)?.record.room?.idle === true);
+  }
+
+  #atLeast(ms: number): number {
+    return Math.max(ms, TAKES_AWAITED * this.#takeMs);
+  }
+
+  #changed(): void {
+    this.version += 1;
+    this.#deps.wake();
+  }
+}
+
+/** A live worker of 0.5.0 does not say when it is full, and leaves a task to others this long. */
+function olderWaitMs({ record }: ReadyEntry): number {
+  return record.limits ? 25 : 300;
+}
