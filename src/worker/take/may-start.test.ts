@@ -6,7 +6,7 @@ import { encodeRecord, type ReadyRecord } from "../../task/records/records.ts";
 import { createSeededRandom } from "../../testing/seeded-random.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { resolveWorkerOptions } from "../worker-options.ts";
-import { type Here, obstacleTo, obstacleTo } from "./may-start.ts";
+import { type Here, obstacleTo } from "./may-start.ts";
 import { Probation } from "./probation.ts";
 import { QueueSettings } from "./queue-settings.ts";
 import { Slots } from "./slots.ts";
