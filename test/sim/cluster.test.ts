@@ -3,11 +3,15 @@ import { runCluster } from "../../sim/cluster/run-cluster.ts";
 import { findingText } from "../../sim/oracle/finding.ts";
 import { extent } from "../support/extent.ts";
 
-const SEEDS = extent(4, 100);
+/** The quick ones have plain tasks, child tasks and a lasting backlog. */
+const SEEDS = extent(
+  [5, 6, 20],
+  Array.from({ length: 100 }, (_, index) => index + 1),
+);
 
 // `npm run sim -- --cluster --seed N` shows all of a failure.
-test(`cluster: tasks start in time and in order in ${SEEDS} worlds`, async () => {
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
+test(`cluster: tasks start in time and in order in ${SEEDS.length} worlds`, async () => {
+  for (const seed of SEEDS) {
     const { findings, takes } = await runCluster(seed);
     expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
     expect(takes).toBeGreaterThan(0);
