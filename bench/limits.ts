@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- limits [--quick] [--only A,B] [--scenarios X,Y] [--rounds N] [--one-core]
- * [--dry] [--docs]`: what limits cost, and whether they are made full use of, side by side with
- * BullMQ's.
+ * [--base FOLDER] [--dry] [--docs]`: what limits cost, and whether they are made full use of, side
+ * by side with BullMQ's.
  *
  * It works as `npm run bench -- peers` does, and starts and removes all that it needs. `--docs`
  * puts the results into bench/RESULTS.md. bench/README.md says what is measured.

@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- peers [--quick] [--only A,B] [--scenarios X,Y] [--rounds N] [--side-rounds N]
- * [--one-core] [--dry] [--docs]`: etask side by side with what could be used instead, and with the
- * stores below it with no queue around them.
+ * [--one-core] [--base FOLDER] [--dry] [--docs]`: etask side by side with what could be used
+ * instead, and with the stores below it with no queue around them.
  *
  * Everything that is needed is started here, on the loopback address, on free ports, in temporary
  * directories, and removed at the end; Node's packages are installed into bench/peers/packages at

@@ -1,7 +1,8 @@
 /**
  * `npm run bench -- postgres [--quick] [--only A,B] [--scenarios X,Y] [--rounds N] [--one-core]
- * [--dry] [--docs]`: the part of `npm run bench -- peers` that compares queues on PostgreSQL, and
- * also 32 producers and what a task costs the database. All servers have the same settings.
+ * [--base FOLDER] [--dry] [--docs]`: the part of `npm run bench -- peers` that compares queues on
+ * PostgreSQL, and also 32 producers and what a task costs the database. All servers have the same
+ * settings.
  *
  * `--docs` puts the results into bench/RESULTS.md. bench/README.md says what is measured.
  */

@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- workflows [--quick] [--only A,B] [--scenarios X,Y] [--rounds N] [--one-core]
- * [--dry] [--docs]`: etask's workflows side by side with BullMQ's flows, Celery's canvas, DBOS and
- * OpenWorkflow.
+ * [--base FOLDER] [--dry] [--docs]`: etask's workflows side by side with BullMQ's flows, Celery's
+ * canvas, DBOS and OpenWorkflow.
  *
  * It works as `npm run bench -- peers` does, and starts and removes all that it needs. `--docs`
  * puts the results into bench/RESULTS.md. bench/README.md says what is measured.

@@ -35,3 +35,6 @@ export function runModule(
 
 /** Prints one line. */
 export function say(line: string): void;
+
+/** Runs a script's main function; if it throws, prints the reason and fails. */
+export function runMain(main: () => Promise<void>): Promise<void>;

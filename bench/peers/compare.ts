@@ -3,6 +3,7 @@ import { availableParallelism } from "node:os";
 import { basename, join } from "node:path";
 import { Refusal, ROOT, say } from "../../scripts/setup.mjs";
 import { readOptions } from "../../test/support/program-options.ts";
+import { withBase } from "./base.ts";
 import type { Contender } from "./contender.ts";
 import type { Outcome } from "./figures.ts";
 import { describeMachine, pinToOneCore } from "./machine.ts";
@@ -22,7 +23,8 @@ import type { Sizes } from "./sizes.ts";
 
 const ROUNDS_MAX = 100;
 const RESULTS = "bench/results";
-const PAGE = "bench/RESULTS.md";
+/** The page that `--docs` writes to. */
+export const PAGE = "bench/RESULTS.md";
 const CHART = "bench/performance.svg";
 
 /** A program that measures contenders side by side. */
@@ -62,6 +64,7 @@ async function measure(comparison: Comparison): Promise<void> {
   const { values, number } = readOptions(comparison.url, {
     quick: { type: "boolean", default: false },
     only: { type: "string" },
+    base: { type: "string" },
     scenarios: { type: "string" },
     rounds: { type: "string" },
     "side-rounds": { type: "string" },
@@ -69,7 +72,7 @@ async function measure(comparison: Comparison): Promise<void> {
     dry: { type: "boolean", default: false },
     docs: { type: "boolean", default: false },
   });
-  const contenders = chosen("only", values.only, comparison.contenders);
+  const contenders = withBase(chosen("only", values.only, comparison.contenders), values.base);
   const usual = values.quick ? comparison.quickScenarios?.join() : undefined;
   const scenarios = chosen("scenarios", values.scenarios ?? usual, comparison.scenarios);
   const preset = values.quick ? comparison.quick : comparison.full;
@@ -172,7 +175,7 @@ async function publish(
 }
 
 /** The members of `all` that a list of names asks for; all when there is no list. */
-function chosen<Named extends { readonly name: string }>(
+export function chosen<Named extends { readonly name: string }>(
   option: string,
   names: string | undefined,
   all: readonly Named[],
@@ -187,7 +190,10 @@ function chosen<Named extends { readonly name: string }>(
   return all.filter(({ name }) => wanted.includes(name));
 }
 
-async function versionsOf(contenders: readonly Contender[]): Promise<readonly string[]> {
+/** The versions of those that are installed, each once. */
+export async function versionsOf(
+  contenders: readonly Pick<Contender, "missing" | "versions">[],
+): Promise<readonly string[]> {
   const found = new Set<string>();
   for (const contender of contenders) {
     if ((await contender.missing()) !== undefined) continue;

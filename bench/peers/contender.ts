@@ -31,6 +31,8 @@ export interface Contender {
   /** Its settings, for whoever reads the results. */
   readonly configuration: string;
   readonly program: ProgramCommand;
+  /** It is the etask of this other checkout; see `base.ts`. */
+  readonly checkout?: string;
   /** Producer and worker are one process. */
   readonly oneProcess?: true;
   /** It is the limit that others are held against, not a queue. */

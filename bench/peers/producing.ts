@@ -194,7 +194,8 @@ export function jobOf(bytes: number): Job {
   return { payload: "x".repeat(Math.max(0, bytes - ENVELOPE_BYTES)) };
 }
 
-function randomJobOf(bytes: number): Job {
+/** The same with random text, which PostgreSQL cannot compress. */
+export function randomJobOf(bytes: number): Job {
   return { payload: randomBytes(bytes).toString("base64").slice(ENVELOPE_BYTES, bytes) };
 }
 

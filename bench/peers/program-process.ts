@@ -18,7 +18,7 @@ interface Pending {
  * A program that produces or works, as the process that measures sees it. When the program dies,
  * whatever was asked of it fails with what it said last.
  */
-export class ProgramProcess {
+export class ProgramProcess<Asked = Commands, Answered = Replies> {
   readonly #child: ChildProcess;
   readonly #pending = new Map<number, Pending>();
   readonly #watchers = new Set<() => void>();
@@ -53,11 +53,11 @@ export class ProgramProcess {
   }
 
   /** Sends a command. @throws Error when it is not answered in time, or with an error. */
-  async ask<Name extends keyof Commands>(
+  async ask<Name extends keyof Asked & keyof Answered & string>(
     name: Name,
-    command: Commands[Name],
+    command: Asked[Name],
     withinMs: number,
-  ): Promise<Replies[Name]> {
+  ): Promise<Answered[Name]> {
     if (this.#over) throw this.#over;
     if (name === "work") this.ended = NOTHING_ENDED;
     const id = this.#nextId;
@@ -72,7 +72,7 @@ export class ProgramProcess {
     this.#child.stdin?.write(`${JSON.stringify({ id, do: name, ...command })}\n`);
     try {
       // The program answers each command with its own reply.
-      return (await answered) as Replies[Name];
+      return (await answered) as Answered[Name];
     } finally {
       clearTimeout(timer);
     }

@@ -3,7 +3,6 @@
  * `program.ts MODULE` opens `contenders/MODULE.ts` and does what `protocol.ts` says. It ends when
  * its input ends, so nothing is left when the process that measures dies.
  */
-import { createInterface } from "node:readline";
 import type { Client, Connection } from "./contender.ts";
 import {
   awaitResults,
@@ -13,16 +12,13 @@ import {
   enqueueSingles,
 } from "./producing.ts";
 import type { Request } from "./protocol.ts";
+import { say, serve } from "./serving.ts";
 import { startWorking, type Working } from "./working.ts";
 
 const [module = ""] = process.argv.slice(2);
 const clients: Client[] = [];
 let connection: Connection = {};
 let working: Working | undefined;
-
-function say(message: object): void {
-  process.stdout.write(`${JSON.stringify(message)}\n`);
-}
 
 /** The first `count` clients; opens those that are missing. */
 async function openClients(count = 1): Promise<readonly Client[]> {
@@ -83,19 +79,4 @@ async function obey(request: Request): Promise<unknown> {
   }
 }
 
-process.on("unhandledRejection", (error) => {
-  process.stderr.write(`unhandled: ${error instanceof Error ? error.stack : error}\n`);
-});
-const pending = new Set<Promise<void>>();
-for await (const line of createInterface({ input: process.stdin })) {
-  const request = JSON.parse(line) as Request;
-  const answered: Promise<void> = obey(request)
-    .then((value) => say({ id: request.id, value: value ?? null }))
-    .catch((error: unknown) => {
-      say({ id: request.id, error: error instanceof Error ? error.message : String(error) });
-    })
-    .finally(() => pending.delete(answered));
-  pending.add(answered);
-}
-// Stores that were opened do not matter any more: their servers are removed next.
-process.exit(0);
+await serve(obey);

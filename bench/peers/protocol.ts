@@ -137,9 +137,9 @@ export interface WorkReply {
 }
 
 /** A command as it is sent. */
-export type Request = {
-  [Name in keyof Commands]: { readonly id: number; readonly do: Name } & Commands[Name];
-}[keyof Commands];
+export type Request<Asked = Commands> = {
+  [Name in keyof Asked]: { readonly id: number; readonly do: Name } & Asked[Name];
+}[keyof Asked];
 
 /** What a program writes. */
 export type Message =

@@ -13,7 +13,7 @@ import { missingRedis, redisVersion, startRedis } from "../servers/redis.ts";
 import { type BullFlows, type BullWorkflowJob, BullWorkflows } from "./workflows/bullmq.ts";
 
 /** What is used of BullMQ. */
-interface BullMq {
+export interface BullMq {
   readonly FlowProducer: new (options: object) => BullFlows;
   readonly Queue: new (name: string, options: object) => BullQueue;
   readonly Worker: new (
@@ -48,7 +48,8 @@ interface BullEvents {
   close(): Promise<void>;
 }
 
-type Redis = new (options: object) => { disconnect(): void };
+/** What is used of ioredis. */
+export type Redis = new (options: object) => { disconnect(): void };
 
 const RESULT_MS_MAX = 60_000;
 

@@ -13,7 +13,7 @@ import { missingPostgres, postgresVersion, startPostgres } from "../servers/post
 import { Transactions } from "./transactions.ts";
 
 /** What is used of graphile-worker. */
-interface Graphile {
+export interface Graphile {
   makeWorkerUtils(options: object): Promise<WorkerUtils>;
   run(options: object): Promise<Runner>;
   readonly Logger: new (factory: () => () => void) => object;

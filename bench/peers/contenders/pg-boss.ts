@@ -12,7 +12,7 @@ import { missingPostgres, postgresVersion, startPostgres } from "../servers/post
 import { Transactions } from "./transactions.ts";
 
 /** What is used of pg-boss. */
-interface PgBossModule {
+export interface PgBossModule {
   readonly PgBoss: new (options: object) => PgBoss;
 }
 

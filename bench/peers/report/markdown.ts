@@ -58,13 +58,22 @@ export function spreadIn(
 
 /** When, how and where a run was made. */
 function headOf(report: Report): readonly string[] {
-  const { machine, versions } = report;
   const kind = report.quick ? "quick run" : "full run";
   const ended = report.whole ? "" : ", ended before its time";
   return [
     `Run of ${report.at.slice(0, 16).replace("T", " ")} UTC, ${kind}${ended}: ` +
       `${report.sizes.rounds} rounds, ${report.minutes.toFixed(1)} minutes: \`${report.command}\`.`,
     "",
+    ...setupOf(report),
+  ];
+}
+
+/** The lines that name the machine and the versions of a run. */
+export function setupOf({
+  machine,
+  versions,
+}: Pick<Report, "machine" | "versions">): readonly string[] {
+  return [
     `Machine: ${coresOf(machine)}, ${machine.memoryGib} GiB, Linux ` +
       `${machine.kernel}, Node ${machine.node}; 4 KiB written and synchronized in ` +
       `${machine.syncP50.toFixed(2)} ms (p50), ${machine.syncP99.toFixed(2)} ms (p99); load ` +
@@ -228,7 +237,7 @@ function absences(report: Report, key: string, rounds: number): readonly string[
 }
 
 /** A line of a table. */
-function row(cells: readonly string[]): string {
+export function row(cells: readonly string[]): string {
   return `| ${cells.join(" | ")} |`;
 }
 

@@ -73,8 +73,8 @@ async function programOf(name: string): Promise<string | undefined> {
 
 let template: Promise<string> | undefined;
 
-/** Starts a PostgreSQL with a new cluster on a free port. */
-export async function startPostgres(): Promise<Servers> {
+/** Starts a PostgreSQL with a new cluster on a free port; `args` go to the server. */
+export async function startPostgres(args: readonly string[] = []): Promise<Servers> {
   const user = await unprivileged("postgres", "nobody");
   template ??= makeTemplate(user);
   const directory = await ownDirectory(user);
@@ -84,7 +84,7 @@ export async function startPostgres(): Promise<Servers> {
   const port = await freePort();
   const server = await startServer({
     file: (await programOf("postgres")) ?? "postgres",
-    args: ["-D", data, "-p", String(port), "-k", directory, "-h", "127.0.0.1"],
+    args: ["-D", data, "-p", String(port), "-k", directory, "-h", "127.0.0.1", ...args],
     port,
     directory,
     spawn: user,

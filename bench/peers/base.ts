@@ -1,0 +1,32 @@
+import { existsSync, readFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { Refusal } from "../../scripts/setup.mjs";
+import type { Contender } from "./contender.ts";
+import { nodeProgram } from "./node-program.ts";
+
+/**
+ * Follows each contender of etask by the same one from the checkout in `folder`, if there is one.
+ *
+ * @throws Refusal unless that checkout is built.
+ */
+export function withBase<Each extends Contender>(
+  contenders: readonly Each[],
+  folder: string | undefined,
+): readonly Each[] {
+  if (folder === undefined) return contenders;
+  const checkout = resolve(folder);
+  if (!existsSync(join(checkout, "dist/index.js"))) {
+    throw new Refusal(`--base needs a built checkout. Run npm ci && npm run build in ${checkout}.`);
+  }
+  const { version } = JSON.parse(readFileSync(join(checkout, "package.json"), "utf8"));
+  const baseOf = (own: Each): Each => ({
+    ...own,
+    name: `${own.name}-base`,
+    title: `${own.title} (base, ${version})`,
+    program: nodeProgram("etask", join(checkout, "bench/peers/program.ts")),
+    checkout,
+  });
+  return contenders.flatMap((each) =>
+    each.name.startsWith("etask-") ? [each, baseOf(each)] : [each],
+  );
+}
