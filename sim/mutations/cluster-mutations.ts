@@ -8,9 +8,9 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       {
-        file: "src/worker/take/limits/line-shares.ts",
-        find: "permits.room(limits) >= entries.length",
-        replace: "permits.room(limits) > 0",
+        file: "src/worker/take/turns/line-choice.ts",
+        find: "permits.room(limits) < entries.length",
+        replace: "permits.room(limits) < 1",
       },
     ],
     caughtBy: ["M4"],

@@ -275,7 +275,6 @@ export class Incarnation {
         if (isUrgent) this.#presence.changeNow({ handoffs });
         else this.#presence.change({ handoffs });
       },
-      wake: () => this.#taker.wake(),
     });
   }
 

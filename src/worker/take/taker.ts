@@ -353,7 +353,7 @@ export class Taker {
     const held = heldBack.filter(mayPass);
     const attempts = take.attempts(results);
     const ms = runtime.clock.monotonic() - pick.at;
-    this.#deps.turns.took(ms);
+    this.#deps.turns.storeTimes.took(ms);
     const isTimed = ({ permits }: ReadyEntry) => permits?.startBy !== undefined || permits?.costs;
     if (entries.some(isTimed)) this.#deps.permits.took(ms);
     const unsure = new Set(held.map(({ entry }) => entry));

@@ -202,7 +202,7 @@ test("worker: eight of one kind share a backlog about evenly", async () => {
   expect(Math.min(...counts.values())).toBeGreaterThan(25);
 });
 
-test("worker: an idle one steals from the shards of one that is full", async () => {
+test("worker: an idle one takes from the shards of one that is full", async () => {
   await using world = createWorld();
   const held = defineHeldTask<number>("t");
   const quick = defineTask({ name: "t", run: (n: number) => n });
@@ -240,10 +240,10 @@ test("worker: an idle one helps one that is slow, although that goes on taking",
   expect(clock.monotonic() - startedAt).toBeLessThan(3_000);
 });
 
-test("worker: tasks that may end a worker start alone, also when they are stolen", async () => {
+test("worker: tasks that may end a worker start alone, also from the shards of others", async () => {
   await using world = createWorld();
   const full = defineHeldTask<number>("t");
-  const thief = defineHeldTask<number>("t");
+  const helper = defineHeldTask<number>("t");
   await (await world.app([full.task])).createWorker({ concurrency: 1 }).start();
   const producer = await world.app();
   await producer.enqueue("t", 0);
@@ -255,17 +255,17 @@ test("worker: tasks that may end a worker start alone, also when they are stolen
     const [result] = await world.store.commit([move(stored, state)]);
     expect(result?.applied).toBe(true);
   }
-  await (await world.app([thief.task])).createWorker({ concurrency: 8 }).start();
+  await (await world.app([helper.task])).createWorker({ concurrency: 8 }).start();
   for (let count = 1; count <= handles.length - 1; count += 1) {
-    await world.until(() => thief.calls.length >= count);
+    await world.until(() => helper.calls.length >= count);
     await world.clock.advance(2_000);
-    expect(thief.running()).toBe(1);
-    thief.calls[count - 1]?.end.resolve(1);
+    expect(helper.running()).toBe(1);
+    helper.calls[count - 1]?.end.resolve(1);
   }
-  expect(thief.runningMax()).toBe(1);
+  expect(helper.runningMax()).toBe(1);
 });
 
-test("worker: stealing passes what stands at the head of a shard and is known to nobody", async () => {
+test("worker: a search passes what stands at the head of a shard and is known to nobody", async () => {
   await using world = createWorld();
   const held = defineHeldTask<number>("t");
   const quick = defineTask({ name: "t", run: (n: number) => n });
@@ -293,12 +293,15 @@ class SearchedStore extends PassingStore {
   }
 
   override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
-    if (range.start.startsWith("ready/") && options?.limit === 256) await this.#searched();
+    const [start, end] = [range.start, range.end].map(
+      (key) => /^ready\/default\/\d/.exec(key)?.[0],
+    );
+    if (start !== end && options?.limit !== 1) await this.#searched();
     return super.range(range, options);
   }
 }
 
-test("worker: one slow answer of the store does not stop stealing for long", async () => {
+test("worker: one slow answer of the store does not stop searches for long", async () => {
   await using world = createWorld();
   const { clock } = world;
   const full = defineHeldTask<string>("t");
@@ -316,7 +319,7 @@ test("worker: one slow answer of the store does not stop stealing for long", asy
   expect(later.filter((at) => at > first + 1_000)).not.toEqual([]);
 });
 
-test("worker: one that was busy for long steals the most urgent task first", async () => {
+test("worker: one that was busy for long takes the most urgent tasks first", async () => {
   await using world = createWorld();
   const full = defineHeldTask<string>("t");
   const { promise: end, resolve: endLong } = createDeferred<void>();
@@ -335,25 +338,22 @@ test("worker: one that was busy for long steals the most urgent task first", asy
   };
   await (await world.app([full.task])).createWorker({ concurrency: 1 }).start();
   await enqueue("first");
-  let searches = 0;
-  const decorate = (below: Store) => new SearchedStore(below, () => (searches += 1));
-  await (await world.app([task], { decorate })).createWorker({ concurrency: 1 }).start();
+  await (await world.app([task])).createWorker({ concurrency: 1 }).start();
   await world.clock.advance(5_000);
-  // One in a shard of the full worker: the other one sees it, and gets a long task before a theft.
-  let old = 0;
-  while (ran.length === old) {
-    await enqueue(`old${old}`);
-    old += 1;
-  }
-  const before = searches;
-  await world.until(() => searches > before);
-  for (let n = 0; !ran.includes("long"); n += 1) await enqueue(`long${n}`);
+  await enqueue("long0");
+  await world.until(() => ran.includes("long"));
+  // Each shard gets one of both, whichever worker owns it.
+  const enqueueInShards = async (name: string, priority: number) => {
+    const ids = Array.from({ length: 100 }, (_, n) => `${name}${n}`);
+    for (const id of new Map(ids.map((each) => [shardOf(each), each])).values()) {
+      await enqueue(id, priority);
+    }
+  };
+  await enqueueInShards("old", 4);
   await world.clock.advance(10_000);
-  const shard = shardOf(`old${old - 1}`);
-  const ids = Array.from({ length: 100 }, (_, n) => `urgent${n}`);
-  await enqueue(ids.find((id) => shardOf(id) === shard) as string, 9);
+  await enqueueInShards("urgent", 9);
   ran.length = 0;
   endLong();
-  await world.until(() => ran.includes("old") && ran.includes("urgent"));
-  expect(ran.indexOf("urgent")).toBeLessThan(ran.indexOf("old"));
+  await world.until(() => ran.length === 16);
+  expect(ran).toEqual([...Array(8).fill("urgent"), ...Array(8).fill("old")]);
 });

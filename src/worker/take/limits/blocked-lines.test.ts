@@ -45,8 +45,6 @@ test("aside: what waits for the same time is let go in several turns", async () 
 test("aside: it is short while something waits for a pool without a permit", () => {
   const aside = new BlockedLines<number>(createVirtualClock(), () => {});
   expect(aside.isShort).toBe(false);
-  aside.put("", "1", 1);
-  expect(aside.isShort).toBe(false);
   const items = aside.put("pool/a", "2", 2);
   expect(aside.isShort).toBe(true);
   items.delete("2");

@@ -16,6 +16,11 @@ import type { FullRecord } from "../../../task/records/member-records.ts";
 import { Rounds } from "../rounds.ts";
 
 const RELIST_MS = 60_000;
+/**
+ * A mark shares its revision with a take, whose events come through another watch. They must arrive
+ * first, or the next candidate would try for the task that was just taken.
+ */
+const DELAY_MS = 5;
 
 /** A worker's mark, and the revision at which it was written. */
 export interface FullMark extends FullRecord {
@@ -26,6 +31,7 @@ const NEVER_FULL: FullMark = { queues: [], revision: 0 };
 
 /** The marks of a worker and its peers. */
 export class FullMarks implements FollowerSink {
+  readonly #runtime: Runtime;
   readonly #changed: () => void;
   readonly #marks = new Map<string, FullMark>();
   readonly #rounds: Rounds;
@@ -33,6 +39,7 @@ export class FullMarks implements FollowerSink {
   #range: KeyRange | undefined;
 
   constructor(runtime: Runtime, changed: () => void) {
+    this.#runtime = runtime;
     this.#changed = changed;
     this.#rounds = new Rounds(runtime, fullRange(), RELIST_MS);
   }
@@ -75,11 +82,15 @@ export class FullMarks implements FollowerSink {
   }
 
   apply({ events }: WatchBatch): void {
+    if (events.length > 0) this.#runtime.clock.after(DELAY_MS, () => this.#applyNow(events));
+  }
+
+  #applyNow(events: WatchBatch["events"]): void {
     for (const event of events) {
       if (event.type === "put") this.#add(event.entry);
       else this.#marks.delete(workerOfFullKey(event.key));
     }
-    if (events.length > 0) this.#changed();
+    this.#changed();
   }
 
   #add(entry: Entry): void {

@@ -14,7 +14,7 @@
 import { inLanes } from "../../../base/async/lanes.ts";
 import { publish } from "../../../base/events/events.ts";
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
-import type { Store } from "../../../store/store.ts";
+import type { Revision, Store } from "../../../store/store.ts";
 import { isIdleOrder, readyLevel, readyOrder } from "../../../task/keys/ready-keys.ts";
 import type { Followers } from "../following.ts";
 import { type Here, roomIn } from "../may-start.ts";
@@ -67,6 +67,8 @@ export class Helping {
   #leads: Lead[] = [];
   /** The shards of other workers as of the last search, and when the next one is due. */
   #searched: { readonly others: readonly ShardToRead[]; readonly dueAt: number } | undefined;
+  /** The revision that the last search has read. */
+  #revision: Revision = 0;
   /** When the search began that is under way, or that has just failed. */
   #searchingSince: number | undefined;
   #standIns: { readonly version: string; readonly shards: Set<ShardToRead> } | undefined;
@@ -209,6 +211,9 @@ export class Helping {
       if (isWanted || needed.has(head.shard)) following.help(head);
       else this.#leads.push(...leads);
     }
+    this.#revision =
+      found.reduce((most, { revision }) => Math.max(most, revision), 0) || this.#revision;
+    turns.storeTimes.read(this.#search.readMs);
     const periodMs = SEARCH_MS + JITTER_MS * (2 * runtime.random.next() - 1);
     // A store that answers slowly gets a rest between two searches.
     this.#searched = { others, dueAt: Math.max(startedAt, this.#now - GRACE_MS) + periodMs };
@@ -230,9 +235,9 @@ export class Helping {
     return found.flat();
   }
 
-  /** The first task that has only just been seen, and the first one that may have waited. */
+  /** The first task that is new since the last search, and the first one that may have waited. */
   #leadsIn({ shard, entries, horizon }: SearchedShard): Lead[] {
-    const { turns, runtime, knows } = this.#deps;
+    const { runtime, knows } = this.#deps;
     const { queue, except } = shard;
     const leads: Lead[] = [];
     for (const entry of entries) {
@@ -240,8 +245,7 @@ export class Helping {
       if (!task || !knows(task) || isTooLate(task, runtime.clock.now())) continue;
       if (except && isInShare(except, task.record.id)) continue;
       const order = readyOrder(task.key);
-      const waitedMs = this.#now - turns.sightings.timeOf(task.modRevision);
-      if (waitedMs >= PATIENCE_MS - GRACE_MS) return [...leads, { queue, order, at: LONG_AGO }];
+      if (task.modRevision <= this.#revision) return [...leads, { queue, order, at: LONG_AGO }];
       // It may have been there ever since the last search.
       if (leads.length === 0) leads.push({ queue, order, at: this.#dueAt + PATIENCE_MS });
     }

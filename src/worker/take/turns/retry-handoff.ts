@@ -3,7 +3,7 @@
  *
  * The worker may be the cause, and would otherwise get every attempt, because a task keeps its
  * owner. So while another worker that can run the task has room, this one lets its turn pass, for a
- * bounded time. Without such a worker, it does not wait.
+ * bounded time. If no other worker can run the task, it does not wait.
  *
  * - In a **shard**, the retry is skipped meanwhile. This worker's record says that it has left one,
  *   so the next candidate follows the shard.
@@ -25,7 +25,7 @@ import type { Turns } from "./turns.ts";
 
 /** How long a retry is left to the others, by where this worker has found it. */
 const WAIT_MS = { shard: 1_500, head: 500 };
-/** In a shard, it is also left this long to workers that are full, and may have room in a moment. */
+/** It is also left this long to workers that are full, and may have room in a moment. */
 const FULL_PEERS_MS = 150;
 /** The others watch for further retries for longer than this after an announcement. */
 const ANNOUNCED_MS = 3_500;
@@ -38,11 +38,9 @@ interface RetryHandoffDeps {
   readonly clock: Clock;
   /** How long a workflow that waits stays in this worker's memory. */
   readonly awakeMs: number;
-  readonly turns: Pick<Turns, "hasPeerFor" | "hasPeerWithRoom">;
+  readonly turns: Pick<Turns, "hasPeerFor" | "hasPeerWithRoom" | "wakeAt">;
   /** Tells the other workers how many retries this one has left in its shards so far. */
   announce(count: number, isUrgent: boolean): void;
-  /** Called when a wait at the head is over. */
-  wake(): void;
 }
 
 interface FailedAttempt {
@@ -91,7 +89,7 @@ export class RetryHandoff {
     const { id, attempt } = entry.record;
     const failure = attempt === undefined ? undefined : this.#failures.get(id);
     if (!failure || failure.attempt !== attempt || !this.#deps.turns.hasPeerFor(entry)) return 0;
-    const { clock, awakeMs, turns, wake } = this.#deps;
+    const { clock, awakeMs, turns } = this.#deps;
     if (clock.now() + awakeMs < failure.dueAt) return 0;
     const now = clock.monotonic();
     const { modRevision: revision } = entry;
@@ -100,13 +98,14 @@ export class RetryHandoff {
       const isEarly = clock.now() < failure.dueAt;
       failure.wait = { revision, since: now, isEarly };
       if (place === "shard") this.#announce(now);
-      // Timers may fire a moment early.
-      if (place === "head") clock.after(WAIT_MS.head + 5, wake);
     }
     const hasRoom = turns.hasPeerWithRoom(entry);
-    if (place === "head" && !hasRoom) return 0;
     const leftMs = failure.wait.since + (hasRoom ? WAIT_MS[place] : FULL_PEERS_MS) - now;
-    if (leftMs > 0) return Math.min(Math.ceil(leftMs), FULL_PEERS_MS);
+    if (leftMs > 0) {
+      const ms = Math.min(Math.ceil(leftMs), FULL_PEERS_MS);
+      if (place === "head") turns.wakeAt(now + ms);
+      return ms;
+    }
     if (!failure.wait.isEarly) this.#failures.delete(id);
     if (place === "head") this.#peersFullUntil = now + FULL_MS;
     return 0;

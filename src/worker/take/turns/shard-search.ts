@@ -34,6 +34,8 @@ export interface SearchedShard extends ShardHead {
  * So after two slow searches in a row, each read covers only one queue for a while, if that helps.
  */
 export class ShardSearch {
+  /** How long the last read has lasted. */
+  readMs = 0;
   readonly #store: Store;
   readonly #clock: Clock;
   #wasSlow = false;
@@ -91,7 +93,9 @@ export class ShardSearch {
   }
 
   async #read(range: KeyRange, limit: number): Promise<ShardHead> {
+    const startedAt = this.#clock.monotonic();
     const { entries, more, revision } = await this.#store.range(range, { limit });
+    this.readMs = this.#clock.monotonic() - startedAt;
     const last = entries.at(-1);
     return { entries, revision, horizon: more && last ? afterKey(last.key) : range.end };
   }

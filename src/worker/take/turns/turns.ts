@@ -11,6 +11,7 @@ import { takesFrom } from "../../../task/keys/names.ts";
 import { type CandidateList, Candidates, type Peer } from "./candidates.ts";
 import { FullMarks } from "./full-marks.ts";
 import { Sightings } from "./sightings.ts";
+import { StoreTimes } from "./store-times.ts";
 
 /** The least time that each earlier candidate with room gets. */
 export const PATIENCE_MS = 150;
@@ -18,8 +19,6 @@ export const PATIENCE_MS = 150;
 export const BRIEF_MS = 25;
 /** Both are at least this many times as long as a take, so a slow store causes no races. */
 const TAKES_AWAITED = 3;
-/** A longer take has met an outage, which says nothing about the next one. */
-const TAKE_MS_MAX = 2_000;
 /** For this many takes' time after another worker's take, one more may be under way. */
 const TAKES_CONTESTED = 20;
 /** From this age on, a task is taken out of turn rather than passed by a lower priority. */
@@ -59,6 +58,7 @@ interface TurnsDeps {
 export class Turns {
   readonly marks: FullMarks;
   readonly sightings: Sightings;
+  readonly storeTimes: StoreTimes;
   candidates: Candidates;
   /** Rises whenever the workers or their marks change, which outdates all earlier answers. */
   version = 0;
@@ -66,7 +66,6 @@ export class Turns {
   readonly #ownList: CandidateList;
   /** The workers that leave retries to others, each with the timer that ends this. */
   readonly #leavingRetries = new Map<string, CancelTimer>();
-  #takeMs = 0;
   #alarm: { readonly at: number; readonly cancel: CancelTimer } | undefined;
 
   constructor(deps: TurnsDeps) {
@@ -74,6 +73,7 @@ export class Turns {
     this.#ownList = [deps.worker];
     this.marks = new FullMarks(deps.runtime, () => this.#changed());
     this.sightings = new Sightings(deps.runtime.clock);
+    this.storeTimes = new StoreTimes(deps.runtime.clock);
     this.candidates = new Candidates(deps.worker, deps.workers);
   }
 
@@ -104,7 +104,9 @@ export class Turns {
     // The worker on which a task has failed leaves its retry to the next one.
     const eachMs = this.#atLeast(task.record.attempt ? BRIEF_MS : PATIENCE_MS);
     const waitMs = before * eachMs + (yields ? this.#atLeast(BRIEF_MS) : 0);
-    const seenAt = this.sightings.timeOf(task.modRevision);
+    // Several workers may get room beside an old task. Their turns then begin anew.
+    const roomAt = before > 0 && hasRoom(self) ? this.marks.of(self).revision : 0;
+    const seenAt = this.sightings.timeOf(Math.max(task.modRevision, roomAt));
     const waitMsMax = peers.hasOlder ? olderWaitMs(task) : waitMs;
     return { at: Math.max(seenAt, since?.at ?? seenAt) + Math.min(waitMs, waitMsMax), isFirst };
   }
@@ -159,12 +161,7 @@ export class Turns {
 
   /** For this long after another worker has taken a task, it may be taking the next one. */
   get contestedMs(): number {
-    return TAKES_CONTESTED * this.#takeMs;
-  }
-
-  /** Notes how long a take, or another commit, has lasted. */
-  took(ms: number): void {
-    if (ms <= TAKE_MS_MAX) this.#takeMs = Math.max(ms, this.#takeMs / 2);
+    return TAKES_CONTESTED * this.storeTimes.takeMs;
   }
 
   workersChanged(): void {
@@ -211,7 +208,7 @@ export class Turns {
   }
 
   #atLeast(ms: number): number {
-    return Math.max(ms, TAKES_AWAITED * this.#takeMs);
+    return Math.max(ms, TAKES_AWAITED * this.storeTimes.takeMs);
   }
 
   #changed(): void {

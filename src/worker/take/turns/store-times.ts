@@ -1,0 +1,36 @@
+import type { Clock } from "../../../base/time/clock.ts";
+
+/** A longer call has met an outage, which says nothing about the next one. */
+const CALL_MS_MAX = 2_000;
+/** An older take says nothing either. */
+const VALID_MS = 30_000;
+
+/** Estimates how long another worker needs for a take, from this worker's own calls. */
+export class StoreTimes {
+  readonly #clock: Clock;
+  #takeMs = 0;
+  #takenAt = 0;
+  #readMs = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** A take lasts at least as long as a read, which is all that an idle worker can measure. */
+  get takeMs(): number {
+    return Math.max(this.#takeMs, this.#readMs);
+  }
+
+  /** Notes the time of a take. The estimate rises at once and falls slowly. */
+  took(ms: number): void {
+    if (ms > CALL_MS_MAX) return;
+    this.#takeMs = Math.max(ms, this.#takeMs / 2);
+    this.#takenAt = this.#clock.monotonic();
+  }
+
+  /** Notes the time of a read. */
+  read(ms: number): void {
+    if (ms <= CALL_MS_MAX) this.#readMs = ms;
+    if (this.#clock.monotonic() - this.#takenAt > VALID_MS) this.#takeMs = 0;
+  }
+}
