@@ -1,7 +1,109 @@
+import type { Arrival } from "../cluster/plan.ts";
 import type { Mutation } from "./mutations.ts";
+
+/** Fills the first worker before the second joins. */
+const LONG: Arrival = { at: 200, ms: 60_000 };
+
+function series(count: number, from: number, gapMs: number, work: Omit<Arrival, "at">): Arrival[] {
+  return Array.from({ length: count }, (_, index) => ({ ...work, at: from + index * gapMs }));
+}
 
 /** Bugs that show only with several workers. */
 export const CLUSTER_MUTATIONS: readonly Mutation[] = [
+  {
+    name: "full, and silent about it",
+    bug: "A task waits for its owner, which is full, beside the free slot of another worker.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/worker/take/turns/own-mark.ts",
+        find: "if (this.#hasEnded || session",
+        replace: "if (!this.#hasEnded || session",
+      },
+    ],
+    caughtBy: ["M1"],
+    when: "No fault: one of two workers runs a long task, and short ones arrive.",
+    plan: {
+      seed: 1,
+      workers: [{ concurrency: 1 }, { concurrency: 5, joinsAt: 500 }],
+      arrivals: [LONG, ...series(20, 1_000, 100, { ms: 10 })],
+      endsAt: 4_000,
+    },
+  },
+  {
+    name: "a frozen owner keeps its tasks",
+    bug: "No worker looks at the shards of one that seems to have a free slot.",
+    source: "considered during development",
+    edits: [
+      {
+        file: "src/worker/take/turns/helping.ts",
+        find: "const SEARCH_MS = 1_600;",
+        replace: "const SEARCH_MS = 60_000;",
+      },
+    ],
+    caughtBy: ["M1"],
+    when: "One of two idle workers freezes, and tasks arrive.",
+    plan: {
+      seed: 1,
+      workers: [{ concurrency: 3 }, { concurrency: 3 }],
+      outages: [{ at: 1_000, worker: "w1", frozenMs: 6_000 }],
+      arrivals: series(20, 1_500, 20, { ms: 10 }),
+      endsAt: 5_000,
+    },
+  },
+  {
+    name: "own tasks before urgent ones",
+    bug: "A worker with a backlog takes no task of another, whatever its priority.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/worker/take/turns/helping.ts",
+        find: "first === undefined || order < aheadOfOwn(first)",
+        replace: "first === undefined",
+      },
+      {
+        file: "src/worker/take/turns/helping.ts",
+        find: "else this.#leads.push(...leads);",
+        replace: "",
+      },
+    ],
+    caughtBy: ["M2"],
+    when: "No fault: one worker is full, the other has a backlog, and urgent tasks arrive.",
+    plan: {
+      seed: 1,
+      workers: [{ concurrency: 1 }, { concurrency: 1, joinsAt: 500 }],
+      arrivals: [
+        LONG,
+        ...series(60, 1_000, 0, { ms: 500 }),
+        ...series(20, 5_000, 0, { ms: 10, priority: 9 }),
+      ],
+      endsAt: 9_000,
+    },
+  },
+  {
+    name: "own tasks before old ones",
+    bug: "A worker takes its own tasks first, however long those of a full worker have waited.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/worker/take/turns/own-first.ts",
+        find: "const LEAD_MS = 2_000;",
+        replace: "const LEAD_MS = 3_600_000;",
+      },
+    ],
+    caughtBy: ["M3"],
+    when: "No fault: one worker is full, and the other always has tasks of its own.",
+    plan: {
+      seed: 1,
+      workers: [{ concurrency: 1 }, { concurrency: 1, joinsAt: 500 }],
+      arrivals: [
+        LONG,
+        ...series(20, 1_000, 0, { ms: 200 }),
+        ...series(130, 1_000, 70, { ms: 200 }),
+      ],
+      endsAt: 16_000,
+    },
+  },
   {
     name: "a key's tasks shared out by id",
     bug: "The tasks of a key run one at a time, but out of order.",

@@ -4,7 +4,7 @@ import { readyOrder } from "../../src/task/keys/ready-keys.ts";
 import type { Finding } from "./finding.ts";
 
 /**
- * Time within which a worker must know of a ready task: stealing workers look every 2 s, or less
+ * Time within which a worker must know of a ready task: workers search every 2 s, or less
  * often if the store is slow.
  */
 const KNOWN_MS = 5_000;

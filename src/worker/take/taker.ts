@@ -230,7 +230,7 @@ export class Taker {
   /** Tells the other workers whether this one has room. `isTaking`: a take has just begun. */
   #updateMark(isTaking: boolean): void {
     const { mark, slots, hasRoom, seesIdleTasks } = this.#deps;
-    if (!mark.isShared) return;
+    if (!mark.isShared || this.#helping.delaysTake) return;
     const queues = fullQueues(this.#deps);
     const takesIdle = hasRoom() && slots.free >= Math.min(2, slots.capacity);
     // With quick handlers, slots are filled and freed faster than a mark reaches the others.

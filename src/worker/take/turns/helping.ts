@@ -61,6 +61,8 @@ const LONG_AGO = Number.NEGATIVE_INFINITY;
 
 /** The searches of one worker. */
 export class Helping {
+  /** Whether the last task that was asked about waits for the search under way. */
+  delaysTake = false;
   readonly #deps: HelpingDeps;
   readonly #wake: () => void;
   readonly #search: ShardSearch;
@@ -90,6 +92,7 @@ export class Helping {
   /** Whether a task must wait for a search, which may find one of a higher priority. */
   mayFindAbove(queue: string, level: string): boolean {
     const { following, turns } = this.#deps;
+    this.delaysTake = false;
     if (following.others.length === 0) return false;
     const late = this.#now - GRACE_MS;
     if ((this.#searchingSince ?? Number.POSITIVE_INFINITY) <= late) return false;
@@ -98,6 +101,7 @@ export class Helping {
     if (this.#dueAt > late && !this.#leads.some(isAbove)) return false;
     this.#begin();
     turns.wakeAt((this.#searchingSince ?? late) + GRACE_MS);
+    this.delaysTake = true;
     return true;
   }
 
@@ -183,6 +187,7 @@ export class Helping {
     if (this.#searchingSince !== undefined) return;
     const end = () => {
       this.#searchingSince = undefined;
+      this.delaysTake = false;
       this.#wake();
     };
     this.#searchingSince = this.#now;
@@ -211,8 +216,9 @@ export class Helping {
       if (isWanted || needed.has(head.shard)) following.help(head);
       else this.#leads.push(...leads);
     }
-    this.#revision =
-      found.reduce((most, { revision }) => Math.max(most, revision), 0) || this.#revision;
+    // Without a read, nothing tells the next search which tasks are new.
+    this.#revision = found.length === 0 ? Number.POSITIVE_INFINITY : 0;
+    for (const { revision } of found) this.#revision = Math.max(this.#revision, revision);
     turns.storeTimes.read(this.#search.readMs);
     const periodMs = SEARCH_MS + JITTER_MS * (2 * runtime.random.next() - 1);
     // A store that answers slowly gets a rest between two searches.

@@ -18,7 +18,7 @@ export const PATIENCE_MS = 150;
 /** The least time for a candidate that may not want the task, or may not see it. */
 export const BRIEF_MS = 25;
 /** Both are at least this many times as long as a take, so a slow store causes no races. */
-const TAKES_AWAITED = 3;
+const TAKES_AWAITED = 5;
 /** For this many takes' time after another worker's take, one more may be under way. */
 const TAKES_CONTESTED = 20;
 /** From this age on, a task is taken out of turn rather than passed by a lower priority. */
@@ -104,9 +104,7 @@ export class Turns {
     // The worker on which a task has failed leaves its retry to the next one.
     const eachMs = this.#atLeast(task.record.attempt ? BRIEF_MS : PATIENCE_MS);
     const waitMs = before * eachMs + (yields ? this.#atLeast(BRIEF_MS) : 0);
-    // Several workers may get room beside an old task. Their turns then begin anew.
-    const roomAt = before > 0 && hasRoom(self) ? this.marks.of(self).revision : 0;
-    const seenAt = this.sightings.timeOf(Math.max(task.modRevision, roomAt));
+    const seenAt = this.sightings.timeOf(task.modRevision);
     const waitMsMax = peers.hasOlder ? olderWaitMs(task) : waitMs;
     return { at: Math.max(seenAt, since?.at ?? seenAt) + Math.min(waitMs, waitMsMax), isFirst };
   }
