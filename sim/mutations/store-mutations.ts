@@ -186,7 +186,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/backend/waiters.ts",
-        find: "    const since = Math.max(this.#watch.position, this.#openedAt, ...knownOpen(waiters));",
+        find: "    const since = Math.max(watch.position, this.#pastOf(watch).openedAt, ...knownOpen(waiters));",
         replace: "    const since = 0;",
       },
     ],

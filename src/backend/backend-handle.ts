@@ -423,7 +423,7 @@ async function stateRevision(store: Store, id: string): Promise<Revision> {
   return (await store.get(taskKey(id, "state")))?.modRevision ?? 0;
 }
 
-/** Decodes only now, because the watch of the waiters sees the ends of all tasks. */
+/** Decodes only now, because the watch of the waiters may see the ends of all tasks. */
 async function settlementOf(
   { state, result, error }: StateRecord,
   coder: Coder,

@@ -12,7 +12,7 @@ export interface RecentState {
 }
 
 /**
- * Remembers what a watch of all tasks has delivered recently, so that callers who ask a moment
+ * Remembers what a watch of tasks has delivered recently, so that callers who ask a moment
  * later need not read. Limited to the last 4,096 tasks and 4 MiB.
  */
 export class RecentStates {

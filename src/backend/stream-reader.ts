@@ -1,5 +1,5 @@
 /**
- * Reads a stream: from the store until it has caught up, and then from the shared watch.
+ * Reads a stream: from the store until it has caught up, and then from a watch.
  *
  * Entries may be deleted under a reader. So after each page it checks that the floor has not passed
  * it, and that the task still exists. Chunks are stored before the outcome, so the stream is
@@ -42,7 +42,7 @@ import {
 } from "../task/steps/stream-records.ts";
 import { ShownReading } from "./shown-reading.ts";
 import { StreamCursor } from "./stream-cursor.ts";
-import { StreamSubscription, StreamWatch } from "./stream-watch.ts";
+import { type StreamFeed, StreamSubscription, StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
 
 /** A reader's pages grow while they are smaller than this. */
@@ -166,7 +166,7 @@ class StreamReading {
   #task: StoredTask;
   /** Set once the task has shown a child. */
   #shown: ShownReading | undefined;
-  #subscribed: Disposable | undefined;
+  #subscribed: StreamFeed | undefined;
   #silences = 0;
   #limit = PAGE_MIN;
   #awaitsEnd = false;
@@ -229,9 +229,10 @@ class StreamReading {
     return state && isFinal(state) ? state : undefined;
   }
 
-  #subscribe(): Disposable {
+  #subscribe(): StreamFeed {
+    const { id } = this.#task;
     const own = [this.#name, LINKS].map((name) => streamEntriesRange(this.#prefix, name).start);
-    return this.#deps.streams.subscribe(this.#shown ? [this.#task.id] : own, this.#news);
+    return this.#deps.streams.subscribe(this.#shown ? { id } : { id, prefixes: own }, this.#news);
   }
 
   /** From now on it also reads the children, and first from the store. */
@@ -297,8 +298,7 @@ class StreamReading {
   }
 
   async #untilNews(): Promise<void> {
-    const { streams } = this.#deps;
-    const { clock } = streams.runtime;
+    const { clock } = this.#deps.streams.runtime;
     if (!this.#awaitsEnd) void this.#awaitEnd();
     const began = clock.monotonic();
     await this.#news.wakeup.waitFor(SILENCE_MS, clock, this.#signal);
@@ -312,7 +312,7 @@ class StreamReading {
         ? streamEntriesRange(this.#prefix, LINKS)
         : streamEntriesRange(this.#prefix, this.#name, this.#cursor.offset);
     const { entries, revision } = await this.#read((store) => store.range(range, { limit: 1 }));
-    streams.expect(Math.max(entries[0]?.modRevision ?? 0, this.#shown?.latest ?? 0));
+    this.#subscribed?.expect(Math.max(entries[0]?.modRevision ?? 0, this.#shown?.latest ?? 0));
     if (this.#shown) this.#news.skipTo(revision);
   }
 

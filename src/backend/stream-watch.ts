@@ -1,5 +1,6 @@
 /**
- * One watch for all readers of streams in a process.
+ * The watches for all readers of streams in a process. Each reader is fed by a single watch, so it
+ * gets chunks and links to children in the order of their revisions.
  *
  * A subscription holds every entry of its stream after the revision `since`. Whenever that would
  * no longer be true, because its reader is too slow or the history is lost, it drops what it holds
@@ -8,9 +9,9 @@
 
 import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
-import { SharedWatch } from "../coordination/shared-watch.ts";
-import type { Entry, Revision, Store } from "../store/store.ts";
-import { parseStreamEntryKey, streamsRange, taskOfStreamKey } from "../task/keys/stream-keys.ts";
+import { TopicWatches } from "../coordination/topic-watches.ts";
+import type { Entry, KeyRange, Revision, Store } from "../store/store.ts";
+import { streamsRange, streamsTreeRange, taskOfStreamKey } from "../task/keys/stream-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 
 const HELD_BYTES_MAX = 524_288;
@@ -46,10 +47,31 @@ export class StreamSubscription {
   }
 }
 
+/** What a reader follows. */
+export interface StreamSource {
+  /** The task. */
+  readonly id: string;
+  /** The prefixes of some of its streams. Default: all keys of its streams and of those below it. */
+  readonly prefixes?: readonly string[];
+}
+
+/** Feeds a subscription until it is disposed. */
+export interface StreamFeed extends Disposable {
+  /** Replaces the watch if it missed an entry that the reader found after a long silence. */
+  expect(revision: Revision): void;
+}
+
+type Listener = Pick<StreamSubscription, "add" | "skipTo">;
+
+/** The topic `{id}#` stands for one task, and `{id}` also for those below it. */
 function topicsOf(key: string): string[] {
-  const path = taskOfStreamKey(key).split("/");
-  const tasks = path.map((_, index) => path.slice(0, index + 1).join("/"));
-  return [parseStreamEntryKey(key).stream, ...tasks];
+  const id = taskOfStreamKey(key);
+  const path = id.split("/");
+  return [`${id}#`, ...path.map((_, index) => path.slice(0, index + 1).join("/"))];
+}
+
+function rangeOf(topic: string): KeyRange {
+  return topic.endsWith("#") ? streamsRange(topic.slice(0, -1)) : streamsTreeRange(topic);
 }
 
 /** Runs while there are subscriptions. */
@@ -57,52 +79,52 @@ export class StreamWatch {
   /** The raw store. Each reader decodes its own stream. */
   readonly store: Store;
   readonly runtime: Runtime;
-  readonly #watch: SharedWatch<StreamSubscription>;
+  readonly #watches: TopicWatches<Listener>;
 
   constructor(store: Store, runtime: Runtime) {
     this.store = store;
     this.runtime = runtime;
-    this.#watch = new SharedWatch(store, runtime, {
+    this.#watches = new TopicWatches(store, runtime, {
       name: "streams",
       range: streamsRange(),
+      rangeOf,
       hasHeartbeat: false,
       background: true,
       currentRevision: () => currentRevision(store),
-      apply: (events) => {
+      apply: (events, { topics }) => {
         for (const event of events) {
           if (event.type !== "put") continue;
           for (const topic of topicsOf(event.key)) {
-            for (const one of this.#watch.topics.get(topic) ?? []) one.add(event.entry);
+            for (const one of topics.get(topic) ?? []) one.add(event.entry);
           }
         }
       },
-      skipped: (revision) => {
-        for (const all of this.#watch.topics.values()) for (const one of all) one.skipTo(revision);
+      skipped: (revision, { topics }) => {
+        for (const all of topics.values()) for (const one of all) one.skipTo(revision);
       },
     });
   }
 
-  /**
-   * Feeds a subscription until the result is disposed. A topic is the prefix of a stream's entries,
-   * or the id of a task, for all keys of its streams and of those below it.
-   */
-  subscribe(topics: readonly string[], subscription: StreamSubscription): Disposable {
-    for (const topic of topics) this.#watch.add(topic, subscription);
-    this.#watch.start(subscription.since);
-    subscription.skipTo(this.#watch.position);
-    return {
-      [Symbol.dispose]: () => {
-        for (const topic of topics) this.#watch.delete(topic, subscription);
+  subscribe({ id, prefixes }: StreamSource, subscription: StreamSubscription): StreamFeed {
+    const topic = prefixes ? `${id}#` : id;
+    const listener: Listener = {
+      add: (entry) => {
+        const isWanted = prefixes?.some((prefix) => entry.key.startsWith(prefix)) ?? true;
+        if (isWanted) subscription.add(entry);
       },
+      skipTo: (revision) => subscription.skipTo(revision),
+    };
+    this.#watches.add(topic, listener);
+    const watch = this.#watches.of(topic);
+    watch?.start(subscription.since);
+    subscription.skipTo(watch?.position ?? 0);
+    return {
+      expect: (revision) => this.#watches.of(topic)?.expect(revision),
+      [Symbol.dispose]: () => this.#watches.delete(topic, listener),
     };
   }
 
-  /** Replaces the watch if it missed an entry that a reader found after a long silence. */
-  expect(revision: Revision): void {
-    this.#watch.expect(revision);
-  }
-
   close(): Promise<void> {
-    return this.#watch.close();
+    return this.#watches.close();
   }
 }

@@ -3,9 +3,11 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { extent } from "../../test/support/extent.ts";
 import { createDeferred } from "../base/async/deferred.ts";
+import { SILENCE_MS } from "../coordination/live-watch.ts";
+import { NARROW_PER_SECOND_MAX } from "../coordination/topic-watches.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { del, put } from "../store/part.ts";
-import type { Store } from "../store/store.ts";
+import type { KeyRange, Store, WatchOptions } from "../store/store.ts";
 import { StoreUnavailableError } from "../store/store-errors.ts";
 import { taskKey } from "../task/keys/keyspace.ts";
 import { encodeRecord } from "../task/records/records.ts";
@@ -15,7 +17,8 @@ import { Waiters } from "./waiters.ts";
 
 const never = () => new AbortController().signal;
 
-function setup() {
+/** Its watches may skip the past as on etcd, or deliver nothing. */
+function setup(watches: "replay" | "skip" | "dead" = "replay") {
   const clock = createVirtualClock();
   const storage = createMemoryStorage({ clock });
   const inner = storage.open();
@@ -41,11 +44,20 @@ function setup() {
       if (given[0].start.endsWith("#spec")) await held;
       return page;
     },
-    watch: (...given: Parameters<Store["watch"]>) => {
+    async *watch(range: KeyRange, options: WatchOptions) {
       counts.watches += 1;
-      return inner.watch(...given);
+      let { after } = options;
+      if (watches === "skip" && options.onSkip) {
+        await clock.sleep(1);
+        after = storage.revision;
+        options.onSkip(after);
+        yield { revision: after, events: [] };
+      }
+      for await (const batch of inner.watch(range, { ...options, after })) {
+        if (watches !== "dead") yield batch;
+      }
     },
-  } as Store;
+  } as Partial<Store> as Store;
   const world = { clock, random: createSeededRandom(1) };
   const spec = { id: "any", name: "t", queue: "q", priority: 5, createdAt: 1 };
   const commit = (...writes: ReturnType<typeof put | typeof del>[]) =>
@@ -88,13 +100,22 @@ function setup() {
   };
 }
 
+/** Waits for so many tasks that the next waits share the wide watch. */
+async function crowd({ waiters, enqueue, clock }: ReturnType<typeof setup>): Promise<void> {
+  const over = new AbortController();
+  const ids = Array.from({ length: NARROW_PER_SECOND_MAX + 1 }, (_, n) => `crowd${n}`);
+  const waits = ids.map((id) => waiters.wait(id, enqueue(id), over.signal));
+  await clock.settle();
+  over.abort();
+  await Promise.allSettled(waits);
+}
+
 test("waiters: an end that came after the enqueue and before the wait is found", async () => {
   const { waiters, enqueue, end } = setup();
   const first = enqueue("a");
   const waiting = waiters.wait("a", first, never());
   end("a");
   expect((await waiting)?.result).toBe("a");
-  // The shared watch continues, and delivers this end before anybody asks for it.
   const second = enqueue("b");
   end("b");
   await Promise.resolve();
@@ -113,14 +134,24 @@ test("waiters: a task that was removed, or never existed, ends the wait", async 
 
 const id = fc.constantFrom("a", "b", "c");
 const step = fc.record({
-  kind: fc.constantFrom("enqueue", "run", "end", "wait", "turn", "linger", "compact", "away"),
+  kind: fc.constantFrom(
+    "enqueue",
+    "run",
+    "end",
+    "wait",
+    "turn",
+    "linger",
+    "compact",
+    "away",
+    "crowd",
+  ),
   id,
 });
 
 test("waiters: no end is ever missed, whatever happens between enqueue, end and wait", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
-      const bundle = setup();
+    fc.asyncProperty(fc.array(step, { maxLength: 40 }), fc.boolean(), async (steps, skips) => {
+      const bundle = setup(skips ? "skip" : "replay");
       const { waiters, clock, storage } = bundle;
       const revisions = new Map<string, number>();
       const ended = new Set<string>();
@@ -135,6 +166,7 @@ test("waiters: no end is ever missed, whatever happens between enqueue, end and 
           waits.push({ id, done: waiters.wait(id, revisions.get(id), never()) });
           waits.push({ id, done: waiters.wait(id, undefined, never()) });
         } else if (kind === "turn") await Promise.resolve();
+        else if (kind === "crowd") await crowd(bundle);
         else if (kind === "linger") await clock.advance(11_000);
         else if (kind === "compact") storage.compact(storage.revision);
         else if (kind === "away") {
@@ -169,8 +201,10 @@ test("waiters: 500 waits for 500 tasks share one watch and one read of the revis
   await waiters.close();
 });
 
-test("waiters: what ended just before the wait is known from the watch, without a read", async () => {
-  const { clock, waiters, counts, enqueue, run, end, remove } = setup();
+test("waiters: what ended just before the wait is known from the wide watch, without a read", async () => {
+  const bundle = setup();
+  const { clock, waiters, counts, enqueue, run, end, remove } = bundle;
+  await crowd(bundle);
   const open = enqueue("open");
   const other = waiters.wait("open", open, never());
   await clock.settle();
@@ -190,8 +224,10 @@ test("waiters: what ended just before the wait is known from the watch, without 
   await waiters.close();
 });
 
-test("waiters: a task that was retried before the wait is waited for again", async () => {
-  const { clock, waiters, enqueue, run, end } = setup();
+test.each(["few", "many"])("%s waiters: a retried task is waited for again", async (waits) => {
+  const bundle = setup();
+  const { clock, waiters, enqueue, run, end } = bundle;
+  if (waits === "many") await crowd(bundle);
   for (const id of ["first", "later"]) {
     const revision = enqueue(id);
     end(id, "old");
@@ -216,21 +252,30 @@ test("waiters: a wait that begins long after the enqueue reads its task", async 
   await waiters.close();
 });
 
-test("waiters: the watch ends some time after the last wait, and starts again", async () => {
+test("waiters: a single wait costs one read and one watch, and leaves nothing running", async () => {
   const { clock, waiters, counts, enqueue, end } = setup();
-  for (const id of ["a", "b"]) {
-    const wait = waiters.wait(id, enqueue(id), never());
-    end(id);
-    await wait;
-    await clock.advance(5_000);
-  }
-  expect(counts.watches).toBe(1);
-  await clock.advance(20_000);
-  const wait = waiters.wait("c", enqueue("c"), never());
+  const wait = waiters.wait("a", enqueue("a"), never());
   await clock.settle();
-  end("c");
+  end("a");
   await wait;
-  expect(counts.watches).toBe(2);
+  expect(counts).toEqual({ watches: 1, looks: 0, reads: 1 });
+  expect(clock.untilNextTimer()).toBeUndefined();
+  await waiters.close();
+});
+
+test.each([
+  ["skip", 1],
+  ["dead", SILENCE_MS],
+] as const)("waiters: an end or removal that a watch misses is read: %s", async (watches, ms) => {
+  const { clock, waiters, enqueue, end, remove } = setup(watches);
+  const waits = ["a", "b"].map((id) => waiters.wait(id, enqueue(id), never()));
+  await clock.settle();
+  end("a");
+  remove("b");
+  await clock.settle();
+  expect(waiters.size).toBe(2);
+  await clock.advance(ms);
+  expect(await Promise.all(waits)).toMatchObject([{ result: "a" }, undefined]);
   await waiters.close();
 });
 

@@ -1,19 +1,21 @@
 /**
- * Waits for tasks to end; all waiters of a process share one watch.
+ * Waits for tasks to end. Each awaited task has a watch, unless there are so many that they share a
+ * watch of all tasks; see `coordination/topic-watches.ts`.
  *
  * A waiter cannot miss the end. First it is registered. Then either the task is known to have been
  * open at a revision from which on the watch has forgotten nothing, or the task's state is read.
  * The read shows an end up to its own revision, and the watch, which began at or before that
- * revision, delivers any later one. So waiting for a task that was just enqueued needs no read: the
+ * revision, delivers any later one. So a task that was just enqueued needs no further read: the
  * watch remembers for a while what it has delivered (see `recent-states.ts`), and it starts a
  * little in the past, where the first waiters know their tasks to have been open.
  *
- * The range of a running watch cannot be changed, so it covers all tasks, and events are dispatched
- * by id. A task may be retried by hand after its end while the watch lags behind, so an end that is
- * older than what a waiter knows is ignored. For the same reason, an end from before the watch was
- * opened is not delivered; instead the task is read. So it is for an end from before the app's own
- * last change of the task. The watch starts with the first waiter and ends once there has been
- * none for a while. Only the waiters keep the process alive.
+ * A task may be retried by hand after its end while the watch lags behind, so an end that is older
+ * than what a waiter knows is ignored. For the same reason, an end from before the watch was opened
+ * is not delivered; instead the task is read. So it is for an end from before the app's own last
+ * change of the task. Only the waiters keep the process alive.
+ *
+ * The watch of one task is opened by a read of its state. It has no heartbeat and may die
+ * unnoticed, so that read is repeated every 30 s.
  *
  * If history is lost, the tasks of all waiters are read until that succeeds. While the store is
  * away, reads are repeated; waiters keep waiting until their own time is over.
@@ -25,9 +27,11 @@ import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import { holdProcess, releaseProcess } from "../base/time/clock.ts";
 import { copyJson } from "../base/values/json.ts";
-import { SharedWatch } from "../coordination/shared-watch.ts";
+import type { SharedWatch } from "../coordination/shared-watch.ts";
+import { TopicWatches } from "../coordination/topic-watches.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
-import { getSince } from "../store/read-since.ts";
+import { keyRange } from "../store/range.ts";
+import { getSince, readingSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import {
   HistoryLostError,
@@ -35,7 +39,7 @@ import {
   type StoreError,
   StoreRefusedError,
 } from "../store/store-errors.ts";
-import { parseTaskKey, taskKey, tasksRange } from "../task/keys/keyspace.ts";
+import { parseTaskKey, specAndStateRange, taskKey, tasksRange } from "../task/keys/keyspace.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeState } from "../task/records/decode.ts";
@@ -51,6 +55,8 @@ const READS_AT_ONCE = 16;
  */
 const REPLAYED_PER_WAITER = 10;
 const REPLAYED_MAX = 4_000;
+/** The same for the watch of one task, which receives nothing of the others. */
+const REPLAYED_NARROW = 100;
 
 /** The result of a wait: the final state, or `undefined` if the task was removed. */
 export type LastState = StateRecord | undefined;
@@ -62,8 +68,19 @@ interface Waiter extends Deferred<LastState> {
   readonly since: Revision;
   /** Whether the wait was given up. */
   left: boolean;
+  /** The watch that was opened by a read of the task's state, which serves this waiter too. */
+  readFor?: Watch;
   /** Aborts the read that serves only this waiter. */
   reading?: AbortController;
+}
+
+type Watch = SharedWatch<Waiter>;
+
+/** What is known of the changes that a watch has passed. */
+interface Past {
+  /** A task that ended up to this revision may have been reopened, so it has to be read. */
+  readonly openedAt: Revision;
+  readonly recent: RecentStates;
 }
 
 /** All waits of a process. */
@@ -72,32 +89,35 @@ export class Waiters {
   readonly #runtime: Runtime;
   readonly #writes: OwnWrites | undefined;
   readonly #closing = new AbortController();
-  readonly #watch: SharedWatch<Waiter>;
-  /** A task that ended up to this revision may have been reopened, so it has to be read. */
-  #openedAt: Revision = 0;
-  #recent = new RecentStates(0);
+  readonly #watches: TopicWatches<Waiter>;
+  readonly #pasts = new WeakMap<Watch, Past>();
+  /** Also holds for the narrow watches that replace the wide one. */
+  #wideOpenedAt: Revision = 0;
 
   constructor(store: Store, runtime: Runtime, writes?: OwnWrites) {
     this.#writes = writes;
     this.#store = store;
     this.#runtime = runtime;
-    this.#watch = new SharedWatch(store, runtime, {
+    this.#watches = new TopicWatches(store, runtime, {
       name: "waiters",
       range: tasksRange(""),
+      rangeOf: specAndStateRange,
       hasHeartbeat: true,
       background: this.#isShared,
       idleMs: KEEP_IDLE_MS,
       currentRevision: () => currentRevision(store),
-      apply: (events) => this.#readEach(this.#apply(events)),
-      skipped: (revision) => {
+      apply: (events, watch) => this.#readEach(this.#apply(watch, events)),
+      skipped: (revision, watch) => {
         // From now on new waiters make their own read, unless they know of a later revision.
-        this.#openedAt = revision;
-        this.#recent = new RecentStates(revision);
-        return this.#readEach(this.#watch.topics);
+        this.#resetPast(watch, revision, revision);
+        return this.#readEach(watch.topics);
       },
-      failed: (error) => {
+      probe: (watch) => this.#probe(watch),
+      failed: (error, watch) => {
         if (error instanceof HistoryLostError) {
           publish("etask:watch:relisted", { range: "task/", reason: error.message });
+          // No failure: the position of a quiet watch is old, and is compacted sooner or later.
+          if (!this.#watches.isWide(watch)) return;
         }
         // The store stays unusable, so waiters would wait for ever.
         if (error instanceof StoreRefusedError) this.#rejectAll(error);
@@ -109,13 +129,13 @@ export class Waiters {
 
   /** The awaited tasks, longest wait first. */
   get ids(): Iterable<string> {
-    return this.#watch.topics.keys();
+    return Array.from(this.#watches.topics(), ([id]) => id);
   }
 
   /** Number of current waiters. */
   get size(): number {
     let size = 0;
-    for (const waiters of this.#watch.topics.values()) size += waiters.size;
+    for (const [, waiters] of this.#watches.topics()) size += waiters.size;
     return size;
   }
 
@@ -135,7 +155,7 @@ export class Waiters {
     const waiter = waiterOf(openAt ?? 0, Math.max(seenAt, this.#writes?.changedAt(id) ?? 0));
     const forget = signal && onAbort(signal, waiter.reject);
     if (this.#holdsProcess(signal)) holdProcess();
-    this.#watch.add(id, waiter);
+    this.#watches.add(id, waiter);
     try {
       this.#cover(id, waiter, openAt).catch(waiter.reject);
       return await waiter.promise;
@@ -144,7 +164,7 @@ export class Waiters {
       if (this.#holdsProcess(signal)) releaseProcess();
       waiter.left = true;
       waiter.reading?.abort();
-      this.#watch.delete(id, waiter);
+      this.#watches.delete(id, waiter);
     }
   }
 
@@ -152,7 +172,7 @@ export class Waiters {
   async close(): Promise<void> {
     this.#closing.abort();
     this.#rejectAll(new StoreClosedError());
-    await this.#watch.close();
+    await this.#watches.close();
   }
 
   /** In memory an endless wait is in vain once the process has nothing else to do. */
@@ -166,25 +186,34 @@ export class Waiters {
   }
 
   #rejectAll(error: StoreError): void {
-    for (const waiters of this.#watch.topics.values()) {
+    for (const [, waiters] of this.#watches.topics()) {
       for (const waiter of waiters) waiter.reject(error);
     }
   }
 
   /** Makes sure that the task's end is delivered, now or later. */
   async #cover(id: string, waiter: Waiter, openAt: Revision | undefined): Promise<void> {
-    if (!this.#watch.isRunning) await this.#watch.open(() => this.#findStart());
-    if (waiter.left || !this.#watch.isRunning) return;
-    if (openAt !== undefined && isNotified(this.#recent, this.#openedAt, id, waiter)) return;
+    while (!this.#watches.of(id)?.isRunning) {
+      await this.#watches.open(id, (watch) => this.#findStart(watch, id));
+      if (waiter.left || this.#closing.signal.aborted) return;
+    }
+    const watch = this.#watches.of(id);
+    if (!watch || watch === waiter.readFor) return;
+    if (openAt !== undefined && isNotified(this.#pastOf(watch), id, waiter)) return;
     waiter.reading = new AbortController();
     await untilAnswered(() => this.#read(id, [waiter]), this.#runtime, waiter.reading.signal);
   }
 
-  /** The read must show everything that the watch has already passed, or nobody would see it. */
-  async #read(id: string, all: Iterable<Waiter>): Promise<void> {
+  /**
+   * The read must show everything that the watch has already passed, or nobody would see it.
+   * Returns the task's state.
+   */
+  async #read(id: string, all: Iterable<Waiter>): Promise<Entry | undefined> {
     // Waiters that arrive during the read may know of a later revision and make their own.
     const waiters = [...all];
-    const since = Math.max(this.#watch.position, this.#openedAt, ...knownOpen(waiters));
+    const watch = this.#watches.of(id);
+    if (!watch) return undefined;
+    const since = Math.max(watch.position, this.#pastOf(watch).openedAt, ...knownOpen(waiters));
     const entry = await getSince(this.#store, taskKey(id, "state"), since);
     const state = entry && finalIn(entry);
     if (entry && state) deliver(waiters, state, entry.modRevision);
@@ -194,36 +223,75 @@ export class Waiters {
       // Without a state the task may not have been taken yet; without a spec it was removed.
       deliver(waiters, undefined);
     }
+    return entry;
   }
 
-  /** Where the watch starts: if possible, where the waiters know their tasks to be open. */
-  async #findStart(): Promise<Revision> {
-    const { signal } = this.#closing;
-    const openedAt = await untilAnswered(() => currentRevision(this.#store), this.#runtime, signal);
+  /** Delivers an end that a dead watch has missed, and replaces it if it missed another state. */
+  async #probe(watch: Watch): Promise<void> {
+    for (const [id, waiters] of watch.topics) {
+      const entry = await this.#read(id, waiters);
+      if (entry) watch.expect(entry.modRevision);
+    }
+  }
+
+  /** Where a watch starts. Tries until the store answers or the watch is no longer needed. */
+  #findStart(watch: Watch, id: string): Promise<Revision> {
+    const find = async () => {
+      if (this.#watches.isWide(watch)) return this.#findWideStart(watch);
+      // Otherwise the watch is closed, and does not start.
+      return this.#watches.of(id) === watch ? this.#findNarrowStart(watch, id) : 0;
+    };
+    return untilAnswered(find, this.#runtime, this.#closing.signal);
+  }
+
+  async #findWideStart(watch: Watch): Promise<Revision> {
+    const openedAt = await currentRevision(this.#store);
     const replayed = Math.min(REPLAYED_MAX, REPLAYED_PER_WAITER * this.size);
-    const known = Array.from(this.#watch.topics.values(), knownOpen).flat();
-    const position = known
-      .filter((openAt) => openAt > 0 && openAt >= openedAt - replayed)
-      .reduce((first, openAt) => Math.min(first, openAt), openedAt);
-    this.#openedAt = openedAt;
-    this.#recent = new RecentStates(position);
+    const position = earliestOpen(watch, openedAt, replayed);
+    this.#resetPast(watch, openedAt, position);
     return position;
+  }
+
+  async #findNarrowStart(watch: Watch, id: string): Promise<Revision> {
+    const waiters = [...(watch.topics.get(id) ?? [])];
+    const source = readingSince(this.#store, Math.max(0, ...knownOpen(waiters)));
+    const { entries, revision } = await source.range(keyRange(taskKey(id, "state")), { limit: 1 });
+    const [entry] = entries;
+    const state = entry && finalIn(entry);
+    if (entry && state) deliver(waiters, state, entry.modRevision, revision);
+    else if (entry) for (const waiter of waiters) waiter.readFor = watch;
+    // A task without a state may have been removed. A replay shows that without reading its input.
+    const position = entry ? revision : earliestOpen(watch, revision, REPLAYED_NARROW);
+    this.#resetPast(watch, revision, position);
+    return position;
+  }
+
+  #pastOf(watch: Watch): Past {
+    return this.#pasts.get(watch) ?? this.#resetPast(watch, this.#wideOpenedAt, watch.position);
+  }
+
+  #resetPast(watch: Watch, openedAt: Revision, position: Revision): Past {
+    const past = { openedAt, recent: new RecentStates(position) };
+    this.#pasts.set(watch, past);
+    if (this.#watches.isWide(watch)) this.#wideOpenedAt = openedAt;
+    return past;
   }
 
   /**
    * Delivers the ends among the events. Returns the waiters whose tasks have to be read instead.
    */
-  #apply(events: readonly WatchEvent[]): Map<string, ReadonlySet<Waiter>> {
+  #apply(watch: Watch, events: readonly WatchEvent[]): Map<string, ReadonlySet<Waiter>> {
+    const { openedAt, recent } = this.#pastOf(watch);
     const unsure = new Map<string, ReadonlySet<Waiter>>();
     for (const event of events) {
-      this.#recent.note(event);
+      recent.note(event);
       const key = parseTaskKey(event.key);
-      const waiters = key && this.#watch.topics.get(key.id);
+      const waiters = key && watch.topics.get(key.id);
       if (!key || !waiters) continue;
       const state = event.type === "put" && key.part === "state" ? finalIn(event.entry) : undefined;
       if (!state && !(event.type === "delete" && key.part === "spec")) continue;
       const at = event.modRevision;
-      if (at <= this.#openedAt || !deliver(waiters, state, at, at)) unsure.set(key.id, waiters);
+      if (at <= openedAt || !deliver(waiters, state, at, at)) unsure.set(key.id, waiters);
     }
     return unsure;
   }
@@ -242,7 +310,7 @@ export class Waiters {
  * Whether the watch covers the end of the waiter's task. If it was delivered recently, the waiter
  * gets it here.
  */
-function isNotified(recent: RecentStates, openedAt: Revision, id: string, waiter: Waiter): boolean {
+function isNotified({ recent, openedAt }: Past, id: string, waiter: Waiter): boolean {
   if (waiter.openAt < recent.since) return false;
   const last = recent.of(id);
   if (!last || last.revision <= waiter.openAt) return true;
@@ -250,6 +318,14 @@ function isNotified(recent: RecentStates, openedAt: Revision, id: string, waiter
   const state = last.state && finalIn(last.state);
   if (state || !last.state) waiter.resolve(state);
   return true;
+}
+
+/** The first of the last `replayed` revisions at which a waiter knows its task to be open. */
+function earliestOpen(watch: Watch, newest: Revision, replayed: number): Revision {
+  return Array.from(watch.topics.values(), knownOpen)
+    .flat()
+    .filter((openAt) => openAt > 0 && openAt >= newest - replayed)
+    .reduce((first, openAt) => Math.min(first, openAt), newest);
 }
 
 /** One literal, because fields that follow a spread take more memory. */

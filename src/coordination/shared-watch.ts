@@ -10,10 +10,10 @@ import type { CancelTimer } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
 import type { Revision, Store, WatchEvent } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
-import { watchChanges, watchLive } from "./live-watch.ts";
+import { SILENCE_MS, watchChanges, watchLive } from "./live-watch.ts";
 
 /** What to watch, and what to do with it. A watch that was stopped calls nothing any more. */
-export interface SharedWatchOwner {
+export interface SharedWatchOwner<Listener> {
   /** For reports. */
   readonly name: string;
   readonly range: KeyRange;
@@ -23,18 +23,24 @@ export interface SharedWatchOwner {
   readonly background: boolean;
   /** How long the watch outlasts its last listener. Default: not at all. */
   readonly idleMs?: number;
+  /** Whether the watch may begin with a gap, where that is faster; see `WatchOptions.onSkip`. */
+  readonly maySkipPast?: boolean;
   currentRevision(): Promise<Revision>;
   /** Passes changes on to the listeners. If its promise rejects, they are delivered again. */
-  apply(events: readonly WatchEvent[]): Promise<unknown> | undefined;
-  /** Changes up to `revision` were lost. If its promise rejects, it is called again. */
-  skipped?(revision: Revision): Promise<unknown> | undefined;
+  apply(events: readonly WatchEvent[], watch: SharedWatch<Listener>): Promise<unknown> | undefined;
+  /** Changes up to `revision` were missed. If its promise rejects, it is called again. */
+  skipped?(revision: Revision, watch: SharedWatch<Listener>): Promise<unknown> | undefined;
   /** Gets each error of the watch, lost history included. If it throws, a pause follows. */
-  failed?(error: unknown): void;
+  failed?(error: unknown, watch: SharedWatch<Listener>): void;
+  /** Without a heartbeat, called every {@link SILENCE_MS} to read what the watch may have missed. */
+  probe?(watch: SharedWatch<Listener>): Promise<unknown> | undefined;
 }
 
 interface Run {
   position: Revision;
   isHistoryLost: boolean;
+  maySkipPast: boolean;
+  cancelProbe?: CancelTimer;
   readonly stop: AbortController;
 }
 
@@ -42,7 +48,7 @@ interface Run {
 export class SharedWatch<Listener> {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  readonly #owner: SharedWatchOwner;
+  readonly #owner: SharedWatchOwner<Listener>;
   readonly #topics = new Map<string, Set<Listener>>();
   readonly #loops = new Set<Promise<void>>();
   #run: Run | undefined;
@@ -50,7 +56,7 @@ export class SharedWatch<Listener> {
   #cancelIdleTimer: CancelTimer | undefined;
   #isClosed = false;
 
-  constructor(store: Store, runtime: Runtime, owner: SharedWatchOwner) {
+  constructor(store: Store, runtime: Runtime, owner: SharedWatchOwner<Listener>) {
     this.#store = store;
     this.#runtime = runtime;
     this.#owner = owner;
@@ -68,6 +74,11 @@ export class SharedWatch<Listener> {
   /** Everything after this revision is still to be delivered; 0 unless the watch runs. */
   get position(): Revision {
     return this.#run?.position ?? 0;
+  }
+
+  /** Whether history was lost, and the owner has not made up for it yet. */
+  get hasGap(): boolean {
+    return this.#run?.isHistoryLost ?? false;
   }
 
   add(topic: string, listener: Listener): void {
@@ -89,8 +100,14 @@ export class SharedWatch<Listener> {
   /** Starts the watch after a revision, unless it runs, has no listener, or is closed. */
   start(after: Revision): void {
     if (this.#run || !this.#isWanted) return;
-    const run = { position: after, isHistoryLost: false, stop: new AbortController() };
+    const run = {
+      position: after,
+      isHistoryLost: false,
+      maySkipPast: this.#owner.maySkipPast ?? false,
+      stop: new AbortController(),
+    };
     this.#run = run;
+    if (this.#owner.probe && !this.#owner.hasHeartbeat) this.#probeLater(run);
     const loop = runLoop(this.#owner.name, this.#runtime, run.stop.signal, async (signal) => {
       while (!signal.aborted) await this.#follow(run, signal);
     }).finally(() => this.#loops.delete(loop));
@@ -130,8 +147,17 @@ export class SharedWatch<Listener> {
   }
 
   #stop(): void {
+    this.#run?.cancelProbe?.();
     this.#run?.stop.abort();
     this.#run = undefined;
+  }
+
+  #probeLater(run: Run): void {
+    run.cancelProbe = this.#runtime.clock.after(SILENCE_MS, async () => {
+      // While the store is away the probe fails, and the next one makes up for it.
+      await this.#owner.probe?.(this)?.catch(() => {});
+      if (this.#run === run) this.#probeLater(run);
+    });
   }
 
   async #follow(run: Run, signal: AbortSignal): Promise<void> {
@@ -139,19 +165,30 @@ export class SharedWatch<Listener> {
     if (run.isHistoryLost) {
       run.position = await owner.currentRevision();
       if (signal.aborted) return;
-      await owner.skipped?.(run.position);
+      await owner.skipped?.(run.position, this);
       run.isHistoryLost = false;
     }
     try {
       const { clock } = this.#runtime;
-      const options = { after: run.position, signal, background: owner.background };
+      let skippedTo = 0;
+      const noteSkip = (revision: Revision) => {
+        skippedTo = revision;
+      };
+      const onSkip = run.maySkipPast ? noteSkip : undefined;
+      run.maySkipPast = false;
+      const options = { after: run.position, signal, background: owner.background, onSkip };
       const batches = owner.hasHeartbeat
         ? watchLive(this.#store, owner.range, { ...options, clock })
         : watchChanges(this.#store, owner.range, options);
       for await (const { events, revision } of batches) {
         if (signal.aborted) return;
+        if (skippedTo > run.position) {
+          const reading = owner.skipped?.(skippedTo, this);
+          if (reading) await reading;
+          if (signal.aborted) return;
+        }
         // No needless await: a listener added during it would take the batch for undelivered.
-        const applying = owner.apply(events);
+        const applying = owner.apply(events, this);
         if (applying) await applying;
         run.position = revision;
       }
@@ -159,7 +196,7 @@ export class SharedWatch<Listener> {
     } catch (error) {
       if (signal.aborted) return;
       run.isHistoryLost = error instanceof HistoryLostError;
-      owner.failed?.(error);
+      owner.failed?.(error, this);
       if (!run.isHistoryLost) throw error;
     }
   }

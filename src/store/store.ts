@@ -184,6 +184,14 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
   /** Nobody waits for this watch, so it must not keep the process alive. Default false. */
   readonly background?: boolean;
+  /**
+   * Allows a store that is slow to replay changes to begin after its newest revision instead. If it
+   * does, it calls this with that revision, and then delivers an empty batch at or above it. A
+   * store may ignore this.
+   *
+   * @internal
+   */
+  readonly onSkip?: ((revision: Revision) => void) | undefined;
 }
 
 /** One or more whole revisions of changes, in order. */

@@ -24,6 +24,21 @@ describe.each(ETCD_LINES)("watch on etcd %s", (line) => {
     await server.stop();
   });
 
+  test("a watch that may skip the past says where it begins, and resumes without a gap", async () => {
+    const { proxy, behind } = await openBehindProxy();
+    const after = await putMany(store, "skip/old/", 3);
+    const skips: number[] = [];
+    const onSkip = (revision: number) => void skips.push(revision);
+    const watch = behind.watch(prefixRange("skip/"), { after, onSkip })[Symbol.asyncIterator]();
+    expect((await watch.next()).value).toEqual({ revision: after + 3, events: [] });
+    proxy.cutAll();
+    await putMany(store, "skip/new/", 1);
+    expect((await watch.next()).value.events).toMatchObject([{ modRevision: after + 4 }]);
+    expect(skips).toEqual([after + 3]);
+    await behind.close();
+    await proxy[Symbol.asyncDispose]();
+  });
+
   /** A store that talks to the server through a proxy alone. */
   async function openBehindProxy(): Promise<{ proxy: TcpProxy; behind: EtcdStore }> {
     const proxy = await TcpProxy.start(server.endpoint);

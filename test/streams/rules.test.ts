@@ -73,7 +73,7 @@ test("a reader misses nothing in an outage, or if its watch has gone silent", as
   world.storage.compact(await currentRevision(world.store));
   store.away = false;
   await world.until(() => live.length === 3);
-  store.late = "stream/";
+  store.late = "stream/job#";
   const { watchCount } = store;
   await world.until(() => store.watchCount > watchCount);
   store.late = undefined;
@@ -268,7 +268,7 @@ test("a fast writer is batched and waits for the store; readers share a watch", 
   });
   const slow = handle.stream(text)[Symbol.asyncIterator]();
   await world.drive(slow.next());
-  expect(store.watches.filter((start) => start.startsWith("stream/"))).toEqual(["stream/"]);
+  expect(store.watches.filter((start) => start.startsWith("stream/"))).toEqual(["stream/job#"]);
   writer.away = true;
   go.resolve();
   await world.clock.advance(1_000);
@@ -278,7 +278,7 @@ test("a fast writer is batched and waits for the store; readers share a watch", 
   expect(writer.commits.length).toBeLessThan(40);
   expect(brief(await world.drive(collect({ [Symbol.asyncIterator]: () => slow })))).toEqual(words);
   await world.clock.settle();
-  expect(store.watches).not.toContain("stream/");
+  expect(store.watches).not.toContain("stream/job#");
 });
 
 test("a task holds 16 MiB of chunks that count, and those of a reset are deleted", {

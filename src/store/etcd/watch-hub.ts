@@ -84,13 +84,14 @@ export class WatchHub implements SubscriptionOwner {
     };
   }
 
-  watch(range: KeyRange, { after, signal, background }: WatchOptions): Subscription {
+  watch(range: KeyRange, { after, signal, background, onSkip }: WatchOptions): Subscription {
     const watch = new Subscription(range, after, signal, this);
     if (watch.over) return watch;
     if (this.#closed) {
       watch.close(new StoreClosedError());
       return watch;
     }
+    watch.onSkip = onSkip;
     this.#watches.add(watch);
     if (!background) this.#awaited.add(watch);
     this.#serve(watch);
@@ -162,11 +163,17 @@ export class WatchHub implements SubscriptionOwner {
       this.#reopenAfter((signal) => this.#checkHistory(signal));
       return;
     }
+    const { onSkip } = watch;
+    watch.onSkip = undefined;
     watch.clusterId ??= clusterId;
     if (watch.clusterId !== clusterId) {
       watch.fail(new HistoryLostError("The store's cluster ID has changed: was it restored?", 0));
     } else if (revision < watch.feed.position) {
       void this.#checkRestored(watch, watch.feed.position);
+    } else if (onSkip && revision > watch.feed.position) {
+      onSkip(revision);
+      watch.feed.progress(revision);
+      watch.wake();
     }
   }
 

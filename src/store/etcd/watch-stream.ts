@@ -136,7 +136,8 @@ export class WatchStream {
     this.#send({
       createRequest: {
         ...rangeBounds(watch.range),
-        startRevision: watch.feed.position + 1,
+        // 0 means from now on. etcd serves a watch from the past only in a loop of 100 ms.
+        startRevision: watch.onSkip ? 0 : watch.feed.position + 1,
         progressNotify: true,
         fragment: true,
       },

@@ -59,6 +59,11 @@ export function taskRange(id: string): KeyRange {
   return prefixRange(`${PREFIX.task}${id}#`);
 }
 
+/** The spec and the state of one task, which are its only parts that begin with an "s". */
+export function specAndStateRange(id: string): KeyRange {
+  return prefixRange(`${PREFIX.task}${id}#s`);
+}
+
 /** The first key after all keys of a task, where a listing continues. */
 export function afterTask(id: string): string {
   return taskRange(id).end;

@@ -1,5 +1,5 @@
 /** The keys of streams; see `task/steps/stream-records.ts`. */
-import { type KeyRange, prefixRange } from "../../store/range.ts";
+import { type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import { PREFIX } from "./families.ts";
 
@@ -9,6 +9,14 @@ export const LINKS = "~shown";
 /** The streams of all tasks that have had an id, or of all tasks. */
 export function streamsRange(id?: string): KeyRange {
   return prefixRange(id === undefined ? PREFIX.stream : `${PREFIX.stream}${id}#`);
+}
+
+/**
+ * The smallest range with the streams of a task and of all below it. Between the two lie the tasks
+ * whose ids continue this one with a character that sorts before "/", such as "-".
+ */
+export function streamsTreeRange(id: string): KeyRange {
+  return { start: streamsRange(id).start, end: prefixEnd(`${PREFIX.stream}${id}/`) };
 }
 
 /** `stream/{id}#{created}/`: the streams of the task that was created at that revision. */

@@ -1,0 +1,44 @@
+/** A process that waits for a few tasks receives nothing of the others. */
+import { expect, test } from "vitest";
+import { defineTask, type TaskContext } from "../../src/index.ts";
+import { brief, collect, text } from "../streams/support.ts";
+import { troubledApp } from "../support/troubled-store.ts";
+import { createWorld } from "../support/world.ts";
+
+const speak = defineTask({
+  name: "speak",
+  run: async (word: string, ctx: TaskContext) => {
+    await ctx.sleep("before", "1s");
+    await ctx.step("say", () => ctx.stream(text).write(word));
+    await ctx.sleep("after", "1s");
+    return word;
+  },
+});
+
+const show = defineTask({
+  name: "show",
+  run: (word: string, ctx: TaskContext) => ctx.run(speak, word, { as: "child", streams: true }),
+});
+
+test.each(["speak", "show"])("result and stream of %s: no other task is received", async (name) => {
+  await using world = createWorld();
+  const writer = await troubledApp(world, [speak, show]);
+  const { app, store } = await troubledApp(world, [], { beat: false });
+  const received: string[] = [];
+  const watch = store.watch.bind(store);
+  store.watch = async function* (range, options) {
+    for await (const batch of watch(range, options)) {
+      received.push(...batch.events.map(({ key }) => key));
+      yield batch;
+    }
+  };
+  const handle = await app.tasks.enqueue(name, "mine", { id: "job1" });
+  const waits = Promise.all([handle.result(), collect(handle.stream(text)).then(brief)]);
+  await world.clock.settle();
+  await writer.app.tasks.enqueue(name, "other", { id: "job10" });
+  await world.drive(writer.app.createWorker().start());
+  expect(await world.drive(waits)).toEqual(["mine", ["mine"]]);
+  expect(received).toContain("task/job1#state");
+  expect(received).toContainEqual(expect.stringMatching(/^stream\/job1\b.*\/text\//));
+  expect(received.filter((key) => key.includes("job10"))).toEqual([]);
+});
