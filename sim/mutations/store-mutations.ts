@@ -1,5 +1,15 @@
+import { NARROW_MAX } from "../../src/coordination/topic-watches.ts";
 import { beat, definePlan, order, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
+
+/** So many waits that the user watches all tasks. */
+function manyWaits() {
+  const numbers = Array.from({ length: NARROW_MAX + 10 }, (_, n) => 100 + n);
+  return [
+    ...numbers.map((n) => ({ at: 500, act: order(n, { in: 3_000 }) })),
+    ...numbers.map((n) => ({ at: 800, act: { kind: "wait", id: `t${n}` } as const })),
+  ];
+}
 
 /** Bugs in the handling of answers, watches and reads. */
 export const STORE_MUTATIONS: readonly Mutation[] = [
@@ -110,11 +120,8 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         { at: 500, act: order(1, { moves: ["work"] }) },
         { at: 600, act: { kind: "wait", id: "t1" } },
       ],
-      // Only the buggy version makes the second request, which asks where the watch should begin.
-      incidents: [
-        { at: 500, kind: "slow", actor: "user", on: "read meta", ms: 1 },
-        { at: 510, kind: "slow", actor: "user", on: "read meta", ms: 1_000 },
-      ],
+      // Only the buggy version asks where the watch should begin.
+      incidents: [{ at: 590, kind: "slow", actor: "user", on: "read meta", ms: 1_000 }],
     }),
   },
   {
@@ -132,11 +139,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     caughtBy: ["I15"],
     when: "A watch stops silently, and an awaited task ends before that is detected.",
     plan: definePlan({
-      steps: [
-        { at: 500, act: order(1, { moves: ["dawdle"] }) },
-        { at: 600, act: { kind: "wait", id: "t1" } },
-        { at: 1_000, act: order(2) },
-      ],
+      steps: [...manyWaits(), { at: 1_000, act: order(2) }],
       incidents: [{ at: 2_000, kind: "watchSilent", actor: "user", on: "watch task/" }],
     }),
   },
@@ -194,9 +197,8 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     when: "A caller waits for a task that has ended, and reads its earlier state.",
     plan: definePlan({
       steps: [
-        { at: 500, act: order(1, { moves: ["dawdle"] }) },
         { at: 500, act: order(2) },
-        { at: 600, act: { kind: "wait", id: "t1" } },
+        ...manyWaits(),
         { at: 1_000, act: { kind: "wait", id: "t2" } },
       ],
       incidents: [{ at: 0, kind: "stale", actor: "user", on: "read task/t2#state" }],

@@ -53,10 +53,11 @@ export class TaskServices {
   readonly byName: CallsByName;
   readonly parts: HandleParts;
   /** What was written through `store` and `writer`. Reads of tasks are never older. */
-  readonly writes: OwnWrites = new OwnWrites();
+  readonly writes: OwnWrites;
 
   constructor(given: PlainStore, runtime: Runtime, bytesMax: BytesMax, options: ServiceOptions) {
     const { registry = new Registry([]), middleware, begin, layout } = options;
+    this.writes = new OwnWrites(runtime.clock);
     const store = this.writes.through(given);
     const writer = this.writes.through(options.writer ?? given);
     this.store = store;

@@ -1,5 +1,6 @@
 /** What an app has written, so that it never shows its callers something older. */
 
+import type { Clock } from "../base/time/clock.ts";
 import type { Part } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
 import type { KeyRange } from "../store/range.ts";
@@ -14,7 +15,19 @@ const READS_MAX = 3;
 export class OwnWrites {
   last: Revision = 0;
   readonly #changed = new Map<string, Revision>();
+  readonly #clock: Clock;
   #forgotten: Revision = 0;
+  /** The first write that was answered in this turn of the event loop. */
+  #firstOfTurn: Revision | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Whether a revision is at least that of a write whose answer has only just arrived. */
+  isCurrent(revision: Revision): boolean {
+    return this.#firstOfTurn !== undefined && revision >= this.#firstOfTurn;
+  }
 
   /** No write of the app has replaced or removed the task's state after this revision. */
   changedAt(id: string): Revision {
@@ -29,6 +42,12 @@ export class OwnWrites {
   /** Notes a part that was applied. */
   note({ guards }: Part, revision: Revision): void {
     this.last = Math.max(this.last, revision);
+    if (this.#firstOfTurn === undefined) {
+      this.#firstOfTurn = revision;
+      this.#clock.nextTurn(() => {
+        this.#firstOfTurn = undefined;
+      });
+    }
     for (const { is, key } of guards) {
       const id = is === "unchanged" && key.endsWith("#state") && parseTaskKey(key)?.id;
       if (!id) continue;

@@ -9,6 +9,7 @@
 
 import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
+import type { SharedWatch } from "../coordination/shared-watch.ts";
 import { TopicWatches } from "../coordination/topic-watches.ts";
 import type { Entry, KeyRange, Revision, Store } from "../store/store.ts";
 import { streamsRange, streamsTreeRange, taskOfStreamKey } from "../task/keys/stream-keys.ts";
@@ -51,7 +52,7 @@ export class StreamSubscription {
 export interface StreamSource {
   /** The task. */
   readonly id: string;
-  /** The prefixes of some of its streams. Default: all keys of its streams and of those below it. */
+  /** Prefixes of some of its streams. Default: all keys of its streams and of those below it. */
   readonly prefixes?: readonly string[];
 }
 
@@ -72,6 +73,10 @@ function topicsOf(key: string): string[] {
 
 function rangeOf(topic: string): KeyRange {
   return topic.endsWith("#") ? streamsRange(topic.slice(0, -1)) : streamsTreeRange(topic);
+}
+
+function skipAll({ topics }: SharedWatch<Listener>, revision: Revision): void {
+  for (const all of topics.values()) for (const one of all) one.skipTo(revision);
 }
 
 /** Runs while there are subscriptions. */
@@ -99,8 +104,10 @@ export class StreamWatch {
           }
         }
       },
-      skipped: (revision, { topics }) => {
-        for (const all of topics.values()) for (const one of all) one.skipTo(revision);
+      skipped: (revision, watch) => void skipAll(watch, revision),
+      catchUp: (revision, watch) => {
+        skipAll(watch, revision);
+        return true;
       },
     });
   }

@@ -279,6 +279,17 @@ test.each([
   await waiters.close();
 });
 
+test("waiters: an end is delivered although the task is removed before its watch begins", async () => {
+  const { clock, waiters, enqueue, end, remove } = setup("skip");
+  const wait = waiters.wait("a", enqueue("a"), never());
+  await clock.settle();
+  end("a");
+  remove("a");
+  await clock.advance(1);
+  expect((await wait)?.result).toBe("a");
+  await waiters.close();
+});
+
 test("waiters: after a loss of history the tasks are read again", async () => {
   const { clock, storage, waiters, enqueue, end, setAway } = setup();
   const opened = enqueue("a");

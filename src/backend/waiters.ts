@@ -14,8 +14,8 @@
  * is not delivered; instead the task is read. So it is for an end from before the app's own last
  * change of the task. Only the waiters keep the process alive.
  *
- * The watch of one task is opened by a read of its state. It has no heartbeat and may die
- * unnoticed, so that read is repeated every 30 s.
+ * The watch of one task is opened by a read of its state, unless the enqueue has only just been
+ * answered. It has no heartbeat and may die unnoticed, so the state is read every 30 s.
  *
  * If history is lost, the tasks of all waiters are read until that succeeds. While the store is
  * away, reads are repeated; waiters keep waiting until their own time is over.
@@ -112,6 +112,7 @@ export class Waiters {
         this.#resetPast(watch, revision, revision);
         return this.#readEach(watch.topics);
       },
+      catchUp: (revision, watch) => this.#catchUp(watch, revision),
       probe: (watch) => this.#probe(watch),
       failed: (error, watch) => {
         if (error instanceof HistoryLostError) {
@@ -226,6 +227,24 @@ export class Waiters {
     return entry;
   }
 
+  /**
+   * Whether the task is still open after the changes that a narrow watch has skipped. If it is
+   * gone, only a replay shows whether it had ended first, as with `retention: 0`.
+   */
+  async #catchUp(watch: Watch, revision: Revision): Promise<boolean> {
+    for (const [id, all] of watch.topics) {
+      const waiters = [...all];
+      const entry = await getSince(this.#store, taskKey(id, "state"), revision);
+      const state = entry && finalIn(entry);
+      if (entry && state) {
+        deliver(waiters, state, entry.modRevision, Math.max(revision, entry.modRevision));
+        return false;
+      }
+      if (!entry && !(await getSince(this.#store, taskKey(id, "spec"), revision))) return false;
+    }
+    return true;
+  }
+
   /** Delivers an end that a dead watch has missed, and replaces it if it missed another state. */
   async #probe(watch: Watch): Promise<void> {
     for (const [id, waiters] of watch.topics) {
@@ -254,7 +273,12 @@ export class Waiters {
 
   async #findNarrowStart(watch: Watch, id: string): Promise<Revision> {
     const waiters = [...(watch.topics.get(id) ?? [])];
-    const source = readingSince(this.#store, Math.max(0, ...knownOpen(waiters)));
+    const openAt = Math.max(0, ...knownOpen(waiters));
+    if (this.#writes?.isCurrent(openAt)) {
+      this.#resetPast(watch, openAt, openAt);
+      return openAt;
+    }
+    const source = readingSince(this.#store, openAt);
     const { entries, revision } = await source.range(keyRange(taskKey(id, "state")), { limit: 1 });
     const [entry] = entries;
     const state = entry && finalIn(entry);

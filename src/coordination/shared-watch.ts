@@ -23,18 +23,26 @@ export interface SharedWatchOwner<Listener> {
   readonly background: boolean;
   /** How long the watch outlasts its last listener. Default: not at all. */
   readonly idleMs?: number;
-  /** Whether the watch may begin with a gap, where that is faster; see `WatchOptions.onSkip`. */
-  readonly maySkipPast?: boolean;
   currentRevision(): Promise<Revision>;
   /** Passes changes on to the listeners. If its promise rejects, they are delivered again. */
   apply(events: readonly WatchEvent[], watch: SharedWatch<Listener>): Promise<unknown> | undefined;
-  /** Changes up to `revision` were missed. If its promise rejects, it is called again. */
+  /** Changes up to `revision` were lost. If its promise rejects, it is called again. */
   skipped?(revision: Revision, watch: SharedWatch<Listener>): Promise<unknown> | undefined;
+  /**
+   * Lets the watch begin at a later revision, where that is faster; see `WatchOptions.onSkip`.
+   * Returns whether it has made up for the changes up to there. If not, they are replayed.
+   */
+  readonly catchUp?: CatchUp<Listener> | undefined;
   /** Gets each error of the watch, lost history included. If it throws, a pause follows. */
   failed?(error: unknown, watch: SharedWatch<Listener>): void;
-  /** Without a heartbeat, called every {@link SILENCE_MS} to read what the watch may have missed. */
+  /** Without a heartbeat, called every {@link SILENCE_MS} to read what may have been missed. */
   probe?(watch: SharedWatch<Listener>): Promise<unknown> | undefined;
 }
+
+type CatchUp<Listener> = (
+  revision: Revision,
+  watch: SharedWatch<Listener>,
+) => Promise<boolean> | boolean;
 
 interface Run {
   position: Revision;
@@ -103,7 +111,7 @@ export class SharedWatch<Listener> {
     const run = {
       position: after,
       isHistoryLost: false,
-      maySkipPast: this.#owner.maySkipPast ?? false,
+      maySkipPast: this.#owner.catchUp !== undefined,
       stop: new AbortController(),
     };
     this.#run = run;
@@ -183,9 +191,9 @@ export class SharedWatch<Listener> {
       for await (const { events, revision } of batches) {
         if (signal.aborted) return;
         if (skippedTo > run.position) {
-          const reading = owner.skipped?.(skippedTo, this);
-          if (reading) await reading;
-          if (signal.aborted) return;
+          const result = owner.catchUp?.(skippedTo, this);
+          const hasCaughtUp = result === true || (await result);
+          if (!hasCaughtUp || signal.aborted) return;
         }
         // No needless await: a listener added during it would take the batch for undelivered.
         const applying = owner.apply(events, this);

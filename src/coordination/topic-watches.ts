@@ -21,7 +21,7 @@ export const NARROW_PER_SECOND_MAX = 50;
 /** The wide watch ends after a whole period of this length within half of both bounds. */
 const REVIEW_MS = 5_000;
 
-/** Describes the wide watch, and the narrow one of each topic. */
+/** Describes the wide watch, and the narrow ones. Only that of a new topic uses `catchUp`. */
 export interface TopicWatchesOwner<Listener> extends SharedWatchOwner<Listener> {
   rangeOf(topic: string): KeyRange;
 }
@@ -110,15 +110,20 @@ export class TopicWatches<Listener> {
     const rate = this.#second.topics / NARROW_PER_SECOND_MAX;
     const load = Math.max(rate, (this.#size + 1) / NARROW_MAX);
     this.#wasBusy ||= load > 0.5;
-    return this.#wide ?? (load > 1 ? this.#widen() : this.#createNarrow(topic));
+    return (
+      this.#wide ?? (load > 1 ? this.#widen() : this.#createNarrow(topic, this.#owner.catchUp))
+    );
   }
 
-  #createNarrow(topic: string): SharedWatch<Listener> {
+  #createNarrow(
+    topic: string,
+    catchUp?: SharedWatchOwner<Listener>["catchUp"],
+  ): SharedWatch<Listener> {
     const watch = new SharedWatch(this.#store, this.#runtime, {
       ...this.#owner,
       range: this.#owner.rangeOf(topic),
       hasHeartbeat: false,
-      maySkipPast: true,
+      catchUp,
       idleMs: 0,
     });
     this.#narrow.set(topic, watch);
@@ -126,7 +131,10 @@ export class TopicWatches<Listener> {
   }
 
   #widen(): SharedWatch<Listener> {
-    const wide = new SharedWatch(this.#store, this.#runtime, this.#owner);
+    const wide = new SharedWatch(this.#store, this.#runtime, {
+      ...this.#owner,
+      catchUp: undefined,
+    });
     this.#wide = wide;
     for (const [topic, watch] of this.#narrow) {
       if (watch.isRunning) continue;

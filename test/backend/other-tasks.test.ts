@@ -42,3 +42,17 @@ test.each(["speak", "show"])("result and stream of %s: no other task is received
   expect(received).toContainEqual(expect.stringMatching(/^stream\/job1\b.*\/text\//));
   expect(received.filter((key) => key.includes("job10"))).toEqual([]);
 });
+
+test("result: only a wait that follows its enqueue at once needs no read", async () => {
+  await using world = createWorld();
+  const { app, store } = await troubledApp(world, [], { beat: false });
+  const over = new AbortController();
+  const earlier = await app.tasks.enqueue("speak", "a", { id: "earlier" });
+  await world.clock.settle();
+  const latest = await app.tasks.enqueue("speak", "b", { id: "latest" });
+  const waits = [earlier, latest].map((handle) => handle.result({ signal: over.signal }));
+  await world.clock.settle();
+  expect(store.reads.filter((key) => key.startsWith("task/"))).toEqual(["task/earlier#state"]);
+  over.abort();
+  await Promise.allSettled(waits);
+});

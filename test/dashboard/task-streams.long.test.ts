@@ -144,7 +144,7 @@ class WatchedStore extends PassingStore {
   watches = 0;
 
   override async *watch(...[range, options]: Parameters<Store["watch"]>) {
-    const count = Number(range.start === "stream/");
+    const count = Number(range.start.startsWith("stream/"));
     this.watches += count;
     try {
       yield* super.watch(range, options);

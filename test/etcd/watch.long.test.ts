@@ -31,7 +31,7 @@ describe.each(ETCD_LINES)("watch on etcd %s", (line) => {
     const onSkip = (revision: number) => void skips.push(revision);
     const watch = behind.watch(prefixRange("skip/"), { after, onSkip })[Symbol.asyncIterator]();
     expect((await watch.next()).value).toEqual({ revision: after + 3, events: [] });
-    proxy.cutAll();
+    proxy.reset();
     await putMany(store, "skip/new/", 1);
     expect((await watch.next()).value.events).toMatchObject([{ modRevision: after + 4 }]);
     expect(skips).toEqual([after + 3]);

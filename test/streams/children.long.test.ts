@@ -249,7 +249,7 @@ test("a reader whose watch has gone silent finds the first child, and follows it
     await show(ctx, "a", "a wait b");
     await ctx.sleep("long", "1d");
   });
-  store.late = "stream/";
+  store.late = store.watches.find((start) => start.startsWith("stream/"));
   const { watchCount } = store;
   await world.until(() => store.watchCount > watchCount);
   store.late = undefined;

@@ -279,6 +279,8 @@ export class WatchHub implements SubscriptionOwner {
   /** Closes the stream and opens the next one after `work`, unless it is no longer needed. */
   #reopenAfter(work: (signal: AbortSignal) => Promise<void>): void {
     this.#dropStream();
+    // Skipping is meant for a moment, not for an outage.
+    for (const watch of this.#watches) watch.onSkip = undefined;
     this.#mustCheck = this.#newestPut.known;
     const pause = new AbortController();
     this.#pause = pause;
