@@ -2,7 +2,7 @@ import { NARROW_MAX } from "../../src/coordination/topic-watches.ts";
 import { beat, definePlan, order, worker } from "../world/define-plan.ts";
 import type { Mutation } from "./mutations.ts";
 
-/** So many waits that the user watches all tasks. */
+/** So many waits that the user watches all tasks, and reads none of them again. */
 function manyWaits() {
   const numbers = Array.from({ length: NARROW_MAX + 10 }, (_, n) => 100 + n);
   return [
@@ -116,12 +116,12 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     caughtBy: ["I15"],
     when: "A task ends after a caller has read it, and before the caller's watch starts.",
     plan: definePlan({
-      steps: [
-        { at: 500, act: order(1, { moves: ["work"] }) },
-        { at: 600, act: { kind: "wait", id: "t1" } },
+      steps: manyWaits(),
+      // Only the buggy version makes the second request, which asks where the watch should begin.
+      incidents: [
+        { at: 700, kind: "slow", actor: "user", on: "read meta", ms: 1 },
+        { at: 710, kind: "slow", actor: "user", on: "read meta", ms: 10_000 },
       ],
-      // Only the buggy version asks where the watch should begin.
-      incidents: [{ at: 590, kind: "slow", actor: "user", on: "read meta", ms: 1_000 }],
     }),
   },
   {
@@ -192,14 +192,20 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         find: "    const since = Math.max(watch.position, this.#pastOf(watch).openedAt, ...knownOpen(waiters));",
         replace: "    const since = 0;",
       },
+      // Once few waits are left, the periodic read would hide the bug.
+      {
+        file: "src/backend/waiters.ts",
+        find: "      probe: (watch) => this.#probe(watch),",
+        replace: "",
+      },
     ],
     caughtBy: ["I15", "I13"],
     when: "A caller waits for a task that has ended, and reads its earlier state.",
     plan: definePlan({
       steps: [
-        { at: 500, act: order(2) },
         ...manyWaits(),
-        { at: 1_000, act: { kind: "wait", id: "t2" } },
+        { at: 900, act: order(2) },
+        { at: 1_400, act: { kind: "wait", id: "t2" } },
       ],
       incidents: [{ at: 0, kind: "stale", actor: "user", on: "read task/t2#state" }],
     }),
