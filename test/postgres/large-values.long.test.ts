@@ -92,7 +92,9 @@ test.each([15, 18] as const)("on %i, both releases read the same history", async
   }
   await store.commit([{ guards: [], writes: ["a", "b", "c"].map((key) => del(key)) }]);
   await previous.upkeep?.compact((await store.range(BEYOND_ALL_KEYS)).revision);
-  expect(await server.sql("select from etask.entries")).toEqual([]);
+  expect(await server.sql("select key from etask.entries")).toEqual([
+    { key: Buffer.from("\x7fsecret") },
+  ]);
 });
 
 test("a large value goes into the WAL once, until it is compacted", async () => {

@@ -81,7 +81,7 @@ describe.each(SETUPS)("$name", (setup) => {
         { guards: [{ key: "entry-4999", is: "absent" }], writes: [del("none")] },
       ]);
     const ordered = `select convert_from(key, 'UTF8') as key from etask.entries
-      order by created, length(key), entries.key`;
+      where created > 0 order by created, length(key), entries.key`;
     expect((await db.server.sql(ordered, "shop")).map(({ key }) => key)).toEqual(keys);
   });
 });

@@ -5,6 +5,8 @@ import type { LeaseId, PartResult } from "../store.ts";
 import type { Row } from "./connection.ts";
 import type { ProcedureCall } from "./database.ts";
 import { arrangeGuards } from "./guard-order.ts";
+import type { SealedHint } from "./hints.ts";
+import { HINT_PART } from "./sql/hints.ts";
 import { isUsedSql } from "./sql/waiting-requests.ts";
 import { bigints, byteArrays, entriesIn, ints, membersIn } from "./wire.ts";
 
@@ -26,9 +28,9 @@ export function leaseNumber(lease: LeaseId): number {
 }
 
 /** The call that commits `parts`. */
-export function commitCall(parts: readonly Part[], s: string): ProcedureCall {
-  const readParts: number[] = [];
-  const readKeys: string[] = [];
+export function commitCall(parts: readonly Part[], s: string, sealed?: SealedHint): ProcedureCall {
+  const readParts = sealed ? [HINT_PART, HINT_PART] : [];
+  const readKeys = sealed ? [sealed.hint, sealed.seal] : [];
   const writeParts: number[] = [];
   const writeKeys: string[] = [];
   const values: (Uint8Array | undefined)[] = [];

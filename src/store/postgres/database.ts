@@ -5,10 +5,12 @@ import type { Revision } from "../store.ts";
 import { StoreUnavailableError } from "../store-errors.ts";
 import type { Row } from "./connection.ts";
 import { sqlStateOf } from "./failure.ts";
+import { HintSecret } from "./hint-secret.ts";
 import type { Installed } from "./install.ts";
 import { renamedText } from "./schema-warnings.ts";
 import { RAISED } from "./sql/common.ts";
 import { formerNameSql } from "./sql/install.ts";
+import { JUMP_MIN } from "./sql/writing.ts";
 import type { SqlRequest, Statements } from "./statements.ts";
 import { membersIn } from "./wire.ts";
 
@@ -41,6 +43,7 @@ export class Database {
   /** The quoted name of the schema. */
   readonly s: string;
   readonly limits: AllLimits;
+  readonly secret: HintSecret;
   /** The id of the table `log`, which a restart and a failover keep. */
   readonly logOid: number;
   /** Whether the schema has the table and functions for requests. */
@@ -51,8 +54,8 @@ export class Database {
   server = "";
   /** The highest revision that any answer had. */
   seen: Revision = 0;
-  /** Called before `seen` rises. */
-  onRevision: (revision: Revision) => void = () => {};
+  /** Called before `seen` rises. It jumps after a restart or restore. */
+  onRevision: (revision: Revision, isJump: boolean) => void = () => {};
   #isUpgraded: boolean;
   /** Another schema may have been renamed to ours. Nothing is read or committed until we know. */
   #mayBeRenamed = false;
@@ -63,16 +66,20 @@ export class Database {
     this.statements = statements;
     this.s = s;
     this.limits = limits;
+    this.secret = new HintSecret(statements, s);
     this.logOid = logOid;
     this.hasRequests = !missing.includes("requests");
     this.#isUpgraded = isUpgraded;
   }
 
   /** Notes the revision in a column, and returns it. */
-  note(column: string | null | undefined): Revision {
+  note(column: Revision | string | null | undefined): Revision {
     const revision = Number(column);
     if (revision > this.seen) {
-      this.onRevision(revision);
+      // A jump starts from the revision that was restored, which may be below `seen`.
+      const isJump = revision - this.seen >= JUMP_MIN / 2;
+      if (isJump) this.secret.forget();
+      this.onRevision(revision, isJump);
       this.seen = revision;
     }
     return revision;
@@ -156,7 +163,10 @@ export class Database {
       values: [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`],
       ...tries,
     });
-    if (this.server !== "" && this.server !== server) await this.requireOwnName();
+    if (this.server !== "" && this.server !== server) {
+      this.secret.forget();
+      await this.requireOwnName();
+    }
     this.server = String(server);
     this.note(revision);
     const expiryMs = Number(expiry ?? Number.POSITIVE_INFINITY);

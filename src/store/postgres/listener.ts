@@ -1,5 +1,4 @@
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
-import type { Revision } from "../store.ts";
 import { clientConfig } from "./client-config.ts";
 import { Connection } from "./connection.ts";
 import { channelOf, type PostgresLocation } from "./url.ts";
@@ -9,9 +8,9 @@ const POLL_MS = 100;
 /** Pause before the next try to listen. */
 const AGAIN_MS = 1_000;
 
-/** A notification: the revision, and the server process that has published it. */
-export interface Announcement {
-  readonly revision: Revision;
+/** A payload, and the server process that has sent it. */
+export interface Notification {
+  readonly payload: string;
   readonly backend: number;
 }
 
@@ -25,7 +24,7 @@ export interface Announcement {
 export class Listener {
   readonly #location: PostgresLocation;
   readonly #clock: Clock;
-  readonly #onNotify: (announced?: Announcement) => void;
+  readonly #onNotify: (notification?: Notification) => void;
   #connection: Connection | undefined;
   #isListening = false;
   #isClosed = false;
@@ -37,12 +36,17 @@ export class Listener {
   constructor(
     location: PostgresLocation,
     clock: Clock,
-    onNotify: (announced?: Announcement) => void,
+    onNotify: (notification?: Notification) => void,
   ) {
     this.#location = location;
     this.#clock = clock;
     this.#onNotify = onNotify;
     this.#poll();
+  }
+
+  /** False while it polls. */
+  get isListening(): boolean {
+    return this.#isListening;
   }
 
   /** Connects anew, because the server may have been replaced without closing the connection. */
@@ -61,7 +65,7 @@ export class Listener {
     if (this.#isClosed || this.#isListening) return;
     if (this.#clock.monotonic() >= this.#connectsAt) void this.#connect();
     this.#cancelPoll = this.#clock.after(POLL_MS, () => {
-      this.#onNotify();
+      if (!this.#isListening) this.#onNotify();
       this.#poll();
     });
   }
@@ -79,7 +83,7 @@ export class Listener {
         return;
       }
       await connection.listen(channelOf(schema), (payload, backend) =>
-        this.#onNotify({ revision: Number(payload), backend }),
+        this.#onNotify({ payload, backend }),
       );
       this.#isListening = true;
       this.#onNotify();

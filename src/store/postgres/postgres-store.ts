@@ -78,6 +78,7 @@ export async function openPostgresStore(
     const installed = await ensureInstalled(statements, location);
     const database = new Database(statements, quoted(location.schema), installed);
     await database.tend(undefined, [], { budgetMs: location.connectTimeoutMs });
+    if (!isLeaseThread) await database.secret.load({ budgetMs: location.connectTimeoutMs });
     return new PostgresStore(database, location, runtime, { url, tend });
   } catch (error) {
     await statements.close();
@@ -139,7 +140,8 @@ export class PostgresStore implements Store, StoreUpkeep {
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const database = this.#use();
     checkCommit(parts, this.limits);
-    const row = await database.call(commitCall(parts, database.s));
+    const hint = database.secret.cipher()?.write(parts);
+    const row = await database.call(commitCall(parts, database.s, hint));
     if (showsRequests(row)) database.hasHadRequests = true;
     const [judged, revision] = row;
     const results = resultsIn(row, parts);

@@ -4,7 +4,7 @@ import {
   holdProcess,
   releaseProcess,
 } from "../../base/time/clock.ts";
-import type { Part, Write } from "../part.ts";
+import type { Part } from "../part.ts";
 import { inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent, WatchOptions } from "../store.ts";
 import {
@@ -16,9 +16,12 @@ import {
 import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
 import type { Database } from "./database.ts";
 import { sqlStateOf } from "./failure.ts";
-import { Listener } from "./listener.ts";
+import { announcementIn, hintedKeys } from "./hints.ts";
+import { Listener, type Notification } from "./listener.ts";
+import { type Behind, type LogRead, logReadsFor } from "./log-reads.ts";
+import { ownEvents } from "./own-events.ts";
+import { RecentKeys } from "./recent-keys.ts";
 import { RAISED } from "./sql/common.ts";
-import { JUMP_MIN } from "./sql/writing.ts";
 import type { PostgresLocation } from "./url.ts";
 import { boundsOf, eventsIn } from "./wire.ts";
 
@@ -28,6 +31,10 @@ const SILENT_REVISIONS_MAX = 1_000;
 const AGAIN_MS = 250;
 /** The listener stays for this long after the last watch, because the next one often follows. */
 const KEEP_IDLE_MS = 10_000;
+/** For how long, and how far behind, a watch waits for a notification that is missing. */
+const LATE_MAX = { ms: 100, revisions: 32 };
+/** Stands for the server's newest revision, whichever that is. */
+const NEWEST = Number.POSITIVE_INFINITY;
 
 interface Place {
   /** Everything up to here is in the watch's buffer. */
@@ -40,9 +47,16 @@ interface Place {
 /**
  * # All watches of a store
  *
- * A watch is a position in the log. Watches at the same position share one statement, in which the
- * server selects their ranges; since that moves all of them to the newest revision, one statement
- * serves all watches that keep up. A watch whose buffer is full stays behind until it has room.
+ * A watch is a position in the log. What moves it past a revision depends on the notification:
+ *
+ * - **Its hint has no key of the range** (`hints.ts`): the watch moves on without a read. So it
+ *   keeps ahead of compaction. This process's own commits need no hint for that.
+ * - **Its hint has such a key, or there is no valid hint**: the log is read at once.
+ * - **It has not come**, but an answer or a later hint shows that the revision exists: it is
+ *   usually on its way, so the log is read only after {@link LATE_MAX}.
+ *
+ * Watches that keep up share one statement, in which the server selects their ranges
+ * (`log-reads.ts`). A watch whose buffer is full stays behind until it has room.
  * One that is catching up reads a batch only when asked, because a poll leaves after the first.
  *
  * - **The server restarts**: watches go on without a gap.
@@ -55,12 +69,14 @@ export class Watches implements SubscriptionOwner {
   readonly #location: PostgresLocation;
   readonly #clock: Clock;
   readonly #places = new Map<Subscription, Place>();
+  readonly #recent = new RecentKeys();
   #listener: Listener | undefined;
   #cancelIdleTimer: CancelTimer = () => {};
+  #cancelLateTimer: CancelTimer | undefined;
   /** The last revision that was seen before a jump, while there were watches; it may be lost. */
   #doubted: Revision | undefined;
-  /** Whether there may be revisions above `database.seen`. */
-  #isStale = false;
+  /** In the next round, watches below this revision wait for no hint. It need not exist. */
+  #wanted: Revision = 0;
   #isReading = false;
   #isClosed = false;
 
@@ -69,11 +85,11 @@ export class Watches implements SubscriptionOwner {
     this.#location = location;
     this.#clock = clock;
     database.statements.onLost = () => this.#listener?.renew();
-    database.onRevision = (revision) => {
-      const { seen } = database;
-      // A jump starts from the revision that was restored, which may be below `seen`.
-      if (this.#places.size > 0 && revision - seen >= JUMP_MIN / 2) this.#doubted ??= seen;
-      this.#read();
+    database.onRevision = (revision, isJump) => {
+      if (isJump) this.#recent.clear();
+      if (isJump && this.#places.size > 0) this.#doubted ??= database.seen;
+      const expectsHint = this.#listener?.isListening && database.secret.cipher() !== undefined;
+      this.#read(expectsHint ? 0 : revision);
     };
   }
 
@@ -88,42 +104,35 @@ export class Watches implements SubscriptionOwner {
     this.#places.set(watch, { position: after, holdsProcess: !background });
     if (!background) holdProcess();
     this.#cancelIdleTimer();
-    this.#listener ??= new Listener(this.#location, this.#clock, (announced) => {
-      // Only a hint: any role may send a notification.
-      if (announced && announced.revision <= this.#database.seen) return;
-      // The answer may save the read, see `committed`.
-      if (announced && this.#database.statements.awaitsCommitFrom(announced.backend)) return;
-      this.#isStale = true;
-      this.#read();
+    this.#listener ??= new Listener(this.#location, this.#clock, (notification) => {
+      if (notification) this.#notified(notification);
+      else this.#read(NEWEST);
     });
-    this.#isStale ||= after > this.#database.seen;
-    this.#read();
+    const { seen } = this.#database;
+    if (after > seen) this.#read(NEWEST);
+    else if (after < seen) this.#read(seen);
     return watch;
   }
 
-  /** Saves reading a durable revision that this process has written, if no watch is behind. */
+  /** Saves reading a durable revision that this process has written, where possible. */
   committed(applied: readonly Part[], revision: Revision): void {
-    const watches = [...this.#places.keys()];
-    if (watches.length === 0 || this.#isReading || this.#doubted !== undefined) return;
-    for (const [watch, { position, awaitsConsumer }] of this.#places) {
-      if (position !== revision - 1 || watch.paused || awaitsConsumer) return;
-    }
-    const isWatched = (key: string) => watches.some(({ range }) => inRange(range, key));
-    const events = ownEvents(applied, revision, isWatched);
-    if (!events) return;
-    for (const watch of watches) this.#deliver(watch, events, revision, revision);
+    if (!this.#listener) return;
+    this.#deliverOwn(applied, revision);
+    const keys = hintedKeys(applied);
+    if (keys) this.#recent.add(revision, keys);
+    this.#read(keys ? 0 : revision);
   }
 
   drained(watch: Subscription): void {
     watch.paused = false;
-    this.#read();
+    this.#read(this.#database.seen);
   }
 
   waiting(watch: Subscription): void {
     const place = this.#places.get(watch);
     if (!place?.awaitsConsumer) return;
     place.awaitsConsumer = false;
-    this.#read();
+    this.#read(this.#database.seen);
   }
 
   left(watch: Subscription): void {
@@ -137,46 +146,90 @@ export class Watches implements SubscriptionOwner {
     this.#isClosed = true;
     for (const watch of [...this.#places.keys()]) watch.close(new StoreClosedError());
     this.#cancelIdleTimer();
+    this.#cancelLateTimer?.();
     this.#stopListening();
   }
 
   #stopListening(): void {
     this.#listener?.close();
     this.#listener = undefined;
+    this.#recent.clear();
   }
 
-  /** Makes sure that the log is read, after what the current turn adds. */
-  #read(): void {
-    if (this.#isReading || this.#places.size === 0) return;
+  #notified({ payload, backend }: Notification): void {
+    const announced = announcementIn(payload);
+    const { revision, hint } = announced;
+    if (this.#database.statements.awaitsCommitFrom(backend)) {
+      // The answer may save the read, see `committed`.
+      if (hint === "") this.#wanted = Math.max(this.#wanted, revision);
+      return;
+    }
+    if (hint !== "" && this.#recent.has(revision)) return;
+    const keys = this.#database.secret.cipher()?.read(announced);
+    if (keys) this.#recent.add(this.#database.note(revision), keys);
+    this.#read(keys ? 0 : revision);
+  }
+
+  /** Delivers the events of an own commit, if no watch is behind. */
+  #deliverOwn(applied: readonly Part[], revision: Revision): void {
+    const watches = [...this.#places.keys()];
+    if (watches.length === 0 || this.#isReading || this.#doubted !== undefined) return;
+    for (const [watch, { position, awaitsConsumer }] of this.#places) {
+      if (position < revision - 1 || watch.paused || awaitsConsumer) return;
+    }
+    const isWatched = (key: string) => watches.some(({ range }) => inRange(range, key));
+    const events = ownEvents(applied, revision, isWatched);
+    if (!events) return;
+    for (const watch of watches) this.#deliver(watch, events, revision, revision);
+  }
+
+  /** Moves the watches on, at least to `wanted`, after what the current turn adds. */
+  #read(wanted: Revision): void {
+    if (this.#places.size === 0) return;
+    this.#wanted = Math.max(this.#wanted, wanted);
+    if (this.#isReading) return;
     this.#isReading = true;
     queueMicrotask(this.#catchUp);
   }
 
   readonly #catchUp = async (): Promise<void> => {
     try {
-      for (let groups = this.#behind(); groups.size > 0; groups = this.#behind()) {
+      for (let reads = this.#nextRound(); reads.length > 0; reads = this.#nextRound()) {
         await this.#checkDoubted();
-        for (const [position, watches] of groups) await this.#advance(position, watches);
+        for (const read of reads) await this.#advance(read);
       }
       this.#isReading = false;
     } catch {
-      this.#isStale = true;
+      this.#wanted = NEWEST;
       this.#clock.after(AGAIN_MS, this.#catchUp);
     }
   };
 
-  /** The watches that may lack something, by position. */
-  #behind(): Map<Revision, Subscription[]> {
-    const groups = new Map<Revision, Subscription[]>();
-    for (const [watch, { position, awaitsConsumer }] of this.#places) {
-      if (watch.paused || awaitsConsumer) continue;
-      if (position >= this.#database.seen && !this.#isStale) continue;
-      const group = groups.get(position) ?? [];
-      groups.set(position, group);
-      group.push(watch);
+  /** Moves the watches as far as hints allow, and returns the reads that are due. */
+  #nextRound(): LogRead[] {
+    const { seen } = this.#database;
+    const wanted = this.#wanted;
+    this.#wanted = 0;
+    const behind: Behind[] = [];
+    for (const [watch, place] of this.#places) {
+      if (watch.paused || place.awaitsConsumer) continue;
+      const position = this.#recent.unchangedUntil(watch.range, place.position);
+      this.#deliver(watch, [], position, position);
+      if (position < Math.max(seen, wanted)) behind.push({ watch, position });
     }
-    this.#isStale = false;
-    return groups;
+    const isDue = ({ watch, position }: Behind) =>
+      position < Math.max(wanted, seen - LATE_MAX.revisions) ||
+      this.#recent.concerns(watch.range, position, seen);
+    if (behind.some(isDue)) return logReadsFor(behind, seen);
+    if (behind.length > 0) this.#awaitNotifications(seen);
+    return [];
+  }
+
+  #awaitNotifications(until: Revision): void {
+    this.#cancelLateTimer ??= this.#clock.after(LATE_MAX.ms, () => {
+      this.#cancelLateTimer = undefined;
+      this.#read(until);
+    });
   }
 
   async #checkDoubted(): Promise<void> {
@@ -192,24 +245,28 @@ export class Watches implements SubscriptionOwner {
     this.#doubted = undefined;
   }
 
-  async #advance(after: Revision, watches: readonly Subscription[]): Promise<void> {
+  async #advance({ after, watches }: LogRead): Promise<void> {
     const text = `select * from ${this.#database.s}.changes($1, $2)`;
     const values = [after, boundsOf(watches.map(({ range }) => range))];
     const { seen } = this.#database;
     const columns = ["integer", "integer", "hex?"] as const;
     const read = this.#database.read({ text, prepared: text, values, columns, isOnce: true });
-    const [row] = (await read.catch((error) => this.#fail(watches, error))) ?? [];
-    if (!row) return;
+    const first = () => watches.filter((watch) => this.#places.get(watch)?.position === after);
+    const [row] = (await read.catch((error) => this.#fail(first(), error))) ?? [];
+    // The log may still have what the watches at later positions need.
+    if (!row) return this.#read(NEWEST);
     const [reached, newest, changes] = row;
     if (this.#database.note(newest) < seen) {
       // It was restored or made anew on a server whose clock is behind.
       this.#database.seen = Number(newest);
+      this.#recent.clear();
       const text = `The store is at revision ${newest}, below ${seen}. Was it restored?`;
       this.#fail([...this.#places.keys()], new HistoryLostError(text, 0));
     }
     await this.#checkDoubted();
     const events = eventsIn(changes);
     for (const watch of watches) this.#deliver(watch, events, Number(reached), Number(newest));
+    if (reached !== newest) this.#read(Number(newest));
   }
 
   #deliver(
@@ -219,10 +276,12 @@ export class Watches implements SubscriptionOwner {
     newest: Revision,
   ): void {
     const place = this.#places.get(watch);
-    if (!place) return;
-    place.position = reached;
+    if (!place || reached <= place.position) return;
     const { feed, range } = watch;
-    const events = all.filter(({ key }) => inRange(range, key));
+    const events = all.filter(
+      ({ key, modRevision }) => modRevision > place.position && inRange(range, key),
+    );
+    place.position = reached;
     if (events.length > 0) feed.accept({ events, fragment: false });
     else if (reached - feed.position >= SILENT_REVISIONS_MAX) feed.progress(reached);
     else return;
@@ -238,40 +297,4 @@ export class Watches implements SubscriptionOwner {
     const final = isAhead ? new HistoryLostError(`${error.message} Was it restored?`, 0) : error;
     for (const watch of watches) watch.fail(final);
   }
-}
-
-/**
- * The events of a revision that consists of these applied parts, for the keys that are watched.
- * `undefined` unless their guards prove each event, because only the log knows what a key held.
- */
-function ownEvents(
-  parts: readonly Part[],
-  revision: Revision,
-  isWatched: (key: string) => boolean,
-): WatchEvent[] | undefined {
-  const events: WatchEvent[] = [];
-  for (const { guards, writes } of parts) {
-    for (const write of writes) {
-      if (!isWatched(write.key)) continue;
-      const guard = guards.find(({ key }) => key === write.key);
-      const event = guard && provenEvent(write, guard.is !== "absent", revision);
-      if (!event) return undefined;
-      events.push(event);
-    }
-  }
-  return events;
-}
-
-function provenEvent(
-  write: Write,
-  existed: boolean,
-  modRevision: Revision,
-): WatchEvent | undefined {
-  const { key } = write;
-  if (write.op !== "put") return existed ? { type: "delete", key, modRevision } : undefined;
-  if (existed) return undefined;
-  const value = Buffer.from(write.value);
-  const lease = write.lease !== undefined && { lease: write.lease };
-  const entry = { key, value, createRevision: modRevision, modRevision, version: 1, ...lease };
-  return { type: "put", key, modRevision, entry };
 }

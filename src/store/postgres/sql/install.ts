@@ -21,6 +21,7 @@ import {
   namespaceSql,
   replaceRoutinesSql,
 } from "./additions.ts";
+import { createSecretSql } from "./hints.ts";
 import { readingSql } from "./reading.ts";
 import { hasOldRequestFunctionsSql } from "./request-functions.ts";
 import { ALL_TABLES, firstRowsSql, MARKER_TABLE, tablesSql } from "./tables.ts";
@@ -28,7 +29,7 @@ import { replaceViewSql } from "./views.ts";
 import { LOCK_CLASS, writingSql } from "./writing.ts";
 
 /** Version of the functions. Those of a later release serve this one too, and are left alone. */
-export const FUNCTIONS_VERSION = 4;
+export const FUNCTIONS_VERSION = 5;
 
 /** From this version on, no setting of a role cuts the wait for a replica short. */
 export const UNTIMED_VERSION = 2;
@@ -82,7 +83,8 @@ ${refuseTakenNamesSql(schema)}${tablesSql(s)}${firstRowsSql(s)}
 elsif ${functionsVersionSql(schema)} > ${FUNCTIONS_VERSION} then return;
 end if;
 if ${needsFunctionsSql(schema)} or ${formerNameSql(schema)} is not null then
-${functionsSql(schema)}${replaceRoutinesSql(schema)}end if;
+${functionsSql(schema)}${replaceRoutinesSql(schema)}${createSecretSql(s)}
+end if;
 ${additionsSql(schema)}${replaceViewSql(s)}
 ${copyRightsSql(s)}end $install$;
 ${role === undefined ? "" : grantsSql(schema, quoted(role))}`;

@@ -14,7 +14,8 @@
  *    ahead, to a number taken from the clock. It also renews all leases, whose holders could not
  *    reach the server. A revision that was lost has no row in `log`, which tells its readers.
  * 4. **Notifications come last**, in a transaction that writes nothing. NOTIFY takes one lock for
- *    the whole server and would hold it over the flush.
+ *    the whole server and would hold it over the flush. Each commit announces its own revision,
+ *    even if a later one was published first, because listeners wait for its hint.
  * 5. **A writer trusts only its own wait for replicas.** A wait that is cancelled ends with a mere
  *    warning, and its row in `durable` shows although no replica has it. So no timeout applies to
  *    the wait, the client takes that warning for a lost answer, and with synchronous replicas every
@@ -26,6 +27,7 @@
  */
 import { COMMIT_PARTS_MAX } from "../../limits.ts";
 import { newestIn, PINNED, packed, RAISED } from "./common.ts";
+import { HINT_PART, hintedPayloadSql, replaceSecretSql } from "./hints.ts";
 import { inboxSql } from "./inbox.ts";
 import {
   archiveSql,
@@ -89,7 +91,7 @@ begin
   if found then return head; end if;${firstRowsSql(s)}
   select (select max(revision) from ${s}.log) into strict head from ${s}.${MARKER_TABLE};
   update ${s}.${MARKER_TABLE} set server = ${s}.server();
-  update ${s}.leases set expires = clock_timestamp() + ttl;
+  update ${s}.leases set expires = clock_timestamp() + ttl;${replaceSecretSql(s)}
   -- 100,000 revisions for each second since 2020: more than any server has written.
   head := greatest(head + ${JUMP_MIN}, ((extract(epoch from now()) - 1577836800) * 1e5)::bigint);
   insert into ${s}.log values (head);
@@ -182,6 +184,7 @@ end $$;
 
 -- Publishes "head" with the current transaction, unless this connection meets another writer or has
 -- just met one. "is_free": the lock was free. "previous" may still wait for its flush.
+-- The caller notifies.
 create or replace function ${s}.publish_alone(is_free boolean, previous bigint, head bigint)
 returns boolean language plpgsql ${PINNED} as $$
 declare now_ms bigint := date_part('epoch', clock_timestamp()) * 1000; unused text;
@@ -192,7 +195,6 @@ begin
     then return false; end if;
   unused := ${s}.require_flush();
   insert into ${s}.durable values (head);
-  unused := pg_notify('${channel}', head::text);
   return true;
 end $$;
 
@@ -273,7 +275,8 @@ function commitSql(s: string, channel: string): string {
 create or replace procedure ${s}.commit(${COMMIT_PARAMETERS},
   out judged bigint, out revision bigint, out refused int[], out reads text
 ) language plpgsql as $$
-declare outcome record; may_be_alone boolean; is_free boolean; is_new boolean; unused text;
+declare outcome record; may_be_alone boolean; is_free boolean; is_new boolean;
+  payload text; unused text;
 begin
   ${READ_COMMITTED}
   may_be_alone := cardinality(write_keys) <= ${SMALL_WRITES_MAX}
@@ -285,8 +288,13 @@ begin
   revision := outcome.revision;
   refused := outcome.refused;
   reads := outcome.reads;
+  -- Deposits that were taken in have revisions of their own, which the hint does not cover.
+  payload := case when read_parts[1] = ${HINT_PART} and revision > judged and not outcome.took_in
+    then ${hintedPayloadSql("revision", "read_keys[1]", "read_keys[2]")}
+    else revision::text end;
   if may_be_alone and revision > judged then
     if ${s}.publish_alone(is_free, judged, revision) then
+      unused := pg_notify('${channel}', payload);
       commit;
       return;
     end if;
@@ -295,15 +303,13 @@ begin
     unused := set_config('synchronous_commit', 'off', true);
     commit and chain;
   end if;
-  if current_setting('synchronous_standby_names') = '' then
-    call ${s}.publish(revision);
-    return;
-  end if;
   is_new := revision > ${s}.durable_revision();
-  perform ${s}.require_flush();
-  insert into ${s}.durable values (revision);
-  commit;
-  if is_new then perform pg_notify('${channel}', revision::text); end if;
+  if is_new or current_setting('synchronous_standby_names') <> '' then
+    unused := ${s}.require_flush();
+    insert into ${s}.durable values (revision);
+    commit;
+  end if;
+  if is_new or revision > judged then unused := pg_notify('${channel}', payload); end if;
 end $$;
 `;
 }
