@@ -7,7 +7,7 @@
  *
  * - The **hint** is the padded list, encrypted with AES-CTR. Unlike hashes of prefixes, it can be
  *   tested against any range, and does not show that two commits have a key in common.
- * - The **seal** is an HMAC of the hint. The writer gives it to the server, which never shows it.
+ * - The **seal** is the SHA-384 of a key and the hint. The writer gives it only to the server.
  * - The **signature** is the SHA-256 of the seal and the revision, which only the server knows in
  *   time. So a hint cannot be invented, changed, or repeated for another revision.
  *
@@ -16,9 +16,9 @@
 import {
   createCipheriv,
   createDecipheriv,
-  createHash,
   createHmac,
   createSecretKey,
+  hash,
   type KeyObject,
   timingSafeEqual,
 } from "node:crypto";
@@ -33,12 +33,17 @@ const PADDED_BYTES = 128;
 /** No key contains it. */
 const SEPARATOR = "\n";
 const CIPHER = "aes-256-ctr";
+/** An IV is a random nonce and the number of a block. */
 const IV_BYTES = 16;
+const NONCE_BYTES = 14;
+const BLOCK_BYTES = 16;
+/** A key stream is replaced after this many blocks, well before their number overflows. */
+const STREAM_BLOCKS = 2 ** 15;
 
 /** What a writer sends with its commit. */
 export interface SealedHint {
   readonly hint: string;
-  readonly seal: Buffer;
+  readonly seal: string;
 }
 
 /** What a notification claims. Nothing in it is verified. */
@@ -74,13 +79,14 @@ export function hintedKeys(parts: readonly Part[]): string[] | undefined {
 /** Writes and reads the hints of one secret. */
 export class HintCipher {
   readonly #listKey: KeyObject;
-  readonly #sealKey: KeyObject;
+  readonly #sealKey: string;
+  /** Hints continue one key stream, because creating a cipher costs more than using it. */
+  #stream: { readonly cipher: ReturnType<typeof createCipheriv>; readonly iv: Buffer } | undefined;
 
   constructor(secret: string) {
-    const keyFor = (use: string) =>
-      createSecretKey(createHmac("sha256", secret).update(use).digest());
-    this.#listKey = keyFor("list");
-    this.#sealKey = keyFor("seal");
+    const keyFor = (use: string) => createHmac("sha256", secret).update(use).digest();
+    this.#listKey = createSecretKey(keyFor("list"));
+    this.#sealKey = keyFor("seal").toString("hex");
   }
 
   /** The hint for a commit, unless it is large or writes nothing. */
@@ -88,9 +94,7 @@ export class HintCipher {
     const list = hintedKeys(parts)?.join(SEPARATOR);
     if (!list) return undefined;
     const padded = list.padEnd(Math.ceil(list.length / PADDED_BYTES) * PADDED_BYTES, SEPARATOR);
-    const iv = secureBytes(IV_BYTES);
-    const encrypted = createCipheriv(CIPHER, this.#listKey, iv).update(padded);
-    const hint = Buffer.concat([iv, encrypted]).toString("base64");
+    const hint = this.#encrypt(padded).toString("base64");
     return { hint, seal: this.#sealOf(hint) };
   }
 
@@ -99,14 +103,29 @@ export class HintCipher {
     const bytes = Buffer.from(hint, "base64");
     if (bytes.length <= IV_BYTES) return undefined;
     const given = Buffer.from(signature, "hex");
-    const right = createHash("sha256").update(this.#sealOf(hint)).update(`${revision}`).digest();
+    const right = hash("sha256", `${this.#sealOf(hint)}${revision}`, "buffer");
     if (given.length !== right.length || !timingSafeEqual(given, right)) return undefined;
     const decipher = createDecipheriv(CIPHER, this.#listKey, bytes.subarray(0, IV_BYTES));
     const padded = decipher.update(bytes.subarray(IV_BYTES)).toString();
     return padded.match(/[^\n]+/g) ?? [];
   }
 
-  #sealOf(hint: string): Buffer {
-    return createHmac("sha256", this.#sealKey).update(hint).digest();
+  /** The IV and the ciphertext of whole blocks of ASCII. */
+  #encrypt(text: string): Buffer {
+    if (!this.#stream) {
+      const iv = secureBytes(IV_BYTES).fill(0, NONCE_BYTES);
+      this.#stream = { cipher: createCipheriv(CIPHER, this.#listKey, iv), iv };
+    }
+    const { cipher, iv } = this.#stream;
+    const encrypted = Buffer.concat([iv, cipher.update(text, "latin1")]);
+    const nextBlock = iv.readUInt16BE(NONCE_BYTES) + text.length / BLOCK_BYTES;
+    iv.writeUInt16BE(nextBlock, NONCE_BYTES);
+    if (nextBlock >= STREAM_BLOCKS) this.#stream = undefined;
+    return encrypted;
+  }
+
+  /** Cheaper than an HMAC, and as safe here, because SHA-384 allows no length extension. */
+  #sealOf(hint: string): string {
+    return hash("sha384", this.#sealKey + hint);
   }
 }
