@@ -1,0 +1,131 @@
+/**
+ * # Hints in notifications
+ *
+ * The notification of a small commit is `{revision} {signature} {hint}`; any other is `{revision}`.
+ * The hint lists the keys that the commit may have changed. Any role can receive and send
+ * notifications, so hints depend on a secret that only readers of the table `entries` know:
+ *
+ * - The **hint** is the padded list, encrypted with AES-CTR. Unlike hashes of prefixes, it can be
+ *   tested against any range, and does not show that two commits have a key in common.
+ * - The **seal** is the SHA-384 of a key and the hint. The writer gives it only to the server.
+ * - The **signature** is the SHA-256 of the seal and the revision, which only the server knows in
+ *   time. So a hint cannot be invented, changed, or repeated for another revision.
+ *
+ * A hint with a wrong signature counts as absent. So an outdated secret costs only reads.
+ */
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHmac,
+  createSecretKey,
+  hash,
+  type KeyObject,
+  timingSafeEqual,
+} from "node:crypto";
+import { secureBytes } from "../../base/values/random.ts";
+import type { Part } from "../part.ts";
+import type { Revision } from "../store.ts";
+
+/** A larger commit concerns most processes anyway. A notification holds less than 8,000 bytes. */
+const LIST_MAX = { keys: 32, bytes: 4_096 };
+/** Lists are padded to a multiple of this, to hide the lengths of their keys. */
+const PADDED_BYTES = 128;
+/** No key contains it. */
+const SEPARATOR = "\n";
+const CIPHER = "aes-256-ctr";
+/** An IV is a random nonce and the number of a block. */
+const IV_BYTES = 16;
+const NONCE_BYTES = 14;
+const BLOCK_BYTES = 16;
+/** A key stream is replaced after this many blocks, well before their number overflows. */
+const STREAM_BLOCKS = 2 ** 15;
+
+/** What a writer sends with its commit. */
+export interface SealedHint {
+  readonly hint: string;
+  readonly seal: string;
+}
+
+/** What a notification claims. Nothing in it is verified. */
+export interface Announcement {
+  /** Infinite if the notification names none. */
+  readonly revision: Revision;
+  readonly signature: string;
+  /** Empty if there is none. */
+  readonly hint: string;
+}
+
+/** Parses any payload. */
+export function announcementIn(payload: string): Announcement {
+  const [number = "", signature = "", hint = ""] = payload.split(" ", 3);
+  const revision = /^\d+$/.test(number) ? Number(number) : Number.POSITIVE_INFINITY;
+  return { revision, signature, hint };
+}
+
+/** The keys that `parts` write; `undefined` if they are too many or too long for a hint. */
+export function hintedKeys(parts: readonly Part[]): string[] | undefined {
+  const keys: string[] = [];
+  let bytes = 0;
+  for (const { writes } of parts) {
+    for (const { key } of writes) {
+      keys.push(key);
+      bytes += key.length + SEPARATOR.length;
+      if (keys.length > LIST_MAX.keys || bytes > LIST_MAX.bytes) return undefined;
+    }
+  }
+  return keys;
+}
+
+/** Writes and reads the hints of one secret. */
+export class HintCipher {
+  readonly #listKey: KeyObject;
+  readonly #sealKey: string;
+  /** Hints continue one key stream, because creating a cipher costs more than using it. */
+  #stream: { readonly cipher: ReturnType<typeof createCipheriv>; readonly iv: Buffer } | undefined;
+
+  constructor(secret: string) {
+    const keyFor = (use: string) => createHmac("sha256", secret).update(use).digest();
+    this.#listKey = createSecretKey(keyFor("list"));
+    this.#sealKey = keyFor("seal").toString("hex");
+  }
+
+  /** The hint for a commit, unless it is large or writes nothing. */
+  write(parts: readonly Part[]): SealedHint | undefined {
+    const list = hintedKeys(parts)?.join(SEPARATOR);
+    if (!list) return undefined;
+    const padded = list.padEnd(Math.ceil(list.length / PADDED_BYTES) * PADDED_BYTES, SEPARATOR);
+    const hint = this.#encrypt(padded).toString("base64");
+    return { hint, seal: this.#sealOf(hint) };
+  }
+
+  /** The keys that the revision may have changed; `undefined` unless the signature is right. */
+  read({ revision, signature, hint }: Announcement): string[] | undefined {
+    const bytes = Buffer.from(hint, "base64");
+    if (bytes.length <= IV_BYTES) return undefined;
+    const given = Buffer.from(signature, "hex");
+    const right = hash("sha256", `${this.#sealOf(hint)}${revision}`, "buffer");
+    if (given.length !== right.length || !timingSafeEqual(given, right)) return undefined;
+    const decipher = createDecipheriv(CIPHER, this.#listKey, bytes.subarray(0, IV_BYTES));
+    const padded = decipher.update(bytes.subarray(IV_BYTES)).toString();
+    return padded.match(/[^\n]+/g) ?? [];
+  }
+
+  /** The IV and the ciphertext of whole blocks of ASCII. */
+  #encrypt(text: string): Buffer {
+    if (!this.#stream) {
+      const iv = secureBytes(IV_BYTES).fill(0, NONCE_BYTES);
+      this.#stream = { cipher: createCipheriv(CIPHER, this.#listKey, iv), iv };
+    }
+    const { cipher, iv } = this.#stream;
+    const encrypted = Buffer.concat([iv, cipher.update(text, "latin1")]);
+    const nextBlock = iv.readUInt16BE(NONCE_BYTES) + text.length / BLOCK_BYTES;
+    iv.writeUInt16BE(nextBlock, NONCE_BYTES);
+    if (nextBlock >= STREAM_BLOCKS) this.#stream = undefined;
+    return encrypted;
+  }
+
+  /** Cheaper than an HMAC, and as safe here, because SHA-384 allows no length extension. */
+  #sealOf(hint: string): string {
+    return hash("sha384", this.#sealKey + hint);
+  }
+}
