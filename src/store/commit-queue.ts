@@ -1,4 +1,4 @@
-import type { KeyTurns, Turns } from "./key-turns.ts";
+import type { CallTurns, KeyTurns } from "./key-turns.ts";
 import type { Part } from "./part.ts";
 import type { PartResult } from "./store.ts";
 
@@ -12,7 +12,7 @@ export class Call {
   readonly bytes: number;
   readonly arrivedMs: number;
   readonly lane: Lane;
-  readonly turns: Turns<Call>;
+  readonly turns: CallTurns<Call>;
   readonly resolve: (results: PartResult[]) => void;
   readonly reject: (error: unknown) => void;
   /** Whether the caller has been told already that this call is not sent. */

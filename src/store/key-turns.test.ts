@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { KeyTurns, type Turns } from "./key-turns.ts";
+import { type CallTurns, KeyTurns } from "./key-turns.ts";
 import { del, keyPresent, type Part } from "./part.ts";
 
 interface Wish {
@@ -61,7 +61,7 @@ test("turns: owners get their turn exactly when nobody before them is in conflic
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const keys = new KeyTurns<Wish>();
-      const present: { readonly owner: Wish; readonly turns: Turns<Wish> }[] = [];
+      const present: { readonly owner: Wish; readonly turns: CallTurns<Wish> }[] = [];
       const granted = new Set<Wish>();
       for (const next of steps) {
         if (typeof next === "number") {

@@ -10,7 +10,7 @@ import type { Part } from "./part.ts";
  *
  * Claim and release cost one map access per key, and no owner is ever compared with another. Most
  * keys are written by one owner and named by no other meanwhile: then the map holds that owner's
- * {@link Turns} directly. It holds a {@link KeyTurn} once somebody else names the key, or if the
+ * {@link CallTurns} directly. It holds a {@link KeyTurn} once somebody else names the key, or if the
  * key is only read.
  *
  * The map never refers to an owner that has all its keys. A growing map keeps replacing its table,
@@ -18,11 +18,11 @@ import type { Part } from "./part.ts";
  * collection would copy parts that were committed long ago.
  */
 export class KeyTurns<Owner> {
-  readonly #keys = new Map<string, Turns<Owner> | KeyTurn<Owner>>();
+  readonly #keys = new Map<string, CallTurns<Owner> | KeyTurn<Owner>>();
 
   /** Claims every key of `parts`; the owner has all of them once `awaited` is 0. */
-  claim(owner: Owner, parts: readonly Part[]): Turns<Owner> {
-    const turns = new Turns<Owner>();
+  claim(owner: Owner, parts: readonly Part[]): CallTurns<Owner> {
+    const turns = new CallTurns<Owner>();
     for (const { writes } of parts) for (const { key } of writes) this.#claimWrite(turns, key);
     for (const { guards, otherwise } of parts) {
       for (const { key } of guards) this.#claimRead(turns, key);
@@ -36,7 +36,7 @@ export class KeyTurns<Owner> {
    * Releases all keys claimed for `parts`; calls `granted` for each owner that thereby has all of
    * its keys.
    */
-  release(turns: Turns<Owner>, parts: readonly Part[], granted: (next: Owner) => void): void {
+  release(turns: CallTurns<Owner>, parts: readonly Part[], granted: (next: Owner) => void): void {
     for (const { writes } of parts) {
       for (const { key } of writes) {
         const turn = this.#keys.get(key);
@@ -53,27 +53,27 @@ export class KeyTurns<Owner> {
     }
   }
 
-  #claimWrite(turns: Turns<Owner>, key: string): void {
+  #claimWrite(turns: CallTurns<Owner>, key: string): void {
     const holder = this.#keys.get(key);
     if (holder === undefined) this.#keys.set(key, turns);
     else if (holder !== turns) this.#queue(this.#shared(key, holder), turns, true);
   }
 
-  #claimRead(turns: Turns<Owner>, key: string): void {
+  #claimRead(turns: CallTurns<Owner>, key: string): void {
     const holder = this.#keys.get(key);
     // The same parts write this key, so they have it already.
     if (holder === turns) return;
     this.#queue(this.#shared(key, holder), turns, false);
   }
 
-  #shared(key: string, holder: Turns<Owner> | KeyTurn<Owner> | undefined): KeyTurn<Owner> {
+  #shared(key: string, holder: CallTurns<Owner> | KeyTurn<Owner> | undefined): KeyTurn<Owner> {
     if (holder instanceof KeyTurn) return holder;
     const turn = new KeyTurn(key, holder);
     this.#keys.set(key, turn);
     return turn;
   }
 
-  #queue(turn: KeyTurn<Owner>, turns: Turns<Owner>, write: boolean): void {
+  #queue(turn: KeyTurn<Owner>, turns: CallTurns<Owner>, write: boolean): void {
     // The same parts have named this key before; writes are claimed first.
     if (turn.latest === turns) return;
     turn.latest = turns;
@@ -108,7 +108,7 @@ export class KeyTurns<Owner> {
 }
 
 /** The state of one owner's claims. */
-export class Turns<Owner> {
+export class CallTurns<Owner> {
   /** Number of claims that are not granted yet. */
   awaited = 0;
   /** The owner, as long as it waits for keys. */
@@ -118,7 +118,7 @@ export class Turns<Owner> {
 }
 
 interface Claim<Owner> {
-  readonly turns: Turns<Owner>;
+  readonly turns: CallTurns<Owner>;
   readonly write: boolean;
   next: Claim<Owner> | undefined;
 }
@@ -127,14 +127,14 @@ interface Claim<Owner> {
 class KeyTurn<Owner> {
   readonly key: string;
   readers = 0;
-  writer: Turns<Owner> | undefined;
+  writer: CallTurns<Owner> | undefined;
   /** The owner of the latest claim, to recognize a key that the same parts name twice. */
-  latest: Turns<Owner> | undefined;
+  latest: CallTurns<Owner> | undefined;
   /** The waiting claims, oldest first, as a linked list. */
   first: Claim<Owner> | undefined;
   last: Claim<Owner> | undefined;
 
-  constructor(key: string, writer: Turns<Owner> | undefined) {
+  constructor(key: string, writer: CallTurns<Owner> | undefined) {
     this.key = key;
     this.writer = writer;
     this.latest = writer;
@@ -144,7 +144,7 @@ class KeyTurn<Owner> {
     return this.writer === undefined && (!write || this.readers === 0);
   }
 
-  hold(turns: Turns<Owner>, write: boolean): void {
+  hold(turns: CallTurns<Owner>, write: boolean): void {
     if (write) {
       this.writer = turns;
       return;

@@ -1,7 +1,7 @@
 /** Hints save reads of the log, and nothing depends on them. No store ticks here. */
 import { expect, onTestFinished, test } from "vitest";
 import { openStore } from "../../src/index.ts";
-import { keyAbsent, put } from "../../src/store/part.ts";
+import { del, keyAbsent, keyUnchanged, put } from "../../src/store/part.ts";
 import { keyRange, prefixEnd, prefixRange } from "../../src/store/range.ts";
 import { newStoreIn, postgresForFile } from "../support/postgres-harness.ts";
 import { putText } from "./support.ts";
@@ -87,6 +87,22 @@ test("own commits and reads cause no read of the log", async () => {
   expect(await next()).toEqual(["in/b"]);
   await putText(reader, "out");
   expect(reads.take()).toBe(1);
+});
+
+test("a deletion needs no read, unless its part may have been refused", async () => {
+  const { writer, reader, catchUp } = await openPair();
+  const at = await putText(writer, "in/a");
+  await putText(writer, "in/b");
+  const next = follow(reader, prefixRange("in/"), await catchUp());
+  const remove = (key: string) => ({ guards: [keyUnchanged(key, at)], writes: [del(key)] });
+  using reads = countLogReads();
+  await writer.commit([remove("in/a")]);
+  expect(await next()).toEqual(["in/a"]);
+  expect(reads.take()).toBe(0);
+  await writer.commit([remove("in/b"), { guards: [], writes: [put("out", VALUE)] }]);
+  await writer.commit([{ guards: [], writes: [del("in/absent"), put("out", VALUE)] }]);
+  await putText(writer, "in/c");
+  expect(await next()).toEqual(["in/c"]);
 });
 
 test("compaction ends only the watches that needed what it has removed", async () => {

@@ -11,6 +11,9 @@
  * - The **signature** is the SHA-256 of the seal and the revision, which only the server knows in
  *   time. So a hint cannot be invented, changed, or repeated for another revision.
  *
+ * The list marks the deletions that the guards prove, so a watch needs no read for those. If a part
+ * was refused, the server signs a `?` after the revision, and the marks do not count.
+ *
  * A hint with a wrong signature counts as absent. So an outdated secret costs only reads.
  */
 import {
@@ -32,6 +35,8 @@ const LIST_MAX = { keys: 32, bytes: 4_096 };
 const PADDED_BYTES = 128;
 /** No key contains it. */
 const SEPARATOR = "\n";
+/** Precedes a key that was deleted. No key contains it either. */
+const DELETED = "\t";
 const CIPHER = "aes-256-ctr";
 /** An IV is a random nonce and the number of a block. */
 const IV_BYTES = 16;
@@ -44,6 +49,13 @@ const STREAM_BLOCKS = 2 ** 15;
 export interface SealedHint {
   readonly hint: string;
   readonly seal: string;
+}
+
+/** A key that a revision may have changed. */
+export interface HintedKey {
+  readonly key: string;
+  /** It has certainly existed, and was deleted. */
+  readonly isDeleted: boolean;
 }
 
 /** What a notification claims. Nothing in it is verified. */
@@ -63,12 +75,14 @@ export function announcementIn(payload: string): Announcement {
 }
 
 /** The keys that `parts` write; `undefined` if they are too many or too long for a hint. */
-export function hintedKeys(parts: readonly Part[]): string[] | undefined {
-  const keys: string[] = [];
+export function hintedKeys(parts: readonly Part[]): HintedKey[] | undefined {
+  const keys: HintedKey[] = [];
   let bytes = 0;
-  for (const { writes } of parts) {
-    for (const { key } of writes) {
-      keys.push(key);
+  for (const { guards, writes } of parts) {
+    for (const { op, key } of writes) {
+      const isDeleted =
+        op === "delete" && guards.some((it) => it.key === key && it.is !== "absent");
+      keys.push({ key, isDeleted });
       bytes += key.length + SEPARATOR.length;
       if (keys.length > LIST_MAX.keys || bytes > LIST_MAX.bytes) return undefined;
     }
@@ -91,7 +105,8 @@ export class HintCipher {
 
   /** The hint for a commit, unless it is large or writes nothing. */
   write(parts: readonly Part[]): SealedHint | undefined {
-    const list = hintedKeys(parts)?.join(SEPARATOR);
+    const lines = hintedKeys(parts)?.map(({ key, isDeleted }) => (isDeleted ? DELETED + key : key));
+    const list = lines?.join(SEPARATOR);
     if (!list) return undefined;
     const padded = list.padEnd(Math.ceil(list.length / PADDED_BYTES) * PADDED_BYTES, SEPARATOR);
     const hint = this.#encrypt(padded).toString("base64");
@@ -99,15 +114,24 @@ export class HintCipher {
   }
 
   /** The keys that the revision may have changed; `undefined` unless the signature is right. */
-  read({ revision, signature, hint }: Announcement): string[] | undefined {
+  read({ revision, signature, hint }: Announcement): HintedKey[] | undefined {
     const bytes = Buffer.from(hint, "base64");
     if (bytes.length <= IV_BYTES) return undefined;
     const given = Buffer.from(signature, "hex");
-    const right = hash("sha256", `${this.#sealOf(hint)}${revision}`, "buffer");
-    if (given.length !== right.length || !timingSafeEqual(given, right)) return undefined;
+    const seal = this.#sealOf(hint);
+    const signs = (text: string) => {
+      const right = hash("sha256", seal + text, "buffer");
+      return given.length === right.length && timingSafeEqual(given, right);
+    };
+    const isWhole = signs(`${revision}`);
+    if (!isWhole && !signs(`${revision}?`)) return undefined;
     const decipher = createDecipheriv(CIPHER, this.#listKey, bytes.subarray(0, IV_BYTES));
     const padded = decipher.update(bytes.subarray(IV_BYTES)).toString();
-    return padded.match(/[^\n]+/g) ?? [];
+    return (padded.match(/[^\n]+/g) ?? []).map((line) =>
+      line.startsWith(DELETED)
+        ? { key: line.slice(1), isDeleted: isWhole }
+        : { key: line, isDeleted: false },
+    );
   }
 
   /** The IV and the ciphertext of whole blocks of ASCII. */

@@ -1,5 +1,6 @@
 import { inRange, type KeyRange } from "../range.ts";
-import type { Revision } from "../store.ts";
+import type { Revision, WatchEvent } from "../store.ts";
+import type { HintedKey } from "./hints.ts";
 
 /** So many revisions are remembered, for watches that start in the recent past. */
 const REVISIONS_MAX = 1_000;
@@ -7,9 +8,9 @@ const REVISIONS_MAX = 1_000;
 /** The keys that recent revisions may have changed, from hints and this process's own commits. */
 export class RecentKeys {
   /** A ring, by revision. */
-  #slots: { readonly revision: Revision; readonly keys: readonly string[] }[] = [];
+  #slots: { readonly revision: Revision; readonly keys: readonly HintedKey[] }[] = [];
 
-  add(revision: Revision, keys: readonly string[]): void {
+  add(revision: Revision, keys: readonly HintedKey[]): void {
     this.#slots[revision % REVISIONS_MAX] = { revision, keys };
   }
 
@@ -24,19 +25,26 @@ export class RecentKeys {
   /** The last revision up to which `range` is known to be as it was at `after`. */
   unchangedUntil(range: KeyRange, after: Revision): Revision {
     let until = after;
-    while (this.#keysOf(until + 1)?.every((key) => !inRange(range, key))) until += 1;
+    while (this.#keysOf(until + 1)?.every(({ key }) => !inRange(range, key))) until += 1;
     return until;
+  }
+
+  /** The events of `range` at a revision, if they are known: that is, if all are deletions. */
+  eventsAt(range: KeyRange, modRevision: Revision): WatchEvent[] | undefined {
+    const keys = this.#keysOf(modRevision)?.filter(({ key }) => inRange(range, key));
+    if (!keys?.every(({ isDeleted }) => isDeleted)) return undefined;
+    return keys.map(({ key }) => ({ type: "delete", key, modRevision }));
   }
 
   /** Whether a known revision above `after`, up to `until`, has a key in `range`. */
   concerns(range: KeyRange, after: Revision, until: Revision): boolean {
     for (let revision = after + 1; revision <= until; revision += 1) {
-      if (this.#keysOf(revision)?.some((key) => inRange(range, key))) return true;
+      if (this.#keysOf(revision)?.some(({ key }) => inRange(range, key))) return true;
     }
     return false;
   }
 
-  #keysOf(revision: Revision): readonly string[] | undefined {
+  #keysOf(revision: Revision): readonly HintedKey[] | undefined {
     const slot = this.#slots[revision % REVISIONS_MAX];
     return slot?.revision === revision ? slot.keys : undefined;
   }

@@ -51,7 +51,8 @@ interface Place {
  *
  * - **Its hint has no key of the range** (`hints.ts`): the watch moves on without a read. So it
  *   keeps ahead of compaction. This process's own commits need no hint for that.
- * - **Its hint has such a key, or there is no valid hint**: the log is read at once.
+ * - **Its hint has only deletions there**: they are delivered without a read.
+ * - **Its hint has another such key, or there is no valid hint**: the log is read at once.
  * - **It has not come**, but an answer or a later hint shows that the revision exists: it is
  *   usually on its way, so the log is read only after {@link LATE_MAX}.
  *
@@ -213,8 +214,9 @@ export class Watches implements SubscriptionOwner {
     const behind: Behind[] = [];
     for (const [watch, place] of this.#places) {
       if (watch.paused || place.awaitsConsumer) continue;
-      const position = this.#recent.unchangedUntil(watch.range, place.position);
-      this.#deliver(watch, [], position, position);
+      this.#followHints(watch, place);
+      const { position } = place;
+      if (watch.paused) continue;
       if (position < Math.max(seen, wanted)) behind.push({ watch, position });
     }
     const isDue = ({ watch, position }: Behind) =>
@@ -223,6 +225,16 @@ export class Watches implements SubscriptionOwner {
     if (behind.some(isDue)) return logReadsFor(behind, seen);
     if (behind.length > 0) this.#awaitNotifications(seen);
     return [];
+  }
+
+  #followHints(watch: Subscription, place: Place): void {
+    while (!watch.paused && this.#places.has(watch)) {
+      const position = this.#recent.unchangedUntil(watch.range, place.position);
+      const events = this.#recent.eventsAt(watch.range, position + 1);
+      const reached = events ? position + 1 : position;
+      this.#deliver(watch, events ?? [], reached, reached);
+      if (!events) return;
+    }
   }
 
   #awaitNotifications(until: Revision): void {
@@ -278,9 +290,10 @@ export class Watches implements SubscriptionOwner {
     const place = this.#places.get(watch);
     if (!place || reached <= place.position) return;
     const { feed, range } = watch;
-    const events = all.filter(
-      ({ key, modRevision }) => modRevision > place.position && inRange(range, key),
-    );
+    const events =
+      all.length === 0
+        ? all
+        : all.filter(({ key, modRevision }) => modRevision > place.position && inRange(range, key));
     place.position = reached;
     if (events.length > 0) feed.accept({ events, fragment: false });
     else if (reached - feed.position >= SILENT_REVISIONS_MAX) feed.progress(reached);

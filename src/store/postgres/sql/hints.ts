@@ -33,9 +33,15 @@ export function replaceSecretSql(s: string): string {
   delete from ${s}.entries where key = ${SECRET_KEY};${createSecretSql(s)}`;
 }
 
-/** The expression for the notification of `revision` with a hint. The other two are `bytea`. */
-export function hintedPayloadSql(revision: string, hint: string, seal: string): string {
+/** The expression for a notification with a hint. `hint` and `seal` are `bytea`. */
+export function hintedPayloadSql(
+  revision: string,
+  refused: string,
+  hint: string,
+  seal: string,
+): string {
+  const signed = `${revision}::text || case when cardinality(${refused}) > 0 then '?' else '' end`;
   return `${revision}::text || ' '
-      || encode(sha256(${seal} || decode(${revision}::text, 'escape')), 'hex')
+      || encode(sha256(${seal} || decode(${signed}, 'escape')), 'hex')
       || ' ' || encode(${hint}, 'escape')`;
 }

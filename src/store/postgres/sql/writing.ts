@@ -290,7 +290,7 @@ begin
   reads := outcome.reads;
   -- Deposits that were taken in have revisions of their own, which the hint does not cover.
   payload := case when read_parts[1] = ${HINT_PART} and revision > judged and not outcome.took_in
-    then ${hintedPayloadSql("revision", "read_keys[1]", "read_keys[2]")}
+    then ${hintedPayloadSql("revision", "refused", "read_keys[1]", "read_keys[2]")}
     else revision::text end;
   if may_be_alone and revision > judged then
     if ${s}.publish_alone(is_free, judged, revision) then

@@ -340,7 +340,7 @@ export class Lines implements TakingWindow {
 
   #putAside(line: Line, order: string, { pool, until }: { pool: string; until: number }): void {
     this.#leave(line);
-    line.since = "blocked";
+    line.wasBlocked = true;
     const isFar = this.#lines.size > NEAR_MAX;
     if (isFar) this.#moveAway(line, order, pool);
     else line.at = { map: this.#aside.put(pool, order, line), order };

@@ -2,8 +2,8 @@
  * A live view of which workers are full, from the keys under `full/`.
  *
  * A worker without peers follows nothing. If all its peers serve the same queues, it follows only
- * their marks, and hears nothing of other workers. The range has no heartbeat, so it is listed again
- * from time to time (`rounds.ts`).
+ * their marks, and hears nothing of other workers. The range has no heartbeat, so it is listed
+ * again from time to time (`rounds.ts`).
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";

@@ -10,7 +10,7 @@
  * the worker then prefers lines with a task that it owns, for a short time.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
-import type { ReadyEntry } from "../../../broker/moves/take.ts";
+import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision } from "../../../store/store.ts";
 import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
@@ -35,8 +35,10 @@ export interface LineChoiceDeps {
 export interface SharedLine {
   readonly key: string;
   readonly feed: ReadyFeed;
-  /** Since when its head may start; `blocked`: not when it was last checked. */
-  since?: StartableSince | "blocked";
+  /** Its head lacked a permit when it was last checked. */
+  wasBlocked?: boolean;
+  /** Since when its head may start. */
+  since?: StartableSince;
   /** It had fewer permits than tasks when it was last checked. */
   isScarce?: boolean;
   /** The task that this worker has passed for its own, and when it first did. */
@@ -70,10 +72,16 @@ export class LineChoice<Line extends SharedLine> {
 
   /** The task to take now from a line whose `head` may start; `undefined`: the line is left. */
   choose(line: Line, head: ReadyEntry): ChosenTask | undefined {
-    const { turns, runtime, isStrict } = this.#deps;
+    const { turns, runtime, permits, isStrict } = this.#deps;
     const now = runtime.clock.monotonic();
+    if (line.wasBlocked) line.since = { at: now, revision: permits.revision };
+    line.wasBlocked = false;
     const isShared = turns.candidates.peersIn(head.position.queue).all.length > 0 && !isStrict();
-    const chosen = isShared ? this.#next(line, head, now) : { entry: head, turn: AT_ONCE };
+    let chosen = isShared ? this.#next(line, head, now) : { entry: head, turn: AT_ONCE };
+    if (givesBack(head) && line.since && chosen.turn.at < line.since.at + BRIEF_MS) {
+      // A task of another queue may wait for the freed permit, and would stop this one for it.
+      chosen = { entry: chosen.entry, turn: { ...chosen.turn, at: line.since.at + BRIEF_MS } };
+    }
     const { entry, turn } = chosen;
     let until = turn.at;
     if (this.#isLeftRetry(entry)) until = now + BRIEF_MS;
@@ -149,7 +157,6 @@ export class LineChoice<Line extends SharedLine> {
     const { turns, permits } = this.#deps;
     const { entries } = line.feed.window;
     const limits = openLimits(head.record, head.record);
-    if (line.since === "blocked") line.since = { at: now, revision: permits.revision };
     const { since, claimed } = line;
     line.isScarce = permits.room(limits) < entries.length;
     if (claimed && entries.includes(claimed)) {
