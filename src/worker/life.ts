@@ -70,8 +70,6 @@ import { Turns } from "./take/turns/turns.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
 
 const KINDS_REPORTED_MAX = 1_000;
-/** A shard with waiting tasks is read afresh more often than this. */
-const IDLE_SEEN_MS = 120_000;
 
 /** Dependencies that all lives of a worker share. */
 export interface WorkerDeps {
@@ -119,7 +117,6 @@ export class Incarnation {
   readonly #roster: Roster;
   readonly #turns: Turns;
   readonly #mark: OwnMark;
-  #idleSeenAt = Number.NEGATIVE_INFINITY;
   readonly #retries: RetryHandoff;
   readonly #rescuer: Rescuer;
   readonly #unattended: Unattended;
@@ -228,6 +225,7 @@ export class Incarnation {
       worker: this.worker,
       queues: this.#deps.options.queues,
       workers: this.#roster.workers,
+      hasFreeSlot: () => this.#deps.slots.free > 0,
       // During a drain, no taker keeps the mark up to date.
       wake: () => (this.#stopTaking.signal.aborted ? this.#mark.check() : this.#taker.wake()),
     });
@@ -314,7 +312,6 @@ export class Incarnation {
       followers: () => this.#following.followers,
       following: this.#following,
       mark: this.#mark,
-      seesIdleTasks: () => runtime.clock.monotonic() - this.#idleSeenAt < IDLE_SEEN_MS,
       knows: (entry) => this.#knows(entry),
       turns: this.#turns,
       eventLoopDelayMs: () => room.sample?.eventLoopDelayMs ?? 0,
@@ -526,8 +523,8 @@ export class Incarnation {
   }
 
   #knows(task: ReadyEntry): boolean {
-    if (task.position.idle) this.#idleSeenAt = this.#deps.runtime.clock.monotonic();
     const obstacle = foreign(task, this.#facts);
+    if (task.position.idle) this.#mark.sawIdleTask(obstacle?.code === "elsewhere");
     if (obstacle?.code === "kind-unknown") this.#reportKind(task.record);
     return obstacle === undefined;
   }

@@ -117,6 +117,7 @@ export class Followers {
     const { queue, shard, except, start } = head.shard;
     const includes = ({ record }: ReadyEntry) => !except || !isInShare(except, record.id);
     const changed = () => {
+      helped.changedAt = this.#deps.runtime.clock.monotonic();
       helped.reconsider();
       this.#deps.changed();
     };

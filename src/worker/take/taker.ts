@@ -70,8 +70,6 @@ export interface TakerDeps
   readonly permits: PermitView;
   readonly endedTrees: EndedTrees;
   readonly mark: OwnMark;
-  /** Whether this worker has seen an idle task lately. */
-  seesIdleTasks(): boolean;
   /** The longest delay of the event loop in the last sample of the host. */
   eventLoopDelayMs(): number;
   /** The revision at which this worker's app last put a task into a queue. */
@@ -229,14 +227,14 @@ export class Taker {
 
   /** Tells the other workers whether this one has room. `isTaking`: a take has just begun. */
   #updateMark(isTaking: boolean): void {
-    const { mark, slots, hasRoom, seesIdleTasks } = this.#deps;
+    const { mark, slots, hasRoom } = this.#deps;
     if (!mark.isShared || this.#helping.delaysTake) return;
     const queues = fullQueues(this.#deps);
     const takesIdle = hasRoom() && slots.free >= Math.min(2, slots.capacity);
     // With quick handlers, slots are filled and freed faster than a mark reaches the others.
     const isQuick = slots.takenMax > slots.capacity;
     const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
-    mark.set(!takesIdle && seesIdleTasks() ? { queues, idle: 1 } : { queues }, joinsCommit);
+    mark.set(mark.leavesIdleTasks(takesIdle) ? { queues, idle: 1 } : { queues }, joinsCommit);
   }
 
   /** Asks idle tasks for the permits of tasks that have a slot here, or would get one. */

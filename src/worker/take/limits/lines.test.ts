@@ -44,7 +44,14 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
     knows: () => true,
     changed: () => {},
     isStrict: () => false,
-    turns: new Turns({ runtime, worker: "w", queues: [], workers: new Map(), wake: () => {} }),
+    turns: new Turns({
+      runtime,
+      worker: "w",
+      queues: [],
+      workers: new Map(),
+      hasFreeSlot: () => true,
+      wake: () => {},
+    }),
     retries: { waitMs: () => 0 },
   });
   for (const [at, key] of ["a", "b"].entries()) {

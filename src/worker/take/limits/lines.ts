@@ -38,6 +38,7 @@ import {
   type LineChoiceDeps,
   type SharedLine,
 } from "../turns/line-choice.ts";
+import { BRIEF_MS } from "../turns/turns.ts";
 import { BlockedLines } from "./blocked-lines.ts";
 import { FarLines } from "./far-lines.ts";
 import { type LineName, LineTurns, placeOf } from "./line-turns.ts";
@@ -302,7 +303,7 @@ export class Lines implements TakingWindow {
         if (chosen) return { line, order, entry: chosen.entry, turn: chosen.turn };
         if (obstacle?.budget) this.#deps.permits.waits(limitsOf(head), head, obstacle);
         if (obstacle) this.#putAside(line, this.#orderOf(line), obstacle);
-        else this.#leave(line);
+        else this.#leaveToOthers(line, order, head);
       }
     }
     this.#deps.clock.nextTurn(() => {
@@ -341,6 +342,7 @@ export class Lines implements TakingWindow {
   #putAside(line: Line, order: string, { pool, until }: { pool: string; until: number }): void {
     this.#leave(line);
     line.wasBlocked = true;
+    line.lacked = pool;
     const isFar = this.#lines.size > NEAR_MAX;
     if (isFar) this.#moveAway(line, order, pool);
     else line.at = { map: this.#aside.put(pool, order, line), order };
@@ -349,9 +351,19 @@ export class Lines implements TakingWindow {
     (isFar ? this.#far : this.#aside).wakeAt(pool, until, ms);
   }
 
+  /** The lines that wait behind it for the same permits are left with it, for a moment. */
+  #leaveToOthers(line: Line, order: string, head: ReadyEntry): void {
+    this.#leave(line);
+    const pool = this.#choice.contestedPool(line, head);
+    if (pool === undefined) return;
+    line.at = { map: this.#aside.put(pool, order, line), order };
+    this.#aside.wakeAt(pool, this.#deps.clock.now() + BRIEF_MS, BRIEF_MS);
+  }
+
   /** Forgets everything about a line except its position. */
   #moveAway(line: Line, order: string, pool?: string): void {
     this.#leave(line);
+    this.#choice.forget(line);
     this.#low.delete(line);
     this.#lines.delete(line.key);
     const { key, mark, group, turn } = line;

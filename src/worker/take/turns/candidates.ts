@@ -126,9 +126,9 @@ export class Candidates {
     });
   }
 
-  /** The list for a whole line, whose tasks would otherwise compete for its few permits. */
+  /** The list for a whole line or pool, whose tasks would otherwise compete for few permits. */
   ofLine(queue: string, line: string): CandidateList {
-    return cached(this.#ofLines, line, () => {
+    return cached(this.#ofLines, `${queue} ${line}`, () => {
       const weightOf = ([owner = ""]: CandidateList) => weigh(owner, line);
       return this.ofLimited(queue).reduce((best, list) =>
         weightOf(list) >= weightOf(best) ? list : best,

@@ -39,6 +39,8 @@ export class HelpedShard implements TakingSource, TakingWindow {
   readonly revision = 0;
   /** When this worker last had a reason to follow the shard. */
   neededAt: number;
+  /** When tasks last came or went. */
+  changedAt = 0;
   readonly #deps: HelpedDeps;
   readonly #watchedFrom: Revision;
   #next: Next | "none" | undefined;

@@ -33,8 +33,9 @@ const GRACE_MS = 100;
 const FAILED_PAUSE_MS = 1_000;
 /** A shard is followed for this long after it was needed: a worker that was full soon is again. */
 const LINGER_MS = 3_000;
-/** The same for a shard with many tasks of unknown types, which are costly to read again. */
-const SKIPPED = { count: 32, lingerMs: 30_000 };
+/** The same while it has no news, or if it has many tasks of unknown types to read again. */
+const LONG_LINGER_MS = 30_000;
+const SKIPPED_MANY = 32;
 /** The position of the first task in a queue without any. */
 const NO_TASK = "~";
 
@@ -97,7 +98,10 @@ export class Helping {
     const late = this.#now - GRACE_MS;
     if ((this.#searchingSince ?? Number.POSITIVE_INFINITY) <= late) return false;
     const isAbove = (lead: Lead) =>
-      lead.at <= late && lead.queue === queue && readyLevel(lead.order) < level;
+      lead.at <= late &&
+      lead.queue === queue &&
+      readyLevel(lead.order) < level &&
+      this.#isOpen(lead);
     if (this.#dueAt > late && !this.#leads.some(isAbove)) return false;
     this.#begin();
     turns.wakeAt((this.#searchingSince ?? late) + GRACE_MS);
@@ -169,8 +173,9 @@ export class Helping {
       const helped = following.helped.get(start);
       if (helped) helped.neededAt = now;
     }
-    for (const { shard, follower, neededAt } of following.helped.values()) {
-      const until = neededAt + (follower.skipped > SKIPPED.count ? SKIPPED.lingerMs : LINGER_MS);
+    for (const { shard, follower, neededAt, changedAt } of following.helped.values()) {
+      const isCheap = changedAt < neededAt + LINGER_MS || follower.skipped > SKIPPED_MANY;
+      const until = neededAt + (isCheap ? LONG_LINGER_MS : LINGER_MS);
       if (now < until) {
         turns.wakeAt(until);
         continue;
@@ -203,6 +208,7 @@ export class Helping {
     const { others } = following;
     const found = await this.#read(others.filter(({ start }) => !following.helped.has(start)));
     if (others !== following.others) return;
+    if (others !== this.#searched?.others) this.#standIns = undefined;
     const own = this.#ownFirst();
     const needed = new Set(this.#neededAsStandIn());
     this.#leads = [];

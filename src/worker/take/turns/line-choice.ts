@@ -3,7 +3,7 @@
  *
  * While a limit has permits for all known tasks of a line, each task has its own candidates.
  * Otherwise only the head may start, and the line has one list, so that workers do not race for
- * the same permits.
+ * the same permits. So do all lines that wait for the last permits of a limit that they share.
  *
  * A line without a task for this worker is left to the others until its turn comes, or the marks
  * change. In a backlog, all workers are full and any may take any task. While others are taking,
@@ -12,6 +12,7 @@
 import type { Runtime } from "../../../base/async/loop.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision } from "../../../store/store.ts";
+import { poolOf } from "../../../task/keys/limit-keys.ts";
 import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { PermitView } from "../limits/permit-view.ts";
@@ -20,6 +21,9 @@ import { listFor } from "./candidates.ts";
 import { amongOwn } from "./own-first.ts";
 import type { RetryHandoff } from "./retry-handoff.ts";
 import { AT_ONCE, BRIEF_MS, type StartableSince, type TaskTurn, type Turns } from "./turns.ts";
+
+/** Up to this many free permits of a limit that several lines share go to one worker. */
+const LAST_PERMITS = 4;
 
 /** Dependencies of a {@link LineChoice}. */
 export interface LineChoiceDeps {
@@ -37,6 +41,8 @@ export interface SharedLine {
   readonly feed: ReadyFeed;
   /** Its head lacked a permit when it was last checked. */
   wasBlocked?: boolean;
+  /** The pool of the permit that it has lacked last. */
+  lacked?: string;
   /** Since when its head may start. */
   since?: StartableSince;
   /** It had fewer permits than tasks when it was last checked. */
@@ -99,6 +105,14 @@ export class LineChoice<Line extends SharedLine> {
     return undefined;
   }
 
+  /** The pool whose last permits this line and others wait for, if there is one. */
+  contestedPool({ lacked }: Line, { record }: ReadyEntry): string | undefined {
+    const limits = lacked === undefined ? [] : openLimits(record, record);
+    if (limits.length < 2) return undefined;
+    const limit = limits.find((each) => each.kind !== "starts" && poolOf(each) === lacked);
+    return limit && this.#deps.permits.room([limit]) <= LAST_PERMITS ? lacked : undefined;
+  }
+
   /** Notes that another worker has taken a task of the line at `revision`. */
   takenByOther(line: Line, revision: Revision): void {
     this.#takenByOtherAt = this.#deps.runtime.clock.monotonic();
@@ -158,7 +172,8 @@ export class LineChoice<Line extends SharedLine> {
     const { entries } = line.feed.window;
     const limits = openLimits(head.record, head.record);
     const { since, claimed } = line;
-    line.isScarce = permits.room(limits) < entries.length;
+    const pool = this.contestedPool(line, head);
+    line.isScarce = pool !== undefined || permits.room(limits) < entries.length;
     if (claimed && entries.includes(claimed)) {
       const mayPassHead = !line.isScarce && this.#mayStartBeside(head, claimed);
       return { entry: mayPassHead ? claimed : head, turn: AT_ONCE };
@@ -169,7 +184,7 @@ export class LineChoice<Line extends SharedLine> {
       return { entry: head, turn: { at: since.at + BRIEF_MS, isFirst: false } };
     }
     if (!line.isScarce) return this.#among(entries, since, now);
-    const candidates = turns.candidates.ofLine(head.position.queue, line.key);
+    const candidates = turns.candidates.ofLine(head.position.queue, pool ?? line.key);
     return { entry: head, turn: turns.turnAt(head, candidates, since) };
   }
 

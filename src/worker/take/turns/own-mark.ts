@@ -19,6 +19,8 @@ import type { FullMarks } from "./full-marks.ts";
 
 const STEADY_MS = 30;
 const FAILED_PAUSE_MS = 1_000;
+/** A shard with waiting tasks is read afresh more often than this. */
+const IDLE_SEEN_MS = 120_000;
 
 /** Dependencies of an {@link OwnMark}. */
 interface OwnMarkDeps {
@@ -36,6 +38,8 @@ export class OwnMark {
   readonly #key: string;
   #wanted: FullRecord = { queues: [] };
   #cancelTimer: CancelTimer | undefined;
+  #idleSeenAt = Number.NEGATIVE_INFINITY;
+  #idleRefusedAt = Number.NEGATIVE_INFINITY;
   #isWriting = false;
   #hasEnded = false;
 
@@ -47,6 +51,18 @@ export class OwnMark {
   /** Whether any other worker reads the mark. */
   get isShared(): boolean {
     return this.#deps.marks.isShared;
+  }
+
+  /** Notes a waiting idle task. `isRefused`: this worker would not run it even with room. */
+  sawIdleTask(isRefused: boolean): void {
+    this.#idleSeenAt = this.#deps.clock.monotonic();
+    if (isRefused) this.#idleRefusedAt = this.#idleSeenAt;
+  }
+
+  /** Whether others should take this worker's idle tasks. Without any, the mark need not say so. */
+  leavesIdleTasks(hasRoomForOne: boolean): boolean {
+    const seenAt = hasRoomForOne ? this.#idleRefusedAt : this.#idleSeenAt;
+    return this.#deps.clock.monotonic() - seenAt < IDLE_SEEN_MS;
   }
 
   /** Sets the mark. `joinsCommit`: a take or an outcome is being committed in this turn. */

@@ -19,6 +19,8 @@ export const PATIENCE_MS = 150;
 export const BRIEF_MS = 25;
 /** Both are at least this many times as long as a take, so a slow store causes no races. */
 const TAKES_AWAITED = 5;
+/** Most candidates for which a worker waits that has no free slot itself. */
+const FULL_AWAITED_MAX = 10;
 /** For this many takes' time after another worker's take, one more may be under way. */
 const TAKES_CONTESTED = 20;
 /** From this age on, a task is taken out of turn rather than passed by a lower priority. */
@@ -50,6 +52,7 @@ interface TurnsDeps {
   readonly queues: readonly string[];
   /** The live workers. Call {@link Turns.workersChanged} when one comes or goes. */
   readonly workers: ReadonlyMap<string, Peer>;
+  hasFreeSlot(): boolean;
   /** Called when a turn may have come. */
   wake(): void;
 }
@@ -60,12 +63,11 @@ export class Turns {
   readonly sightings: Sightings;
   readonly storeTimes: StoreTimes;
   candidates: Candidates;
-  /** Rises whenever the workers or their marks change, which outdates all earlier answers. */
-  version = 0;
   readonly #deps: TurnsDeps;
   readonly #ownList: CandidateList;
   /** The workers that leave retries to others, each with the timer that ends this. */
   readonly #leavingRetries = new Map<string, CancelTimer>();
+  #changes = 0;
   #alarm: { readonly at: number; readonly cancel: CancelTimer } | undefined;
 
   constructor(deps: TurnsDeps) {
@@ -77,35 +79,41 @@ export class Turns {
     this.candidates = new Candidates(deps.worker, deps.workers);
   }
 
+  /** Differs after a change of the workers, their marks or the free slots, as answers then may. */
+  get version(): number {
+    return 2 * this.#changes + Number(this.#deps.hasFreeSlot());
+  }
+
   /** This worker's turn at a task with these candidates. */
   turnAt(task: ReadyEntry, candidates: CandidateList, since?: StartableSince): TaskTurn {
-    const { worker: self } = this.#deps;
+    const { worker: self, hasFreeSlot } = this.#deps;
     const { queue, idle = false } = task.position;
+    const peers = this.candidates.peersIn(queue);
     const revision = Math.max(task.modRevision, since?.revision ?? 0);
     const hasRoom = (worker: string) => this.#hasRoom(worker, queue, idle);
     const hadRoom = (worker: string) =>
       hasRoom(worker) && this.marks.of(worker).revision < revision;
+
     // A worker that gets room later does not pass those that may be taking the task already.
     const isLate = !hadRoom(self);
-    const counts = isLate ? hasRoom : hadRoom;
-    const peers = this.candidates.peersIn(queue);
-    let before = 0;
-    for (const worker of candidates) {
-      if (worker === self) break;
-      if (counts(worker)) before += 1;
-    }
-    const isBefore = (worker: string) =>
-      counts(worker) && this.candidates.isTeamBefore(worker, task);
-    if (peers.ofOtherTeams.some(isBefore)) before += 1;
     const mayBeTaking = (worker: string) => hadRoom(worker) && this.candidates.canRun(worker, task);
-    const yields = isLate && peers.all.some(mayBeTaking);
-    const isFirst = before === 0 && (!isLate || candidates[0] === self);
+    const isOfEarlierTeam = (worker: string) =>
+      hadRoom(worker) && this.candidates.isTeamBefore(worker, task);
+    const yields = isLate ? peers.all.some(mayBeTaking) : peers.ofOtherTeams.some(isOfEarlierTeam);
+
+    // A full worker may still fill a batch, or stop an idle task. So may the full ones before it.
+    const earlier = candidates.slice(0, candidates.indexOf(self));
+    const before = hasFreeSlot()
+      ? earlier.filter(isLate ? hasRoom : hadRoom).length
+      : Math.min(earlier.length, FULL_AWAITED_MAX);
+    const isFirst = isLate ? earlier.length === 0 : before === 0;
     if (isFirst && !yields) return AT_ONCE;
+
     // The worker on which a task has failed leaves its retry to the next one.
     const eachMs = this.#atLeast(task.record.attempt ? BRIEF_MS : PATIENCE_MS);
     const waitMs = before * eachMs + (yields ? this.#atLeast(BRIEF_MS) : 0);
-    const seenAt = this.sightings.timeOf(task.modRevision);
     const waitMsMax = peers.hasOlder ? olderWaitMs(task) : waitMs;
+    const seenAt = this.sightings.timeOf(task.modRevision);
     return { at: Math.max(seenAt, since?.at ?? seenAt) + Math.min(waitMs, waitMsMax), isFirst };
   }
 
@@ -210,7 +218,7 @@ export class Turns {
   }
 
   #changed(): void {
-    this.version += 1;
+    this.#changes += 1;
     this.#deps.wake();
   }
 }
