@@ -187,6 +187,8 @@ test("worker: eight of one kind share a backlog about evenly", async () => {
         name: "t",
         run: (_n: number) => {
           counts.set(name, (counts.get(name) ?? 0) + 1);
+          // If tasks took no time, one worker could run them all at once.
+          return world.clock.sleep(20);
         },
       });
       return world.app([task]);

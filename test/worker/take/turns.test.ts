@@ -118,3 +118,20 @@ test("turns: many keys do not race for the one permit of a limit that they share
   await world.drive(Promise.all(handles.map((handle) => handle.result())));
   expect(costs().refused).toBe(0);
 });
+
+test("turns: a batch is filled from the shards of a full worker", async () => {
+  await using world = createWorld();
+  const index = batched({ name: "index" }, { size: 10, wait: "5s" }, (items) => items.map(() => 1));
+  const hold = defineTask({
+    name: "hold",
+    run: (_: null, ctx) => world.clock.sleep(60_000, ctx.signal),
+  });
+  await start(world, [index, hold], FOUR_SMALL.slice(2));
+  const first = await index.delay(0);
+  await world.clock.advance(50);
+  await hold.delay(null);
+  await world.clock.advance(50);
+  await index.delayMany([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+  await world.clock.advance(250);
+  expect((await first.state()).state).toBe("succeeded");
+});

@@ -19,6 +19,7 @@ import { isIdleOrder, readyLevel, readyOrder } from "../../../task/keys/ready-ke
 import type { Followers } from "../following.ts";
 import { type Here, roomIn } from "../may-start.ts";
 import { readReady } from "../read-ready.ts";
+import type { TaskBatches } from "../task-batches.ts";
 import { aheadOfOwn } from "./own-first.ts";
 import { type SearchedShard, ShardSearch, type ShardToRead } from "./shard-search.ts";
 import { isInShare } from "./shares.ts";
@@ -43,6 +44,7 @@ const NO_TASK = "~";
 export interface HelpingDeps extends Here {
   readonly store: Store;
   readonly turns: Turns;
+  readonly batches: Pick<TaskBatches, "room">;
   readonly following: Pick<Followers, "followers" | "others" | "helped" | "help" | "stopHelping">;
   /** Whether this worker can run tasks of that kind. */
   knows(entry: ReadyEntry): boolean;
@@ -149,10 +151,10 @@ export class Helping {
     return first;
   }
 
-  /** The shards for whose owners this worker stands in, if it has a slot and no task for it. */
+  /** The shards for whose owners this worker stands in, if it has room and no task for it. */
   #neededAsStandIn(): ShardToRead[] {
-    const { slots, turns, following, hasRoom, canPreempt } = this.#deps;
-    if (slots.free === 0 && !canPreempt()) return [];
+    const { slots, batches, turns, following, hasRoom, canPreempt } = this.#deps;
+    if (slots.free === 0 && batches.room === 0 && !canPreempt()) return [];
     const version = `${turns.version} ${hasRoom()}`;
     if (this.#standIns?.version !== version || this.#dueAt === LONG_AGO) {
       const standsIn = ({ queue, shard }: ShardToRead) => turns.standsIn(queue, shard, hasRoom());
