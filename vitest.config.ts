@@ -2,6 +2,7 @@ import { availableParallelism } from "node:os";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { configDefaults, defineConfig, type ViteUserConfig } from "vitest/config";
+import { extent } from "./test/support/extent.ts";
 
 /** Repetitions and large sizes, which `npm test` leaves out. */
 const LONG = "test/**/*.long.test.ts";
@@ -15,6 +16,8 @@ const ALONE = "test/idle/hog.long.test.ts";
  * wait for real leases and processes.
  */
 const COMPUTING = "test/{model,protocols,sim,tidy}";
+/** At full size, the quick files of the simulation compute for minutes too. */
+const SIMULATING = extent([], ["test/sim/*.test.ts"]);
 /** Long tests that share processes as the quick ones do, which saves loading etask for each. */
 const SHARING = "test/{backend,beat,broker,limits,nodes,worker,workflows}/**/*.long.test.ts";
 /** They parse all sources, in a process of their own, beside lint and types. */
@@ -112,13 +115,18 @@ export default defineConfig({
           deps,
         },
       },
-      project("quick", [UNIT, "test/**/*.test.ts"], [ON_SOURCES, TIDY, LONG, BROWSER], {
-        ...quick,
-        execArgv,
-        deps,
-      }),
+      project(
+        "quick",
+        [UNIT, "test/**/*.test.ts"],
+        [ON_SOURCES, TIDY, LONG, BROWSER, ...SIMULATING],
+        {
+          ...quick,
+          execArgv,
+          deps,
+        },
+      ),
       project("browser", [BROWSER], [], quick),
-      project("long-computing", [`${COMPUTING}/*.long.test.ts`], [], {
+      project("long-computing", [`${COMPUTING}/*.long.test.ts`, ...SIMULATING], [], {
         ...computing,
         execArgv,
         deps,

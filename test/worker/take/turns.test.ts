@@ -135,3 +135,26 @@ test("turns: a batch is filled from the shards of a full worker", async () => {
   await world.clock.advance(250);
   expect((await first.state()).state).toBe("succeeded");
 });
+
+test("turns: an old idle task gets its permit beside one of a lower priority", async () => {
+  await using world = createWorld();
+  const scrub = defineTask({
+    name: "scrub",
+    when: "idle",
+    preempt: true,
+    limit: { running: 1 },
+    run: (_: number) => world.clock.sleep(2_000),
+  });
+  const sweep = defineTask({
+    name: "sweep",
+    when: "idle",
+    priority: 0,
+    run: () => world.clock.sleep(5_000),
+  });
+  await start(world, [scrub, sweep], [{ concurrency: 3 }]);
+  const handles = await scrub.delayMany([1, 2]);
+  await world.clock.advance(500);
+  await sweep.delayMany(Array.from({ length: 4 }));
+  await world.drive(Promise.all(handles.map((handle) => handle.settle())));
+  expect((await handles[1]?.state())?.state).toBe("succeeded");
+});

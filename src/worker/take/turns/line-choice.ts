@@ -50,7 +50,7 @@ export interface SharedLine {
   /** The task that this worker has passed for its own, and when it first did. */
   passed?: { readonly key: string; readonly at: number };
   /** The task that this worker takes out of turn. */
-  claimed?: ReadyEntry;
+  claimed?: ReadyEntry | undefined;
 }
 
 /** A task of a line, and this worker's turn at it. */
@@ -80,8 +80,11 @@ export class LineChoice<Line extends SharedLine> {
   choose(line: Line, head: ReadyEntry): ChosenTask | undefined {
     const { turns, runtime, permits, isStrict } = this.#deps;
     const now = runtime.clock.monotonic();
-    if (line.wasBlocked) line.since = { at: now, revision: permits.revision };
-    line.wasBlocked = false;
+    if (line.wasBlocked) {
+      line.wasBlocked = false;
+      line.since = { at: now, revision: permits.revision };
+      line.claimed = undefined;
+    }
     const isShared = turns.candidates.peersIn(head.position.queue).all.length > 0 && !isStrict();
     let chosen = isShared ? this.#next(line, head, now) : { entry: head, turn: AT_ONCE };
     if (givesBack(head) && line.since && chosen.turn.at < line.since.at + BRIEF_MS) {
@@ -148,7 +151,9 @@ export class LineChoice<Line extends SharedLine> {
     const { turns, runtime } = this.#deps;
     if (this.#left.size === 0 || (level && level <= (this.#leftLevel ?? level))) return undefined;
     const now = runtime.clock.monotonic();
-    const mayClaim = ({ entry, turn }: ChosenTask, { feed }: Line) => {
+    const mayClaim = ({ entry, turn }: ChosenTask, { feed, claimed }: Line) => {
+      // It was left again although it is claimed, so another claim would change nothing.
+      if (entry === claimed) return false;
       if (level === undefined) return turn.at <= now;
       // An old task may wait behind a new one of a higher priority.
       const isOverdue = (each: ReadyEntry) =>
