@@ -287,6 +287,17 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     source: "considered during development",
     edits: [
       { file: "src/worker/take/next-taker.ts", find: " || !helping.nothingWaits", replace: "" },
+      // Otherwise the worker finds those tasks between two steps, and follows their shards.
+      {
+        file: "src/worker/take/turns/helping.ts",
+        find: "    if (!hadRoom || this.#searchingSince !== undefined) return;",
+        replace: "    return;",
+      },
+      {
+        file: "src/worker/take/turns/helping.ts",
+        find: "if (isWanted || needed.has(head.shard))",
+        replace: "if (false)",
+      },
     ],
     caughtBy: ["I20"],
     when: "No fault: one worker runs a long task, the other a long workflow, and tasks are enqueued.",
