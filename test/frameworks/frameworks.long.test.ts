@@ -17,11 +17,11 @@ beforeAll(async () => {
   frameworks = await installFrameworks();
 }, INSTALL_MS_MAX);
 
-/** The first block of a guide that contains `text`. */
-function blockOf(guide: string, text: string): string {
-  const page = readPages().find(({ path }) => path === `docs/guides/${guide}.md`);
+/** The first block of a page that contains `text`. */
+function blockOf(name: string, text: string): string {
+  const page = readPages().find(({ path }) => path === `docs/${name}.md`);
   const block = page?.blocks.find((each) => each.text.includes(text));
-  if (!block) throw new Error(`No block of docs/guides/${guide}.md contains ${text}.`);
+  if (!block) throw new Error(`No block of docs/${name}.md contains ${text}.`);
   return block.text;
 }
 
@@ -38,7 +38,7 @@ async function project(name: string, files: Section["files"]): Promise<string> {
   const shared = { "package.json": '{ "type": "module" }', ...sectionOf().files };
   await writeFiles(folder, { ...shared, ...files });
   await new Terminals(folder).run(["tsc", "--init"]);
-  await fillIn(join(folder, "tsconfig.json"), '"types": []', blockOf("tasks", '"types"'));
+  await fillIn(join(folder, "tsconfig.json"), '"types": []', blockOf("reference/tasks", '"types"'));
   return folder;
 }
 
@@ -100,7 +100,7 @@ test(
 
 /** Adds the options that the guide on bundlers gives to those of create-next-app. */
 async function configureStandalone(folder: string): Promise<void> {
-  const lines = blockOf("bundlers", 'output: "standalone"').split("\n");
+  const lines = blockOf("guides/bundlers", 'output: "standalone"').split("\n");
   const options = lines.filter((line) => line.startsWith("  ")).join("\n");
   await fillIn(join(folder, "next.config.ts"), "/* config options here */", options);
 }
