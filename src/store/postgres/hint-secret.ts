@@ -29,6 +29,12 @@ export class HintSecret {
     this.#isOutdated = true;
   }
 
+  /** Takes a secret that has been read already. */
+  use(hex: string): void {
+    this.#cipher = new HintCipher(hex);
+    this.#isOutdated = false;
+  }
+
   /** Reads the secret. @throws StoreError */
   async load(tries: Pick<SqlRequest, "isOnce" | "budgetMs">): Promise<void> {
     this.#isOutdated = false;

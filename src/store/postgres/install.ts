@@ -11,6 +11,7 @@ import {
   schemaFactsSql,
   schemaWarnings,
 } from "./schema-warnings.ts";
+import { secretSql } from "./sql/hints.ts";
 import {
   formerNameSql,
   hasTablesSql,
@@ -43,9 +44,11 @@ export interface Installed {
   /** The additions that it lacks. */
   readonly missing: readonly string[];
   readonly logOid: number;
+  /** The secret of hints, which holds while the server is the same. */
+  readonly secret?: { readonly hex: string; readonly server: string } | undefined;
 }
 
-interface Inspected {
+interface Inspected extends Pick<Installed, "secret"> {
   readonly facts: SchemaFacts;
   readonly logOid: number;
 }
@@ -98,7 +101,7 @@ export async function ensureInstalled(
       });
       found = await inspect(run, location);
     }
-    return accepted(schema, found);
+    return { ...accepted(schema, found), secret: found.secret };
   } catch (error) {
     throw explained(error, location, String(user), isInstalled);
   }
@@ -121,7 +124,13 @@ async function inspect(run: Run, { schema, address }: PostgresLocation): Promise
       case version when ${TABLES_VERSION} then '${s}.log'::text::regclass::oid end
     from (select max(version) as version from ${s}.${MARKER_TABLE}) marker`;
   const columns = ["integer?", "text", "integer?"] as const;
-  let row = await run(select, ...columns);
+  // This saves a round trip at each start, but fails on tables of another form.
+  const withSecret = `select *, (${secretSql(s)}), (select max(server::text) from ${s}.${MARKER_TABLE})
+    from (${select}) inspected`;
+  let row = await run(withSecret, ...columns, "hex?", "text?").catch((error: Error) => {
+    if (!sqlStateOf(error.cause)?.startsWith("42")) throw error;
+    return run(select, ...columns);
+  });
   if (row[0] === null) {
     // The error is waited out, because a dump may be on its way into the tables.
     const seed = `do $$ begin ${firstRowsSql(s)}
@@ -135,14 +144,15 @@ async function inspect(run: Run, { schema, address }: PostgresLocation): Promise
       );
     });
   }
-  const [version, json, logOid] = row;
+  const [version, json, logOid, hex, server] = row;
   if (Number(version) !== TABLES_VERSION) {
     throw new StoreRefusedError(
       `The tables in schema ${schema} at ${address} have version ${version}, and this etask ` +
         `reads version ${TABLES_VERSION}. Nothing was changed. Upgrade etask, or use another schema.`,
     );
   }
-  return { facts: JSON.parse(String(json)) as SchemaFacts, logOid: Number(logOid) };
+  const secret = hex && server ? { hex, server } : undefined;
+  return { facts: JSON.parse(String(json)) as SchemaFacts, logOid: Number(logOid), secret };
 }
 
 /** Publishes the schema's warnings. @throws StoreRefusedError if it cannot work. */

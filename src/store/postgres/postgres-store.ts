@@ -78,7 +78,8 @@ export async function openPostgresStore(
     const installed = await ensureInstalled(statements, location);
     const database = new Database(statements, quoted(location.schema), installed);
     await database.tend(undefined, [], { budgetMs: location.connectTimeoutMs });
-    if (!isLeaseThread) await database.secret.load({ budgetMs: location.connectTimeoutMs });
+    if (installed.secret?.server === database.server) database.secret.use(installed.secret.hex);
+    else if (!isLeaseThread) await database.secret.load({ budgetMs: location.connectTimeoutMs });
     return new PostgresStore(database, location, runtime, { url, tend });
   } catch (error) {
     await statements.close();
