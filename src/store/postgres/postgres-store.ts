@@ -185,6 +185,7 @@ export class PostgresStore implements Store, StoreUpkeep {
       isSlow: true,
     };
     while ((await statements.row(request))[0] === "t");
+    this.#watches.compacted(revision);
   }
 
   /** PostgreSQL has no quota other than the disk. */

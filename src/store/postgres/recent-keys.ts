@@ -5,10 +5,15 @@ import type { HintedKey } from "./hints.ts";
 /** So many revisions are remembered, for watches that start in the recent past. */
 const REVISIONS_MAX = 1_000;
 
+interface Slot {
+  readonly revision: Revision;
+  readonly keys: readonly HintedKey[];
+}
+
 /** The keys that recent revisions may have changed, from hints and this process's own commits. */
 export class RecentKeys {
   /** A ring, by revision. */
-  #slots: { readonly revision: Revision; readonly keys: readonly HintedKey[] }[] = [];
+  #slots: (Slot | undefined)[] = [];
 
   add(revision: Revision, keys: readonly HintedKey[]): void {
     this.#slots[revision % REVISIONS_MAX] = { revision, keys };
@@ -20,6 +25,10 @@ export class RecentKeys {
 
   clear(): void {
     this.#slots = [];
+  }
+
+  forgetUpTo(compacted: Revision): void {
+    this.#slots = this.#slots.map((slot) => (slot && slot.revision > compacted ? slot : undefined));
   }
 
   /** The last revision up to which `range` is known to be as it was at `after`. */

@@ -124,6 +124,11 @@ export class Watches implements SubscriptionOwner {
     this.#read(keys ? 0 : revision);
   }
 
+  /** History that this process has compacted is gone from its hints too. */
+  compacted(revision: Revision): void {
+    this.#recent.forgetUpTo(revision);
+  }
+
   drained(watch: Subscription): void {
     watch.paused = false;
     this.#read(this.#database.seen);
