@@ -11,22 +11,34 @@ import { parseTaskKey } from "../task/keys/keyspace.ts";
 const TASKS_MAX = 4_096;
 const READS_MAX = 3;
 
+/** Counts the writes of all apps in this process. In memory, they can all happen in one turn. */
+let writesInProcess = 0;
+
 /** Remembers the app's last write, and its last change of each of 4,096 tasks. */
 export class OwnWrites {
   last: Revision = 0;
   readonly #changed = new Map<string, Revision>();
   readonly #clock: Clock;
   #forgotten: Revision = 0;
-  /** The first write that was answered in this turn of the event loop. */
+  /** The first write that was answered in this turn of the event loop, after other apps' writes. */
   #firstOfTurn: Revision | undefined;
+  /** {@link writesInProcess} after this app's last write. */
+  #lastCounted = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Whether a revision is at least that of a write whose answer has only just arrived. */
+  /**
+   * Whether a revision is at least that of a write whose answer has only just arrived. Then the
+   * caller cannot know of a later write by anybody else.
+   */
   isCurrent(revision: Revision): boolean {
-    return this.#firstOfTurn !== undefined && revision >= this.#firstOfTurn;
+    return this.#isLatest && revision >= (this.#firstOfTurn as Revision);
+  }
+
+  get #isLatest(): boolean {
+    return this.#firstOfTurn !== undefined && this.#lastCounted === writesInProcess;
   }
 
   /** No write of the app has replaced or removed the task's state after this revision. */
@@ -42,12 +54,14 @@ export class OwnWrites {
   /** Notes a part that was applied. */
   note({ guards }: Part, revision: Revision): void {
     this.last = Math.max(this.last, revision);
-    if (this.#firstOfTurn === undefined) {
+    if (!this.#isLatest) {
       this.#firstOfTurn = revision;
       this.#clock.nextTurn(() => {
         this.#firstOfTurn = undefined;
       });
     }
+    writesInProcess += 1;
+    this.#lastCounted = writesInProcess;
     for (const { is, key } of guards) {
       const id = is === "unchanged" && key.endsWith("#state") && parseTaskKey(key)?.id;
       if (!id) continue;

@@ -56,3 +56,14 @@ test("result: only a wait that follows its enqueue at once needs no read", async
   over.abort();
   await Promise.allSettled(waits);
 });
+
+test("result: an end that another app has taken back in the same turn is not delivered", async () => {
+  await using world = createWorld();
+  const { app } = await troubledApp(world, [], { beat: false });
+  const operator = await world.app([], { beat: false });
+  const handle = await app.tasks.enqueue("speak", "a");
+  await operator.tasks.cancel(handle.id);
+  await operator.tasks.retry(handle.id);
+  const waited = world.drive(handle.result({ timeout: "1s" }));
+  await expect(waited).rejects.toMatchObject({ code: "WAIT_TIMEOUT" });
+});
