@@ -10,8 +10,8 @@ import type { Part } from "./part.ts";
  *
  * Claim and release cost one map access per key, and no owner is ever compared with another. Most
  * keys are written by one owner and named by no other meanwhile: then the map holds that owner's
- * {@link CallTurns} directly. It holds a {@link KeyTurn} once somebody else names the key, or if the
- * key is only read.
+ * {@link CallTurns} directly. It holds a {@link KeyTurn} once somebody else names the key, or if
+ * the key is only read.
  *
  * The map never refers to an owner that has all its keys. A growing map keeps replacing its table,
  * and old tables keep their contents alive until the next full garbage collection: each minor

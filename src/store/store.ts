@@ -96,9 +96,9 @@ export interface Store extends AsyncDisposable {
    *
    * @throws HistoryLostError (`HISTORY_LOST`) when changes after `after` are no longer known (they
    *   were compacted, or the store was restored from a backup): list the range again. A store may
-   *   notice one revision late: with `after` one below the compaction it may deliver or throw. It may
-   *   also deliver, without a gap, what it remembers of history that another client compacted. With
-   *   `after` ahead of the store it may wait, or take the store for restored and throw.
+   *   notice one revision late: with `after` one below the compaction it may deliver or throw. It
+   *   may also deliver, without a gap, what it remembers of history that another client compacted.
+   *   With `after` ahead of the store it may wait, or take the store for restored and throw.
    * @throws StoreClosedError (`STORE_CLOSED`) when the store is closed meanwhile.
    */
   watch(range: KeyRange, options: WatchOptions): AsyncIterable<WatchBatch>;

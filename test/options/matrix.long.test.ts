@@ -177,9 +177,12 @@ test.concurrent.for(WAYS)(
     await until(shop, trials, hasSettled);
     const findings = await checkSqlCalls({ store: shop.app.store, now: Date.now() } as Scene);
     const said = [...shop.said, ...findings.map(({ message }) => message)];
-    const cells = (of: (trial: Trial) => string) =>
-      Object.fromEntries(trials.map((trial) => [labelOf(trial), of(trial)]));
-    expect(cells((trial) => observed(trial, said))).toEqual(cells((trial) => promised(way, trial)));
+    const wrong = trials.flatMap((trial) => {
+      const [got, expected] = [observed(trial, said), promised(way, trial)];
+      const warnings = said.filter((text) => text.includes(trial.task.name));
+      return got === expected ? [] : [{ cell: labelOf(trial), got, expected, warnings }];
+    });
+    expect(wrong, JSON.stringify(wrong)).toEqual([]);
   },
 );
 

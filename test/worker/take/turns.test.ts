@@ -63,7 +63,7 @@ test("turns: an idle task does not wait for an owner that would never run it", a
 
 test("turns: workers that gather a batch in their last slot do not race", async () => {
   await using world = createWorld();
-  const index = batched({ name: "index" }, { size: 100, wait: "5s" }, (items) =>
+  const index = batched({ name: "index" }, { size: 100, wait: "5s" }, (items: number[]) =>
     items.map(() => 1),
   );
   const { costs } = await start(world, [index], FOUR_SMALL);
@@ -76,7 +76,7 @@ test("turns: workers that gather a batch in their last slot do not race", async 
 
 test("turns: an urgent task that cannot start here causes no further searches", async () => {
   await using world = createWorld();
-  const index = batched({ name: "index" }, { size: 100, wait: "20s" }, (items) =>
+  const index = batched({ name: "index" }, { size: 100, wait: "20s" }, (items: number[]) =>
     items.map(() => 1),
   );
   const hold = defineTask({
@@ -121,7 +121,9 @@ test("turns: many keys do not race for the one permit of a limit that they share
 
 test("turns: a batch is filled from the shards of a full worker", async () => {
   await using world = createWorld();
-  const index = batched({ name: "index" }, { size: 10, wait: "5s" }, (items) => items.map(() => 1));
+  const index = batched({ name: "index" }, { size: 10, wait: "5s" }, (items: number[]) =>
+    items.map(() => 1),
+  );
   const hold = defineTask({
     name: "hold",
     run: (_: null, ctx) => world.clock.sleep(60_000, ctx.signal),
