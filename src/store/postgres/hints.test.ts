@@ -9,7 +9,7 @@ function announce(writer: HintCipher, keys: readonly string[], revision: number)
   return { revision, hint, signature: hash("sha256", `${seal}${revision}`) };
 }
 
-test("each hint can be read alone, over several key streams", () => {
+test("each hint can be read alone, whatever its length", () => {
   const [writer, reader] = [new HintCipher("secret"), new HintCipher("secret")];
   for (let n = 1; n <= 1_000; n += 1) {
     const keys = ["a", "b", " "].map((letter) => letter.repeat(n));

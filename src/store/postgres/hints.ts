@@ -16,15 +16,7 @@
  *
  * A hint with a wrong signature counts as absent. So an outdated secret costs only reads.
  */
-import {
-  createCipheriv,
-  createDecipheriv,
-  createHmac,
-  createSecretKey,
-  hash,
-  type KeyObject,
-  timingSafeEqual,
-} from "node:crypto";
+import { createCipheriv, createHmac, hash, timingSafeEqual } from "node:crypto";
 import { secureBytes } from "../../base/values/random.ts";
 import type { Part } from "../part.ts";
 import type { Revision } from "../store.ts";
@@ -37,13 +29,10 @@ const PADDED_BYTES = 128;
 const SEPARATOR = "\n";
 /** Precedes a key that was deleted. No key contains it either. */
 const DELETED = "\t";
-const CIPHER = "aes-256-ctr";
 /** An IV is a random nonce and the number of a block. */
 const IV_BYTES = 16;
 const NONCE_BYTES = 14;
 const BLOCK_BYTES = 16;
-/** A key stream is replaced after this many blocks, well before their number overflows. */
-const STREAM_BLOCKS = 2 ** 15;
 
 /** What a writer sends with its commit. */
 export interface SealedHint {
@@ -92,14 +81,13 @@ export function hintedKeys(parts: readonly Part[]): HintedKey[] | undefined {
 
 /** Writes and reads the hints of one secret. */
 export class HintCipher {
-  readonly #listKey: KeyObject;
+  /** Makes the key stream from the counters. A cipher for each hint would cost more than the rest. */
+  readonly #blocks: ReturnType<typeof createCipheriv>;
   readonly #sealKey: string;
-  /** Hints continue one key stream, because creating a cipher costs more than using it. */
-  #stream: { readonly cipher: ReturnType<typeof createCipheriv>; readonly iv: Buffer } | undefined;
 
   constructor(secret: string) {
     const keyFor = (use: string) => createHmac("sha256", secret).update(use).digest();
-    this.#listKey = createSecretKey(keyFor("list"));
+    this.#blocks = createCipheriv("aes-256-ecb", keyFor("list"), null).setAutoPadding(false);
     this.#sealKey = keyFor("seal").toString("hex");
   }
 
@@ -109,14 +97,15 @@ export class HintCipher {
     const list = lines?.join(SEPARATOR);
     if (!list) return undefined;
     const padded = list.padEnd(Math.ceil(list.length / PADDED_BYTES) * PADDED_BYTES, SEPARATOR);
-    const hint = this.#encrypt(padded).toString("base64");
+    const iv = secureBytes(IV_BYTES).fill(0, NONCE_BYTES);
+    const hint = this.#crypt(Buffer.concat([iv, Buffer.from(padded, "latin1")])).toString("base64");
     return { hint, seal: this.#sealOf(hint) };
   }
 
   /** The keys that the revision may have changed; `undefined` unless the signature is right. */
   read({ revision, signature, hint }: Announcement): HintedKey[] | undefined {
     const bytes = Buffer.from(hint, "base64");
-    if (bytes.length <= IV_BYTES) return undefined;
+    if (bytes.length <= IV_BYTES || bytes.length % BLOCK_BYTES !== 0) return undefined;
     const given = Buffer.from(signature, "hex");
     const seal = this.#sealOf(hint);
     const signs = (text: string) => {
@@ -125,8 +114,7 @@ export class HintCipher {
     };
     const isWhole = signs(`${revision}`);
     if (!isWhole && !signs(`${revision}?`)) return undefined;
-    const decipher = createDecipheriv(CIPHER, this.#listKey, bytes.subarray(0, IV_BYTES));
-    const padded = decipher.update(bytes.subarray(IV_BYTES)).toString();
+    const padded = this.#crypt(bytes).toString("latin1", IV_BYTES);
     return (padded.match(/[^\n]+/g) ?? []).map((line) =>
       line.startsWith(DELETED)
         ? { key: line.slice(1), isDeleted: isWhole }
@@ -134,18 +122,17 @@ export class HintCipher {
     );
   }
 
-  /** The IV and the ciphertext of whole blocks of ASCII. */
-  #encrypt(text: string): Buffer {
-    if (!this.#stream) {
-      const iv = secureBytes(IV_BYTES).fill(0, NONCE_BYTES);
-      this.#stream = { cipher: createCipheriv(CIPHER, this.#listKey, iv), iv };
+  /** Encrypts or decrypts, in place, the whole blocks that follow the IV. */
+  #crypt(bytes: Buffer): Buffer {
+    const counters = Buffer.allocUnsafe(bytes.length - IV_BYTES).fill(bytes.subarray(0, IV_BYTES));
+    for (let at = 0; at < counters.length; at += BLOCK_BYTES) {
+      counters.writeUInt16BE(at / BLOCK_BYTES, at + NONCE_BYTES);
     }
-    const { cipher, iv } = this.#stream;
-    const encrypted = Buffer.concat([iv, cipher.update(text, "latin1")]);
-    const nextBlock = iv.readUInt16BE(NONCE_BYTES) + text.length / BLOCK_BYTES;
-    iv.writeUInt16BE(nextBlock, NONCE_BYTES);
-    if (nextBlock >= STREAM_BLOCKS) this.#stream = undefined;
-    return encrypted;
+    const stream = this.#blocks.update(counters);
+    for (let at = 0; at < stream.length; at += 1) {
+      bytes[IV_BYTES + at] = (bytes[IV_BYTES + at] as number) ^ (stream[at] as number);
+    }
+    return bytes;
   }
 
   /** Cheaper than an HMAC, and as safe here, because SHA-384 allows no length extension. */
