@@ -45,6 +45,7 @@ import { Presence } from "./peers/presence.ts";
 import { RecentOutcomes } from "./peers/recent-outcomes.ts";
 import { Rescuer } from "./peers/rescuer.ts";
 import { Roster } from "./peers/roster.ts";
+import { StatusReporter } from "./peers/status-reporter.ts";
 import { Unattended } from "./peers/unattended.ts";
 import { reclaimTasks } from "./reclaim.ts";
 import { Executor } from "./run/executor.ts";
@@ -108,8 +109,7 @@ export class Incarnation {
   readonly #deps: WorkerDeps;
   readonly #session: Session;
   readonly #presence: Presence;
-  /** The state of host and slots as last reported. */
-  #reportedStatus: { readonly room: string; readonly slots: number; readonly hanging: number };
+  readonly #status: StatusReporter;
   readonly #taker: Taker;
   readonly #executor: Executor;
   readonly #settings: QueueSettings;
@@ -142,7 +142,7 @@ export class Incarnation {
     this.#deps = deps;
     this.#session = session;
     this.#presence = new Presence(deps.runtime, session, record);
-    this.#reportedStatus = { ...this.#currentStatus(), hanging: 0 };
+    this.#status = this.#createStatusReporter();
     this.#tasks = withCanvas(registry);
     const takenBatches = new TakenBatches(worker, deps.runtime.clock);
     this.#book = options.statistics
@@ -204,6 +204,18 @@ export class Incarnation {
     const giveUp = AbortSignal.any([ends, this.#session.lost]);
     setMaxListeners(0, giveUp);
     return { store: this.#deps.store, runtime: this.#deps.runtime, giveUp };
+  }
+
+  #createStatusReporter(): StatusReporter {
+    return new StatusReporter({
+      clock: this.#deps.runtime.clock,
+      worker: this.worker,
+      presence: this.#presence,
+      room: this.#deps.room,
+      slots: this.#deps.slots,
+      hasSeenIdleTask: () => this.#mark.hasSeenIdleTask,
+      roomChanged: () => this.#taker.wake(),
+    });
   }
 
   #createRoster(): Roster {
@@ -362,7 +374,7 @@ export class Incarnation {
 
   /** Call this when a slot may be free, or when the number of hanging slots may have changed. */
   wake(): void {
-    if (this.#deps.slots.hanging !== this.#reportedStatus.hanging) this.sampled();
+    if (this.#status.lacksHanging) this.sampled();
     this.#taker.wake();
   }
 
@@ -378,28 +390,7 @@ export class Incarnation {
     if (room.obstacles.some((obstacle) => obstacle !== "event-loop")) {
       this.#preempt({ count: Number.POSITIVE_INFINITY });
     }
-    const before = this.#reportedStatus;
-    const reportedStatus = this.#currentStatus();
-    const isSame =
-      reportedStatus.slots === before.slots && reportedStatus.hanging === before.hanging;
-    if (reportedStatus.room === before.room && isSame) return;
-    this.#reportedStatus = reportedStatus;
-    const { record } = room;
-    const places = {
-      concurrency: reportedStatus.slots,
-      hanging: reportedStatus.hanging || undefined,
-    };
-    this.#presence.change({ ...places, ...(record && { room: record }) });
-    if (reportedStatus.room === before.room) return;
-    if (record) publish("etask:worker:room", { worker: this.worker, ...record });
-    this.#taker.wake();
-  }
-
-  /** The state to report. It leaves out measured values, so these alone cause no new report. */
-  #currentStatus(): { room: string; slots: number; hanging: number } {
-    const { room, slots } = this.#deps;
-    const { capacity, hanging } = slots;
-    return { room: [room.record?.idle, ...room.obstacles].join(), slots: capacity, hanging };
+    this.#status.update();
   }
 
   #preempt(pressure: Pressure): void {

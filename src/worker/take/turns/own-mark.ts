@@ -53,6 +53,11 @@ export class OwnMark {
     return this.#deps.marks.isShared;
   }
 
+  /** Whether an idle task has waited in one of the worker's queues lately. */
+  get hasSeenIdleTask(): boolean {
+    return this.#deps.clock.monotonic() - this.#idleSeenAt < IDLE_SEEN_MS;
+  }
+
   /** Notes a waiting idle task. `isRefused`: this worker would not run it even with room. */
   sawIdleTask(isRefused: boolean): void {
     this.#idleSeenAt = this.#deps.clock.monotonic();
