@@ -1,7 +1,8 @@
 /** Hints save reads of the log, and nothing depends on them. No store ticks here. */
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { openStore } from "../../src/index.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../src/store/part.ts";
+import { Statements } from "../../src/store/postgres/statements.ts";
 import { keyRange, prefixEnd, prefixRange } from "../../src/store/range.ts";
 import { newStoreIn, postgresForFile } from "../support/postgres-harness.ts";
 import { putText } from "./support.ts";
@@ -73,6 +74,20 @@ test("watches from recent revisions share one read, or need none", async () => {
   const counts = await Promise.all(changed.map(async (next) => (await next()).length));
   expect(counts).toEqual(revisions.map((_, n) => 1 + (n % 2)));
   expect(reads.take()).toBe(1);
+});
+
+test("a commit without a hint is not forgotten while nothing is watched", async () => {
+  const url = newStoreIn(server().url);
+  await using writer = await openStore(url, { tend: false });
+  await using reader = await openStore(url, { tend: false });
+  const first = new AbortController();
+  const after = await (await startListening(reader, writer, first.signal))();
+  first.abort();
+  using notified = vi.spyOn(Statements.prototype, "awaitsCommitFrom");
+  const writes = Array.from({ length: 40 }, (_, n) => put(`key/${n}`, VALUE));
+  await writer.commit(writes.map((write) => ({ guards: [], writes: [write] })));
+  await vi.waitUntil(() => notified.mock.calls.length > 0, 30_000);
+  expect(await follow(reader, keyRange("key/0"), after)()).toEqual(["key/0"]);
 });
 
 test("own commits and reads cause no read of the log", async () => {

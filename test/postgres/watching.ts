@@ -8,8 +8,8 @@ import type { Revision, Store } from "../../src/store/store.ts";
 import { connect, putText } from "./support.ts";
 
 /** Starts a watch. The function returns the keys of its next `count` changes. */
-export function follow(store: Store, range: KeyRange, after: Revision) {
-  const batches = store.watch(range, { after })[Symbol.asyncIterator]();
+export function follow(store: Store, range: KeyRange, after: Revision, signal?: AbortSignal) {
+  const batches = store.watch(range, { after, ...(signal && { signal }) })[Symbol.asyncIterator]();
   return async (count = 1): Promise<string[]> => {
     const keys: string[] = [];
     while (keys.length < count) {
@@ -23,11 +23,11 @@ export function follow(store: Store, range: KeyRange, after: Revision) {
 
 /**
  * Makes `reader` listen. The function resolves when it has been notified of all that `writer` has
- * committed, which costs one read of the log.
+ * committed, which costs one read of the log. `signal` ends the watch that it uses.
  */
-export async function startListening(reader: Store, writer: Store) {
+export async function startListening(reader: Store, writer: Store, signal?: AbortSignal) {
   using listens = vi.spyOn(Connection.prototype, "listen");
-  const next = follow(reader, keyRange("mark"), await putText(writer, "mark"));
+  const next = follow(reader, keyRange("mark"), await putText(writer, "mark"), signal);
   await vi.waitUntil(() => listens.mock.settledResults[0]?.type === "fulfilled", 30_000);
   const catchUp = async (): Promise<Revision> => {
     const revision = await putText(writer, "mark");

@@ -76,7 +76,10 @@ export class Watches implements SubscriptionOwner {
   #cancelLateTimer: CancelTimer | undefined;
   /** The last revision that was seen before a jump, while there were watches; it may be lost. */
   #doubted: Revision | undefined;
-  /** In the next round, watches below this revision wait for no hint. It need not exist. */
+  /**
+   * Watches below this revision wait for no hint. It need not exist. It holds until a round has a
+   * watch that can read, because it may be the only trace of a commit without a hint.
+   */
   #wanted: Revision = 0;
   #isReading = false;
   #isClosed = false;
@@ -110,8 +113,7 @@ export class Watches implements SubscriptionOwner {
       else this.#read(NEWEST);
     });
     const { seen } = this.#database;
-    if (after > seen) this.#read(NEWEST);
-    else if (after < seen) this.#read(seen);
+    this.#read(after > seen ? NEWEST : seen);
     return watch;
   }
 
@@ -191,9 +193,8 @@ export class Watches implements SubscriptionOwner {
 
   /** Moves the watches on, at least to `wanted`, after what the current turn adds. */
   #read(wanted: Revision): void {
-    if (this.#places.size === 0) return;
     this.#wanted = Math.max(this.#wanted, wanted);
-    if (this.#isReading) return;
+    if (this.#isReading || this.#places.size === 0) return;
     this.#isReading = true;
     queueMicrotask(this.#catchUp);
   }
@@ -215,13 +216,13 @@ export class Watches implements SubscriptionOwner {
   #nextRound(): LogRead[] {
     const { seen } = this.#database;
     const wanted = this.#wanted;
-    this.#wanted = 0;
     const behind: Behind[] = [];
     for (const [watch, place] of this.#places) {
       if (watch.paused || place.awaitsConsumer) continue;
       this.#followHints(watch, place);
       const { position } = place;
       if (watch.paused) continue;
+      this.#wanted = 0;
       if (position < Math.max(seen, wanted)) behind.push({ watch, position });
     }
     const isDue = ({ watch, position }: Behind) =>
