@@ -166,6 +166,14 @@ export function fullQueues({ slots, probation, settings }: Here): readonly strin
   return slots.queues.filter(isFull).sort();
 }
 
+/** Whether an idle task would get a slot in every queue in which another task would. */
+export function hasSlotForIdle(here: Here): boolean {
+  const { slots } = here;
+  const hasOnlySpare = (queue: string) =>
+    roomIn(queue, here) > 0 && roomIn(queue, here, true) === 0;
+  return slots.free >= Math.min(2, slots.capacity) && !slots.queues.some(hasOnlySpare);
+}
+
 /**
  * Returns those of the tasks about to be taken that may start together, and puts the others back.
  * Suspects, which were lost with several workers, start apart from all others

@@ -44,7 +44,7 @@ import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { EndedTrees } from "./ended-trees.ts";
 import { PermitAsks } from "./limits/permit-asks.ts";
 import type { PermitView } from "./limits/permit-view.ts";
-import { fullQueues, isStrict, roomIn, together } from "./may-start.ts";
+import { fullQueues, hasSlotForIdle, isStrict, roomIn, together } from "./may-start.ts";
 import { NextTaker } from "./next-taker.ts";
 import { type Picked, Picker, type PickerDeps, type Pressure, pickedMax } from "./picker.ts";
 import { Probation } from "./probation.ts";
@@ -230,7 +230,7 @@ export class Taker {
     const { mark, slots, hasRoom } = this.#deps;
     if (!mark.isShared || this.#helping.delaysTake) return;
     const queues = fullQueues(this.#deps);
-    const takesIdle = hasRoom() && slots.free >= Math.min(2, slots.capacity);
+    const takesIdle = hasRoom() && hasSlotForIdle(this.#deps);
     // With quick handlers, slots are filled and freed faster than a mark reaches the others.
     const isQuick = slots.takenMax > slots.capacity;
     const joinsCommit = !isQuick && (isTaking || slots.recording > 0);

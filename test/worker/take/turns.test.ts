@@ -160,3 +160,21 @@ test("turns: an old idle task gets its permit beside one of a lower priority", a
   await world.drive(Promise.all(handles.map((handle) => handle.settle())));
   expect((await handles[1]?.state())?.state).toBe("succeeded");
 });
+
+test("turns: an idle task does not wait for an owner with one slot left in its queue", async () => {
+  await using world = createWorld();
+  const scrub = defineTask({ name: "scrub", when: "idle", run: () => {} });
+  const hold = defineTask({
+    name: "hold",
+    run: (_: null, ctx) => world.clock.sleep(600_000, ctx.signal),
+  });
+  const { producer } = await start(world, [scrub, hold], [{}, {}]);
+  await producer.queues.set("default", { concurrency: 2 });
+  await hold.delay(null);
+  await world.clock.advance(500);
+  for (let round = 0; round < 8; round += 1) {
+    const task = await scrub.delay();
+    await world.clock.advance(250);
+    expect((await task.state()).state).toBe("succeeded");
+  }
+});
