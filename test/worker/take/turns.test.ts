@@ -178,3 +178,18 @@ test("turns: an idle task does not wait for an owner with one slot left in its q
     expect((await task.state()).state).toBe("succeeded");
   }
 });
+
+test("turns: an idle task does not wait for a candidate whose host has just got busy", async () => {
+  for (let seed = 1; seed <= 4; seed += 1) {
+    await using world = createWorld(seed);
+    const scrub = defineTask({ name: "scrub", when: "idle", run: () => {} });
+    let hasRoom = true;
+    const busy = { idle: { probe: () => hasRoom } };
+    await start(world, [scrub], [busy, busy, busy, {}]);
+    hasRoom = false;
+    await world.clock.advance(5_000);
+    const task = await scrub.delay();
+    await world.clock.advance(250);
+    expect((await task.state()).state).toBe("succeeded");
+  }
+});

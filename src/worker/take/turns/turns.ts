@@ -129,6 +129,8 @@ export class Turns {
   /** Whether this worker is the first with room for tasks of a shard that another one owns. */
   standsIn(queue: string, shard: number, takesIdle: boolean): boolean {
     const { worker: self } = this.#deps;
+    // Others wait for a worker whose record shows room. It corrects that when it sees an idle task.
+    const seeksIdle = takesIdle || this.#hasRoom(self, queue, true);
     return this.candidates.ofShard(queue, shard).some((list) => {
       const [owner = self] = list;
       if (owner === self) return false;
@@ -137,7 +139,7 @@ export class Turns {
       const first = firstWithRoom(false) ?? self;
       if (first === self) return true;
       if (this.#leavingRetries.has(first) && firstWithRoom(false, first) === self) return true;
-      return takesIdle && this.marks.of(first).idle === 1 && firstWithRoom(true) === self;
+      return seeksIdle && this.marks.of(first).idle === 1 && firstWithRoom(true) === self;
     });
   }
 
