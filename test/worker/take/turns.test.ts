@@ -193,3 +193,27 @@ test("turns: an idle task does not wait for a candidate whose host has just got 
     expect((await task.state()).state).toBe("succeeded");
   }
 });
+
+test.for([0, 1])("turns: after a slow spell, frozen worker %i is passed in 2 s", async (frozen) => {
+  await using world = createWorld();
+  const mail = defineTask({ name: "mail", run: () => {} });
+  const travelMs = [2, 2];
+  for (const index of [0, 1]) {
+    const travel = () => world.clock.sleep(travelMs[index] as number);
+    const decorate = (store: Store) => new Meter(store, { travel });
+    const app = await world.app([mail], { beat: false, decorate });
+    await world.drive(app.createWorker({ drain: 0 }).start());
+  }
+  await world.app([mail]);
+  await world.clock.advance(5_000);
+  travelMs.fill(800);
+  await mail.delayMany(Array.from({ length: 8 }));
+  await world.clock.advance(4_000);
+  travelMs.fill(2);
+  await world.clock.advance(10_000);
+  travelMs[frozen] = 8_000;
+  const task = await mail.delay();
+  await world.clock.advance(2_000);
+  travelMs.fill(2);
+  expect((await task.state()).state).toBe("succeeded");
+});

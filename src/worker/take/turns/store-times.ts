@@ -28,9 +28,12 @@ export class StoreTimes {
     this.#takenAt = this.#clock.monotonic();
   }
 
-  /** Notes the time of a read. */
+  /** Notes the time of a read. A delay that reads no longer have is gone from takes too. */
   read(ms: number): void {
-    if (ms <= CALL_MS_MAX) this.#readMs = ms;
+    if (ms <= CALL_MS_MAX) {
+      if (ms < this.#readMs) this.#takeMs = Math.max(0, this.#takeMs - (this.#readMs - ms));
+      this.#readMs = ms;
+    }
     if (this.#clock.monotonic() - this.#takenAt > VALID_MS) this.#takeMs = 0;
   }
 }
