@@ -81,7 +81,7 @@ export function hintedKeys(parts: readonly Part[]): HintedKey[] | undefined {
 
 /** Writes and reads the hints of one secret. */
 export class HintCipher {
-  /** Makes the key stream from the counters. A cipher for each hint would cost more than the rest. */
+  /** Makes the key stream from the counters. A cipher per hint would cost more than the rest. */
   readonly #blocks: ReturnType<typeof createCipheriv>;
   readonly #sealKey: string;
 
