@@ -16,6 +16,7 @@ import { Queues } from "../broker/queues.ts";
 import type { RequestDeps } from "../broker/requests/carry-out.ts";
 import { RequestOrder, requireNoCodec } from "../broker/requests/request-order.ts";
 import { serveRequests } from "../broker/requests/serve-requests.ts";
+import { inEachEpoch } from "../coordination/each-epoch.ts";
 import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
 import { declareSchedules, NAMELESS } from "../schedule/declare-schedules.ts";
 import { Schedules } from "../schedule/schedules.ts";
@@ -268,20 +269,24 @@ export class App implements AsyncDisposable {
     const worker: Worker = new Worker(parts, options);
     this.#workforce.addWorker(worker, () => (this.#plan.beat ? this.createBeat() : undefined));
     if (this.store.inbox?.requests)
-      this.#workforce.runBeside((ends) => serveRequests(this.#requestDeps(), ends));
+      this.#workforce.runBeside((signal) =>
+        inEachEpoch(this.store, signal, (store, ends) =>
+          serveRequests(this.#requestDeps(store), ends),
+        ),
+      );
     return worker;
   }
 
-  #requestDeps(): RequestDeps {
+  #requestDeps(stored: Store = this.store): RequestDeps {
     const { coder, payloadBytesMax } = this.#plan;
     const { nextSequence, byName } = this.services;
     // It does not wait for a failing codec, so that one tenant's key holds up no other tenant.
-    const store = decodingStore(encodingStore(this.store, coder), coder);
+    const store = decodingStore(encodingStore(stored, coder), coder);
     const options = { layout: this.#layout };
     const producer = new Producer(store, this.#runtime, payloadBytesMax, nextSequence, options);
     const enqueue = producer.enqueueRequested.bind(producer);
     const noteSqlCall = byName.noteSqlCall.bind(byName);
-    const own = { store, stored: this.store, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
+    const own = { store, stored, payloadBytesMax, nextSequence, enqueue, noteSqlCall };
     const hasTags = (name: string) => {
       const task = this.registry.find(name);
       return task && factsOf(task, false).tags !== undefined;

@@ -54,10 +54,12 @@ export class TaskServices {
   readonly parts: HandleParts;
   /** What was written through `store` and `writer`. Reads of tasks are never older. */
   readonly writes: OwnWrites;
+  readonly #stopListening: (() => void) | undefined;
 
   constructor(given: PlainStore, runtime: Runtime, bytesMax: BytesMax, options: ServiceOptions) {
     const { registry = new Registry([]), middleware, begin, layout } = options;
     this.writes = new OwnWrites(runtime.clock);
+    this.#stopListening = given.epochs?.onLoss(() => this.writes.forget());
     const store = this.writes.through(given);
     const writer = this.writes.through(options.writer ?? given);
     this.store = store;
@@ -125,6 +127,7 @@ export class TaskServices {
 
   /** Fails all waits with `STORE_CLOSED`. */
   async endWaits(): Promise<void> {
+    this.#stopListening?.();
     this.parts.attendance.close();
     await Promise.all([this.parts.waiters.close(), this.parts.streams.close()]);
   }

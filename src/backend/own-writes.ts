@@ -76,7 +76,7 @@ export class OwnWrites {
     }
   }
 
-  /** The store has gone back, as after a restore. */
+  /** Call this when an epoch of the store has ended. */
   forget(): void {
     this.last = 0;
     this.#forgotten = 0;
@@ -106,10 +106,7 @@ class AfterOwnWrites extends PassingStore {
     const since = options?.revision === undefined ? this.#writes.last : 0;
     for (let reads = 1; ; reads += 1) {
       const page = await this.below.range(range, options);
-      if (page.revision >= since) return page;
-      if (reads < READS_MAX) continue;
-      this.#writes.forget();
-      return page;
+      if (page.revision >= Math.min(since, this.#writes.last) || reads === READS_MAX) return page;
     }
   }
 }

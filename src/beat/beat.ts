@@ -4,7 +4,8 @@
  * Every Beat takes part in a leader election. The leader runs the loops that `leader.ts` lists.
  * No loop assumes that there is only one leader: all writes are compare-and-swap, so two
  * leaders at once, or one that is cut off and continues for a moment, do no harm. All loops use the
- * leader's clock, so a Beat whose clock may be ahead does not lead (`clock-doubt.ts`).
+ * leader's clock, so a Beat whose clock may be ahead does not lead (`clock-doubt.ts`). A
+ * leadership ends with its epoch (`store/epochs.ts`).
  */
 import { hostname } from "node:os";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
@@ -12,6 +13,7 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
+import { inEachEpoch } from "../coordination/each-epoch.ts";
 import { standForElection } from "../coordination/election.ts";
 import type { Session } from "../coordination/session.ts";
 import type { Store } from "../store/store.ts";
@@ -111,11 +113,13 @@ export class Beat implements AsyncDisposable {
 
   async #runUntilStopped(): Promise<void> {
     const stopWatching = this.#layout?.onNewer(() => this.#ending.abort());
-    await runLoop("beat", this.#runtime, this.#ending.signal, (ends) => this.#stand(ends));
+    await runLoop("beat", this.#runtime, this.#ending.signal, (signal) =>
+      inEachEpoch(this.#store, signal, (store, ends) => this.#stand(store, ends)),
+    );
     stopWatching?.();
   }
 
-  async #stand(signal: AbortSignal): Promise<void> {
+  async #stand(store: Store, signal: AbortSignal): Promise<void> {
     // Before the election, so that a Beat which cannot load its loops never leads.
     if (!LEADER.loaded) await LEADER.load();
     if (this.#layout?.isStale) await this.#layout.refresh();
@@ -130,25 +134,18 @@ export class Beat implements AsyncDisposable {
     for (let restedAt = Number.NEGATIVE_INFINITY; !signal.aborted; restedAt = clock.monotonic()) {
       const doubted = new AbortController();
       const either = AbortSignal.any([signal, doubted.signal]);
-      await standForElection(
-        this.#store,
-        this.#runtime,
-        election,
-        either,
-        async (session, ends) => {
-          const rested = clock.monotonic() < restedAt + DOUBT_MS;
-          const aheadMs = await aheadOfOthers(this.#store, this.#runtime, rested);
-          if (aheadMs > 0) this.#doubt(id, aheadMs, doubted);
-          else await this.#lead(id, session, ends, doubted);
-        },
-      );
+      await standForElection(store, this.#runtime, election, either, async (session, ends) => {
+        const rested = clock.monotonic() < restedAt + DOUBT_MS;
+        const aheadMs = await aheadOfOthers(store, this.#runtime, rested);
+        if (aheadMs > 0) this.#doubt(id, aheadMs, doubted);
+        else await this.#lead({ store, leader: id, session }, ends, doubted);
+      });
       if (doubted.signal.aborted) await rest(this.#runtime, signal);
     }
   }
 
   async #lead(
-    leader: string,
-    session: Session,
+    { store, leader, session }: { store: Store; leader: string; session: Session },
     signal: AbortSignal,
     doubted: AbortController,
   ): Promise<void> {
@@ -156,7 +153,7 @@ export class Beat implements AsyncDisposable {
     this.#leader = leader;
     OWN_LEADERS.add(leader);
     publish("etask:beat:elected", { leader });
-    const [store, options, middleware] = [this.#store, this.#options, this.#middleware];
+    const [options, middleware] = [this.#options, this.#middleware];
     const clock = steadyClock(this.#runtime.clock, (ms) => this.#doubt(leader, ms, doubted));
     const sinceOutageMs = () => session.sinceOutageMs();
     await runLeader(

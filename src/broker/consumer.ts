@@ -224,6 +224,7 @@ export class Consumer {
       key,
       value,
       ttlMs: SESSION_TTL_MS,
+      ends: this.#store.epochs?.current.ended,
     });
     return { session, worker };
   }

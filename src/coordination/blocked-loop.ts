@@ -20,12 +20,7 @@ export async function reportBlockedLoop(
   let pending: { readonly at: number; rounds: number } | undefined;
   /** `undefined` after a write whose outcome is unknown. */
   let isReported: boolean | undefined = false;
-  let wasBlocked = false;
-  for (let round = 0; !signal.aborted; round += 1) {
-    // A restore may bring the key back, or remove it.
-    if (wasBlocked && round % ROUNDS === 0 && isReported !== undefined) {
-      isReported = await store.get(key).then(Boolean, () => undefined);
-    }
+  while (!signal.aborted) {
     if (pending) pending.rounds += 1;
     else {
       pending = { at: clock.now(), rounds: 0 };
@@ -34,7 +29,6 @@ export async function reportBlockedLoop(
       });
     }
     const isBlocked = pending.rounds >= ROUNDS;
-    wasBlocked ||= isBlocked;
     if (isBlocked !== isReported) {
       const value = Buffer.from(JSON.stringify({ v: 1, at: pending.at }));
       const writes: Write[] = [isBlocked ? put(key, value, lease.id) : del(key)];

@@ -102,7 +102,7 @@ test("session: it is lost when somebody empties the store, within the lease's ti
   expect(key()?.createRevision).toBe(again.createRevision);
 });
 
-test("session: an earlier value of its key, as after a restore, is replaced by the last one", async () => {
+test("session: an earlier value of its key is replaced by the last one", async () => {
   const { clock, storage, open, key } = setup();
   const session = await open();
   await session.put(Buffer.from("full"));

@@ -11,8 +11,8 @@
  * lease's time. From then on others may rightly have taken over, and a process that is cut off
  * should stop its work instead of doing it twice. The key is read about once in that time.
  *
- * **The key keeps the last value that was put.** Its process writes only changes, but a restore of
- * the store brings back an earlier value. If the read finds another value, the last is put again.
+ * **The key keeps the last value that was put.** Its process writes only changes, and a write may
+ * fail or be lost. If the read finds another value, the last is put again.
  *
  * Renewals run off the main thread, so a blocked event loop does not end a session, except with
  * `here`; the process only learns late of its end. A lost session closes itself: if it were renewed
@@ -22,6 +22,7 @@
  * lease expires without a key. After `close()` the key is gone immediately.
  */
 
+import { onAbort } from "../base/async/aborted.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { sharedAbort } from "../base/async/shared-abort.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
@@ -36,7 +37,7 @@ import {
 } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
-import { LeaseLostError, StoreRefusedError } from "../store/store-errors.ts";
+import { StoreRefusedError } from "../store/store-errors.ts";
 import { type LeaseKeeper, startLeaseKeeper } from "./lease-keeper.ts";
 
 const TRUST = 0.9;
@@ -55,6 +56,8 @@ export interface SessionOptions {
   readonly here?: boolean;
   /** A key that exists while the event loop is blocked; see `blocked-loop.ts`. */
   readonly blockedKey?: string;
+  /** The session is also lost when this aborts, as at the end of an epoch. */
+  readonly ends?: AbortSignal | undefined;
 }
 
 /** An open session; see {@link openSession}. */
@@ -72,6 +75,7 @@ export class Session implements AsyncDisposable {
   /** The last value that was put, even if its write has failed. */
   #value: Uint8Array;
   #cancelCheck: CancelTimer = () => {};
+  readonly #forgetEnds: (() => void) | undefined;
   #closed: Promise<void> | undefined;
 
   constructor(
@@ -79,6 +83,7 @@ export class Session implements AsyncDisposable {
     runtime: Runtime,
     key: string,
     held: { lease: Lease; createRevision: Revision; keeper: LeaseKeeper; value: Uint8Array },
+    ends?: AbortSignal,
   ) {
     this.#store = store;
     this.#runtime = runtime;
@@ -89,6 +94,7 @@ export class Session implements AsyncDisposable {
     this.#value = held.value;
     held.keeper.gone.then(() => this.#lose());
     this.#check();
+    this.#forgetEnds = ends && onAbort(ends, () => this.#lose());
   }
 
   /** Aborts when the session has ended, or must be assumed to have. */
@@ -114,13 +120,6 @@ export class Session implements AsyncDisposable {
   put(value: Uint8Array): Promise<boolean> {
     this.#value = value;
     return this.#write(this.alive());
-  }
-
-  /** Asks the store now, not at the next renewal, whether the lease is gone. Never rejects. */
-  async checkLease(): Promise<void> {
-    await this.#store.keepAlive(this.lease.id).catch((error: unknown) => {
-      if (error instanceof LeaseLostError) this.#lose();
-    });
   }
 
   /** Commits synchronously while the process exits; see {@link LeaseKeeper.writeNow}. */
@@ -155,6 +154,7 @@ export class Session implements AsyncDisposable {
 
   async #end(): Promise<void> {
     this.#cancelCheck();
+    this.#forgetEnds?.();
     await this.#keeper.stop();
     if (this.revokesLease) await this.#store.revoke(this.lease.id).catch(() => {});
   }
@@ -204,7 +204,7 @@ export class Session implements AsyncDisposable {
 export async function openSession(
   store: Store,
   runtime: Runtime,
-  { key, value, ttlMs, here, blockedKey }: SessionOptions,
+  { key, value, ttlMs, here, blockedKey, ends }: SessionOptions,
 ): Promise<Session> {
   const keeper = await startLeaseKeeper(store, runtime, here);
   try {
@@ -216,7 +216,7 @@ export async function openSession(
     ]);
     if (!result?.applied) throw new StoreRefusedError(`The session key ${key} already exists.`);
     const held = { lease, createRevision: result.revision, keeper, value };
-    return new Session(store, runtime, key, held);
+    return new Session(store, runtime, key, held, ends);
   } catch (error) {
     await keeper.stop();
     throw error;

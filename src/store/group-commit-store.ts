@@ -91,6 +91,7 @@ const MANY_FLIGHTS = 4;
 
 /** Errors that a single part can cause for a whole commit. */
 const ONE_CALLERS_FAULT: readonly string[] = [
+  "HISTORY_LOST",
   "INVALID_COMMIT",
   "LEASE_LOST",
   "STORE_DENIED",

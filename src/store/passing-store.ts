@@ -1,3 +1,4 @@
+import type { Epochs } from "./epochs.ts";
 import type { StoreInbox } from "./inbox.ts";
 import type { Part } from "./part.ts";
 import type { KeyRange } from "./range.ts";
@@ -47,6 +48,11 @@ export class PassingStore implements Store {
 
   get inbox(): StoreInbox | undefined {
     return this.below.inbox;
+  }
+
+  /** @internal */
+  get epochs(): Epochs | undefined {
+    return this.below.epochs;
   }
 
   get(key: string): Promise<Entry | undefined> {

@@ -45,6 +45,9 @@ import { asUnknown, isUnavailable, mayHaveLanded, StoreClosedError } from "./sto
  * permission, this says nothing about earlier copies, so the error is thrown with `applied`
  * "unknown", too.
  *
+ * **If the store has gone back in time**, parts that belong to the ended epoch are not sent again
+ * (`epoch-store.ts`).
+ *
  * **If the process dies**, nobody waits for the answer any more, and guards keep late copies
  * harmless. **Close** interrupts the pause between two tries and waits for a try under way.
  */
@@ -109,6 +112,7 @@ class ResolvingStore extends PassingStore {
   }
 
   async #try(parts: readonly Part[], unknown: boolean): Promise<PartResult[]> {
+    this.epochs?.refuseVoided(parts);
     if (!unknown) return this.below.commit(parts);
     const results = await this.below.commit(parts.map(withWitnessRead));
     return results.map((result, index) => ({

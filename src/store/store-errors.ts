@@ -133,6 +133,8 @@ export function mayHaveLanded(error: unknown): boolean {
 export function asUnknown(error: unknown): unknown {
   const applied: Applied = "unknown";
   if (!(error instanceof StoreError) || error.applied === applied) return error;
+  // Its epoch has ended. The group commit must recognize that, to spare the other callers.
+  if (error instanceof HistoryLostError) return error;
   // Before anything was sent it is the caller's mistake; later it concerns only the last copy.
   if (error instanceof InvalidCommitError) {
     const { message, cause } = error;

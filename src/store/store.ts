@@ -1,4 +1,5 @@
 import type { Entry, LeaseId, Revision } from "./entry.ts";
+import type { Epochs } from "./epochs.ts";
 import type { StoreInbox } from "./inbox.ts";
 import type { StoreLimits } from "./limits.ts";
 import type { Part } from "./part.ts";
@@ -50,6 +51,9 @@ export interface Store extends AsyncDisposable {
 
   /** Writes within the caller's own transactions; absent if the store is not in such a database. */
   readonly inbox?: StoreInbox | undefined;
+
+  /** @internal Absent if the store cannot go back in time while it is open. */
+  readonly epochs?: Epochs | undefined;
 
   /** The current entry at `key`, or `undefined`, also for text that cannot be a key. */
   get(key: string): Promise<Entry | undefined>;

@@ -28,6 +28,13 @@ export interface StoreUpkeep {
    * store, with the same value at `identityKey`, because its tasks may need the rows.
    */
   updateSteps?(update: string, identityKey: string): Promise<string[]>;
+
+  /**
+   * @internal Notes that this process has seen a committed row of that table at `place`, so that
+   * the next proof includes it (`epochs.ts`). Returns false if the store has left that place since:
+   * then the row may be lost.
+   */
+  sawStepRow?(place: string, id: string): boolean;
 }
 
 /** How full a store is; with several servers, the one nearest to its quota. */

@@ -24,8 +24,6 @@ export interface SubscriptionOwner {
 export class Subscription implements AsyncIterableIterator<WatchBatch> {
   readonly range: KeyRange;
   readonly feed: WatchFeed;
-  /** The cluster in which the watch started. */
-  clusterId: string | undefined;
   /** Set as long as the watch may begin at the newest revision; see `WatchOptions.onSkip`. */
   onSkip: ((revision: Revision) => void) | undefined;
   /** The buffer was full, so the server does not send at present. */

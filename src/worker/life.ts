@@ -7,6 +7,9 @@
  * under a new id. Ids are never reused, so records written under the old one cannot be mistaken for
  * new ones. Only handlers with `atMostOnce` go on, under the old id (`reclaim.ts`).
  *
+ * A life also ends with its epoch (`store/epochs.ts`). Then it writes nothing any more, as if its
+ * process had crashed, except for `survivors.ts`.
+ *
  * The steps after `stop`: take no more tasks; end the running ones (`drain.ts`); end the loops;
  * close the session (`departure.ts`), which shows other workers that this one is gone.
  */
@@ -24,6 +27,7 @@ import { withCanvas } from "../canvas/plan.ts";
 import type { Session } from "../coordination/session.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
 import type { RoomWatch } from "../host/room/room-watch.ts";
+import type { EpochStore } from "../store/epoch-store.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { redactStoreUrl } from "../store/store-url.ts";
 import type { Attempt } from "../task/attempts/attempt.ts";
@@ -53,11 +57,13 @@ import { MinuteStatistics } from "./run/minute-statistics.ts";
 import { preempt } from "./run/preempt.ts";
 import { witnessStrays } from "./run/strays.ts";
 import { StepNews } from "./steps/step-news.ts";
+import { passSurvivors } from "./survivors.ts";
 import { EndedTrees } from "./take/ended-trees.ts";
 import { Followers } from "./take/following.ts";
 import { PermitView } from "./take/limits/permit-view.ts";
 import { foreign, type WorkerFacts } from "./take/may-start.ts";
 import type { NextTaker } from "./take/next-taker.ts";
+import type { OldHandlers } from "./take/old-handlers.ts";
 import type { Pressure } from "./take/picker.ts";
 import { QueueSettings } from "./take/queue-settings.ts";
 import { windowSize } from "./take/ready-window.ts";
@@ -96,6 +102,14 @@ export interface WorkerDeps {
   readonly giveUp: AbortSignal;
   /** The previous life ended in an outage of the store. */
   readonly followsOutage?: boolean;
+  readonly oldHandlers: OldHandlers;
+}
+
+/** Dependencies of one life. */
+export interface LifeDeps extends WorkerDeps {
+  readonly store: EpochStore;
+  /** The worker's store, which outlasts the epoch. */
+  readonly lastingStore: Store;
 }
 
 /** One life of a worker. */
@@ -106,7 +120,7 @@ export class Incarnation {
   reclaiming: Promise<void> | undefined;
   /** It lost its lease because the store could not be reached. */
   endedInOutage = false;
-  readonly #deps: WorkerDeps;
+  readonly #deps: LifeDeps;
   readonly #session: Session;
   readonly #presence: Presence;
   readonly #status: StatusReporter;
@@ -136,7 +150,7 @@ export class Incarnation {
   readonly #giveUp = new AbortController();
   #draining: Promise<number> | undefined;
 
-  constructor(deps: WorkerDeps, worker: string, session: Session, record: WorkerRecord) {
+  constructor(deps: LifeDeps, worker: string, session: Session, record: WorkerRecord) {
     const { store, slots, registry, options, resultBytesMax } = deps;
     this.worker = worker;
     this.#deps = deps;
@@ -144,7 +158,7 @@ export class Incarnation {
     this.#presence = new Presence(deps.runtime, session, record);
     this.#status = this.#createStatusReporter();
     this.#tasks = withCanvas(registry);
-    const takenBatches = new TakenBatches(worker, deps.runtime.clock);
+    const takenBatches = new TakenBatches(worker);
     this.#book = options.statistics
       ? new MinuteStatistics(store, deps.runtime, worker, options.release)
       : undefined;
@@ -166,6 +180,8 @@ export class Incarnation {
     this.#executor = new Executor({
       deferredRuns: this.#deferredRuns,
       store,
+      epoch: store,
+      lastingStore: deps.lastingStore,
       coder: deps.coder,
       runtime: deps.runtime,
       registry: this.#tasks,
@@ -193,10 +209,12 @@ export class Incarnation {
     this.#executor.keyWaits.report = (keyWaits) => this.#presence.change({ keyWaits });
     this.#following = this.#followQueues();
     this.#endedTrees = this.#createEndedTrees();
-    this.#facts = { options, tasks: this.#tasks, endedTrees: this.#endedTrees };
+    const { oldHandlers } = deps;
+    this.#facts = { options, tasks: this.#tasks, endedTrees: this.#endedTrees, oldHandlers };
     this.#unattended = this.#createUnattended(takenBatches);
     this.#rescuer = this.#createRescuer();
     this.#taker = this.#createTaker(takenBatches);
+    store.afterEpoch = passSurvivors(deps.lastingStore, () => this.#executor.survivors);
   }
 
   /** A worker that has lost its session no longer waits to write a budget. */
@@ -227,7 +245,6 @@ export class Incarnation {
       vanished: (other, known) => this.#rescuer.vanished(other, known),
       retryLeft: (other) => this.#turns.retryLeftBy(other),
       outcomesReported: () => this.#recent?.wake(),
-      unlisted: () => void this.#session.checkLease(),
     });
   }
 
@@ -264,7 +281,6 @@ export class Incarnation {
     return new Inbox(this.#deps.store, this.#deps.runtime, this.worker, {
       cancelWanted: (id, cancelRequest) => this.#executor.cancel(id, cancelRequest),
       runs: (id) => this.#executor.runs(id),
-      listed: () => this.#unattended.listed(),
     });
   }
 
@@ -378,6 +394,11 @@ export class Incarnation {
     this.#taker.wake();
   }
 
+  /** Call this when tasks that it has passed over may be taken. */
+  rescan(): void {
+    this.#following.rescan("all");
+  }
+
   /** Whether more slots would let more tasks run. */
   get wantsSlots(): boolean {
     return this.#taker.wantsSlots;
@@ -447,6 +468,7 @@ export class Incarnation {
       store: store.url && redactStoreUrl(store.url),
     });
     const forgetLoss = onAbort(this.#session.lost, () => this.#loseLease(stop));
+    const forgetEpoch = onAbort(store.ended, () => this.#loseEpoch());
     await aborted(AbortSignal.any([stop, this.#session.lost]));
     const lost = this.#session.lost.aborted;
     this.#stopTaking.abort();
@@ -465,6 +487,10 @@ export class Incarnation {
     if (!lost) await this.#book?.close().catch(() => {});
     await this.departure.leave(this.#taker.wasRefused);
     forgetStrays();
+    // After a long failover, the lease is lost first, and the epoch when the store is back.
+    void Promise.all(Array.from(this.#executor.attempts, (run) => run.handlerDone)).then(
+      forgetEpoch,
+    );
     publish("etask:worker:stopped", { worker: this.worker, released });
   }
 
@@ -483,17 +509,26 @@ export class Incarnation {
 
   #loseLease(stop: AbortSignal): void {
     const { worker, running } = this;
-    publish("etask:worker:lease-lost", { worker, running });
-    this.endedInOutage = this.#session.sinceOutageMs() < this.#session.lease.ttlMs;
+    const hasEpochEnded = this.#deps.store.ended.aborted;
+    if (!hasEpochEnded) publish("etask:worker:lease-lost", { worker, running });
+    this.endedInOutage = hasEpochEnded || this.#session.sinceOutageMs() < this.#session.lease.ttlMs;
     this.#executor.loseLease();
+    if (hasEpochEnded) this.#executor.loseEpoch();
     if (this.#executor.survivors.length === 0) return;
     // While the old key lasts, it protects these tasks.
     this.#session.revokesLease = false;
     this.reclaiming = this.#reclaim(stop);
   }
 
+  #loseEpoch(): void {
+    this.#executor.loseEpoch();
+    for (const { attempt, handlerDone } of this.#executor.attempts) {
+      this.#deps.oldHandlers.add(attempt.id, handlerDone);
+    }
+  }
+
   async #reclaim(stop: AbortSignal): Promise<void> {
-    const { store, runtime } = this.#deps;
+    const { lastingStore: store, runtime } = this.#deps;
     const own = { worker: this.worker, lease: this.#session.lease, executor: this.#executor };
     const ending = new AbortController();
     const claim = reclaimTasks({ store, runtime, ...own }, ending.signal);

@@ -7,6 +7,7 @@
  * (`broker/moves/rescue-grace.ts`). If the process dies, the key expires like that of a worker.
  *
  * If a rescuer was faster, the store refuses the attempt's writes, and its handler is aborted here.
+ * So it is if the store has lost the attempt's start; see `survivors.ts`.
  * `test/protocols` checks this protocol state by state.
  */
 import { inLanes } from "../base/async/lanes.ts";
@@ -114,6 +115,7 @@ function lentPermits({ executor }: ReclaimDeps): readonly string[] {
 async function abortIfLost(store: Store, run: AttemptRun, since: Revision): Promise<void> {
   const entry = await getSince(store, taskKey(run.attempt.id, "state"), since);
   const state = entry && readOr(entry, decodeState);
-  const holds = state?.state === "running" && state.worker === run.attempt.state.worker;
+  const { worker, began } = run.attempt.state;
+  const holds = state?.state === "running" && state.worker === worker && !(began && !state.began);
   if (!holds && !run.recorded) run.loseLease();
 }

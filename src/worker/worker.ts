@@ -12,6 +12,7 @@ import { openSession } from "../coordination/session.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
 import { RoomWatch } from "../host/room/room-watch.ts";
+import { EpochStore } from "../store/epoch-store.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
 import { StoreRefusedError } from "../store/store-errors.ts";
@@ -32,6 +33,7 @@ import type { Incarnation, WorkerDeps } from "./life.ts";
 import { LIFE } from "./on-demand.ts";
 import { Autoscaler } from "./scale/autoscaler.ts";
 import type { Commit } from "./take/next-taker.ts";
+import { OldHandlers } from "./take/old-handlers.ts";
 import { Slots } from "./take/slots.ts";
 import { concurrencyMax, resolveWorkerOptions, type WorkerOptions } from "./worker-options.ts";
 
@@ -127,6 +129,7 @@ export class Worker implements AsyncDisposable {
       isolation,
       room,
       idleWork: work,
+      oldHandlers: new OldHandlers(() => this.#current?.rescan()),
       giveUp,
     };
   }
@@ -320,7 +323,7 @@ async function beginIncarnation(
   before?: () => Promise<void>,
 ): Promise<Incarnation> {
   const { Incarnation } = LIFE.loaded ?? (await LIFE.load());
-  const { store, options, registry, slots, room } = deps;
+  const { options, registry, slots, room } = deps;
   const worker = workerIdOf(options.name, deps.runtime.random.hex(8));
   if (before) await before();
   const record: WorkerRecord = {
@@ -336,11 +339,19 @@ async function beginIncarnation(
     ...(options.scale && { scale: options.scale }),
     ...(room.record && { room: room.record }),
   };
-  const session = await openSession(store, deps.runtime, {
-    key: workerKey(worker),
-    blockedKey: blockedKey(worker),
-    value: encodeRecord(record),
-    ttlMs: options.leaseTtlMs,
-  });
-  return new Incarnation(deps, worker, session, record);
+  const store = new EpochStore(deps.store);
+  try {
+    const session = await openSession(store, deps.runtime, {
+      key: workerKey(worker),
+      blockedKey: blockedKey(worker),
+      value: encodeRecord(record),
+      ttlMs: options.leaseTtlMs,
+      ends: store.ended,
+    });
+    return new Incarnation({ ...deps, store, lastingStore: deps.store }, worker, session, record);
+  } catch (error) {
+    // The registration may be the first write after a failover, whose proof ends the epoch.
+    if (!store.ended.aborted) throw error;
+    return beginIncarnation(deps);
+  }
 }

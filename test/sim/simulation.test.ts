@@ -54,9 +54,8 @@ test("simulation: no task needs the search for forgotten workflows or unknown ta
       NO_AUDIT,
       {
         file: "src/broker/moves/forgotten.ts",
-        find: "  const newsAt = await newsOf(store, task, state.asleep);",
-        replace:
-          '  const newsAt = id === "" ? await newsOf(store, task, state.asleep) : undefined;',
+        find: "  const newsAt = await newsOf(store, id, state.asleep);",
+        replace: '  const newsAt = id === "" ? await newsOf(store, id, state.asleep) : undefined;',
       },
     ],
   });

@@ -193,8 +193,8 @@ export interface Events {
     origin: string;
   };
   /**
-   * A task still slept although what it waited for had come or was gone: an entry was lost, as by a
-   * restored backup. It goes on now.
+   * A task still slept although what it waited for had come: an entry was lost, as by a restored
+   * backup. It goes on now.
    */
   "etask:task:woken-late": { id: string; waitsFor: string };
   /** A workflow that had ended, or was ending, starts again for a signal from `signalOrStart`. */

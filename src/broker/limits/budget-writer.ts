@@ -90,8 +90,6 @@ export class BudgetWriter {
       const part = { guards, writes: [put(key, value)], otherwise: [key], witness: key };
       const [result] = await commitUntilKnown(store, [part], runtime, giveUp);
       const { applied, revision, reads, resent } = result as PartResult;
-      // After a restore from a backup, the store's record is older than the known one.
-      if (this.book.revisionOf(pool) === known) this.book.clear(pool);
       this.book.note(pool, applied ? { key, value } : reads[0], reads[0]?.modRevision ?? revision);
       if (applied) return answers;
       mayBeDone ||= resent === true;

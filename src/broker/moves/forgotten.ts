@@ -33,7 +33,7 @@ export async function sleepOnPart(
 ): Promise<Part | undefined> {
   const { id, spec, state } = task;
   if (!state?.asleep || state.asleep.until !== undefined) return undefined;
-  const newsAt = await newsOf(store, task, state.asleep);
+  const newsAt = await newsOf(store, id, state.asleep);
   if (newsAt !== undefined) {
     // Usually this happened after the task was read, and woke it at the same revision.
     const asleep = await getSince(store, taskKey(id, "state"), newsAt);
@@ -50,29 +50,15 @@ export async function sleepOnPart(
 /** The revision of an event that should wake the task; `undefined` if there is none. */
 async function newsOf(
   store: Store,
-  task: StoredTask,
-  asleep: AsleepRecord,
+  id: string,
+  { on, signals = [] }: AsleepRecord,
 ): Promise<Revision | undefined> {
-  const { on, signals = [] } = asleep;
   const states = await Promise.all(on.map((step) => store.get(taskKey(step, "state"))));
   const ended = states.find((entry) => {
     const state = entry && readOr(entry, decodeState);
     return state !== undefined && isFinal(state.state);
   });
   if (ended) return ended.modRevision;
-  const mail = signals.map((signal) => store.range(mailRange(task.id, signal), { limit: 1 }));
-  const [first] = (await Promise.all(mail)).flatMap(({ entries }) => entries);
-  return first?.modRevision ?? lossOf(store, task, asleep);
-}
-
-/** The revision of the sleep, if the store has lost one of its tasks. A replay starts that. */
-async function lossOf(
-  store: Store,
-  { stateRevision }: StoredTask,
-  { on, next = [] }: AsleepRecord,
-): Promise<Revision | undefined> {
-  const started = new Set([...on, ...next.flatMap(({ after }) => after)]);
-  for (const { spec } of next) started.delete(spec.id);
-  const specs = [...started].map((step) => getSince(store, taskKey(step, "spec"), stateRevision));
-  return (await Promise.all(specs)).includes(undefined) ? stateRevision : undefined;
+  const mail = signals.map((signal) => store.range(mailRange(id, signal), { limit: 1 }));
+  return (await Promise.all(mail)).flatMap(({ entries }) => entries)[0]?.modRevision;
 }

@@ -73,8 +73,6 @@ export interface PermitsOf {
   readonly worker: string;
   /** A revision at which the task had the permits. It has moved on since then. */
   readonly since: Revision;
-  /** The revision at which its attempt last changed its state, if it did. */
-  readonly heldAt?: Revision | undefined;
 }
 
 function isPermitOf(entry: Entry, { id, worker, since }: PermitsOf): boolean {
@@ -109,7 +107,7 @@ export async function endPreemption(
  */
 export async function freePermits(
   store: Store,
-  { id, parent, worker, since, heldAt = 0 }: PermitsOf,
+  { id, parent, worker, since }: PermitsOf,
   keys: readonly string[],
 ): Promise<void> {
   const stateKey = taskKey(id, "state");
@@ -117,13 +115,11 @@ export async function freePermits(
     const free = async () => {
       const entry = await getSince(store, key, since);
       if (!entry || !isPermitOf(entry, { id, worker, since })) return true;
-      const found = await getSince(store, stateKey, Math.max(since, heldAt));
+      const found = await getSince(store, stateKey, since);
       const state = found && readOr(found, decodeState);
       if (found && !state) return true;
       if (state && permitsIn(state).includes(key)) {
         if (state.state !== "running") return true;
-        // A restore has brought back an earlier state. The task's rescue frees its permits.
-        if (found.modRevision < heldAt) return true;
         throw new StoreUnavailableError(`The store returned a stale state of task ${id}.`, "no");
       }
       const guards = [
@@ -157,34 +153,15 @@ export async function freePermitsOf(
   requireSince(goneAt, revision);
   const lent: Part[] = [];
   let isAll = true;
-  for (const { entry, id } of permitsNaming(worker, entries)) {
+  for (const entry of entries) {
+    if (budgetPool(entry.key) !== undefined) continue;
+    const permit = readOr(entry, decodePermit);
+    if (permit?.worker !== worker || permit.at !== undefined) continue;
+    const { id } = permit;
     if (id === undefined ? inUse.isLent(entry.key) : inUse.tasks.has(id)) isAll = false;
     else if (id === undefined) lent.push(freePart(entry.key, entry.modRevision));
     else await freePermits(store, { id, worker, since: goneAt }, [entry.key]);
   }
   await commitEach(store, lent);
   return isAll;
-}
-
-/** Frees the permits that name a live worker and a task that it no longer has. */
-export async function freeUnusedPermits(
-  store: Store,
-  worker: string,
-  isUsed: (id: string, batch: number | undefined) => boolean,
-): Promise<void> {
-  const { entries, revision: since } = await listAll(store, PERMITS_RANGE);
-  for (const { entry, id, hand } of permitsNaming(worker, entries)) {
-    if (id === undefined || isUsed(id, hand)) continue;
-    await freePermits(store, { id, worker, since }, [entry.key]);
-  }
-}
-
-/** The permits that name a worker, except start permits. */
-function* permitsNaming(worker: string, entries: readonly Entry[]) {
-  for (const entry of entries) {
-    if (budgetPool(entry.key) !== undefined) continue;
-    const permit = readOr(entry, decodePermit);
-    if (permit?.worker !== worker || permit.at !== undefined) continue;
-    yield { entry, id: permit.id, hand: permit.hand };
-  }
 }

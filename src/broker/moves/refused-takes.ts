@@ -54,10 +54,9 @@ export interface VoidTakes {
 export async function voidTakes(
   store: Store,
   runtime: Runtime,
-  taker: TakerFacts,
+  { worker, alive, refusedAt = 0 }: TakerFacts,
   lost: AbortSignal,
 ): Promise<VoidTakes | undefined> {
-  const { worker, alive, refusedAt = 0 } = taker;
   const key = refusedKey(worker);
   const part: Part = {
     // The second guard keeps a late copy of this part from voiding later takes.
@@ -68,10 +67,6 @@ export async function voidTakes(
   const [result] = await commitUntilKnown(store, [part], runtime, lost);
   const { applied, revision, reads } = result as PartResult;
   const writtenAt = applied ? revision : (reads[0]?.modRevision ?? 0);
-  // A restore has taken the key back, and no take passes its guard until it is written again.
-  if (!applied && writtenAt < refusedAt) {
-    return voidTakes(store, runtime, { ...taker, refusedAt: writtenAt }, lost);
-  }
   return writtenAt > refusedAt ? { refusedAt: writtenAt, revision } : undefined;
 }
 

@@ -28,6 +28,7 @@ import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   handRange,
   lostKey,
+  RESTORED_KEY,
   signalRange,
   workerKey,
   workerOfHandKey,
@@ -110,7 +111,8 @@ export async function rescueWorker(
   const { entries, revision } = await listAll(store, handRange(who.worker));
   requireSince(goneAt, revision);
   const hands = readHands(entries);
-  const remains = remainsOf(who.worker, hands);
+  const wasRestored = await isFromBeforeRestore(store, entries);
+  const remains = { ...remainsOf(who.worker, hands), ...(wasRestored && { stopping: true }) };
   const accepted = hands.length > 0 ? await listAcceptances(store, { since: goneAt }) : [];
   const from = keyAbsent(workerKey(who.worker));
   const grace = new RescueGrace(store, who.worker, who.sinceOutageMs);
@@ -126,7 +128,7 @@ export async function rescueWorker(
     const rescues = await rescue.judge(some);
     // A worker that stops in good order leaves its tasks at their nodes.
     const lost = rescues.filter((each) => "part" in each || !remains.stopping).map(({ id }) => id);
-    if (index === 0 && lost.length > 0) {
+    if (index === 0 && lost.length > 0 && !wasRestored) {
       const count = lost.length + ids.length - some.length;
       await noteLoss(store, { ...who, remains, at: runtime.clock.now(), ids: lost, count });
     }
@@ -179,6 +181,14 @@ export function readHands(entries: readonly Entry[]): Hand[] {
     const record = readOr(entry, decodeHand);
     return record ? [{ key: entry.key, ids: Object.values(record.queues).flat() }] : [];
   });
+}
+
+/** Whether a worker has taken nothing since the store lost writes, which explains its end. */
+async function isFromBeforeRestore(store: Store, hands: readonly Entry[]): Promise<boolean> {
+  if (hands.length === 0) return false;
+  const recordedAt = (await store.get(RESTORED_KEY))?.modRevision ?? 0;
+  const noticedAt = Math.max(recordedAt, store.epochs?.current.since ?? 0);
+  return hands.every(({ modRevision }) => modRevision <= noticedAt);
 }
 
 function remainsOf(worker: string, hands: readonly Hand[]): Remains {

@@ -50,7 +50,7 @@ const ALONE_MS_MAX = 160_000;
 
 /** The tasks that a vanished worker held, and how it ended. */
 export interface Remains {
-  /** It had been told to stop. */
+  /** It had been told to stop, or the store has lost writes. */
   readonly stopping: boolean;
   /** Number of tasks; some may have ended already. */
   readonly count: number;

@@ -114,13 +114,11 @@ export interface HeldBack {
   readonly over: Entry | undefined;
   /** The present revision of the worker's `refused` key; 0 if it was not read. */
   readonly refusedAt: Revision;
-  /** That key is older than the worker knows it, as after a restore. */
-  readonly wentBack: boolean;
 }
 
 /** Whether another copy of a refused take may be applied unseen; see `refused-takes.ts`. */
-export function mayPass({ entry, over, mayHavePermits, wentBack }: HeldBack): boolean {
-  return entry.permits !== undefined || over !== undefined || mayHavePermits || wentBack;
+export function mayPass({ entry, over, mayHavePermits }: HeldBack): boolean {
+  return entry.permits !== undefined || over !== undefined || mayHavePermits;
 }
 
 /** The parts of a batch, and the functions that interpret their results. */
@@ -205,17 +203,14 @@ export function takeBatch(
         const [ready, found, voided, ...ends] = reads;
         const waits = applied === false && ready?.modRevision === entry.modRevision;
         const over = ends.find((end) => end !== undefined);
-        const now = { settings: found, revision, over, refusedAt: voided?.modRevision ?? 0 };
-        const wentBack = entry.record.parent !== undefined && now.refusedAt < (refusedAt ?? 0);
         const held =
           (found?.modRevision ?? 0) !== settings[index] ||
           entry.permits !== undefined ||
           over !== undefined ||
-          wentBack ||
           (voided?.modRevision ?? refusedAt) !== refusedAt;
+        const now = { settings: found, revision, over, refusedAt: voided?.modRevision ?? 0 };
         const mayHavePermits = resent === true && entry.record.limits !== undefined;
-        const heldBack = { entry, waits, mayHavePermits, wentBack, ...now };
-        return (waits && held) || mayHavePermits ? [heldBack] : [];
+        return (waits && held) || mayHavePermits ? [{ entry, waits, mayHavePermits, ...now }] : [];
       }),
   };
 }

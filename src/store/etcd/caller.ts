@@ -4,7 +4,9 @@ import { publish } from "../../base/events/events.ts";
 import { backoffMs } from "../../base/time/backoff.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Random } from "../../base/values/random.ts";
+import { type Epoch, requireEpoch } from "../epochs.ts";
 import { StoreClosedError, type StoreError, StoreUnavailableError } from "../store-errors.ts";
+import type { ConnectionProofs, Way } from "./connection-proofs.ts";
 import type { Endpoint, EndpointPool, Purpose } from "./endpoints.ts";
 import {
   type AuthenticateResponse,
@@ -54,6 +56,7 @@ const ANONYMOUS: Headers = { hasleader: "true" };
  */
 export class Caller {
   readonly #pool: EndpointPool;
+  readonly #proofs: ConnectionProofs;
   readonly #options: CallerOptions;
   readonly #closing = sharedAbort();
   readonly #underWay = new Set<Promise<unknown>>();
@@ -63,8 +66,9 @@ export class Caller {
   /** Called after a server failed, in order to look for others. */
   onEndpointFailed: () => void = () => {};
 
-  constructor(pool: EndpointPool, options: CallerOptions) {
+  constructor(pool: EndpointPool, proofs: ConnectionProofs, options: CallerOptions) {
     this.#pool = pool;
+    this.#proofs = proofs;
     this.#options = options;
   }
 
@@ -173,13 +177,20 @@ export class Caller {
       const timeoutMs = Math.max(1, Math.min(tryMs, endsAt - clock.monotonic()));
       const transport = endpoint.transport(call.purpose);
       try {
-        const { method, request, decode } = call;
-        const times = { timeoutMs, mostMs: this.#mostMs };
-        const answer = await transport.unary({ method, request, headers, ...times, decode });
+        const way = {
+          transport,
+          endpoint: endpoint.name,
+          headers,
+          timeoutMs,
+          mostMs: this.#mostMs,
+        };
+        const answer = await this.#send(call, way);
         pool.answered();
         return answer;
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
+        // The server has asked for another connection, and has not looked at the call.
+        if (error.moves && !error.sent && clock.monotonic() < endsAt) continue;
         const verdict = judgeError(error);
         // Only a full-length timeout counts: the rest of a budget may be too short for any server.
         if (isTimeout(error) && timeoutMs >= tryMs) endpoint.renew(call.purpose, transport);
@@ -201,6 +212,19 @@ export class Caller {
         await clock.sleep(pauseMs, this.#closing.signal);
       }
     }
+  }
+
+  /** One try. A call about keys waits until its connection is proven. */
+  #send<Answer>(call: EtcdCall<Answer>, way: Way): Promise<Answer> {
+    const { method, request, decode, epoch } = call;
+    const { transport, headers, timeoutMs, mostMs } = way;
+    const staysOnConnection = call.reads === true || epoch !== undefined;
+    if (staysOnConnection && !this.#proofs.isProven(transport)) {
+      return this.#proofs.prove(way).then(() => this.#send(call, way));
+    }
+    if (epoch) requireEpoch(epoch);
+    const unary = { method, request, headers, timeoutMs, mostMs, staysOnConnection, decode };
+    return transport.unary(unary);
   }
 
   #noteFailed(endpoint: Endpoint, purpose: Purpose, error: RpcError): void {
@@ -265,6 +289,8 @@ export interface EtcdCall<Answer> {
   readonly purpose: Purpose;
   /** Whether it only reads; such calls wait for their turn when there are many. */
   readonly reads?: boolean;
+  /** For a commit: the epoch in which it was called. It is not sent in a later one. */
+  readonly epoch?: Epoch;
   /** Whether repeating it does no harm. */
   readonly repeatable: boolean;
   /** The lease concerned, for the text of errors. */

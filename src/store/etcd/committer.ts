@@ -1,3 +1,4 @@
+import type { Epoch } from "../epochs.ts";
 import type { Part } from "../part.ts";
 import type { PartResult, Revision } from "../store.ts";
 import type { Caller, EtcdCall } from "./caller.ts";
@@ -48,27 +49,35 @@ export class Committer {
   }
 
   /** Commits valid parts. @throws StoreError */
-  commit(parts: readonly Part[]): Promise<PartResult[]> {
+  commit(parts: readonly Part[], epoch: Epoch): Promise<PartResult[]> {
     const flat = this.#triesFlat(parts) ? flatRequest(parts, this.#namespace) : undefined;
-    if (flat === undefined) return this.#commitNested(parts);
-    return this.#caller.track(this.#commitFlat(parts, flat));
+    if (flat === undefined) return this.#commitNested(parts, epoch);
+    return this.#caller.track(this.#commitFlat(parts, epoch, flat));
   }
 
-  async #commitFlat(parts: readonly Part[], request: Uint8Array): Promise<PartResult[]> {
-    const revision = await this.#caller.call({ ...callOf(parts, request), decode: flatRevision });
+  async #commitFlat(
+    parts: readonly Part[],
+    epoch: Epoch,
+    request: Uint8Array,
+  ): Promise<PartResult[]> {
+    const revision = await this.#caller.call({
+      ...callOf(parts, request),
+      epoch,
+      decode: flatRevision,
+    });
     if (revision === 0) {
       this.#nestedLeft = NESTED_AFTER_REFUSAL;
-      return this.#commitNested(parts, true);
+      return this.#commitNested(parts, epoch, true);
     }
     const result: PartResult = { applied: true, revision, reads: [] };
     return parts.map(() => result);
   }
 
-  #commitNested(parts: readonly Part[], continues = false): Promise<PartResult[]> {
+  #commitNested(parts: readonly Part[], epoch: Epoch, continues = false): Promise<PartResult[]> {
     const namespace = this.#namespace;
     const request = encodeTxnRequest(txnRequest(parts), namespace);
     const decode = (bytes: Uint8Array) => partResults(parts, decodeTxnResponse(bytes, namespace));
-    return this.#caller.call({ ...callOf(parts, request), decode, continues });
+    return this.#caller.call({ ...callOf(parts, request), epoch, decode, continues });
   }
 
   #triesFlat(parts: readonly Part[]): boolean {

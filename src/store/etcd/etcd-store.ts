@@ -1,5 +1,6 @@
 import { requireInteger } from "../../base/values/options.ts";
 import type { Random } from "../../base/values/random.ts";
+import type { Epochs } from "../epochs.ts";
 import {
   type AllLimits,
   checkCommit,
@@ -27,6 +28,7 @@ import type { StoreUpkeep, StoreUsage } from "../upkeep.ts";
 import { Caller } from "./caller.ts";
 import { Cluster } from "./cluster.ts";
 import { Committer } from "./committer.ts";
+import { ConnectionProofs } from "./connection-proofs.ts";
 import { EndpointPool } from "./endpoints.ts";
 import type { ResolvedEtcdOptions } from "./etcd-options.ts";
 import { isLeaseId, rangeRequest } from "./kv.ts";
@@ -62,6 +64,7 @@ export class EtcdStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
   readonly #random: Random;
   readonly #pool: EndpointPool;
+  readonly #proofs: ConnectionProofs;
   readonly #caller: Caller;
   readonly #committer: Committer;
   readonly #reader: KvReader;
@@ -74,7 +77,8 @@ export class EtcdStore implements Store, StoreUpkeep {
     this.url = options.url;
     this.#random = options.random;
     this.#pool = new EndpointPool(options.endpoints, options.tls, options);
-    this.#caller = new Caller(this.#pool, options);
+    this.#proofs = new ConnectionProofs(options.namespace, () => this.#readAny());
+    this.#caller = new Caller(this.#pool, this.#proofs, options);
     this.#committer = new Committer(this.#caller, options.namespace);
     this.#reader = new KvReader(this.#pool, this.#caller, options.namespace);
     this.#leases = new LeaseRenewals(this.#pool, this.#caller, options);
@@ -86,6 +90,7 @@ export class EtcdStore implements Store, StoreUpkeep {
       quotaBytes: options.quotaBytes,
     });
     this.#watches = new WatchHub(this.#pool, this.#caller, {
+      proofs: this.#proofs,
       clock: options.clock,
       random: options.random,
       tryMs: options.tryMs,
@@ -99,16 +104,18 @@ export class EtcdStore implements Store, StoreUpkeep {
     const store = new EtcdStore(options);
     try {
       await store.#caller.renewToken(store.#caller.headers);
-      await store.#readKey(ANY_KEY, 0).catch((error: unknown) => {
-        // Without permission to read this key, the user has still been authenticated.
-        if (kindBehind(error) !== "denied") throw error;
-      });
+      await store.#readAny();
       await store.#cluster.open();
       return store;
     } catch (error) {
       await store.close();
       throw error;
     }
+  }
+
+  /** @internal */
+  get epochs(): Epochs {
+    return this.#proofs.epochs;
   }
 
   get upkeep(): StoreUpkeep {
@@ -119,8 +126,10 @@ export class EtcdStore implements Store, StoreUpkeep {
     this.#requireOpen();
     // etcd has no empty key and refuses to look it up.
     if (key === "") return undefined;
-    const { entries } = await this.#reader.read({ key }, {});
-    return entries[0];
+    const epoch = this.epochs.current;
+    const page = await this.#reader.read({ key }, {});
+    this.#proofs.witnessIn(epoch)?.read(page);
+    return page.entries[0];
   }
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
@@ -130,7 +139,10 @@ export class EtcdStore implements Store, StoreUpkeep {
       asked === undefined ? 0 : requireInteger("revision", asked, 1, Number.MAX_SAFE_INTEGER);
     for (;;) {
       try {
-        return await this.#reader.read(rangeRequest(range, limit, revision), options);
+        const epoch = this.epochs.current;
+        const page = await this.#reader.read(rangeRequest(range, limit, revision), options);
+        this.#proofs.witnessIn(epoch)?.read(page);
+        return page;
       } catch (error) {
         // Entries are large or the link is slow; a shorter page reports that there is more.
         if (limit === 1 || kindBehind(error) !== "answer-too-large") throw error;
@@ -142,7 +154,10 @@ export class EtcdStore implements Store, StoreUpkeep {
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     this.#requireOpen();
     checkCommit(parts, this.limits);
-    return this.#committer.commit(parts);
+    const epoch = this.epochs.current;
+    const results = await this.#committer.commit(parts, epoch);
+    this.#proofs.witnessIn(epoch)?.committed(parts, results);
+    return results;
   }
 
   watch(range: KeyRange, options: WatchOptions): AsyncIterable<WatchBatch> {
@@ -242,6 +257,14 @@ export class EtcdStore implements Store, StoreUpkeep {
 
   #readKey(key: string, revision: Revision): Promise<RangePage> {
     return this.#reader.read({ key: key === "" ? ANY_KEY : key, revision }, {});
+  }
+
+  /** Shows that the cluster answers, and that the connection is proven. */
+  async #readAny(): Promise<void> {
+    await this.#readKey(ANY_KEY, 0).catch((error: unknown) => {
+      // Without permission to read this key, the user has still been authenticated.
+      if (kindBehind(error) !== "denied") throw error;
+    });
   }
 
   /** A positive 64-bit number. It is chosen here, so that repeating the request is harmless. */

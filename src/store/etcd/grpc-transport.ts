@@ -47,6 +47,15 @@ export class GrpcTransport implements Transport {
     this.#tls = tls;
   }
 
+  get connection(): Http2Connection {
+    if (!this.#connection?.usable) {
+      this.#connection = new Http2Connection(systemClock, (onBytes) =>
+        openSocket(this.#address, this.#tls?.(), onBytes),
+      );
+    }
+    return this.#connection;
+  }
+
   unary<Answer>(call: UnaryCall<Answer>): Promise<Answer> {
     const { method, request, headers, timeoutMs, mostMs, decode } = call;
     return new Promise((resolve, reject) => {
@@ -67,7 +76,7 @@ export class GrpcTransport implements Transport {
       const send = () => {
         reply.stream = this.#request(method, headers, framed(request), reply);
       };
-      reply.send = send;
+      if (!call.staysOnConnection) reply.send = send;
       send();
       const heardAt = () => reply.stream?.movedAt ?? 0;
       cancelTimer = limitSilence(systemClock, { ms: timeoutMs, heardAt, mostMs }, () => {
@@ -100,12 +109,7 @@ export class GrpcTransport implements Transport {
   }
 
   #request(method: string, headers: Headers, body: Buffer | undefined, exchange: Exchange): Stream {
-    if (!this.#connection?.usable) {
-      this.#connection = new Http2Connection(systemClock, (onBytes) =>
-        openSocket(this.#address, this.#tls?.(), onBytes),
-      );
-    }
-    return this.#connection.request(this.#blockOf(method, headers), body, exchange);
+    return this.connection.request(this.#blockOf(method, headers), body, exchange);
   }
 
   #blockOf(method: string, headers: Headers): Buffer {

@@ -4,6 +4,9 @@
  * not know how gRPC is implemented.
  */
 export interface Transport {
+  /** Stands for the connection on which a call is sent now. Reading it may begin to open one. */
+  readonly connection: object;
+
   /**
    * Sends one request and resolves to its answer.
    *
@@ -31,6 +34,8 @@ export interface UnaryCall<Answer> {
   readonly timeoutMs: number;
   /** Upper bound of the whole call. */
   readonly mostMs: number;
+  /** If the server asks for another connection before it has looked at the call, fail it. */
+  readonly staysOnConnection?: boolean;
   readonly decode: (bytes: Uint8Array) => Answer;
 }
 

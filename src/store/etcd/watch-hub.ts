@@ -1,15 +1,14 @@
-import { publish } from "../../base/events/events.ts";
 import { backoffMs } from "../../base/time/backoff.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Random } from "../../base/values/random.ts";
 import type { KeyRange } from "../range.ts";
-import type { Revision, WatchOptions } from "../store.ts";
+import type { RangePage, Revision, WatchOptions } from "../store.ts";
 import { HistoryLostError, StoreClosedError, type StoreError } from "../store-errors.ts";
 import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
 import type { Caller } from "./caller.ts";
+import type { ConnectionProofs } from "./connection-proofs.ts";
 import type { EndpointPool } from "./endpoints.ts";
 import { isEmptyRange } from "./kv.ts";
-import { NewestPut, type ReadKey } from "./newest-put.ts";
 import {
   judgeCancelReason,
   judgeError,
@@ -46,11 +45,9 @@ const CREATED_FAILURES_MAX = 2;
  * - **The token is refused** (it expired, or the member restarted): a stream keeps the token with
  *   which it was opened, so a new token means a new stream for all. If user and password do not get
  *   a new one: `StoreDeniedError`.
- * - **The store was restored from a backup**: it has another cluster id, or a revision below what
- *   was delivered. A lower revision may also come from a member that lags, so a linearizable read
- *   has to confirm it. Then: `HistoryLostError`. It may also have neither. So when a server answers
- *   after a lost stream, no watch resumes until the history is checked (`newest-put.ts`); if it has
- *   changed, all watches end with `HistoryLostError`.
+ * - **The store was restored from a backup**: when a server answers after a lost stream, no watch
+ *   resumes before the proof (`witness.ts`). If the epoch ends, all watches end with
+ *   `HistoryLostError`. So does one that begins after a revision which the store has not reached.
  * - **The store is away**: watches wait without limit. Whoever needs to know makes a call.
  * - **The process dies**: all that is left of a watch at the server is a connection that ends.
  */
@@ -62,7 +59,6 @@ export class WatchHub implements SubscriptionOwner {
   /** Those that keep the process alive. */
   readonly #awaited = new Set<Subscription>();
   readonly #listener: WatchStreamListener;
-  readonly #newestPut: NewestPut;
   /** No stream was open for a time, so the store may have been restored. */
   #mustCheck = false;
   #stream: WatchStream | undefined;
@@ -75,7 +71,10 @@ export class WatchHub implements SubscriptionOwner {
     this.#pool = pool;
     this.#caller = caller;
     this.#options = options;
-    this.#newestPut = new NewestPut(options.read);
+    options.proofs.epochs.onLoss(({ error }) => {
+      for (const watch of [...this.#watches]) watch.fail(error);
+      this.#mustCheck = false;
+    });
     this.#listener = {
       created: (watch, message) => this.#onCreated(watch, message),
       received: (watch, message) => this.#onReceived(watch, message),
@@ -108,11 +107,7 @@ export class WatchHub implements SubscriptionOwner {
     if (!this.#watches.delete(watch)) return;
     this.#awaited.delete(watch);
     this.#stream?.remove(watch);
-    if (this.#watches.size === 0) {
-      this.#dropStream();
-      // A long outage ends all watches of a worker; the next ones still have to check.
-      if (!this.#mustCheck) this.#newestPut.forget();
-    }
+    if (this.#watches.size === 0) this.#dropStream();
     this.#hold();
   }
 
@@ -156,7 +151,7 @@ export class WatchHub implements SubscriptionOwner {
     }
   }
 
-  #onCreated(watch: Subscription, { revision, clusterId }: WatchMessage): void {
+  #onCreated(watch: Subscription, { revision }: WatchMessage): void {
     this.#failures = Math.min(this.#failures, CREATED_FAILURES_MAX);
     this.#pool.answered();
     if (this.#mustCheck) {
@@ -165,10 +160,7 @@ export class WatchHub implements SubscriptionOwner {
     }
     const { onSkip } = watch;
     watch.onSkip = undefined;
-    watch.clusterId ??= clusterId;
-    if (watch.clusterId !== clusterId) {
-      watch.fail(new HistoryLostError("The store's cluster ID has changed: was it restored?", 0));
-    } else if (revision < watch.feed.position) {
+    if (revision < watch.feed.position) {
       void this.#checkRestored(watch, watch.feed.position);
     } else if (onSkip && revision > watch.feed.position) {
       onSkip(revision);
@@ -179,23 +171,8 @@ export class WatchHub implements SubscriptionOwner {
 
   /** Not called while the store is away, because a read would keep the process alive. */
   async #checkHistory(signal: AbortSignal): Promise<void> {
-    const isLost = await this.#newestPut.isLost();
-    if (signal.aborted) return;
-    this.#mustCheck = false;
-    if (!isLost) return;
-    this.#newestPut.forget();
-    const hazard =
-      "etcd has lost writes and reuses their revisions: it was restored from a backup.";
-    publish("etask:store:hazard", {
-      endpoint: this.#pool.current("kv").name,
-      version: "",
-      hazard,
-      advice:
-        "Restart all workers and agents. To keep fences from repeating, run the next etcdutl " +
-        "snapshot restore with --bump-revision 1000000000 --mark-compacted.",
-      restored: true,
-    });
-    for (const watch of [...this.#watches]) watch.fail(new HistoryLostError(hazard, 0));
+    await this.#options.proofs.epochs.prove();
+    if (!signal.aborted) this.#mustCheck = false;
   }
 
   /** Asks the cluster, because a member that lags does not mean a restored store. */
@@ -212,7 +189,8 @@ export class WatchHub implements SubscriptionOwner {
 
   #onReceived(watch: Subscription, message: WatchMessage): void {
     this.#failures = 0;
-    this.#newestPut.note(message.events);
+    const { proofs } = this.#options;
+    proofs.witnessIn(proofs.epochs.current)?.watched(message.events);
     if (message.events.length > 0) watch.feed.accept(message);
     else if (!message.fragment) watch.feed.progress(message.revision);
     if (watch.feed.full) {
@@ -281,7 +259,7 @@ export class WatchHub implements SubscriptionOwner {
     this.#dropStream();
     // Skipping is meant for a moment, not for an outage.
     for (const watch of this.#watches) watch.onSkip = undefined;
-    this.#mustCheck = this.#newestPut.known;
+    this.#mustCheck = this.#options.proofs.hasWitness;
     const pause = new AbortController();
     this.#pause = pause;
     work(pause.signal).then(
@@ -311,5 +289,7 @@ export interface WatchHubOptions {
   readonly tryMs: number;
   /** Prefix of every key. */
   readonly namespace: string;
-  readonly read: ReadKey;
+  readonly proofs: ConnectionProofs;
+  /** A linearizable read of one key as of `revision`; 0 means now. */
+  readonly read: (key: string, revision: Revision) => Promise<RangePage>;
 }

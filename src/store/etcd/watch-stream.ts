@@ -22,7 +22,6 @@ const PROBES_MAX = 2;
 /** A message for one watch. */
 export interface WatchMessage {
   readonly revision: number;
-  readonly clusterId: string;
   readonly events: readonly WatchEvent[];
   readonly fragment: boolean;
 }
@@ -235,7 +234,6 @@ function decodeWatch(bytes: Uint8Array, namespace: string): DecodedWatch {
   return {
     ...rest,
     revision: header?.revision ?? 0,
-    clusterId: header?.clusterId ?? "0",
     reason: cancelReason,
     events: events.map(eventOf),
   };

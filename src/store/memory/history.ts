@@ -104,6 +104,28 @@ export class MemoryHistory {
     for (const { events } of forgotten) for (const { key } of events) this.#prune(key);
   }
 
+  /** Forgets all changes after `revision`, which must not be compacted. */
+  rollBack(revision: Revision): void {
+    this.#requireKnown(revision);
+    const lost = this.#log.splice(this.#log.length - (this.#revision - revision));
+    this.#revision = revision;
+    for (const key of new Set(lost.flatMap(({ events }) => events.map((event) => event.key)))) {
+      const versions = this.#versions
+        .get(key)
+        ?.filter(({ modRevision }) => modRevision <= revision);
+      const last = versions?.at(-1);
+      if (versions && last) this.#versions.set(key, versions);
+      else this.#versions.delete(key);
+      if (last?.type === "put") this.#newest.set(key, last.entry);
+      else this.#newest.delete(key);
+    }
+  }
+
+  /** Goes on at a higher revision. The revisions in between change nothing. */
+  skipTo(revision: Revision): void {
+    while (this.#revision < revision) this.#log.push({ revision: ++this.#revision, events: [] });
+  }
+
   #requireKnown(revision: Revision): void {
     if (revision >= this.#compacted) return;
     throw new HistoryLostError(

@@ -1,5 +1,5 @@
 import type { Clock } from "../../base/time/clock.ts";
-import type { Lease, LeaseId } from "../store.ts";
+import type { Entry, Lease, LeaseId } from "../store.ts";
 import { LeaseLostError } from "../store-errors.ts";
 
 interface LeaseRecord {
@@ -30,8 +30,7 @@ export class LeaseBook {
   grant(ttlMs: number): Lease {
     this.#granted += 1;
     const id = String(this.#granted);
-    const expiresAt = this.#clock.monotonic() + ttlMs;
-    this.#leases.set(id, { ttlMs, keys: new Set(), expiresAt, cancel: this.#arm(id, ttlMs) });
+    this.#begin(id, ttlMs);
     return { id, ttlMs };
   }
 
@@ -51,12 +50,29 @@ export class LeaseBook {
     this.#end(id);
   }
 
+  /** As after a restore: exactly the leases of these entries live, each for its full time. */
+  restore(entries: Iterable<Entry>, ttlMs: number): void {
+    const former = new Map(this.#leases);
+    for (const { cancel } of former.values()) cancel();
+    this.#leases.clear();
+    for (const { key, lease: id } of entries) {
+      if (id === undefined) continue;
+      if (!this.#leases.has(id)) this.#begin(id, former.get(id)?.ttlMs ?? ttlMs);
+      this.attach(id, key);
+    }
+  }
+
   attach(id: LeaseId, key: string): void {
     this.#leases.get(id)?.keys.add(key);
   }
 
   detach(id: LeaseId, key: string): void {
     this.#leases.get(id)?.keys.delete(key);
+  }
+
+  #begin(id: LeaseId, ttlMs: number): void {
+    const expiresAt = this.#clock.monotonic() + ttlMs;
+    this.#leases.set(id, { ttlMs, keys: new Set(), expiresAt, cancel: this.#arm(id, ttlMs) });
   }
 
   #living(id: LeaseId): LeaseRecord {

@@ -16,7 +16,7 @@ import {
 } from "../limits.ts";
 import { guardHolds, type Part, type Write } from "../part.ts";
 import type { KeyRange } from "../range.ts";
-import { inRange } from "../range.ts";
+import { inRange, prefixRange } from "../range.ts";
 import type {
   Entry,
   Lease,
@@ -33,6 +33,9 @@ import type {
 import { StoreClosedError } from "../store-errors.ts";
 import { MemoryHistory } from "./history.ts";
 import { LeaseBook } from "./lease-book.ts";
+
+/** The time to live of a lease that a restore brings back. */
+const ENDED_LEASE_MS = 15_000;
 
 /** Called synchronously with each new revision, before anything else runs. */
 export type ChangeListener = (batch: WatchBatch) => void;
@@ -86,6 +89,16 @@ export class MemoryStorage {
   /** Forgets the history below `revision`. Does nothing if that was done before. */
   compact(revision: Revision): void {
     this.#history.compact(requireInteger("revision", revision, 0, this.#history.revision));
+  }
+
+  /**
+   * @internal For tests: loses all changes after `revision`, and goes on after `next`. Open clients
+   * are not told; see `test/support/restorable.ts`.
+   */
+  restore(revision: Revision, next: Revision): void {
+    this.#history.rollBack(revision);
+    this.#history.skipTo(next);
+    this.#leases.restore(this.#history.entries(prefixRange("")), ENDED_LEASE_MS);
   }
 
   get(key: string): Entry | undefined {

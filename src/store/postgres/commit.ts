@@ -6,6 +6,7 @@ import type { Row } from "./connection.ts";
 import type { ProcedureCall } from "./database.ts";
 import { arrangeGuards } from "./guard-order.ts";
 import type { SealedHint } from "./hints.ts";
+import { SERVER_PART } from "./sql/common.ts";
 import { HINT_PART } from "./sql/hints.ts";
 import { isUsedSql } from "./sql/waiting-requests.ts";
 import { bigints, byteArrays, entriesIn, ints, membersIn } from "./wire.ts";
@@ -27,8 +28,12 @@ export function leaseNumber(lease: LeaseId): number {
   return /^[1-9]\d{0,14}$/.test(lease) ? Number(lease) : -1;
 }
 
-/** The call that commits `parts`. */
-export function commitCall(parts: readonly Part[], s: string, sealed?: SealedHint): ProcedureCall {
+/** The call that commits `parts`, unless it reaches another server than `server`. */
+export function commitCall(
+  parts: readonly Part[],
+  { s, server }: { readonly s: string; readonly server: string },
+  sealed?: SealedHint,
+): ProcedureCall {
   const readParts = sealed ? [HINT_PART, HINT_PART] : [];
   const readKeys = sealed ? [sealed.hint, sealed.seal] : [];
   const writeParts: number[] = [];
@@ -48,6 +53,8 @@ export function commitCall(parts: readonly Part[], s: string, sealed?: SealedHin
       leases.push(lease === undefined ? undefined : leaseNumber(lease));
     }
   }
+  readParts.push(SERVER_PART);
+  readKeys.push(server);
   const { repeats, distinct } = arrangeGuards(parts);
   const asks = distinct.some(({ guard }) => guard?.key === REQUEST_PREFIX);
   if (asks) distinct.push({ part: PROBE, guard: keyAbsent(REQUEST_PREFIX) });

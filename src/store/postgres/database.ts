@@ -1,9 +1,11 @@
 import { messageOf } from "../../base/errors.ts";
+import { Epochs } from "../epochs.ts";
 import type { AllLimits } from "../limits.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
 import { StoreUnavailableError } from "../store-errors.ts";
 import type { Row } from "./connection.ts";
+import { Continuity } from "./continuity.ts";
 import { sqlStateOf } from "./failure.ts";
 import { HintSecret } from "./hint-secret.ts";
 import type { Installed } from "./install.ts";
@@ -44,22 +46,27 @@ export class Database {
   readonly s: string;
   readonly limits: AllLimits;
   readonly secret: HintSecret;
+  readonly epochs = new Epochs(() => this.tend());
+  readonly continuity: Continuity;
   /** The id of the table `log`, which a restart and a failover keep. */
   readonly logOid: number;
   /** Whether the schema has the table and functions for requests. */
   readonly hasRequests: boolean;
   /** Whether it is known that a transaction has ever left a request. */
   hasHadRequests = false;
-  /** The server that answered the last tick; see `server()` in `sql/writing.ts`. */
+  /** The server that was proven last; see `continuity.ts`. */
   server = "";
-  /** The highest revision that any answer had. */
+  /** The highest revision in any answer of that server. */
   seen: Revision = 0;
-  /** Called before `seen` rises. It jumps after a restart or restore. */
-  onRevision: (revision: Revision, isJump: boolean) => void = () => {};
+  /** Called before `seen` rises. */
+  onRevision: (revision: Revision) => void = () => {};
+  /** Called when another server has been proven. */
+  onServer: () => void = () => {};
   #isUpgraded: boolean;
   /** Another schema may have been renamed to ours. Nothing is read or committed until we know. */
   #mayBeRenamed = false;
   #identifying: Promise<string | undefined> | undefined;
+  #proving: Promise<void> | undefined;
 
   constructor(statements: Statements, s: string, installed: Installed) {
     const { isUpgraded, limits, logOid, missing } = installed;
@@ -67,22 +74,40 @@ export class Database {
     this.s = s;
     this.limits = limits;
     this.secret = new HintSecret(statements, s);
+    this.continuity = new Continuity(statements, s);
     this.logOid = logOid;
     this.hasRequests = !missing.includes("requests");
     this.#isUpgraded = isUpgraded;
   }
 
-  /** Notes the revision in a column, and returns it. */
-  note(column: Revision | string | null | undefined): Revision {
-    const revision = Number(column);
-    if (revision > this.seen) {
-      // A jump starts from the revision that was restored, which may be below `seen`.
-      const isJump = revision - this.seen >= JUMP_MIN / 2;
-      if (isJump) this.secret.forget();
-      this.onRevision(revision, isJump);
-      this.seen = revision;
-    }
-    return revision;
+  /** Notes a revision of the proven server. */
+  note(revision: Revision): void {
+    if (revision <= this.seen) return;
+    this.onRevision(revision);
+    this.seen = revision;
+  }
+
+  /** A jump starts from the revision that was restored, which may be below `seen`. */
+  isJump(revision: Revision): boolean {
+    return revision - this.seen >= JUMP_MIN / 2;
+  }
+
+  /**
+   * Notes the newest revision in an answer. If that may come from another server, returns the
+   * proof, which must be awaited before the answer is used. `before`: `seen` when it was requested.
+   *
+   * @throws StoreError
+   */
+  admit(revision: Revision, before: Revision): Promise<void> | undefined {
+    if (revision < before || this.isJump(revision)) return this.#prove();
+    this.note(revision);
+    return undefined;
+  }
+
+  /** For the answer of a server that the store has left since: proves that its revision is kept. */
+  async admitLate(server: string, revision: Revision): Promise<void> {
+    const proof = await this.continuity.prove(server, revision);
+    this.epochs.settle(proof.verdict, proof.revision);
   }
 
   /** Runs a reading function. A server that has not written a revision yet must do that first. */
@@ -157,20 +182,40 @@ export class Database {
     asked: readonly string[] = [],
     tries: Pick<SqlRequest, "isOnce" | "budgetMs"> = {},
   ): Promise<Tended> {
+    const before = this.seen;
     const [revision, more, open, server, expiry] = await this.call({
       procedure: "tend",
       columns: ["integer", "boolean", "integers", "text", "integer?"],
       values: [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`],
       ...tries,
     });
-    if (this.server !== "" && this.server !== server) {
-      this.secret.forget();
-      await this.requireOwnName();
-    }
-    this.server = String(server);
-    this.note(revision);
+    if (this.server === "") this.server = String(server);
+    if (this.server !== server || Number(revision) < before) await this.#prove();
+    else this.note(Number(revision));
     const expiryMs = Number(expiry ?? Number.POSITIVE_INFINITY);
-    return { more: more === "t", open: membersIn(open), server: this.server, expiryMs };
+    return { more: more === "t", open: membersIn(open), server: String(server), expiryMs };
+  }
+
+  #prove(): Promise<void> {
+    this.#proving ??= this.#proveNow().finally(() => {
+      this.#proving = undefined;
+    });
+    return this.#proving;
+  }
+
+  async #proveNow(): Promise<void> {
+    await this.requireOwnName();
+    const { server: known, seen } = this;
+    const { verdict, server, revision } = await this.continuity.prove(known, seen);
+    // An answer of the former server has come meanwhile.
+    if (server !== known && verdict === "kept" && this.seen > seen) return this.#proveNow();
+    if (server === known && verdict === "kept") return this.note(revision);
+    this.server = server;
+    this.seen = revision;
+    this.continuity.left(known, server);
+    this.secret.forget();
+    this.epochs.settle(verdict, revision);
+    this.onServer();
   }
 
   /** Rejects if the functions of the schema name another one. */

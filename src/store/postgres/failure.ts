@@ -123,7 +123,8 @@ export function postgresError(
   if (state === "3D000" || description.startsWith("no such database")) {
     return new StoreRefusedError(`${text} Create the database, or correct the URL.`, cause);
   }
-  const applied = mayHaveWritten && state !== READ_ONLY ? "unknown" : "no";
+  const applied =
+    mayHaveWritten && state !== READ_ONLY && state !== RAISED.otherServer ? "unknown" : "no";
   if (TABLES_MISSING.includes(state)) {
     const advice = "The tables of etask are missing. Restore them, or restart to create new ones.";
     return new StoreUnavailableError(`${text} ${advice}`, applied, error);

@@ -102,7 +102,7 @@ export class PastReader {
       isSlow: true,
     });
     const [newest, more, later, replaced] = row ?? [];
-    this.#database.note(newest);
+    await this.#database.admit(Number(newest), 0);
     const unchanged = entriesIn(later).filter(({ modRevision }) => modRevision <= revision);
     const entries = [...unchanged, ...entriesIn(replaced)];
     if (more !== "f" || entries.length > limit) return undefined;

@@ -2,6 +2,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import { systemRandom } from "../../base/values/random.ts";
+import { type Epochs, requireEpoch } from "../epochs.ts";
 import {
   type AllLimits,
   checkCommit,
@@ -23,16 +24,18 @@ import type {
   WatchBatch,
   WatchOptions,
 } from "../store.ts";
-import { LeaseLostError, StoreClosedError } from "../store-errors.ts";
+import { asUnknown, LeaseLostError, StoreClosedError } from "../store-errors.ts";
 import type { StoreUpkeep } from "../upkeep.ts";
 import { commitCall, leaseNumber, resultsIn, showsRequests } from "./commit.ts";
-import { loadPg } from "./connection.ts";
+import { loadPg, type Row } from "./connection.ts";
 import { Database } from "./database.ts";
+import { sqlStateOf } from "./failure.ts";
 import { TickingInbox } from "./inbox.ts";
 import { ensureInstalled } from "./install.ts";
 import { PastReader } from "./past-reader.ts";
 import { PageSource } from "./reader.ts";
 import { type PostgresState, STATE_SQL } from "./report.ts";
+import { RAISED } from "./sql/common.ts";
 import { mayHaveCopySql } from "./sql/copies.ts";
 import { type SqlRequest, Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
@@ -122,6 +125,11 @@ export class PostgresStore implements Store, StoreUpkeep {
     this.#watches = new Watches(database, location, runtime.clock);
   }
 
+  /** @internal */
+  get epochs(): Epochs {
+    return this.#database.epochs;
+  }
+
   get upkeep(): StoreUpkeep {
     return this;
   }
@@ -141,15 +149,36 @@ export class PostgresStore implements Store, StoreUpkeep {
   async commit(parts: readonly Part[]): Promise<PartResult[]> {
     const database = this.#use();
     checkCommit(parts, this.limits);
-    const hint = database.secret.cipher()?.write(parts);
-    const row = await database.call(commitCall(parts, database.s, hint));
+    const { server, epochs, continuity } = database;
+    const { current: epoch } = epochs;
+    const stepRows = continuity.uncoveredRows;
+    let row: Row;
+    try {
+      row = await database.call(
+        commitCall(parts, database, database.secret.cipher()?.write(parts)),
+      );
+    } catch (error) {
+      if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
+      await epochs.prove();
+      requireEpoch(epoch);
+      if (database.server === server) throw error;
+      return this.commit(parts);
+    }
     if (showsRequests(row)) database.hasHadRequests = true;
-    const [judged, revision] = row;
+    const [judged, revision] = [Number(row[0]), Number(row[1])];
     const results = resultsIn(row, parts);
     const applied = parts.filter((_, index) => results[index]?.applied);
-    if (revision === judged) await database.awaitReplicas(Number(judged));
-    else this.#watches.committed(applied, Number(revision));
-    database.note(revision);
+    if (revision === judged) await database.awaitReplicas(judged);
+    if (database.server !== server) {
+      if (!epoch.ended.aborted) await database.admitLate(server, revision).catch(unsure);
+    } else if (database.isJump(revision)) {
+      // Outdated SQL functions let a commit reach another server.
+      await database.admit(revision, 0)?.catch(unsure);
+    } else {
+      if (revision !== judged) this.#watches.committed(applied, revision);
+      if (revision !== judged && stepRows) continuity.covered(stepRows);
+      database.note(revision);
+    }
     return results;
   }
 
@@ -219,6 +248,11 @@ export class PostgresStore implements Store, StoreUpkeep {
       select coalesce(json_agg(distinct task), '[]')::text from changed`);
   }
 
+  /** @internal */
+  sawStepRow(place: string, id: string): boolean {
+    return this.#database.continuity.sawStepRow(this.#database.server, place, id);
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -248,4 +282,9 @@ export class PostgresStore implements Store, StoreUpkeep {
     this.#inUseUntil = this.#runtime.clock.monotonic() + IN_USE_MS;
     return this.#database;
   }
+}
+
+/** For an error after the commit itself has succeeded. */
+function unsure(error: unknown): never {
+  throw asUnknown(error);
 }

@@ -64,6 +64,7 @@ export class PageSource {
 
   /** Deposits for the range are taken in first, so the page shows them. */
   async #readOnce(wanted: Wanted): Promise<RangePage> {
+    const { seen } = this.#database;
     let row = await this.#ask(wanted);
     if (isDeposited(row)) {
       // Shared, because all handles of a transaction ask at once.
@@ -77,7 +78,9 @@ export class PageSource {
       row = await this.#ask(wanted);
     }
     const [asOf, , more, count, entries] = row;
-    const revision = this.#database.note(asOf);
+    const revision = Number(asOf);
+    const proof = this.#database.admit(revision, wanted.revision === undefined ? seen : 0);
+    if (proof) await proof;
     const page = { entries: entriesIn(entries), revision, more: more === "t" };
     return wanted.count ? { ...page, count: Number(count) } : page;
   }

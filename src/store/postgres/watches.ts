@@ -62,7 +62,7 @@ interface Place {
  *
  * - **The server restarts**: watches go on without a gap.
  * - **Revisions were lost** in a failover or restore: if this process had seen one of them, in any
- *   answer, all of its watches end with `HistoryLostError`.
+ *   answer, all of its watches end with `HistoryLostError` (`continuity.ts`).
  * - **The server is away**: watches wait without limit.
  */
 export class Watches implements SubscriptionOwner {
@@ -74,8 +74,6 @@ export class Watches implements SubscriptionOwner {
   #listener: Listener | undefined;
   #cancelIdleTimer: CancelTimer = () => {};
   #cancelLateTimer: CancelTimer | undefined;
-  /** The last revision that was seen before a jump, while there were watches; it may be lost. */
-  #doubted: Revision | undefined;
   /**
    * Watches below this revision wait for no hint. It need not exist. It holds until a round has a
    * watch that can read, because it may be the only trace of a commit without a hint.
@@ -89,9 +87,14 @@ export class Watches implements SubscriptionOwner {
     this.#location = location;
     this.#clock = clock;
     database.statements.onLost = () => this.#listener?.renew();
-    database.onRevision = (revision, isJump) => {
-      if (isJump) this.#recent.clear();
-      if (isJump && this.#places.size > 0) this.#doubted ??= database.seen;
+    database.epochs.onLoss(({ error }) => {
+      for (const watch of [...this.#places.keys()]) watch.fail(error);
+    });
+    database.onServer = () => {
+      this.#recent.clear();
+      this.#read(NEWEST);
+    };
+    database.onRevision = (revision) => {
       const expectsHint = this.#listener?.isListening && database.secret.cipher() !== undefined;
       this.#read(expectsHint ? 0 : revision);
     };
@@ -146,7 +149,6 @@ export class Watches implements SubscriptionOwner {
   left(watch: Subscription): void {
     if (this.#places.get(watch)?.holdsProcess) releaseProcess();
     if (!this.#places.delete(watch) || this.#places.size > 0) return;
-    this.#doubted = undefined;
     this.#cancelIdleTimer = this.#clock.after(KEEP_IDLE_MS, () => this.#stopListening());
   }
 
@@ -174,14 +176,16 @@ export class Watches implements SubscriptionOwner {
     }
     if (hint !== "" && this.#recent.has(revision)) return;
     const keys = this.#database.secret.cipher()?.read(announced);
-    if (keys) this.#recent.add(this.#database.note(revision), keys);
+    // Only the proven server can sign a hint.
+    if (keys) this.#database.note(revision);
+    if (keys) this.#recent.add(revision, keys);
     this.#read(keys ? 0 : revision);
   }
 
   /** Delivers the events of an own commit, if no watch is behind. */
   #deliverOwn(applied: readonly Part[], revision: Revision): void {
     const watches = [...this.#places.keys()];
-    if (watches.length === 0 || this.#isReading || this.#doubted !== undefined) return;
+    if (watches.length === 0 || this.#isReading) return;
     for (const [watch, { position, awaitsConsumer }] of this.#places) {
       if (position < revision - 1 || watch.paused || awaitsConsumer) return;
     }
@@ -202,7 +206,6 @@ export class Watches implements SubscriptionOwner {
   readonly #catchUp = async (): Promise<void> => {
     try {
       for (let reads = this.#nextRound(); reads.length > 0; reads = this.#nextRound()) {
-        await this.#checkDoubted();
         for (const read of reads) await this.#advance(read);
       }
       this.#isReading = false;
@@ -250,19 +253,6 @@ export class Watches implements SubscriptionOwner {
     });
   }
 
-  async #checkDoubted(): Promise<void> {
-    if (this.#doubted === undefined) return;
-    const text = `select ${this.#database.s}.readable($1)`;
-    const checked = this.#database.read({
-      text,
-      values: [this.#doubted],
-      columns: ["integer"],
-      isOnce: true,
-    });
-    await checked.catch((error) => this.#fail([...this.#places.keys()], error));
-    this.#doubted = undefined;
-  }
-
   async #advance({ after, watches }: LogRead): Promise<void> {
     const text = `select * from ${this.#database.s}.changes($1, $2)`;
     const values = [after, boundsOf(watches.map(({ range }) => range))];
@@ -274,14 +264,8 @@ export class Watches implements SubscriptionOwner {
     // The log may still have what the watches at later positions need.
     if (!row) return this.#read(NEWEST);
     const [reached, newest, changes] = row;
-    if (this.#database.note(newest) < seen) {
-      // It was restored or made anew on a server whose clock is behind.
-      this.#database.seen = Number(newest);
-      this.#recent.clear();
-      const text = `The store is at revision ${newest}, below ${seen}. Was it restored?`;
-      this.#fail([...this.#places.keys()], new HistoryLostError(text, 0));
-    }
-    await this.#checkDoubted();
+    const proof = this.#database.admit(Number(newest), seen);
+    if (proof) await proof;
     const events = eventsIn(changes);
     for (const watch of watches) this.#deliver(watch, events, Number(reached), Number(newest));
     if (reached !== newest) this.#read(Number(newest));

@@ -50,6 +50,7 @@ export interface Family {
 const TABLE = {
   identity: { userData: "none", removedBy: "nothing", isSingle: true },
   meta: { userData: "none", removedBy: "nothing", isSingle: true },
+  restored: { userData: "none", removedBy: "nothing", isSingle: true },
   task: {
     userData: [
       { part: "spec", fields: "SPEC" },

@@ -24,6 +24,9 @@ export const TASK_KEYS_MAX: number = ATTEMPTS_KEPT + 10;
 /** Holds the version of the layout. */
 export const META_KEY: string = PREFIX.meta;
 
+/** The last known loss of writes in a failover or restore. */
+export const RESTORED_KEY: string = PREFIX.restored;
+
 /** The random name of the store in the rows of transactional steps. */
 export const IDENTITY_KEY: string = PREFIX.identity;
 

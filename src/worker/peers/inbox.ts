@@ -39,8 +39,6 @@ export interface InboxEvents {
   cancelWanted(id: string, cancelRequest: PendingCancel): boolean;
   /** Whether the task runs here. */
   runs(id: string): boolean;
-  /** Called when the signals were listed: at first, and whenever the store's history was lost. */
-  listed(): void;
 }
 
 /** Receives the signals of one worker. */
@@ -68,7 +66,6 @@ export class Inbox {
     const sink = {
       reset: (entries: readonly Entry[]) => {
         this.#cancelRequests.clear();
-        this.#events.listed();
         for (const entry of entries) this.#onEntry(entry, signal);
       },
       apply: ({ events }: WatchBatch) => {

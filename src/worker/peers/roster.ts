@@ -21,8 +21,6 @@ export interface RosterEvents {
   changed(): void;
   /** Called when a known worker is gone, with its last record. */
   vanished(worker: string, known: WorkerRecord): void;
-  /** Called when a list of all workers lacks this one, as after a restore from an older backup. */
-  unlisted?(): void;
   /** Called when another worker has left a retry to the others. */
   retryLeft?(worker: string): void;
   /** Called when a worker reports its recent outcomes. */
@@ -104,7 +102,6 @@ export class Roster implements FollowerSink {
     this.#workers.clear();
     for (const entry of entries) this.#add(entry);
     this.#known = true;
-    if (!this.#workers.has(this.#self)) this.#events.unlisted?.();
     for (const [worker, { record }] of before) {
       if (!this.#workers.has(worker)) this.#events.vanished(worker, record);
     }

@@ -1,15 +1,12 @@
 /**
  * Takes care of running tasks that no handler attends to.
  *
- * A task that a node has is adopted when its worker is gone: at once, and without a slot. And after
- * the store was restored from a backup, it may list tasks under this worker that have long ended
- * here. These are adopted or put back like those of a lost worker, but without blame, and the
- * permits that their handlers have given back since are freed again.
+ * A task that a node has is adopted when its worker is gone: at once, and without a slot. And if a
+ * take has failed although a copy of it was applied, the store lists tasks under this worker that
+ * it does not run. These are adopted or put back like those of a lost worker, but without blame.
  */
-import type { Runtime } from "../../base/async/loop.ts";
-import { Wakeup } from "../../base/async/wakeup.ts";
+import { pause, type Runtime } from "../../base/async/loop.ts";
 import { type Adopter, type AtNode, adoption } from "../../broker/moves/adopt.ts";
-import { freeUnusedPermits } from "../../broker/moves/permits.ts";
 import { readHands, rescueOwn } from "../../broker/moves/rescue-worker.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { listAll } from "../../coordination/follower.ts";
@@ -38,11 +35,7 @@ interface UnattendedDeps {
 /** Finds and adopts running tasks for one worker. */
 export class Unattended implements Adopter {
   readonly #deps: UnattendedDeps;
-  readonly #wakeup = new Wakeup();
   readonly #adoptions = new Set<Promise<boolean>>();
-  /** How often the worker's signals were listed, and how often before the last check of permits. */
-  #listings = 0;
-  #checkedListings = 1;
 
   constructor(deps: UnattendedDeps) {
     this.#deps = deps;
@@ -63,27 +56,17 @@ export class Unattended implements Adopter {
     await Promise.allSettled(this.#adoptions);
   }
 
-  /** Audits now. Each call but the first means that the history of the store may be lost. */
-  listed(): void {
-    this.#listings += 1;
-    if (this.#listings > 1) this.#deps.takenBatches.doubt();
-    this.#wakeup.wake();
-  }
-
   /** Audits the worker's own entries until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { runtime, takenBatches } = this.#deps;
     while (!signal.aborted) {
       if (takenBatches.hasTaken) await this.#audit();
-      await this.#wakeup.waitFor(AUDIT_MS, runtime.clock, signal);
+      await pause(runtime, AUDIT_MS, signal);
     }
   }
 
   async #audit(): Promise<void> {
     const { store, runtime, worker, takenBatches } = this.#deps;
-    const listings = this.#listings;
-    // Before the list, which must not be older than their last outcomes.
-    const { doubted } = takenBatches;
     const { entries, revision } = await listAll(store, handRange(worker));
     for (const { key, ids } of readHands(entries)) {
       const batch = batchOfHandKey(key);
@@ -96,15 +79,6 @@ export class Unattended implements Adopter {
         : [];
       if (rest.length > 0) await store.commit(rest);
     }
-    for (const { batch, ids } of doubted) {
-      const own = { worker, batch, since: revision, adopter: this };
-      if (await rescueOwn(store, runtime, own, ids)) takenBatches.checked(batch);
-    }
-    if (listings <= this.#checkedListings) return;
-    const isUsed = (id: string, batch = 0) =>
-      takenBatches.attends(batch, id) || takenBatches.has(id);
-    await freeUnusedPermits(store, worker, isUsed);
-    this.#checkedListings = listings;
   }
 
   async #adopt(found: AtNode): Promise<boolean> {

@@ -155,6 +155,12 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     return this.isSpent && !this.isAtRest && !this.#isAbandoned;
   }
 
+  /** Whether it also goes on if the store has lost writes; see `worker/survivors.ts`. */
+  get outlivesEpoch(): boolean {
+    const { began, steps } = this.attempt.state;
+    return this.outlivesLease && began !== undefined && !steps && !this.workflow;
+  }
+
   /** Tells the handler to stop, because its worker has lost the task along with its lease. */
   loseLease(): void {
     this.#isAbandoned = true;

@@ -35,6 +35,8 @@ import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import { heldByReplaced } from "../../broker/moves/earlier-holders.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
+import type { EpochStore } from "../../store/epoch-store.ts";
+import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { encodingStore } from "../../task/codec/encoding-store.ts";
 import { contextOf } from "../../task/codec/user-fields.ts";
@@ -98,6 +100,9 @@ import { endIsolated, outlive } from "./zombies.ts";
 interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal" | "leaseLost"> {
   readonly registry: Pick<Registry, "find">;
   readonly host: Host;
+  readonly epoch: Pick<EpochStore, "ended" | "isEnd">;
+  /** The worker's store, which outlasts the epoch. */
+  readonly lastingStore: Store;
   /** The app's middleware, called around every attempt. */
   readonly middleware: readonly Middleware[];
   readonly leaseTtlMs: number;
@@ -177,7 +182,7 @@ export class Executor {
       else outlive(run, slot, this.#deps);
       await this.#record(run, outcome);
     } catch (error) {
-      publish("etask:loop:failed", { loop: `task ${id}`, error });
+      this.#failed(id, error);
     } finally {
       run.stopTimers();
       remove();
@@ -198,7 +203,7 @@ export class Executor {
     try {
       await this.#record(run, await this.#decide(run));
     } catch (error) {
-      publish("etask:loop:failed", { loop: `task ${attempt.id}`, error });
+      this.#failed(attempt.id, error);
     } finally {
       remove();
     }
@@ -224,6 +229,11 @@ export class Executor {
     this.#isStopping = true;
     for (const run of this.#running.items) if (!run.outlivesLease) run.loseLease();
     this.awake.end();
+  }
+
+  /** After {@link loseLease}: also stops those survivors that have read the store's history. */
+  loseEpoch(): void {
+    for (const run of this.survivors) if (!run.outlivesEpoch) run.loseLease();
   }
 
   /** The attempts that go on if the lease is lost. */
@@ -429,15 +439,28 @@ export class Executor {
   }
 
   async #commit(run: AttemptRun, outcome: Outcome): Promise<boolean> {
-    const landed = await this.#outcomes.record(run, outcome, this.#isStopping);
-    if (!landed) this.#stale(run.attempt, "outcome");
-    if (!landed && run.attempt.state.began && outcome.kind === "succeeded") {
-      await keepLateResult(run, outcome.result, this.#deps);
+    const { epoch, coder, lastingStore } = this.#deps;
+    let landed: boolean | Attempt = false;
+    try {
+      landed = await this.#outcomes.record(run, outcome, this.#isStopping);
+      if (!landed) this.#stale(run.attempt, "outcome");
+    } catch (error) {
+      if (!epoch.isEnd(error)) throw error;
+    }
+    // The result of a workflow rests on steps, which the store may have lost.
+    const isSound = !epoch.ended.aborted || !run.workflow;
+    if (!landed && run.attempt.state.began && outcome.kind === "succeeded" && isSound) {
+      const store = epoch.ended.aborted ? encodingStore(lastingStore, coder) : this.#deps.store;
+      await keepLateResult(run, outcome.result, { ...this.#deps, store });
     }
     if (typeof landed === "boolean") return landed;
     if (this.#isStopping) this.hasLeftTasks = true;
     else void this.run(landed, NO_SLOT);
     return true;
+  }
+
+  #failed(id: string, error: unknown): void {
+    if (!this.#deps.epoch.isEnd(error)) publish("etask:loop:failed", { loop: `task ${id}`, error });
   }
 
   #stale({ id, state }: Attempt, what: string): void {

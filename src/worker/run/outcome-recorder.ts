@@ -295,8 +295,7 @@ export class OutcomeRecorder {
   async #freeLater(run: AttemptRun, left: readonly string[]): Promise<void> {
     const { attempt, handlerDone } = run;
     const { store, worker, takenBatches, runtime, giveUp } = this.#deps;
-    const { id, fence: since, heldAt } = attempt;
-    const its = { id, parent: attempt.ready.parent, worker, since, heldAt };
+    const its = { id: attempt.id, parent: attempt.ready.parent, worker, since: attempt.fence };
     const isIdle = givesBack({ position: attempt.position, record: attempt.ready });
     try {
       if (isIdle && !run.handlerEnded) {

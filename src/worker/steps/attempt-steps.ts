@@ -135,6 +135,10 @@ export class AttemptSteps implements StepsHost {
     return this.#deps.store;
   }
 
+  get epochEnded(): AbortSignal {
+    return this.#deps.epoch.ended;
+  }
+
   get leaseLost(): AbortSignal {
     return this.#deps.leaseLost;
   }

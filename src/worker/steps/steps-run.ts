@@ -54,6 +54,7 @@ export interface StepsWorker extends Omit<StepsDeps, "store"> {
   readonly coder: Coder;
   /** Aborts when the worker has lost its lease. */
   readonly leaseLost: AbortSignal;
+  readonly epoch: { readonly ended: AbortSignal };
   readonly takenBatches: TakenBatches;
   readonly awake: AwakeHandlers;
   readonly news: StepNews;

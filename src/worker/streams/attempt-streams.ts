@@ -110,6 +110,11 @@ export class AttemptStreams implements HostStreams {
     this.#log = new StreamLog(deps, run);
   }
 
+  /** See {@link StreamLog.hasGap}. */
+  hasGap(): Promise<boolean> {
+    return this.#log.hasGap();
+  }
+
   /** Whether the task has written a chunk or shown a child, in any attempt. */
   get exist(): boolean {
     const { floors, shows } = this.#log.head;

@@ -98,6 +98,7 @@ export class StreamLog {
   #headRevision: Revision = 0;
   /** Reads must be as of this revision or later. */
   #revision: Revision;
+  #lastWrite: { readonly key: string; readonly revision: Revision } | undefined;
   #queue: Change[] = [];
   #queuedBytes = 0;
   /** The queued batches that take more chunks. */
@@ -223,6 +224,13 @@ export class StreamLog {
     await this.flush();
   }
 
+  /** Whether the store has lost its last commit, as in a failover. @throws StoreError */
+  async hasGap(): Promise<boolean> {
+    const last = this.#lastWrite;
+    if (!last) return false;
+    return ((await this.#deps.store.get(last.key))?.modRevision ?? 0) < last.revision;
+  }
+
   /** The revision of its last commit. */
   get revision(): Revision {
     return this.#revision;
@@ -337,6 +345,7 @@ export class StreamLog {
       const revision = await commitHeld(store, part, runtime, giveUp);
       if (revision !== undefined) {
         this.#revision = revision;
+        this.#lastWrite = { key: witness, revision };
         this.#storedHead = head;
         if (witness === headKey) this.#headRevision = revision;
         return;

@@ -175,13 +175,14 @@ export class Followers {
     await Promise.all(this.#loops);
   }
 
-  /** Reads the tasks in rare shards and lines afresh. */
-  rescan(): void {
+  /** Reads the tasks in lines and in rare shards afresh, or those in `all` shards. */
+  rescan(shards: "rare" | "all" = "rare"): void {
+    const isMeant = (shard: number) => shards === "all" || isRareShard(shard);
     for (const { shard, follower } of this.#shards.values()) {
-      if (isRareShard(shard)) follower.rescan();
+      if (isMeant(shard)) follower.rescan();
     }
     for (const { shard, follower } of this.#helped.values()) {
-      if (isRareShard(shard.shard)) follower.rescan();
+      if (isMeant(shard.shard)) follower.rescan();
     }
     for (const follower of this.#lines.values()) follower.rescan();
   }

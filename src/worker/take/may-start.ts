@@ -18,6 +18,7 @@ import { ALL_QUEUES } from "../../task/keys/names.ts";
 import type { ObstacleCode } from "../../task/records/member-records.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "../worker-options.ts";
 import type { EndedTrees } from "./ended-trees.ts";
+import type { OldHandlers } from "./old-handlers.ts";
 import type { Probation } from "./probation.ts";
 import type { QueueSettings } from "./queue-settings.ts";
 import type { Slots } from "./slots.ts";
@@ -38,6 +39,7 @@ export interface WorkerFacts {
   readonly tasks: Pick<Registry, "find">;
   /** Trees whose remaining tasks must not start. */
   readonly endedTrees: Pick<EndedTrees, "has">;
+  readonly oldHandlers: Pick<OldHandlers, "has">;
 }
 
 /** The facts that decide whether a worker may start a task now. */
@@ -83,9 +85,10 @@ export const NO_PERMIT: StartObstacle = obstacle(
   (queue) => `cannot start more tasks from queue ${queue} because of their limits`,
 );
 
-/** Tasks that this worker never runs. */
+/** Tasks that this worker does not run, until the windows are read afresh. */
 const OF_WORKER: readonly WorkerRule[] = [
   (entry, { endedTrees }) => (endedTrees.has(entry) ? OVER : undefined),
+  ({ record }, { oldHandlers }) => (oldHandlers.has(record.id) ? ELSEWHERE : undefined),
   ({ record, position }, { options }) => {
     if (!position.idle) return undefined;
     // A single slot cannot be left free, so only idle tasks that give it back may run.

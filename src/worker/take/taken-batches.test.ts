@@ -1,23 +1,22 @@
 import { expect, test } from "vitest";
 import { handKey } from "../../task/keys/keyspace.ts";
-import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { TakenBatches } from "./taken-batches.ts";
 
 const keysOf = (parts: readonly { writes: readonly { key: string }[] }[]) =>
   parts.flatMap(({ writes }) => writes.map(({ key }) => key));
 
 test("hands: batches are numbered, each once", () => {
-  const takenBatches = new TakenBatches("w", createVirtualClock());
+  const takenBatches = new TakenBatches("w");
   expect([takenBatches.begin(), takenBatches.begin(), takenBatches.begin()]).toEqual([1, 2, 3]);
 });
 
 test("hands: the entry of a batch of which nothing was taken goes at once", () => {
-  const takenBatches = new TakenBatches("w", createVirtualClock());
+  const takenBatches = new TakenBatches("w");
   expect(keysOf(takenBatches.taken(7, []))).toEqual([handKey("w", 7)]);
 });
 
 test("hands: the last outcome takes the entry with it", () => {
-  const takenBatches = new TakenBatches("w", createVirtualClock());
+  const takenBatches = new TakenBatches("w");
   takenBatches.taken(1, ["a", "b"]);
   expect(takenBatches.ending(1)).toEqual([]);
   expect(takenBatches.ended(1, "a", true)).toEqual([]);
@@ -26,7 +25,7 @@ test("hands: the last outcome takes the entry with it", () => {
 });
 
 test("hands: when the last outcomes are under way together, the entry goes after both", () => {
-  const takenBatches = new TakenBatches("w", createVirtualClock());
+  const takenBatches = new TakenBatches("w");
   takenBatches.taken(1, ["a", "b"]);
   expect([takenBatches.ending(1), takenBatches.ending(1)]).toEqual([[], []]);
   expect(takenBatches.ended(1, "a", true)).toEqual([]);
@@ -34,14 +33,14 @@ test("hands: when the last outcomes are under way together, the entry goes after
 });
 
 test("hands: the entry does not stay behind when the last outcome was refused", () => {
-  const takenBatches = new TakenBatches("w", createVirtualClock());
+  const takenBatches = new TakenBatches("w");
   takenBatches.taken(1, ["a"]);
   takenBatches.ending(1);
   expect(keysOf(takenBatches.ended(1, "a", false))).toEqual([handKey("w", 1)]);
 });
 
 test("hands: a task is attended to from its take until its outcome", () => {
-  const takenBatches = new TakenBatches("w", createVirtualClock());
+  const takenBatches = new TakenBatches("w");
   const batch = takenBatches.begin();
   expect(takenBatches.attends(batch, "a")).toBe(true);
   takenBatches.taken(batch, ["a", "b"]);
@@ -51,23 +50,4 @@ test("hands: a task is attended to from its take until its outcome", () => {
     true,
     false,
   ]);
-});
-
-test("hands: after lost history, batches that closed lately or close later are doubted", async () => {
-  const clock = createVirtualClock();
-  const takenBatches = new TakenBatches("w", clock);
-  const close = (batch: number) => ["a", "b"].map((id) => takenBatches.ended(batch, id, true));
-  for (const batch of [1, 2, 3]) takenBatches.taken(batch, ["a", "b"]);
-  await clock.advance(1_000);
-  close(1);
-  await clock.advance(120_000);
-  close(2);
-  takenBatches.taken(4, ["a", "b"]);
-  close(4);
-  expect(takenBatches.doubted).toEqual([]);
-  takenBatches.doubt();
-  close(3);
-  expect(takenBatches.doubted.map(({ batch }) => batch)).toEqual([2, 3]);
-  takenBatches.checked(2);
-  expect(takenBatches.doubted).toEqual([{ batch: 3, ids: ["a", "b"] }]);
 });

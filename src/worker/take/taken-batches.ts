@@ -1,25 +1,7 @@
-import { remember } from "../../base/collections/remember.ts";
-import type { Clock } from "../../base/time/clock.ts";
 import { del, type Part, type Write } from "../../store/part.ts";
 import { handKey } from "../../task/keys/keyspace.ts";
 
 const NOTHING: readonly never[] = [];
-
-/** A batch that ends sooner cannot have lasted from a backup until after its restore. */
-const BRIEF_MS = 100;
-/** A worker notices a restore within this time. */
-const NOTICE_MS = 60_000;
-const CLOSED_MAX = 1_000;
-
-interface Batch {
-  readonly ids: readonly string[];
-  readonly left: Set<string>;
-  going: boolean;
-  /** When it was taken or, once it is closed, when that happened; by the monotonic clock. */
-  at: number;
-  /** The store may have lost the outcomes of its tasks. */
-  isDoubted: boolean;
-}
 
 /**
  * Knows the remaining tasks of each batch that this worker took, so that the batch's `hand/` entry
@@ -29,22 +11,16 @@ interface Batch {
  * find the task. So the last outcome deletes the entry in its own commit. If the last outcomes are
  * under way in parallel, another commit deletes it after them. An entry that lists too much is
  * harmless.
- *
- * After a restore, a task may be running again although its outcome had landed, and the last
- * outcome may delete the entry before the worker notices. So closed batches are remembered, too.
  */
 export class TakenBatches {
   readonly #worker: string;
   /** The batches whose take has no answer yet. */
   readonly #taking = new Set<number>();
-  readonly #open = new Map<number, Batch>();
-  readonly #closed = new Map<number, Batch>();
-  readonly #clock: Clock;
+  readonly #open = new Map<number, { readonly left: Set<string>; going: boolean }>();
   #next = 1;
 
-  constructor(worker: string, clock: Clock) {
+  constructor(worker: string) {
     this.#worker = worker;
-    this.#clock = clock;
   }
 
   /** Whether there has been any batch. */
@@ -61,10 +37,7 @@ export class TakenBatches {
   /** Notes which tasks of a batch were taken; if none, returns the part that deletes its entry. */
   taken(batch: number, ids: readonly string[]): readonly Part[] {
     this.#taking.delete(batch);
-    if (ids.length > 0) {
-      const at = this.#clock.monotonic();
-      this.#open.set(batch, { ids, left: new Set(ids), going: false, at, isDoubted: false });
-    }
+    if (ids.length > 0) this.#open.set(batch, { left: new Set(ids), going: false });
     return this.leftOver(batch);
   }
 
@@ -76,30 +49,6 @@ export class TakenBatches {
   /** Whether a task of a batch is being taken, or has no outcome yet. */
   attends(batch: number, id: string): boolean {
     return this.#open.get(batch)?.left.has(id) ?? this.#taking.has(batch);
-  }
-
-  /** Whether any batch has a task without an outcome. */
-  has(id: string): boolean {
-    return [...this.#open.values()].some(({ left }) => left.has(id));
-  }
-
-  /** Notes that the store may have gone back. */
-  doubt(): void {
-    const since = this.#clock.monotonic() - NOTICE_MS;
-    for (const open of this.#open.values()) open.isDoubted = true;
-    for (const closed of this.#closed.values()) closed.isDoubted ||= closed.at >= since;
-  }
-
-  /** The closed batches whose tasks may be running without an entry, until they are `checked`. */
-  get doubted(): { readonly batch: number; readonly ids: readonly string[] }[] {
-    return [...this.#closed].flatMap(([batch, { ids, isDoubted }]) =>
-      isDoubted ? { batch, ids } : [],
-    );
-  }
-
-  /** Notes that no task of a closed batch is running in it. */
-  checked(batch: number): void {
-    this.#closed.delete(batch);
   }
 
   /** The writes to add to an outcome that is about to be committed. */
@@ -116,10 +65,6 @@ export class TakenBatches {
     open?.left.delete(id);
     if (open?.left.size !== 0) return NOTHING;
     this.#open.delete(batch);
-    const now = this.#clock.monotonic();
-    const mayHideTasks = (open.ids.length > 1 || !recorded) && now - open.at >= BRIEF_MS;
-    open.at = now;
-    if (mayHideTasks) remember(this.#closed, batch, open, CLOSED_MAX);
     return open.going && recorded ? NOTHING : this.leftOver(batch);
   }
 

@@ -6,7 +6,7 @@ export const RAISED = {
   /** The detail is the next revision that the log has. */
   historyLost: "ET003",
   ahead: "ET004",
-  /** Nothing was written on this server yet, so its revisions may repeat those of another. */
+  /** This is not the server that a commit expects, or nothing was written on it yet. */
   otherServer: "ET005",
   /** The refused parts of a commit would read too much; it can be sent again in pieces. */
   readsTooMuch: "ET006",
@@ -19,6 +19,16 @@ export const RAISED = {
  */
 export const PINNED = `set enable_seqscan = off set enable_bitmapscan = off set jit = off
   set plan_cache_mode = force_generic_plan set lock_timeout = '2500ms'`;
+
+/** The expression for the start of the server and the database. It needs no privilege. */
+export const PLACE_SQL =
+  "extract(epoch from pg_postmaster_start_time())::text || '/' || current_database()::text";
+
+/**
+ * The server that a commit expects is passed as its last read, under this number of no part. So
+ * `commit` keeps its parameters, and its older versions ignore the server.
+ */
+export const SERVER_PART = -2;
 
 /** The expression for the highest revision in a table. It starts faster than max(). */
 export function newestIn(table: string): string {

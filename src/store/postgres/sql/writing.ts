@@ -12,7 +12,7 @@
  * 3. **Revisions never repeat.** A server that was promoted or restored may have lost revisions
  *    that clients have seen, and cannot know. So the first write after any start or restore jumps
  *    ahead, to a number taken from the clock. It also renews all leases, whose holders could not
- *    reach the server. A revision that was lost has no row in `log`, which tells its readers.
+ *    reach the server. A revision that was lost has no row in `log` (`../continuity.ts`).
  * 4. **Notifications come last**, in a transaction that writes nothing. NOTIFY takes one lock for
  *    the whole server and would hold it over the flush. Each commit announces its own revision,
  *    even if a later one was published first, because listeners wait for its hint.
@@ -26,7 +26,7 @@
  *    synchronous replicas all writers follow them, because that wait has no bound.
  */
 import { COMMIT_PARTS_MAX } from "../../limits.ts";
-import { newestIn, PINNED, packed, RAISED } from "./common.ts";
+import { newestIn, PINNED, PLACE_SQL, packed, RAISED, SERVER_PART } from "./common.ts";
 import { HINT_PART, hintedPayloadSql, replaceSecretSql } from "./hints.ts";
 import { inboxSql } from "./inbox.ts";
 import {
@@ -75,7 +75,7 @@ function revisionSql(s: string): string {
   return `
 -- Differs after a start of the server, on any other server, and after a dump was loaded.
 create or replace function ${s}.server() returns text language sql stable as $$
-  select extract(epoch from pg_postmaster_start_time())::text || '/' || current_database()::text
+  select ${PLACE_SQL}
     || '/' || pg_relation_filenode('${s}.${MARKER_TABLE}')::text $$;
 
 -- Takes the lock of writers; returns the newest revision.
@@ -284,6 +284,11 @@ begin
   is_free := pg_try_advisory_xact_lock(${lockKey(s)});
   outcome := ${s}.apply(guard_parts, guard_keys, guard_kinds, guard_revisions,
     read_parts, read_keys, write_parts, write_keys, write_values, write_leases);
+  -- After the writes, which it rolls back: a restored schema may take our name at any moment.
+  if read_parts[cardinality(read_parts)] = ${SERVER_PART}
+    and read_keys[cardinality(read_keys)] <> convert_to(${s}.server(), 'UTF8') then
+    raise 'other server' using errcode = '${RAISED.otherServer}';
+  end if;
   judged := outcome.judged;
   revision := outcome.revision;
   refused := outcome.refused;

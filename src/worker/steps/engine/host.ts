@@ -152,6 +152,8 @@ export interface StepsHost extends StepsDeps {
   readonly encodedStore?: EncodedStore;
   /** Aborts when the worker has lost its lease. */
   readonly leaseLost?: AbortSignal;
+  /** Aborts when the store has lost writes; see `store/epochs.ts`. */
+  readonly epochEnded?: AbortSignal;
   /** Set if the task has a budget. */
   readonly budgets?: HostBudgets | undefined;
   /** Set once the task uses streams. */

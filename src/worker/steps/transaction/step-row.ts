@@ -5,6 +5,7 @@ import { secureBytes } from "../../../base/values/random.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { keyAbsent, put } from "../../../store/part.ts";
 import { hasSqlState } from "../../../store/postgres/failure.ts";
+import { PLACE_SQL } from "../../../store/postgres/sql/common.ts";
 import { getSince } from "../../../store/read-since.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
 import { isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
@@ -14,6 +15,7 @@ import type { StepsHost } from "../engine/host.ts";
 import type { Step } from "../engine/step.ts";
 import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/function.ts";
 import { ResultErased, reasonIn } from "../kinds/refusal.ts";
+import { requireProven } from "./places.ts";
 import type { OwnSql } from "./role.ts";
 import { isSqlConflict, type OpenTransaction, runnerMisused, transact } from "./runner.ts";
 import { createStepRowsSql } from "./schema.ts";
@@ -25,8 +27,8 @@ const identities = new WeakMap<object, Promise<string>>();
 /** Most transactions in a row without a pause. */
 const REPEATS_MAX = 5;
 
-const PUT = `select etask_transactions.put($1::text::uuid, $2::text, $3::text, $4::text,
-  $5::text::bigint, $6::text, $7::text) as answer`;
+const PUT = `select json_build_array(${PLACE_SQL}, etask_transactions.put($1::text::uuid, $2::text,
+  $3::text, $4::text, $5::text::bigint, $6::text, $7::text))::text as answer`;
 const COUNT = "select count(*)::text as answer from etask_transactions";
 const HAS_STORE = `${COUNT}.stores where store = $1::text`;
 const HAS_ROW = `${COUNT}.steps where id = $1::text::uuid and state = $2::text`;
@@ -59,6 +61,8 @@ export class StepRow implements AtomicEffect {
   readonly #step: Step;
   readonly #open: OpenTransaction;
   #store = "";
+  /** Where the last transaction ran; see `places.ts`. */
+  #place = "";
   /** No removal up to this horizon has included the row. */
   #horizon: number;
   #sweeps = false;
@@ -82,6 +86,7 @@ export class StepRow implements AtomicEffect {
       call.signal.throwIfAborted();
       try {
         const row = await this.#commit(call);
+        if (row.is === "done" && !this.#mayTrustRow()) continue;
         if (row.is === "done") return await this.#decode(row.result);
         if (row.is === "closed") throw new Error("Another attempt has ended this step.");
       } catch (error) {
@@ -109,11 +114,13 @@ export class StepRow implements AtomicEffect {
   }
 
   async settle(): Promise<SettledEffect> {
+    if (this.#step.engine.host.epochEnded?.aborted) return "undecided";
     this.#store = await storeIdentity(this.#step.engine.host);
     try {
       const { value: row, isConfirmed } = await transact(this.#open, (sql) =>
         this.#put(sql, "closed"),
       );
+      if (row.is === "done" && !this.#mayTrustRow()) return "undecided";
       if (row.is === "done") return { value: await this.#decode(row.result) };
       if (isConfirmed || (await this.#isStored(row))) return "none";
       throw runnerMisused("has not committed");
@@ -134,6 +141,11 @@ export class StepRow implements AtomicEffect {
 
   async tidy(): Promise<void> {
     if (this.#sweeps) await sweepStepRows(this.#step.engine.host, this.#open, this.#store);
+  }
+
+  /** False if the row was seen on a server that the store has left since, which may have lost it. */
+  #mayTrustRow(): boolean {
+    return this.#step.engine.host.store.upkeep?.sawStepRow?.(this.#place, this.#id) !== false;
   }
 
   /** Whether the database is away or refuses etask, which says nothing about the step. */
@@ -178,7 +190,10 @@ export class StepRow implements AtomicEffect {
     const hasCreated = this.#hasCreated;
     this.#hasCreated = false;
     try {
-      return JSON.parse(await sql.run(PUT, values));
+      const [place, row]: [string, string] = JSON.parse(await sql.run(PUT, values));
+      await requireProven(this.#step.engine.host, place);
+      this.#place = place;
+      return JSON.parse(row);
     } catch (error) {
       const isMissing = hasSqlState(error, "3F000", "42883");
       if (isMissing && !hasCreated) throw new Rollback("no schema");

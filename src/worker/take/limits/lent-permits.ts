@@ -11,14 +11,11 @@
  * While a worker lives, no other process touches its permits, and each of its takes is guarded by
  * its session. The permits of a dead worker are left to the rescuer, and `hand/{worker}/permits`
  * says that there may be some.
- *
- * A restore brings back permits that were given back, and removes others that the worker has. So
- * they are compared with each list of the store's permits.
  */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import { freePart } from "../../../broker/moves/permits.ts";
 import { commitBulk } from "../../../coordination/commit-bulk.ts";
-import type { Revision, Store } from "../../../store/store.ts";
+import type { Store } from "../../../store/store.ts";
 import type { LentPermit } from "../../../task/attempts/attempt.ts";
 import { poolOf } from "../../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
@@ -30,44 +27,32 @@ const CROWDED_MS = 5;
 
 /** The spare permits of one limit and key. */
 interface Spare {
-  permits: LentPermit[];
+  readonly permits: LentPermit[];
   /** How many were not needed since the last check. */
   unused: number;
-}
-
-/** A permit as it was written. */
-type Written = Pick<LentPermit, "key" | "revision">;
-
-/** What the worker knows of all permits. */
-interface PermitFacts {
-  /** Whether a limit is so full that other tasks may wait. */
-  isCrowded(limit: LimitRecord): boolean;
-  /** Whether a take that has no answer yet asks for this permit. */
-  isWanted(key: string): boolean;
 }
 
 /** The permits that one worker lends to its tasks. */
 export class LentPermits {
   readonly #store: Store;
   readonly #clock: Clock;
-  readonly #facts: PermitFacts;
+  readonly #isCrowded: (limit: LimitRecord) => boolean;
   readonly #spare = new Map<string, Spare>();
   /** Permits that are being given back, or could not be. */
-  readonly #leaving = new Set<Written>();
-  /** The revisions of the permits that the worker has, by key. */
-  readonly #held = new Map<string, Revision>();
-  /** Permits in the worker's name that it does not know, or not yet. */
-  #unknown: readonly Written[] = [];
+  readonly #leaving = new Set<LentPermit>();
   #giving: Promise<void> | undefined;
   #cancelTimer: CancelTimer | undefined;
   #cancelCrowded: CancelTimer | undefined;
+  /** Number of permits that the worker has. */
+  #count = 0;
   #wasLent = false;
   #isClosed = false;
 
-  constructor(store: Store, clock: Clock, facts: PermitFacts) {
+  /** `isCrowded` says whether a limit is so full that other tasks may wait. */
+  constructor(store: Store, clock: Clock, isCrowded: (limit: LimitRecord) => boolean) {
     this.#store = store;
     this.#clock = clock;
-    this.#facts = facts;
+    this.#isCrowded = isCrowded;
   }
 
   /** Whether {@link take} would return a permit. */
@@ -86,40 +71,15 @@ export class LentPermits {
   }
 
   /** Notes that the worker has got another permit, for a task that needs it. */
-  got({ key, revision }: Written): void {
-    this.#held.set(key, revision);
+  got(): void {
+    this.#count += 1;
     this.#wasLent = true;
-  }
-
-  /** Notes the worker's permits at `listedAt`: forgets lost ones, and gives back unknown ones. */
-  listed(own: readonly Written[], listedAt: Revision): void {
-    const stored = new Map(own.map(({ key, revision }) => [key, revision]));
-    for (const [key, revision] of this.#held) {
-      if (revision <= listedAt && stored.get(key) !== revision) this.#held.delete(key);
-    }
-    for (const [pool, spare] of this.#spare) {
-      spare.permits = spare.permits.filter((permit) => this.#holds(permit));
-      if (spare.permits.length === 0) this.#spare.delete(pool);
-    }
-    this.#unknown = own.filter((permit) => !this.#holds(permit));
-    if (this.#unknown.length > 0) this.#checkLater();
-  }
-
-  #holds({ key, revision }: Written): boolean {
-    return this.#held.get(key) === revision;
-  }
-
-  #leaveUnknown(): void {
-    const unknown = this.#unknown.filter((permit) => !this.#holds(permit));
-    this.#unknown = unknown.filter(({ key }) => this.#facts.isWanted(key));
-    for (const permit of unknown) if (!this.#facts.isWanted(permit.key)) this.#leaving.add(permit);
   }
 
   /** Takes back permits that their tasks no longer need. */
   back(permits: readonly LentPermit[]): void {
     if (permits.length === 0) return;
     for (const permit of permits) {
-      if (!this.#holds(permit)) continue;
       const pool = poolOf(permit.limit);
       const spare = this.#spare.get(pool) ?? { permits: [], unused: 0 };
       this.#spare.set(pool, spare);
@@ -133,10 +93,10 @@ export class LentPermits {
   fills(pool: string): void {
     if (this.#cancelCrowded || this.#isClosed) return;
     const limit = this.#spare.get(pool)?.permits[0]?.limit;
-    if (!limit || !this.#facts.isCrowded(limit)) return;
+    if (!limit || !this.#isCrowded(limit)) return;
     this.#cancelCrowded = this.#clock.after(CROWDED_MS, () => {
       this.#cancelCrowded = undefined;
-      this.#leave(this.#facts.isCrowded);
+      this.#leave(this.#isCrowded);
     });
   }
 
@@ -159,10 +119,9 @@ export class LentPermits {
     this.#isClosed = true;
     if (lost) return false;
     await this.#giving;
-    this.#leaveUnknown();
     this.#leave(() => true);
     await this.#giving;
-    return this.#wasLent && this.#held.size + this.#leaving.size + this.#unknown.length === 0;
+    return this.#wasLent && this.#count === 0;
   }
 
   #checkLater(): void {
@@ -174,9 +133,8 @@ export class LentPermits {
         spare.unused = spare.permits.length;
         if (spare.unused === 0) this.#spare.delete(pool);
       }
-      this.#leaveUnknown();
       this.#give();
-      if (this.#spare.size + this.#leaving.size + this.#unknown.length > 0) this.#checkLater();
+      if (this.#spare.size > 0 || this.#leaving.size > 0) this.#checkLater();
     });
   }
 
@@ -188,14 +146,14 @@ export class LentPermits {
   }
 
   /** Permits that could not be given back are tried again at the next check. */
-  async #commit(permits: readonly Written[]): Promise<void> {
+  async #commit(permits: readonly LentPermit[]): Promise<void> {
     const parts = permits.map(({ key, revision }) => freePart(key, revision));
     const { outcomes } = await commitBulk(this.#store, parts);
     for (const [index, permit] of permits.entries()) {
       // A refused part counts as well: the permit is gone, because an earlier answer was lost.
       if (outcomes[index]?.kind !== "done") continue;
       this.#leaving.delete(permit);
-      if (this.#holds(permit)) this.#held.delete(permit.key);
+      this.#count -= 1;
     }
   }
 }

@@ -33,8 +33,6 @@ import {
   parsePermitKey,
   poolOf,
 } from "../../../task/keys/limit-keys.ts";
-import { readOr } from "../../../task/read/task-reader.ts";
-import { decodePermit } from "../../../task/records/decode-limit.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
 import { BudgetTurns, waitsOf } from "./budget-turns.ts";
@@ -57,9 +55,6 @@ export class PermitView {
   readonly #turns: BudgetTurns;
   readonly #clock: Clock;
   readonly #lent: LentPermits;
-  readonly #worker: string;
-  /** The reservations that include a permit for the worker itself. */
-  readonly #lending = new Set<Permits>();
   readonly #callsAgent: (name: string) => boolean;
   readonly #listeners = new Set<RoomListener>();
   /** The revisions up to which limits and permits are in the view. */
@@ -75,12 +70,7 @@ export class PermitView {
     this.#budgets = new BudgetWriter(deps, this.#book.budgets);
     this.#turns = new BudgetTurns(this.#budgets, clock);
     this.#clock = clock;
-    this.#lent = new LentPermits(deps.store, clock, {
-      isCrowded: (limit) => this.#book.isCrowded(limit),
-      isWanted: (key) =>
-        [...this.#lending].some(({ wanted }) => wanted.some((permit) => permit.key === key)),
-    });
-    this.#worker = worker;
+    this.#lent = new LentPermits(deps.store, clock, (limit) => this.#book.isCrowded(limit));
   }
 
   /** Whether limits and permits were read at least once. */
@@ -133,11 +123,6 @@ export class PermitView {
       reset: (entries: readonly Entry[], revision: Revision) => {
         this.#book.resetPermits(entries);
         this.wants.reset(entries);
-        const own = entries.filter((entry) => this.#isLent(entry));
-        this.#lent.listed(
-          own.map(({ key, modRevision }) => ({ key, revision: modRevision })),
-          revision,
-        );
         this.#permitsSeen = revision;
         this.#book.seen(revision);
         this.#notify(undefined);
@@ -254,9 +239,7 @@ export class PermitView {
   reserve(limits: readonly LimitRecord[], entry: ReadyEntry): Permits | undefined {
     const lender = this.#lenderTo(entry);
     const permits = this.#book.reserve(limits, this.#clock.now(), this.#leadMs, lender);
-    const reserved = withCosts(permits, this.#budgets, entry.record, this.#book.budgetsOf(limits));
-    if (reserved?.wanted.some(({ lentFor }) => lentFor)) this.#lending.add(reserved);
-    return reserved;
+    return withCosts(permits, this.#budgets, entry.record, this.#book.budgetsOf(limits));
   }
 
   /**
@@ -270,7 +253,6 @@ export class PermitView {
   /** Releases reserved permits that no task got. */
   release(permits: Permits | undefined): void {
     if (!permits) return;
-    this.#lending.delete(permits);
     this.#book.settle(permits);
     this.back(permits.lent);
     this.#notifyWanted(permits);
@@ -283,8 +265,7 @@ export class PermitView {
     // The view may already have seen these permits come and go.
     const isNews = revision > (this.#permitsSeen ?? 0);
     if (this.#book.settle(permits, isNews ? revision : undefined)) this.#notifyWanted(permits);
-    this.#lending.delete(permits);
-    for (const { key, lentFor } of permits.wanted) if (lentFor) this.#lent.got({ key, revision });
+    for (const { lentFor } of permits.wanted) if (lentFor) this.#lent.got();
   }
 
   /** Takes back lent permits: their task has ended, and so has its handler. */
@@ -323,11 +304,6 @@ export class PermitView {
    */
   late(ms: number): void {
     this.#leadMs = Math.min(LEAD_MS_MAX, Math.max(this.#leadMs, 2 * ms));
-  }
-
-  #isLent(entry: Entry): boolean {
-    const permit = parsePermitKey(entry.key) && readOr(entry, decodePermit);
-    return permit?.worker === this.#worker && permit.id === undefined;
   }
 
   #taken(permit: Entry): void {

@@ -5,8 +5,8 @@
  * of the event loop, so the group commit sends both together. Any other change costs a commit, and
  * is written only if it lasts for {@link STEADY_MS}.
  *
- * The wanted mark is compared with the stored one, so a late copy of an earlier write or a restore
- * is corrected too.
+ * The wanted mark is compared with the stored one, so a late copy of an earlier write is
+ * corrected too.
  */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import type { Session } from "../../../coordination/session.ts";

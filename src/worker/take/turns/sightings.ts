@@ -4,8 +4,6 @@ import type { Revision } from "../../../store/store.ts";
 /** Revisions that are seen within this time share one entry. */
 const GRAIN_MS = 5;
 const KEPT_MAX = 4_096;
-/** If only lower revisions are seen for this long, the store was restored. */
-const RESTORED_MS = 10_000;
 
 interface Sighting {
   revision: Revision;
@@ -18,7 +16,7 @@ interface Sighting {
  */
 export class Sightings {
   readonly #clock: Clock;
-  #seen: Sighting[] = [];
+  readonly #seen: Sighting[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -28,9 +26,8 @@ export class Sightings {
   note(revision: Revision): void {
     const at = this.#clock.monotonic();
     const last = this.#seen.at(-1);
-    if (last && revision <= last.revision) {
-      if (revision < last.revision && at - last.at > RESTORED_MS) this.#seen = [{ revision, at }];
-    } else if (last && at - last.at < GRAIN_MS) last.revision = revision;
+    if (last && revision <= last.revision) return;
+    if (last && at - last.at < GRAIN_MS) last.revision = revision;
     else if (this.#seen.push({ revision, at }) > KEPT_MAX) this.#seen.splice(0, KEPT_MAX / 2);
   }
 

@@ -1,0 +1,110 @@
+/**
+ * # A store that goes back in time
+ *
+ * A failover to an asynchronous replica, or a restore from a backup, loses the newest writes. What
+ * a process has decided on those must not be written into what is left. So a driver *proves* that
+ * the store still has all that this process has seen, before it writes to another server or over
+ * another connection. The verdict is one of three:
+ *
+ * - **kept**: nothing happens. This is the case after a restart or a switch without loss.
+ * - **lost**: the current *epoch* ends, and the next one begins.
+ * - **unknown**, because the history was compacted meanwhile: the same.
+ *
+ * A worker or Beat writes through a view that belongs to one epoch (`epoch-store.ts`), and stops
+ * with it. Other callers, such as producers, go on in the next epoch.
+ *
+ * A driver keeps three rules:
+ *
+ * 1. It returns nothing of another history before the proof, and sends no commit there.
+ * 2. A commit that was called in an earlier epoch fails as unavailable ({@link requireEpoch}).
+ * 3. All its watches end with `HISTORY_LOST` when an epoch does.
+ */
+import { sharedAbort } from "../base/async/shared-abort.ts";
+import type { Revision } from "./entry.ts";
+import type { Part } from "./part.ts";
+import { HistoryLostError, StoreUnavailableError } from "./store-errors.ts";
+
+/** The result of a proof. */
+export type Verdict = "kept" | "lost" | "unknown";
+
+/** A time in which the store has lost nothing that this process has seen. */
+export interface Epoch {
+  /** Aborts with an {@link HistoryLostError}. */
+  readonly ended: AbortSignal;
+  /** The store's revision when the loss before this epoch was noticed; 0 for the first epoch. */
+  readonly since: Revision;
+  /** The commits that belong to it and have no answer yet. */
+  readonly underWay: Set<readonly Part[]>;
+}
+
+/** Why an epoch has ended. */
+export interface Loss {
+  readonly verdict: Exclude<Verdict, "kept">;
+  readonly error: HistoryLostError;
+  /** The epoch that has begun. */
+  readonly next: Epoch;
+}
+
+/** The epochs of one open store. */
+export class Epochs {
+  /**
+   * Asks the store now, and ends the epoch if it has lost something.
+   *
+   * @throws StoreError when the store does not answer.
+   */
+  readonly prove: () => Promise<unknown>;
+  readonly #listeners = new Set<(loss: Loss) => void>();
+  #ending = sharedAbort();
+  #current: Epoch = { ended: this.#ending.signal, since: 0, underWay: new Set() };
+  /** The parts that were under way when their epoch ended, each with the reason. */
+  #voided: WeakMap<Part, HistoryLostError> | undefined;
+
+  constructor(prove: () => Promise<unknown>) {
+    this.prove = prove;
+  }
+
+  get current(): Epoch {
+    return this.#current;
+  }
+
+  /** Calls `listener` after the end of each epoch, until the returned function is called. */
+  onLoss(listener: (loss: Loss) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** @throws HistoryLostError (`HISTORY_LOST`) if a part belongs to an epoch that has ended. */
+  refuseVoided(parts: readonly Part[]): void {
+    if (!this.#voided) return;
+    for (const part of parts) {
+      const reason = this.#voided.get(part);
+      if (reason) throw reason;
+    }
+  }
+
+  /** For drivers: acts on the verdict of a proof that has found the store at `revision`. */
+  settle(verdict: Verdict, revision: Revision): void {
+    if (verdict === "kept") return;
+    const what = verdict === "lost" ? "has lost" : "may have lost";
+    const reason = new HistoryLostError(`The store ${what} writes in a failover or restore.`, 0);
+    this.#voided ??= new WeakMap();
+    for (const part of [...this.#current.underWay].flat()) this.#voided.set(part, reason);
+    const ending = this.#ending;
+    this.#ending = sharedAbort();
+    const next: Epoch = { ended: this.#ending.signal, since: revision, underWay: new Set() };
+    this.#current = next;
+    ending.abort(reason);
+    for (const listener of [...this.#listeners]) listener({ verdict, error: reason, next });
+  }
+}
+
+/**
+ * For drivers: call this directly before a commit is sent, with the epoch in which it was called.
+ * `resolving-store.ts` sends it again, unless it belongs to that epoch.
+ *
+ * @throws StoreUnavailableError (`STORE_UNAVAILABLE`)
+ */
+export function requireEpoch({ ended }: Epoch): void {
+  if (!ended.aborted) return;
+  throw new StoreUnavailableError(`Not sent: ${(ended.reason as Error).message}`, "no");
+}

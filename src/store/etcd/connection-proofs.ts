@@ -1,0 +1,108 @@
+/** Proves each new connection before it is used for keys; `witness.ts` says how. */
+import { publish } from "../../base/events/events.ts";
+import { type Epoch, Epochs } from "../epochs.ts";
+import type { RangePage, Revision } from "../store.ts";
+import { rangePage } from "./kv.ts";
+import { decodeRangeResponse, encodeRangeRequest } from "./proto/generated/etcd.ts";
+import { judgeError, wantsToken } from "./status.ts";
+import { RpcError, type Transport, type UnaryCall } from "./transport.ts";
+import { Witness } from "./witness.ts";
+
+/** The recommended restore raises the revision by far more. */
+const BUMP_MIN = 100_000_000;
+
+/** The connection to prove, and how calls are made on it. */
+export interface Way extends Pick<UnaryCall<unknown>, "headers" | "timeoutMs" | "mostMs"> {
+  readonly transport: Transport;
+  /** The name of its server. */
+  readonly endpoint: string;
+}
+
+/** The proofs of one open store. */
+export class ConnectionProofs {
+  readonly epochs: Epochs;
+  readonly #namespace: string;
+  #witness = new Witness();
+  #proven = new WeakSet<object>();
+  readonly #underWay = new WeakMap<object, Promise<void>>();
+
+  /** `readAny` makes any read of keys. */
+  constructor(namespace: string, readAny: () => Promise<unknown>) {
+    this.#namespace = namespace;
+    this.epochs = new Epochs(() => {
+      this.#proven = new WeakSet();
+      return readAny();
+    });
+  }
+
+  /** Whether this process has seen anything that could be lost. */
+  get hasWitness(): boolean {
+    return this.#witness.isKnown;
+  }
+
+  /** Where to note the answer to a call that began in `epoch`; nowhere if that has ended. */
+  witnessIn(epoch: Epoch): Witness | undefined {
+    return epoch.ended.aborted ? undefined : this.#witness;
+  }
+
+  /** Whether the next call of the transport may be sent. It must follow without an `await`. */
+  isProven({ connection }: Transport): boolean {
+    if (!this.#witness.isKnown) this.#proven.add(connection);
+    return this.#proven.has(connection);
+  }
+
+  /** Proves the transport's present connection. @throws RpcError */
+  prove(way: Way): Promise<void> {
+    const { connection } = way.transport;
+    const proof =
+      this.#underWay.get(connection) ??
+      this.#prove(way, connection).finally(() => this.#underWay.delete(connection));
+    this.#underWay.set(connection, proof);
+    return proof;
+  }
+
+  async #prove(way: Way, connection: object): Promise<void> {
+    const [witness, proven] = [this.#witness, this.#proven];
+    const seen = witness.revision;
+    const { verdict, revision } = await witness.prove((key, at) => this.#read(way, key, at));
+    // Another proof has ended the epoch or asked for a new one, or the connection has changed.
+    if (proven !== this.#proven || connection !== way.transport.connection) return;
+    if (verdict !== "kept") {
+      this.#witness = new Witness();
+      this.#proven = new WeakSet();
+    }
+    this.#proven.add(connection);
+    if (verdict === "lost" && revision - seen < BUMP_MIN) reportRepeats(way.endpoint);
+    this.epochs.settle(verdict, revision);
+  }
+
+  async #read(way: Way, key: string, revision: Revision): Promise<RangePage | undefined> {
+    const { transport, headers, timeoutMs, mostMs } = way;
+    const namespace = this.#namespace;
+    const request = encodeRangeRequest({ key, revision }, namespace);
+    const decode = (bytes: Uint8Array) => rangePage(decodeRangeResponse(bytes, namespace), {});
+    const call = { method: "KV/Range", request, headers, timeoutMs, mostMs, decode };
+    try {
+      return await transport.unary(call);
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      const { kind } = judgeError(error);
+      if (kind === "compacted" || kind === "denied") return undefined;
+      if (wantsToken(kind) || kind === "tls" || kind === "refused") throw error;
+      // The call that waits for the proof was not sent.
+      throw new RpcError(error.code, error.text, false, error.moves);
+    }
+  }
+}
+
+function reportRepeats(endpoint: string): void {
+  publish("etask:store:hazard", {
+    endpoint,
+    version: "",
+    hazard: "etcd has lost writes and reuses their revisions: it was restored from a backup.",
+    advice:
+      "Restart all agents. To keep fences from repeating, run the next etcdutl snapshot restore " +
+      "with --bump-revision 1000000000 --mark-compacted.",
+    restored: true,
+  });
+}

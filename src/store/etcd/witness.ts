@@ -1,0 +1,119 @@
+/**
+ * # The proof on etcd (`../epochs.ts`)
+ *
+ * A restore replaces all servers, so it shows as a new connection. Before one is used for keys, the
+ * newest changes that this process has seen are looked up over it. A restored etcd may have the
+ * same cluster id, and a higher revision by then. But history never changes: if a key, read as of
+ * the revision of a put, is not what this process has seen, that revision was lost.
+ *
+ * A compaction leaves only the present entry. If that is the put, it is kept. If it is older, the
+ * put was lost. If it is newer or absent, nothing is known.
+ *
+ * A proxy that keeps its connections to clients, such as `etcd grpc-proxy`, hides a restore, unless
+ * it ends their watches.
+ */
+import type { Verdict } from "../epochs.ts";
+import type { Part } from "../part.ts";
+import type { Entry, PartResult, RangePage, Revision, WatchEvent } from "../store.ts";
+
+/** Most deletions after the newest put that are looked up. */
+const DELETIONS_MAX = 4;
+
+/**
+ * A linearizable read of one key as of `revision`; 0 means now. `undefined` if that revision is
+ * compacted, or the key may not be read.
+ */
+export type ReadKey = (key: string, revision: Revision) => Promise<RangePage | undefined>;
+
+/** What a proof has found. */
+export interface Proof {
+  readonly verdict: Verdict;
+  readonly revision: Revision;
+}
+
+type Put = Pick<Entry, "key" | "value" | "modRevision">;
+type Deletion = Pick<Entry, "key" | "modRevision">;
+
+/** The newest changes that a process has seen in one epoch. */
+export class Witness {
+  #put: Put | undefined;
+  /** Later than the put, newest last. */
+  #deletions: Deletion[] = [];
+  /** The highest revision in any answer. */
+  #revision: Revision = 0;
+
+  /** Whether there is anything to prove. */
+  get isKnown(): boolean {
+    return this.#put !== undefined || this.#deletions.length > 0;
+  }
+
+  /** The highest revision that was seen. */
+  get revision(): Revision {
+    return this.#revision;
+  }
+
+  read({ entries, revision }: RangePage): void {
+    this.#revision = Math.max(this.#revision, revision);
+    for (const entry of entries) this.#notePut(entry);
+  }
+
+  /** Notes the events of a watch, which are in order. */
+  watched(events: readonly WatchEvent[]): void {
+    const last = events.at(-1);
+    if (!last) return;
+    this.#revision = Math.max(this.#revision, last.modRevision);
+    const put = events.findLast((event) => event.type === "put");
+    if (put) this.#notePut(put.entry);
+    if (last.type === "delete") this.#noteDeletion(last);
+  }
+
+  committed(parts: readonly Part[], results: readonly PartResult[]): void {
+    for (const [index, { applied, revision: modRevision, reads }] of results.entries()) {
+      this.#revision = Math.max(this.#revision, modRevision);
+      for (const entry of reads) if (entry) this.#notePut(entry);
+      // All parts share the revision, so one put stands for them.
+      if (!applied || this.#put?.modRevision === modRevision) continue;
+      for (const write of (parts[index] as Part).writes) {
+        if (write.op === "put") this.#notePut({ key: write.key, value: write.value, modRevision });
+        else this.#noteDeletion({ key: write.key, modRevision });
+      }
+    }
+  }
+
+  /** Looks for what was seen. Throws what `read` throws. */
+  async prove(read: ReadKey): Promise<Proof> {
+    const [put, deletions, seen] = [this.#put, this.#deletions, this.#revision];
+    const keys = [...deletions, ...(put ? [put] : [])].map(({ key }) => key);
+    const pages = await Promise.all(keys.map((key) => read(key, 0)));
+    const revision = Math.max(0, ...pages.map((page) => page?.revision ?? 0));
+    // A role may write keys that it cannot read.
+    if (revision === 0) return { verdict: "kept", revision };
+    const isUndone = ({ modRevision }: Deletion, index: number) =>
+      (pages[index]?.entries[0]?.createRevision ?? modRevision) < modRevision;
+    if (revision < seen || deletions.some(isUndone)) return { verdict: "lost", revision };
+    const now = pages.at(-1);
+    return { verdict: put && now ? await verdictOn(put, now, read) : "kept", revision };
+  }
+
+  #notePut(put: Put): void {
+    if (put.modRevision <= (this.#put?.modRevision ?? 0)) return;
+    this.#put = put;
+    if (this.#deletions.length === 0) return;
+    this.#deletions = this.#deletions.filter(({ modRevision }) => modRevision > put.modRevision);
+  }
+
+  #noteDeletion(deletion: Deletion): void {
+    const newest = this.#deletions.at(-1) ?? this.#put;
+    if (deletion.modRevision <= (newest?.modRevision ?? 0)) return;
+    this.#deletions = [...this.#deletions.slice(1 - DELETIONS_MAX), deletion];
+  }
+}
+
+async function verdictOn(put: Put, now: RangePage, read: ReadKey): Promise<Verdict> {
+  const hasChanged = (now.entries[0]?.modRevision ?? Number.POSITIVE_INFINITY) > put.modRevision;
+  const then = hasChanged ? await read(put.key, put.modRevision) : now;
+  if (!then) return "unknown";
+  const [entry] = then.entries;
+  const isSame = entry?.modRevision === put.modRevision && !Buffer.compare(entry.value, put.value);
+  return isSame ? "kept" : "lost";
+}

@@ -1,0 +1,111 @@
+/**
+ * # The proof on PostgreSQL (`../epochs.ts`)
+ *
+ * History is lost only when the server is replaced: `server()` in `sql/writing.ts` then differs.
+ * Every commit names the server that was proven last, and any other refuses it. So the proof needs
+ * no round trip of its own, and does not depend on connections, which a pooler would hide. A read
+ * or a tick shows the change too, because a new server's revisions jump ahead.
+ *
+ * The log has a row for each revision, and compaction removes the oldest rows. So if the row of the
+ * highest revision seen is missing, an older row proves a loss, and without one nothing is known.
+ *
+ * A transactional step commits outside of the store, but in the same WAL. Its row is covered by the
+ * next revision that this process writes. Until then the proof looks for the row itself.
+ */
+import { remember } from "../../base/collections/remember.ts";
+import type { Verdict } from "../epochs.ts";
+import type { Revision } from "../store.ts";
+import { hasSqlState } from "./failure.ts";
+import type { Statements } from "./statements.ts";
+
+const FORMER_PLACES_MAX = 16;
+const NO_PRIVILEGE = "42501";
+
+/** What a proof has found. */
+export interface Proof {
+  readonly verdict: Verdict;
+  readonly server: string;
+  readonly revision: Revision;
+}
+
+/** Proves that a server has what this process has seen on another. */
+export class Continuity {
+  readonly #statements: Statements;
+  readonly #s: string;
+  /** The rows of steps that no revision covers yet. */
+  readonly #stepRows = new Set<string>();
+  readonly #formerPlaces = new Map<string, true>();
+
+  constructor(statements: Statements, s: string) {
+    this.#statements = statements;
+    this.#s = s;
+  }
+
+  /** See `StoreUpkeep.sawStepRow`. `server` is the one that was proven last. */
+  sawStepRow(server: string, place: string, id: string): boolean {
+    if (place !== placeOf(server)) return !this.#formerPlaces.has(place);
+    this.#stepRows.add(id);
+    return true;
+  }
+
+  /** The rows that a commit covers if it is sent now, and writes. */
+  get uncoveredRows(): readonly string[] | undefined {
+    return this.#stepRows.size > 0 ? [...this.#stepRows] : undefined;
+  }
+
+  covered(rows: readonly string[]): void {
+    for (const id of rows) this.#stepRows.delete(id);
+  }
+
+  /** Notes that the store has moved on from a server. */
+  left(server: string, next: string): void {
+    this.#stepRows.clear();
+    if (placeOf(server) === placeOf(next)) return;
+    remember(this.#formerPlaces, placeOf(server), true, FORMER_PLACES_MAX);
+  }
+
+  /** Asks whether the store has `seen`, a revision of the server `known`. @throws StoreError */
+  async prove(known: string, seen: Revision): Promise<Proof> {
+    const s = this.#s;
+    const [server, newest, before] = await this.#statements.row({
+      text: `select ${s}.server(), ${s}.readable(null),
+        (select max(revision) from ${s}.log where revision <= $1)`,
+      values: [seen],
+      columns: ["text", "integer", "integer?"],
+    });
+    const found = { server: String(server), revision: Number(newest) };
+    if (before && Number(before) < seen) return { ...found, verdict: "lost" };
+    if (server === known) return { ...found, verdict: "kept" };
+    return { ...found, verdict: before ? await this.#proveStepRows() : "unknown" };
+  }
+
+  async #proveStepRows(): Promise<Verdict> {
+    const ids = [...this.#stepRows];
+    if (ids.length === 0) return "kept";
+    try {
+      const [exists] = await this.#statements.row({
+        text: "select to_regclass('etask_transactions.steps') is not null",
+        columns: ["boolean"],
+      });
+      if (exists !== "t") return "lost";
+      const [count] = await this.#statements.row({
+        text: `select count(*) from etask_transactions.steps
+          where id = any($1::uuid[]) and state = 'done'`,
+        values: [`{${ids.join()}}`],
+        columns: ["integer"],
+      });
+      if (Number(count) < ids.length) return "lost";
+    } catch (error) {
+      if (hasSqlState(error, NO_PRIVILEGE)) return "unknown";
+      throw error;
+    }
+    this.covered(ids);
+    // More may have been noted meanwhile.
+    return this.#proveStepRows();
+  }
+}
+
+/** The start of the server and the database; `PLACE_SQL` in `sql/common.ts` gives the same. */
+function placeOf(server: string): string {
+  return server.slice(0, server.lastIndexOf("/"));
+}

@@ -1,0 +1,30 @@
+/**
+ * The tasks whose handlers still run in this worker although their epoch has ended.
+ *
+ * The store may have lost that such a task was taken, together with its permits, and show it as
+ * waiting. Its handler was told to stop, but until it has, the worker leaves the task to others.
+ */
+export class OldHandlers {
+  readonly #handlers = new Map<string, number>();
+  readonly #ended: () => void;
+
+  /** `ended` is called when a task may be taken again. */
+  constructor(ended: () => void) {
+    this.#ended = ended;
+  }
+
+  has(id: string): boolean {
+    return this.#handlers.has(id);
+  }
+
+  /** `done` resolves when the handler has ended. */
+  add(id: string, done: Promise<void>): void {
+    this.#handlers.set(id, (this.#handlers.get(id) ?? 0) + 1);
+    void done.then(() => {
+      const left = (this.#handlers.get(id) ?? 1) - 1;
+      if (left > 0) return void this.#handlers.set(id, left);
+      this.#handlers.delete(id);
+      this.#ended();
+    });
+  }
+}
