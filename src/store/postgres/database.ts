@@ -46,7 +46,7 @@ export class Database {
   readonly s: string;
   readonly limits: AllLimits;
   readonly secret: HintSecret;
-  readonly epochs = new Epochs(() => this.tend());
+  readonly epochs: Epochs = new Epochs(() => this.tend());
   readonly continuity: Continuity;
   /** The id of the table `log`, which a restart and a failover keep. */
   readonly logOid: number;
