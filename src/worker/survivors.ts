@@ -65,10 +65,10 @@ export function passSurvivors(store: Store, survivors: () => readonly AttemptRun
   return pass;
 }
 
-/** Whether all that is guarded in a commit is guarded by the fence of this attempt. */
+/** Whether a commit is guarded by the fence of this attempt, apart from entries for the sweeper. */
 function isOf({ attempt }: AttemptRun, parts: readonly Part[]): boolean {
   const stateKey = taskKey(attempt.id, "state");
-  const guarded = parts.filter(({ guards }) => guards.length > 0);
   const isFenced = ({ guards }: Part) => guards.some(({ key }) => key === stateKey);
-  return guarded.length > 0 && guarded.every(isFenced);
+  const isExpiry = ({ writes }: Part) => writes.every(({ key }) => key.startsWith(PREFIX.expire));
+  return parts.some(isFenced) && parts.every((part) => isFenced(part) || isExpiry(part));
 }

@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { type BaseTask, defineStream, defineTask } from "../../src/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
+import { readTask } from "../../src/task/read/task-reader.ts";
 import { type Restore, restorable } from "../support/restorable.ts";
 import { createWorld, type World } from "../support/world.ts";
 
@@ -19,7 +20,7 @@ async function start(world: World, tasks: readonly BaseTask<never, unknown>[]) {
   const worker = app.createWorker({ concurrency: 10, drain: 0 });
   const keysUnder = (prefix: string) =>
     world.storage.range(prefixRange(prefix), {}).entries.map(({ key }) => key);
-  return { app, worker, mark, back, keysUnder };
+  return { worker, mark, back, keysUnder };
 }
 
 /** A call of a handler that returns when the test opens it, or throws at its abort. */
@@ -70,7 +71,7 @@ describe.each(WAYS)("after %s", (_, way) => {
       name: "job",
       run: (kind: "short" | "long", { signal }) => gates[kind].pass(signal),
     });
-    const { app, worker, mark, back, keysUnder } = await start(world, [job]);
+    const { worker, mark, back, keysUnder } = await start(world, [job]);
     const [short, long] = await world.drive(job.delayMany(["short", "long"]));
     await world.drive(worker.start());
     await world.until(() => gates.long.signals.length > 0);
@@ -81,8 +82,7 @@ describe.each(WAYS)("after %s", (_, way) => {
     gates.long.open();
     await world.drive(Promise.all([short?.result(), long?.result()]));
     expect(gates.short.signals).toHaveLength(2);
-    const { attempts } = await world.drive(app.tasks.attempts(String(short?.id)));
-    expect(attempts.map(({ outcome }) => outcome)).not.toContain("worker-lost");
+    expect((await readTask(world.store, String(short?.id)))?.state?.lost ?? 0).toBe(0);
     await world.clock.advance(30_000);
     expect([...keysUnder("hand/"), ...keysUnder("lost/")]).toEqual([]);
   });
@@ -112,29 +112,30 @@ describe.each(WAYS)("after %s", (_, way) => {
 
   test("an atMostOnce handler whose start has survived goes on, and hides no other task", async () => {
     await using world = createWorld();
-    const gates = { format: gate(), job: gate() };
+    const gates = { sda: gate(), sdb: gate() };
     const format = defineTask({
       name: "format",
       atMostOnce: true,
-      run: (_: undefined, ctx) => gates.format.pass(ctx.signal).then(() => "formatted"),
+      run: (disk: "sda" | "sdb", ctx) => gates[disk].pass(ctx.signal),
     });
-    const job = defineTask({ name: "job", run: (_: undefined, ctx) => gates.job.pass(ctx.signal) });
-    const { worker, mark, back, keysUnder } = await start(world, [format, job]);
-    const tasks = await world.drive(Promise.all([format.delay(undefined), job.delay(undefined)]));
+    const { worker, mark, back, keysUnder } = await start(world, [format]);
+    const tasks = await world.drive(format.delayMany(["sda", "sdb"]));
     await world.drive(worker.start());
-    await world.until(() => gates.format.signals.length > 0);
+    await world.until(() => gates.sda.signals.length > 0 && gates.sdb.signals.length > 0);
     mark();
-    gates.job.open();
+    gates.sdb.open();
     await world.clock.advance(1_000);
     const restored = back(way);
     // During an outage, its outcome is under way already.
-    if (way.outageMs) gates.format.open();
+    if (way.outageMs) gates.sda.open();
     await restored;
-    gates.format.open();
-    const results = await world.drive(Promise.all(tasks.map((task) => task.result())));
-    expect(results[0]).toBe("formatted");
-    expect(gates.format.signals.map(({ aborted }) => aborted)).toEqual([false]);
-    expect(gates.job.signals).toHaveLength(2);
+    gates.sda.open();
+    expect(await world.drive(Promise.all(tasks.map((task) => task.settle())))).toMatchObject([
+      { state: "succeeded" },
+      { state: "failed", error: { code: "OUTCOME_UNKNOWN" } },
+    ]);
+    expect(gates.sda.signals.map(({ aborted }) => aborted)).toEqual([false]);
+    expect(gates.sdb.signals).toHaveLength(1);
     await world.clock.advance(30_000);
     expect(keysUnder("hand/")).toEqual([]);
   });
@@ -163,7 +164,7 @@ describe.each(WAYS)("after %s", (_, way) => {
     await world.clock.advance(1_000);
     await back(way);
     second.open();
-    const failed = { cause: { code: "OUTCOME_UNKNOWN" } };
+    const failed = { failure: { code: "OUTCOME_UNKNOWN" } };
     await expect(world.drive(task.result())).rejects.toMatchObject(failed);
   });
 

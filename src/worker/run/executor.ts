@@ -446,6 +446,7 @@ export class Executor {
       if (!landed) this.#stale(run.attempt, "outcome");
     } catch (error) {
       if (!epoch.isEnd(error)) throw error;
+      run.loseLease();
     }
     // The result of a workflow rests on steps, which the store may have lost.
     const isSound = !epoch.ended.aborted || !run.workflow;
