@@ -13,6 +13,7 @@ import type { BeginNew } from "../broker/enqueue/enqueue.ts";
 import { Producer } from "../broker/producer.ts";
 import { RequestOrder } from "../broker/requests/request-order.ts";
 import { TaskEditor } from "../broker/task-editor.ts";
+import type { Epochs } from "../store/epochs.ts";
 import type { Store } from "../store/store.ts";
 import type { EncodedStore, PlainStore } from "../store/views.ts";
 import { Coder } from "../task/codec/coder.ts";
@@ -54,12 +55,14 @@ export class TaskServices {
   readonly parts: HandleParts;
   /** What was written through `store` and `writer`. Reads of tasks are never older. */
   readonly writes: OwnWrites;
+  readonly #epochs: Epochs | undefined;
   readonly #stopListening: (() => void) | undefined;
 
   constructor(given: PlainStore, runtime: Runtime, bytesMax: BytesMax, options: ServiceOptions) {
     const { registry = new Registry([]), middleware, begin, layout } = options;
     this.writes = new OwnWrites(runtime.clock);
-    this.#stopListening = given.epochs?.onLoss(() => this.writes.forget());
+    this.#epochs = given.epochs;
+    this.#stopListening = given.epochs?.onLoss(({ next }) => this.writes.forget(next));
     const store = this.writes.through(given);
     const writer = this.writes.through(options.writer ?? given);
     this.store = store;
@@ -117,7 +120,9 @@ export class TaskServices {
 
   /** Creates a handle, which calls `parts` each time it is used. */
   handle(receipt: HandleFacts, parts = (): HandleParts => this.parts): BackendHandle {
-    return new BackendHandle(parts, receipt);
+    const { created, deposited, revision } = receipt;
+    const isOpen = created && deposited === undefined && !this.writes.mayBeLost(revision);
+    return new BackendHandle(parts, receipt, isOpen ? revision : undefined, this.#epochs?.current);
   }
 
   /** The records of a task now and after each change, as its handle would watch them. */

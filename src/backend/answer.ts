@@ -2,6 +2,7 @@
 
 import type { Clock } from "../base/time/clock.ts";
 import { untilKeys } from "../coordination/until-keys.ts";
+import type { Epoch } from "../store/epochs.ts";
 import { keyRange } from "../store/range.ts";
 import { requireSince } from "../store/read-since.ts";
 import { replay } from "../store/replay.ts";
@@ -11,23 +12,36 @@ import { readOr } from "../task/read/task-reader.ts";
 import { decodeSent, type SentRecord } from "../task/records/mail.ts";
 
 const SILENCE_MS = 1_000;
+const LOST =
+  "The store may have lost the signal in a failover or restore. Ask again with the same id.";
+
+/** The record of a signal, and when it was sent. */
+export interface Asked {
+  readonly key: string;
+  readonly at: Revision;
+  readonly epoch?: Epoch | undefined;
+}
 
 /**
  * The answer under a key, as of `since` or later. With `until`, waits for it until that aborts.
  * `undefined` if there is none. If its task was removed since `sentAt`, the history has it.
+ *
+ * @throws HistoryLostError (`HISTORY_LOST`) if the signal is gone after its epoch has ended.
  */
 export async function answerUnder(
   deps: { readonly store: Store; readonly clock: Clock },
-  { key, at: sentAt }: { readonly key: string; readonly at: Revision },
+  asked: Asked,
   since: Revision,
   until?: AbortSignal,
 ): Promise<SentRecord["answer"]> {
   const { store, clock } = deps;
+  const { key, at: sentAt, epoch } = asked;
   const answerIn = (entry: Entry | undefined) => entry && readOr(entry, decodeSent)?.answer;
   const answerAmong = (events: readonly WatchEvent[]) =>
     events.flatMap((each) => (each.type === "put" && answerIn(each.entry)) || [])[0];
   const { entries, revision: after } = await store.range(keyRange(key), { limit: 1 });
-  requireSince(since, after);
+  if (!epoch?.ended.aborted) requireSince(since, after);
+  else if (!entries[0]) throw new HistoryLostError(LOST, 0);
   if (!entries[0]) {
     const past = { after: sentAt, until: after, silenceMs: SILENCE_MS };
     return answerAmong((await replay(store, clock, keyRange(key), past)).events);
@@ -38,6 +52,6 @@ export async function answerUnder(
     return await untilKeys(store, [keyRange(key)], wait, ({ events }) => answerAmong(events));
   } catch (error) {
     if (!(error instanceof HistoryLostError)) throw error;
-    return answerUnder(deps, { key, at: sentAt }, after, until);
+    return answerUnder(deps, asked, after, until);
   }
 }

@@ -4,6 +4,7 @@ import { type Clock, holdProcess, releaseProcess } from "../base/time/clock.ts";
 import { isEnvelope } from "../base/values/envelope.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import { watchChanges } from "../coordination/live-watch.ts";
+import type { Epoch } from "../store/epochs.ts";
 import { REQUEST_PREFIX } from "../store/inbox.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { HistoryLostError, isUnavailable, StoreClosedError } from "../store/store-errors.ts";
@@ -96,6 +97,8 @@ export class BackendHandle implements TaskHandle {
   readonly #backend: () => HandleParts;
   /** A revision at which the task is known to exist and not to have ended. */
   #openAt: Revision | undefined;
+  /** The store's epoch in which that revision was seen. It means nothing in a later one. */
+  #openIn: Epoch | undefined;
   /**
    * The name of a task from a transaction, until it was found. Another task may get its id first.
    */
@@ -112,7 +115,8 @@ export class BackendHandle implements TaskHandle {
   constructor(
     backend: () => HandleParts,
     { id, revision, created, replaced = false, deposited, requested }: HandleFacts,
-    openAt: Revision | undefined = created && deposited === undefined ? revision : undefined,
+    openAt: Revision | undefined,
+    openIn: Epoch | undefined,
   ) {
     this.#backend = backend;
     this.id = id;
@@ -122,6 +126,7 @@ export class BackendHandle implements TaskHandle {
     this.enqueued = requested ? "requested" : how;
     this.#fromRequest = requested ? "yes" : revision === 0 ? "maybe" : "no";
     this.#openAt = openAt;
+    this.#openIn = openIn;
     this.#isNew = openAt !== undefined && this.#fromRequest === "no";
     this.#deposited = deposited;
   }
@@ -169,7 +174,8 @@ export class BackendHandle implements TaskHandle {
     backend.attendance.begin();
     try {
       const seenAt = backend.store.inbox ? await this.#arrived(backend, signal) : 0;
-      const ended = await backend.waiters.wait(this.id, this.#openAt, signal, seenAt);
+      const openAt = this.#openIn?.ended.aborted ? undefined : this.#openAt;
+      const ended = await backend.waiters.wait(this.id, openAt, signal, seenAt);
       if (ended === undefined) throw new TaskNotFoundError(this.id);
       return await settlementOf(ended, backend.coder);
     } catch (error) {
@@ -259,9 +265,11 @@ export class BackendHandle implements TaskHandle {
     requireKnownKeys("ask", options, ["id", "by", "reason", ...WAIT_OPTIONS]);
     const { timeout, signal: abort, ...sent } = options;
     const ms = waitMs(timeout);
-    const asked = await this.#use(({ control }) =>
+    const epoch = this.#backend().store.epochs?.current;
+    const receipt = await this.#use(({ control }) =>
       control.sendAsking(this.id, signal, value, sent),
     );
+    const asked = { key: receipt.key, at: receipt.at, epoch };
     const { store, clock, coder } = this.#backend();
     const name = typeof signal === "string" ? signal : signal.name;
     const late = () =>
@@ -307,11 +315,14 @@ export class BackendHandle implements TaskHandle {
     options?: RetryPlanOptions,
   ): Promise<(BackendHandle & Pick<RetryPlan, "warnings">) | RetryPlan>;
   async retry(options?: RetryPlanOptions): Promise<BackendHandle | RetryPlan> {
+    const epoch = this.#backend().store.epochs?.current;
     const answer = await this.#use(({ control }) => control.retry(this.id, options));
     if ("reruns" in answer) return answer;
     const { id, revision, warnings } = answer;
     this.#openAt = revision;
-    const next = new BackendHandle(this.#backend, { id, revision, created: false }, revision);
+    this.#openIn = epoch;
+    const facts = { id, revision, created: false };
+    const next = new BackendHandle(this.#backend, facts, revision, epoch);
     return Object.assign(next, { warnings });
   }
 
@@ -368,6 +379,7 @@ export class BackendHandle implements TaskHandle {
    */
   async #arrived(backend: HandleParts, signal: AbortSignal | undefined): Promise<Revision> {
     const { store, clock } = backend;
+    const epoch = store.epochs?.current;
     await untilDecided(store, this.id, signal, this.#fromRequest === "yes");
     const signals = signal ? [signal] : [];
     const requests = this.#isNew ? undefined : store.inbox?.requests;
@@ -385,7 +397,7 @@ export class BackendHandle implements TaskHandle {
       signal?.throwIfAborted();
     }
     await this.#requireOwn(store, false, signal);
-    return found?.value ?? 0;
+    return epoch?.ended.aborted ? 0 : (found?.value ?? 0);
   }
 
   /** Takes the id of the task to which a request has led. */
@@ -445,7 +457,8 @@ async function settlementOf(
 }
 
 /**
- * A task as it is now, and after each revision that changed it. Ends when `signal` aborts.
+ * A task as it is now, and after each revision that changed it. Ends when `signal` aborts. If
+ * history is lost, it begins again with the task as it is then.
  *
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when it does not exist or is removed meanwhile.
  */
@@ -470,6 +483,7 @@ async function* watchOnce(
   signal: AbortSignal | undefined,
 ): AsyncGenerator<StoredTask, void> {
   const range = taskRange(id);
+  const ended = store.epochs?.current.ended;
   const { entries, revision: after } = await store.range(range, { limit: TASK_KEYS_MAX });
   const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
   const current = (): StoredTask => {
@@ -478,12 +492,14 @@ async function* watchOnce(
     return task;
   };
   yield current();
+  ended?.throwIfAborted();
   const options = signal ? { after, signal } : { after };
   for await (const { events } of watchChanges(store, range, options)) {
     for (const [index, event] of events.entries()) {
       if (event.type === "put") known.set(event.key, event.entry);
       else known.delete(event.key);
       if (events[index + 1]?.modRevision !== event.modRevision) yield current();
+      ended?.throwIfAborted();
     }
   }
 }

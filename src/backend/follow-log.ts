@@ -3,7 +3,7 @@ import { watchChanges } from "../coordination/live-watch.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import type { PlainStore } from "../store/views.ts";
-import { type LogLine, type LogPage, readLog } from "../task/attempts/log.ts";
+import { type LogLine, readLog } from "../task/attempts/log.ts";
 import { logRange } from "../task/keys/log-keys.ts";
 import { type LocateDeps, locateTask } from "../task/read/locate-task.ts";
 import type { Waiters } from "./waiters.ts";
@@ -11,7 +11,8 @@ import type { Waiters } from "./waiters.ts";
 /**
  * The lines of a task's log after line number `after` and then new ones, until the task has ended
  * or `signal` aborts. Lines that were dropped before they could be read are missing, which shows in
- * the numbers.
+ * the numbers. After a failover or restore it goes on with the lines that replace the lost ones,
+ * whose numbers may repeat.
  */
 export async function* followLog(
   deps: LocateDeps<PlainStore> & { readonly waiters: Waiters },
@@ -26,10 +27,19 @@ export async function* followLog(
   if (!found) return;
   const { id } = found;
   let from: Revision | undefined = found.value;
-  let last = after;
-  const rest = function* ({ lines }: LogPage): Generator<LogLine, void> {
-    for (const line of lines) {
-      last = line.line;
+  let last: LogLine | undefined;
+  let epoch = store.epochs?.current;
+  const rest = async function* (): AsyncGenerator<LogLine, void> {
+    const isSameEpoch = !epoch?.ended.aborted;
+    const current = store.epochs?.current;
+    const page = await readLog(store, id, { after: isSameEpoch ? (last?.line ?? after) : after });
+    if (current?.ended.aborted) return yield* rest();
+    epoch = current;
+    const isSeen = ({ line, at }: LogLine) => last && line <= last.line && at <= last.at;
+    const seen = page.lines.filter(isSeen);
+    if (!isSameEpoch) last = seen.at(-1);
+    for (const line of page.lines.slice(seen.length)) {
+      last = line;
       yield line;
     }
   };
@@ -43,10 +53,10 @@ export async function* followLog(
     while (!ended.signal.aborted) {
       const changes = changesOf(store, id, from ?? (await logRevision(store, id)), ended.signal);
       from = undefined;
-      for await (const _change of changes) yield* rest(await readLog(store, id, { after: last }));
+      for await (const _change of changes) yield* rest();
     }
     if (!signal?.aborted) await end;
-    yield* rest(await readLog(store, id, { after: last }));
+    yield* rest();
   } finally {
     forget?.();
     over.abort();
@@ -66,7 +76,9 @@ async function* changesOf(
   after: Revision,
   signal: AbortSignal,
 ): AsyncGenerator<void> {
+  const ended = store.epochs?.current.ended;
   yield;
+  if (ended?.aborted) return;
   try {
     for await (const _batch of watchChanges(store, logRange(id), { after, signal })) yield;
   } catch (error) {

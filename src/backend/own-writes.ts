@@ -1,6 +1,7 @@
 /** What an app has written, so that it never shows its callers something older. */
 
 import type { Clock } from "../base/time/clock.ts";
+import type { Epoch } from "../store/epochs.ts";
 import type { Part } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
 import type { KeyRange } from "../store/range.ts";
@@ -20,6 +21,8 @@ export class OwnWrites {
   readonly #changed = new Map<string, Revision>();
   readonly #clock: Clock;
   #forgotten: Revision = 0;
+  /** The `since` of the store's epoch, unless that is the first. */
+  #epochSince: Revision | undefined;
   /** The first write that was answered in this turn of the event loop, after other apps' writes. */
   #firstOfTurn: Revision | undefined;
   /** {@link writesInProcess} after this app's last write. */
@@ -76,8 +79,15 @@ export class OwnWrites {
     }
   }
 
-  /** Call this when an epoch of the store has ended. */
-  forget(): void {
+  /** Whether a write of the app at this revision may belong to an epoch that has ended. */
+  mayBeLost(revision: Revision): boolean {
+    return this.#epochSince !== undefined && (revision <= this.#epochSince || revision > this.last);
+  }
+
+  /** Call this when a new epoch of the store has begun. */
+  forget({ since }: Epoch): void {
+    this.#epochSince = since;
+    this.#firstOfTurn = undefined;
     this.last = 0;
     this.#forgotten = 0;
     this.#changed.clear();
@@ -93,7 +103,10 @@ class AfterOwnWrites extends PassingStore {
   }
 
   override commit(parts: readonly Part[]): Promise<PartResult[]> {
+    const epoch = this.epochs?.current;
     return this.below.commit(parts).then((results) => {
+      // It is not known in which history they were applied.
+      if (epoch?.ended.aborted) return results;
       for (let index = 0; index < results.length; index += 1) {
         const { applied, revision } = results[index] as PartResult;
         if (applied) this.#writes.note(parts[index] as Part, revision);

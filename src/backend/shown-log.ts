@@ -14,6 +14,29 @@ import { type StoredStreams, streamFloor } from "../task/steps/stream-records.ts
 /** Sorts after every place, and after every continuation of one. */
 const END = "~";
 
+/** Revision, digest and offset: an event, or one of the links that it comes after. */
+const OWN_PLACE = /.{11}(.{10})(.{19})/gy;
+
+/** The digest of a log's path, as its places have it. */
+function pathDigest(path: string): string {
+  return digestOf(path).slice(0, 10);
+}
+
+/** The stored events that a place names. */
+export function eventsAt(place: string): { digest: string; offset: string }[] {
+  return [...place.matchAll(OWN_PLACE)].map(([, digest = "", offset = ""]) => ({ digest, offset }));
+}
+
+/** A stored reset, for which a reader between two places skips chunks. */
+export interface Hiding {
+  readonly log: ShownLog;
+  readonly offset: string;
+  /** The place of the reset, without those of the links above it. */
+  readonly place: string;
+  readonly from: string;
+  readonly until: string;
+}
+
 /** The reset of a part, for readers that have got to `begins`. */
 export interface ShownReset {
   readonly place: string;
@@ -35,6 +58,7 @@ export class ShownLog {
   readonly of: ShownTask;
   /** The ids of its parts begin with this: the ids of the links above it. */
   readonly path: string;
+  readonly digest: string;
   /** The step of the reader's task through which it is shown. */
   readonly step: string;
   /** The place of its link. None of its events comes earlier. */
@@ -43,11 +67,12 @@ export class ShownLog {
   readonly entries: Entry[] = [];
   /** The offset up to which it was read. */
   offset = "";
+  /** The offset up to which it was handled. */
+  taken = "";
   /** The store may have entries that the watch does not bring. */
   hasMore = false;
   readonly #above: { readonly log: ShownLog; readonly link: string } | undefined;
   readonly #name: string;
-  readonly #digest: string;
   readonly #linkPlace: string;
   #last = "";
   /** Kept, because each event of any child asks all logs for their next places. */
@@ -59,7 +84,7 @@ export class ShownLog {
     this.#name = name;
     this.#above = above;
     this.path = above ? `${above.log.path}${above.link}.` : "";
-    this.#digest = digestOf(this.path).slice(0, 10);
+    this.digest = pathDigest(this.path);
     const link = above?.log.of.link(above.link);
     this.step = above?.log.step || (link?.as ?? "");
     this.#linkPlace = above ? above.log.#ownPlace(above.log.#created(above.link), link?.last) : "";
@@ -117,7 +142,9 @@ export class ShownLog {
   take(): Entry {
     this.#last = this.next;
     this.#first = undefined;
-    return this.entries.shift() as Entry;
+    const entry = this.entries.shift() as Entry;
+    this.taken = parseStreamEntryKey(entry.key).offset;
+    return entry;
   }
 
   /** Whether the chunks of one of its parts count, as far as is known. */
@@ -146,6 +173,29 @@ export class ShownLog {
       .map(({ part, task }) => ({ place: placeOf(part), begins, part: path + part, task, step }));
   }
 
+  /** The resets of its parts and links. The cursor has those of the reader's own parts. */
+  get hidings(): Hiding[] {
+    const { streams, resets } = this.of;
+    if (!streams || this.ends) return [];
+    return [...streams.parts].flatMap(([id, { name, reset: offset }]) => {
+      if (!offset || !(name === LINKS || (name === this.#name && this.#above))) return [];
+      // The record was written with the reset, or soon after it.
+      const revision = resets.get(id) ?? streams.records.get(id)?.modRevision ?? 0;
+      const place = this.#ownPlace(revision, offset);
+      const from = this.placeOf(this.#created(id));
+      return { log: this, offset, place, from, until: this.#lifted(place) };
+    });
+  }
+
+  /** Whether its task was removed, and had parts in the log with this digest, here or below. */
+  hadPartsIn(digest: string): boolean {
+    const { below = [] } = this.#above?.log.of.link(this.#above.link) ?? {};
+    const paths = below.flatMap(({ part }) =>
+      part.split(".").map((_, depth, ids) => [...ids.slice(0, depth), ""].join(".")),
+    );
+    return [...new Set(paths)].some((path) => pathDigest(this.path + path) === digest);
+  }
+
   get gaps(): Gap[] {
     const { ends, begins: from, path } = this;
     const { head, parts } = this.of.streams ?? {};
@@ -168,7 +218,7 @@ export class ShownLog {
   }
 
   #ownPlace(revision: Revision, offset = ""): string {
-    return revisionText(revision) + this.#digest + offset;
+    return revisionText(revision) + this.digest + offset;
   }
 
   #lifted(place: string): string {

@@ -20,7 +20,8 @@ import {
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type OrderedReads, ShownTask } from "../task/steps/shown-tasks.ts";
 import { readStreamHead } from "../task/steps/stream-records.ts";
-import { type Gap, ShownLog, type ShownReset } from "./shown-log.ts";
+import { eventsAt, type Gap, type Hiding, ShownLog, type ShownReset } from "./shown-log.ts";
+import { wasStored } from "./stored-offset.ts";
 import type { StreamCursor } from "./stream-cursor.ts";
 
 /** The children share this many entries for their pages. */
@@ -50,6 +51,10 @@ export class ShownReading {
   /** Latest first. */
   #resets: ShownReset[] = [];
   #gaps: Gap[] = [];
+  /** Latest first. */
+  #hidings: Hiding[] = [];
+  /** The places in the cursor with which the reader has resumed, until they are proven. */
+  readonly #unproven: string[];
   /** Every change up to here is read, or has made its task stale. */
   #known: Revision = 0;
   #hasStale = true;
@@ -59,6 +64,7 @@ export class ShownReading {
     this.#name = name;
     this.#root = new ShownLog(new ShownTask(task.id, task), name);
     this.#resumedAt = deps.cursor.place;
+    this.#unproven = [deps.cursor.place, deps.cursor.placeAhead];
   }
 
   /** Takes entries from the watch: all that have come after `since` and the last call. */
@@ -146,6 +152,29 @@ export class ShownReading {
     const gaps = this.#gapsAt(cursor.place);
     if (gaps !== cursor.gaps && !(cursor.isFresh && this.#isFresh)) throw cursor.tooOld();
     cursor.gaps = gaps;
+    for (const { digest, offset } of this.#unproven.splice(0).flatMap(eventsAt)) {
+      if (!(await this.#wasStored(digest, offset))) throw cursor.lost();
+    }
+    this.#hidings = logs
+      .flatMap((log) => log.hidings)
+      .filter(({ until }) => until > cursor.place)
+      .sort((one, other) => (one.place < other.place ? 1 : -1));
+    cursor.placeAhead = this.#resetAhead(cursor.place);
+  }
+
+  async #wasStored(digest: string, offset: string): Promise<boolean> {
+    const logs = [...this.#logs.values()];
+    const { task, streams } = logs.find((log) => log.digest === digest)?.of ?? {};
+    if (!task) return logs.some((log) => log.hadPartsIn(digest));
+    const known = { task, name: this.#name, streams };
+    return this.#deps.reads.read((store) => wasStored(store, known, offset));
+  }
+
+  /** The place of the newest reset for which a reader at this place has skipped chunks. */
+  #resetAhead(place: string): string {
+    const isAhead = ({ log, offset, from, until }: Hiding) =>
+      from <= place && place < until && log.taken < offset;
+    return this.#hidings.find(isAhead)?.place ?? "";
   }
 
   get #isFresh(): boolean {
@@ -204,6 +233,7 @@ export class ShownReading {
     if (place <= cursor.place) return false;
     cursor.place = place;
     cursor.gaps = this.#gapsAt(place);
+    cursor.placeAhead = this.#resetAhead(place);
     return true;
   }
 

@@ -8,12 +8,19 @@ import type { StreamEvent } from "../task/define/stream.ts";
 import { isStreamOffset, parseStreamEntryKey, shiftedOffset } from "../task/keys/stream-keys.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 
-const FORM = /^([^_]+)(?:_([0-9a-z]+)_([0-9a-f]*))?$/;
+const FORM = /^([^_]+)(?:_([0-9a-z]+)_([0-9a-f]*)(?:_([0-9a-z]+))?)?$/;
+
+/** The parts that no longer count, each with the offset of its reset; "" if none is stored. */
+export type HiddenParts = ReadonlyMap<string, string>;
 
 /**
  * How far a reader has got. As text it is `{stream}-{offset}`, followed by `-{floor}` while the
  * reader is below the floor at which it began: it has seen nothing that was removed before that.
  * Once the task shows a child, `_{place}_{gaps}` follows; see `shown-reading.ts`.
+ *
+ * A reader skips the chunks of a part that it knows to be reset. Until it gets to that reset, it
+ * relies on a write that lies ahead, and that a restore may lose. So meanwhile `-{offset}` of the
+ * reset follows the floor, or for a child `_{place}` follows the gaps.
  */
 export class StreamCursor {
   /** Everything up to here is delivered or skipped. */
@@ -22,24 +29,34 @@ export class StreamCursor {
   place = "";
   /** A digest of what was missing at that place. */
   gaps = "";
+  /** The place of the newest reset ahead for which chunks of children may have been skipped. */
+  placeAhead = "";
+  /** Set by {@link lost}. */
+  isRefuted = false;
   readonly #task: string;
   readonly #what: string;
   readonly #stream: string;
   #floor = "";
+  /** The offset of the newest reset for which chunks may have been skipped. */
+  #ahead = "";
   /** The reader may have chunks of the parts up to this id, except for those in `#hidden`. */
   #lastPart = "";
   readonly #resumedAt: string;
-  #hidden: ReadonlySet<string> = new Set();
+  #hidden: HiddenParts = new Map();
+  /** The hidden parts that begin after the offset, latest first. */
+  #unreached: string[] = [];
 
   /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `after` is a cursor of this stream. */
   constructor({ id, createRevision }: StoredTask, name: string, after: unknown) {
     this.#task = id;
     this.#what = `the stream ${name} of task ${id}`;
     this.#stream = digestOf([id, createRevision, name]).slice(0, 12);
-    const [, own, place = "", gaps = ""] = (typeof after === "string" && FORM.exec(after)) || [];
-    const [stream, ...offsets] = own?.split("-", 4) ?? [];
-    const isOffset = (text: string, at: number) => isStreamOffset(text) || (place && !text && !at);
-    const isValid = [1, 2].includes(offsets.length) && offsets.every(isOffset);
+    const fields = (typeof after === "string" && FORM.exec(after)) || [];
+    const [, own, place = "", gaps = "", placeAhead = ""] = fields;
+    const [stream, ...offsets] = own?.split("-", 5) ?? [];
+    const mayBeEmpty = [place !== "", offsets.length === 3];
+    const isOffset = (text: string, at: number) => (text ? isStreamOffset(text) : mayBeEmpty[at]);
+    const isValid = [1, 2, 3].includes(offsets.length) && offsets.every(isOffset);
     if (after !== undefined && !(isValid && stream === this.#stream)) {
       const whose = isValid ? ", which belongs to another stream or task" : "";
       throw new InvalidOptionsError(
@@ -47,8 +64,8 @@ export class StreamCursor {
           "from the beginning.",
       );
     }
-    [this.offset = "", this.#floor = ""] = offsets;
-    [this.place, this.gaps] = [place, gaps];
+    [this.offset = "", this.#floor = "", this.#ahead = ""] = offsets;
+    [this.place, this.gaps, this.placeAhead] = [place, gaps, placeAhead];
     this.#resumedAt = this.offset;
     this.#lastPart = this.offset;
   }
@@ -58,10 +75,18 @@ export class StreamCursor {
     return this.#lastPart === "";
   }
 
+  /** The newest offset on which the reader's text depends; "" if there is none. */
+  get reach(): string {
+    return this.#ahead > this.offset ? this.#ahead : this.offset;
+  }
+
   /** Begins at a floor, without the chunks of the `hidden` parts. */
-  begin(floor: string, hidden: ReadonlySet<string>): void {
+  begin(floor: string, hidden: HiddenParts): void {
     if (this.isFresh) this.#floor = floor;
+    // A floor never sinks within one history.
+    if (floor < this.#floor) throw this.lost();
     this.#hidden = hidden;
+    this.#unreached = [...hidden.keys()].sort().reverse();
   }
 
   /** Whether nothing that the reader needs was removed. */
@@ -74,6 +99,13 @@ export class StreamCursor {
     return new HistoryLostError(`${text} Discard its chunks, and read again without after.`, 0);
   }
 
+  /** For a cursor that the store's history does not lead to. */
+  lost(): HistoryLostError {
+    this.isRefuted = true;
+    const text = `A failover or restore has lost events of ${this.#what} that the cursor follows.`;
+    return new HistoryLostError(`${text} Discard its chunks, and read again without after.`, 0);
+  }
+
   /** The new events of an entry that has these values; a reset has none. */
   *eventsOf({ key }: Entry, values: readonly unknown[]): Generator<StreamEvent, void> {
     const { offset: last, part } = parseStreamEntryKey(key);
@@ -81,7 +113,7 @@ export class StreamCursor {
     for (const [index, value] of values.entries()) {
       const offset = shiftedOffset(last, index + 1 - values.length);
       if (offset <= this.offset) continue;
-      this.offset = offset;
+      this.#moveTo(offset);
       if (this.#hidden.has(part)) continue;
       if (part > this.#lastPart) this.#lastPart = part;
       yield { type: "chunk", value, part, task: this.#task, cursor: this.text };
@@ -91,13 +123,24 @@ export class StreamCursor {
   /** The reset of a part, if it is new and the reader may have chunks of the part. */
   *resetAt(offset: string, part: string): Generator<StreamEvent, void> {
     if (offset <= this.offset) return;
-    this.offset = offset;
+    this.#moveTo(offset);
     const lastKnown = this.#hidden.has(part) ? this.#resumedAt : this.#lastPart;
     if (part <= lastKnown) yield { type: "reset", part, task: this.#task, cursor: this.text };
   }
 
+  #moveTo(offset: string): void {
+    this.offset = offset;
+    // The batches of a hidden part may be deleted, so passing its id counts as skipping them.
+    while ((this.#unreached.at(-1) ?? offset) < offset) {
+      const reset = this.#hidden.get(this.#unreached.pop() as string) ?? "";
+      if (reset > this.#ahead) this.#ahead = reset;
+    }
+  }
+
   get text(): string {
-    const floor = this.#floor > this.offset ? `-${this.#floor}` : "";
-    return `${this.#stream}-${this.offset}${floor}${this.place && `_${this.place}_${this.gaps}`}`;
+    const floor = this.#floor > this.offset ? this.#floor : "";
+    const later = this.#ahead > this.offset ? `-${floor}-${this.#ahead}` : floor && `-${floor}`;
+    const shown = `_${this.place}_${this.gaps}${this.placeAhead && `_${this.placeAhead}`}`;
+    return `${this.#stream}-${this.offset}${later}${this.place && shown}`;
   }
 }

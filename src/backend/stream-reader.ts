@@ -4,6 +4,9 @@
  * Entries may be deleted under a reader. So after each page it checks that the floor has not passed
  * it, and that the task still exists. Chunks are stored before the outcome, so the stream is
  * complete once it has been read as of the task's end.
+ *
+ * A reading belongs to one epoch of the store. In the next one, the reader resumes from its last
+ * cursor as any other process would, and so has to prove it (`stored-offset.ts`).
  */
 import { onAbort } from "../base/async/aborted.ts";
 import { within } from "../base/async/within.ts";
@@ -12,7 +15,8 @@ import { requireBoolean, requireKnownKeys, shown } from "../base/values/options.
 import { SILENCE_MS } from "../coordination/live-watch.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
 import { StoreSince } from "../store/read-since.ts";
-import type { Entry, Store } from "../store/store.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
+import { HistoryLostError } from "../store/store-errors.ts";
 import type { Coder } from "../task/codec/coder.ts";
 import {
   requireStreamName,
@@ -41,6 +45,7 @@ import {
   streamFloor,
 } from "../task/steps/stream-records.ts";
 import { ShownReading } from "./shown-reading.ts";
+import { wasStored } from "./stored-offset.ts";
 import { StreamCursor } from "./stream-cursor.ts";
 import { type StreamFeed, StreamSubscription, StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
@@ -49,6 +54,8 @@ import type { Waiters } from "./waiters.ts";
 const PAGE_BYTES = 262_144;
 const PAGE_MIN = 16;
 const PAGE_MAX = 256;
+/** A stale read also refutes a cursor, so it is tried this often. */
+const PROOFS_MAX = 3;
 
 /** What readers share. */
 export interface StreamReaderDeps {
@@ -114,23 +121,43 @@ export async function* streamEvents(
   { after, signal, follow = true }: StreamOptions,
   opened?: (found: Located<StoredTask>) => void,
 ): StreamEvents {
-  const over = new AbortController();
-  const forget = signal && onAbort(signal, () => over.abort());
-  try {
-    const from = { store: deps.streams.store, clock: deps.streams.runtime.clock };
-    const find = () => locateTask(from, id, readTask, over.signal);
-    const found = await patiently(deps, over.signal, find);
-    const task = found.value;
-    if (!task) throw new TaskNotFoundError(id);
-    const cursor = new StreamCursor(task, name, after);
-    const reading = new StreamReading(deps, task, name, cursor, over.signal);
-    await reading.begin();
-    opened?.({ ...found, value: task });
-    return yield* reading.events(follow);
-  } finally {
-    forget?.();
-    over.abort();
+  const from = { store: deps.streams.store, clock: deps.streams.runtime.clock };
+  const last = { cursor: after };
+  let created: Revision | undefined;
+  for (let proofs = 1; ; ) {
+    let cursor: StreamCursor | undefined;
+    const ended = from.store.epochs?.current.ended;
+    const over = new AbortController();
+    const forget = [signal, ended].map((each) => each && onAbort(each, () => over.abort()));
+    try {
+      const find = () => locateTask(from, id, readTask, over.signal);
+      const found = await patiently(deps, over.signal, find);
+      const task = found.value;
+      if (!task) throw new TaskNotFoundError(id);
+      const isAnother = task.createRevision !== (created ?? task.createRevision);
+      if (isAnother && last.cursor !== undefined) throw createdAgain(id);
+      created = task.createRevision;
+      cursor = new StreamCursor(task, name, last.cursor);
+      const reading = new StreamReading(deps, task, name, cursor, over.signal);
+      await reading.begin(cursor.reach);
+      opened?.({ ...found, value: task });
+      const end = yield* reading.events(follow, last);
+      ended?.throwIfAborted();
+      return end;
+    } catch (error) {
+      const isInDoubt = cursor?.isRefuted && proofs < PROOFS_MAX;
+      if (signal?.aborted || !(ended?.aborted || isInDoubt)) throw error;
+      proofs = ended?.aborted ? 1 : proofs + 1;
+    } finally {
+      for (const each of forget) each?.();
+      over.abort();
+    }
   }
+}
+
+function createdAgain(id: string): HistoryLostError {
+  const text = `Task ${id} was lost in a failover or restore, and created again.`;
+  return new HistoryLostError(`${text} Discard its chunks, and read again without after.`, 0);
 }
 
 /** The names of the streams that a task has written or shows. @throws TaskNotFoundError */
@@ -188,12 +215,16 @@ class StreamReading {
     this.#news.since = task.readRevision;
   }
 
-  /** Finds out which parts no longer count. */
-  async begin(): Promise<void> {
-    const { head, parts, revision } = await this.#read((store) => readStreams(store, this.#prefix));
-    const hidden = new Set(await this.#unsettledParts());
-    for (const [id, { reset, round }] of parts) {
-      if (reset || round < (head?.firstRound ?? 1)) hidden.add(id);
+  /** Finds out which parts no longer count, and proves the offset of a reader that resumes. */
+  async begin(unproven = ""): Promise<void> {
+    const streams = await this.#read((store) => readStreams(store, this.#prefix));
+    const { head, parts, revision } = streams;
+    const known = { task: this.#task, name: this.#name, streams };
+    const isKept = !unproven || (await this.#read((store) => wasStored(store, known, unproven)));
+    if (!isKept || (this.#cursor.place && !head?.shows)) throw this.#cursor.lost();
+    const hidden = new Map((await this.#unsettledParts()).map((id) => [id, ""]));
+    for (const [id, { reset = "", round }] of parts) {
+      if (reset || round < (head?.firstRound ?? 1)) hidden.set(id, reset);
     }
     const floor = streamFloor(head, this.#name) ?? "";
     this.#news.skipTo(revision);
@@ -202,13 +233,15 @@ class StreamReading {
     if (!this.#cursor.isAbove(floor)) throw this.#cursor.tooOld();
   }
 
-  async *events(follows: boolean): StreamEvents {
+  /** Notes in `last` the cursor of each event that it yields. */
+  async *events(follows: boolean, last: { cursor: string | undefined }): StreamEvents {
     const news = this.#news;
     try {
       for (;;) {
         if (follows && !this.#end) this.#subscribed ??= this.#subscribe();
         for await (const event of this.#nextEvents()) {
           this.#signal.throwIfAborted();
+          last.cursor = event.cursor;
           yield event;
         }
         if (news.isBehind) continue;
@@ -219,7 +252,11 @@ class StreamReading {
       this.#subscribed?.[Symbol.dispose]();
     }
     for (const [index, part] of (await this.#unsettledParts()).entries()) {
-      yield* this.#cursor.resetAt(streamOffset(this.#task.stateRevision, index), part);
+      const offset = streamOffset(this.#task.stateRevision, index);
+      for (const event of this.#cursor.resetAt(offset, part)) {
+        last.cursor = event.cursor;
+        yield event;
+      }
     }
     return this.#end;
   }

@@ -18,7 +18,8 @@
  * answered. It has no heartbeat and may die unnoticed, so the state is read every 30 s.
  *
  * If history is lost, the tasks of all waiters are read until that succeeds. While the store is
- * away, reads are repeated; waiters keep waiting until their own time is over.
+ * away, reads are repeated; waiters keep waiting until their own time is over. When the store's
+ * epoch ends, all that was known of revisions is forgotten first.
  */
 
 import { onAbort } from "../base/async/aborted.ts";
@@ -65,11 +66,11 @@ interface Waiter extends Deferred<LastState> {
   /** A revision at which the task had not ended, as far as is known. */
   openAt: Revision;
   /** An earlier end may have been replaced before the wait began. */
-  readonly since: Revision;
+  since: Revision;
   /** Whether the wait was given up. */
   left: boolean;
   /** The watch that was opened by a read of the task's state, which serves this waiter too. */
-  readFor?: Watch;
+  readFor?: Watch | undefined;
   /** Aborts the read that serves only this waiter. */
   reading?: AbortController;
 }
@@ -90,7 +91,8 @@ export class Waiters {
   readonly #writes: OwnWrites | undefined;
   readonly #closing = new AbortController();
   readonly #watches: TopicWatches<Waiter>;
-  readonly #pasts = new WeakMap<Watch, Past>();
+  readonly #stopListening: (() => void) | undefined;
+  #pasts = new WeakMap<Watch, Past>();
   /** Also holds for the narrow watches that replace the wide one. */
   #wideOpenedAt: Revision = 0;
 
@@ -98,6 +100,7 @@ export class Waiters {
     this.#writes = writes;
     this.#store = store;
     this.#runtime = runtime;
+    this.#stopListening = store.epochs?.onLoss(() => this.#forgetRevisions());
     this.#watches = new TopicWatches(store, runtime, {
       name: "waiters",
       range: tasksRange(""),
@@ -158,7 +161,7 @@ export class Waiters {
     if (this.#holdsProcess(signal)) holdProcess();
     this.#watches.add(id, waiter);
     try {
-      this.#cover(id, waiter, openAt).catch(waiter.reject);
+      this.#cover(id, waiter).catch(waiter.reject);
       return await waiter.promise;
     } finally {
       forget?.();
@@ -172,6 +175,7 @@ export class Waiters {
   /** Ends the watch and fails every wait with `STORE_CLOSED`. */
   async close(): Promise<void> {
     this.#closing.abort();
+    this.#stopListening?.();
     this.#rejectAll(new StoreClosedError());
     await this.#watches.close();
   }
@@ -186,6 +190,19 @@ export class Waiters {
     return this.#store.url !== undefined;
   }
 
+  /** The watches start anew by themselves, and then have the tasks of their waiters read. */
+  #forgetRevisions(): void {
+    this.#pasts = new WeakMap();
+    this.#wideOpenedAt = 0;
+    for (const [, waiters] of this.#watches.topics()) {
+      for (const waiter of waiters) {
+        waiter.openAt = 0;
+        waiter.since = 0;
+        waiter.readFor = undefined;
+      }
+    }
+  }
+
   #rejectAll(error: StoreError): void {
     for (const [, waiters] of this.#watches.topics()) {
       for (const waiter of waiters) waiter.reject(error);
@@ -193,14 +210,14 @@ export class Waiters {
   }
 
   /** Makes sure that the task's end is delivered, now or later. */
-  async #cover(id: string, waiter: Waiter, openAt: Revision | undefined): Promise<void> {
+  async #cover(id: string, waiter: Waiter): Promise<void> {
     while (!this.#watches.of(id)?.isRunning) {
       await this.#watches.open(id, (watch) => this.#findStart(watch, id));
       if (waiter.left || this.#closing.signal.aborted) return;
     }
     const watch = this.#watches.of(id);
     if (!watch || watch === waiter.readFor) return;
-    if (openAt !== undefined && isNotified(this.#pastOf(watch), id, waiter)) return;
+    if (waiter.openAt > 0 && isNotified(this.#pastOf(watch), id, waiter)) return;
     waiter.reading = new AbortController();
     await untilAnswered(() => this.#read(id, [waiter]), this.#runtime, waiter.reading.signal);
   }
@@ -215,7 +232,9 @@ export class Waiters {
     const watch = this.#watches.of(id);
     if (!watch) return undefined;
     const since = Math.max(watch.position, this.#pastOf(watch).openedAt, ...knownOpen(waiters));
+    const ended = this.#store.epochs?.current.ended;
     const entry = await getSince(this.#store, taskKey(id, "state"), since);
+    if (ended?.aborted) return this.#read(id, waiters);
     const state = entry && finalIn(entry);
     if (entry && state) deliver(waiters, state, entry.modRevision);
     else if (entry) {
@@ -279,7 +298,9 @@ export class Waiters {
       return openAt;
     }
     const source = readingSince(this.#store, openAt);
+    const ended = this.#store.epochs?.current.ended;
     const { entries, revision } = await source.range(keyRange(taskKey(id, "state")), { limit: 1 });
+    if (ended?.aborted) return this.#findNarrowStart(watch, id);
     const [entry] = entries;
     const state = entry && finalIn(entry);
     if (entry && state) deliver(waiters, state, entry.modRevision, revision);

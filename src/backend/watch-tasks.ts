@@ -38,6 +38,8 @@ const KNOWN_MAX = 1_000;
 const KNOWN_BYTES_MAX = 4_096;
 /** Once a page has this many changes, it ends after the last change of the current revision. */
 const POLLED_MAX = 200;
+/** A read may be stale, so a revision is ahead of the store only if this many reads say so. */
+const READS_MAX = 3;
 
 /** What happened to a task; of several changes at one revision, the first in this list. */
 export type ChangeKind = "removed" | "enqueued" | "state" | "edited" | "progress";
@@ -81,8 +83,17 @@ export async function* watchTasks(
 ): AsyncGenerator<TaskChange, void> {
   const known = new Map<string, Records>();
   const options = signal ? { after, signal } : { after };
-  for await (const { events } of watchChanges(store, tasksRange(prefix), options)) {
-    yield* taskChanges(store, known, events, wanted);
+  const ended = store.epochs?.current.ended;
+  try {
+    for await (const { events } of watchChanges(store, tasksRange(prefix), options)) {
+      for await (const change of taskChanges(store, known, events, wanted)) {
+        ended?.throwIfAborted();
+        yield change;
+      }
+    }
+  } catch (error) {
+    // A read as of a lost revision fails in other ways.
+    throw ended?.aborted ? ended.reason : error;
   }
 }
 
@@ -109,14 +120,6 @@ export async function pollChanges(
   const range = tasksRange(prefixOf(options.prefix));
   const wanted = rootTestOf(options);
   let after = await watchStart(store, options.after);
-  const newest = await currentRevision(store);
-  if (after > newest) {
-    throw new HistoryLostError(
-      `Revision ${after} is ahead of the store, which is at ${newest}. It comes from another ` +
-        "store, or from before a restore. List the tasks again.",
-      0,
-    );
-  }
   using limit = limitWait({ clock, ms, signal, late: () => "" });
   const changes: TaskChange[] = [];
   let bytes = 0;
@@ -143,10 +146,28 @@ function withoutLargeValues(change: TaskChange): TaskChange {
   return { ...change, task, valuesOmitted: true };
 }
 
-/** The revision after which a watch begins: the given one, or else the current one. */
-export async function watchStart(store: Store, after: unknown): Promise<Revision> {
-  if (after === undefined) return currentRevision(store);
-  return requireInteger("after", after, 0, Number.MAX_SAFE_INTEGER);
+/**
+ * The revision after which a watch begins: the given one, or else the current one.
+ *
+ * @throws HistoryLostError (`HISTORY_LOST`) if the given one may belong to a lost history.
+ */
+export async function watchStart(store: Store, given: unknown): Promise<Revision> {
+  if (given === undefined) return currentRevision(store);
+  const after = requireInteger("after", given, 0, Number.MAX_SAFE_INTEGER);
+  let newest = 0;
+  for (let reads = 0; reads < READS_MAX && after > newest; reads += 1) {
+    newest = await currentRevision(store);
+  }
+  if (after > newest) {
+    throw new HistoryLostError(
+      `Revision ${after} is ahead of the store, which is at ${newest}. It comes from another ` +
+        "store, or from before a restore. List the tasks again.",
+      0,
+    );
+  }
+  if (after >= (store.epochs?.current.since ?? 0)) return after;
+  const text = `Revision ${after} is from before a failover or restore. List the tasks again.`;
+  throw new HistoryLostError(text, 0);
 }
 
 async function* taskChanges(

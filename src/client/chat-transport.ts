@@ -11,7 +11,9 @@ import {
 import { CHAT_STREAM, type ChatChunk } from "./chat-stream.ts";
 import { TURN_FAILED, TurnView } from "./chat-turn.ts";
 import { checkClientOptions } from "./events.ts";
-import { FollowError, followStream, followTasks } from "./follow-task.ts";
+import { FollowError, followTasks } from "./follow-task.ts";
+import { readerOfFrames } from "./followed-stream.ts";
+import { subscribe } from "./subscription.ts";
 
 export type { FollowChatOptions, FollowedChat };
 
@@ -194,8 +196,10 @@ export class DurableChatTransport {
     activity.lastView = reading;
     activity.follower?.know(id, false);
     const tokens = this.#tokens(call, signal, token);
+    const query = { stream: CHAT_STREAM, id };
     return new TurnView({
-      events: followStream(this.#options.api, tokens, CHAT_STREAM, { id, signal }),
+      // It does not start over like `followStream`: after a loss, the whole chat is loaded again.
+      events: readerOfFrames(() => subscribe(this.#options.api, tokens, query, { signal })),
       answered,
       continues,
       disconnect,

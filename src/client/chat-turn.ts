@@ -117,7 +117,7 @@ export class TurnView {
     this.#page = undefined;
   }
 
-  /** If the turn was removed (404) or its cursor is too old (410), the history has what is left. */
+  /** If the turn was removed (404) or its cursor is refused (410), the chat has what is left. */
   #lose(error: Error & { status?: number }, isOutdated = false): void {
     const canReload = isOutdated || error.status === 404 || error.status === 410;
     if (canReload && this.#reading.isFollowed()) this.#reading.onOutdated(false);

@@ -4,7 +4,12 @@ import type { StreamEvent, StreamReader } from "../task/define/stream.ts";
 import { checkClientOptions, type FollowOptions } from "./events.ts";
 import type { FollowedTask, FollowedTasks } from "./feed-answers.ts";
 import { type FeedToken, FollowError } from "./feed-token.ts";
-import { type FollowFromOptions, readerOfFrames, type StreamFrame } from "./followed-stream.ts";
+import {
+  type FollowFromOptions,
+  readerOfFrames,
+  type StreamFrame,
+  startingOver,
+} from "./followed-stream.ts";
 import { subscribe } from "./subscription.ts";
 
 export type { CancelledTask, ListedTask, TaskStatus } from "./feed-answers.ts";
@@ -83,7 +88,8 @@ export async function* followTasks<Result = unknown, Detail = unknown>(
 /**
  * Yields the events of a task's stream, each once and in order, until the task has ended; `ended`
  * then says how. The token must name the stream. It reconnects like {@link followTask}, and shares
- * its connection.
+ * its connection. If the store loses events that were yielded, it resets all parts and starts over;
+ * with `after` it throws a 410 instead.
  *
  * ```ts
  * for await (const event of followStream("/progress", token, "answer")) render(event);
@@ -101,11 +107,12 @@ export function followStream<Chunk = unknown>(
     throw new TypeError('followStream takes the name of a stream, such as "answer".');
   }
   checkClientOptions("followStream", options, ["id", "after", "signal", "onLost"]);
-  const query = { stream, id: options.id, after: options.after || undefined };
-  return readerOfFrames(async function* () {
+  async function* framesAfter(after: string | undefined) {
+    const query = { stream, id: options.id, after };
     for await (const frame of subscribe<StreamFrame<Chunk>>(url, token, query, options)) {
       if (!frame.type) throw new FollowError(501, "The server's etask is too old for streams.");
       yield frame;
     }
-  });
+  }
+  return readerOfFrames(() => startingOver(framesAfter, options.after));
 }

@@ -15,6 +15,42 @@ export type StreamFrame<Chunk = unknown> =
   | { readonly type: "open" }
   | { readonly type: "end"; readonly state: StreamReader<Chunk>["ended"] };
 
+/** A reader that holds more parts than this gets the refusal instead of their resets. */
+const PARTS_MAX = 10_000;
+
+/**
+ * The frames from `after` on. If the server refuses a later cursor (410), as after a failover, it
+ * resets each part that it has yielded, and starts over. It cannot take back what came before
+ * `after`, so such a reader gets the refusal.
+ */
+export async function* startingOver<Chunk>(
+  framesAfter: (after: string | undefined) => AsyncIterable<StreamFrame<Chunk>>,
+  after: string | undefined,
+): AsyncGenerator<StreamFrame<Chunk>, void> {
+  if (after) return yield* framesAfter(after);
+  for (;;) {
+    const parts = new Map<string, { task: string; step: string | undefined }>();
+    let cursor: string | undefined;
+    try {
+      for await (const frame of framesAfter(undefined)) {
+        if ("cursor" in frame && parts.size <= PARTS_MAX) {
+          cursor = frame.cursor;
+          if (frame.type === "reset") parts.delete(frame.part);
+          else parts.set(frame.part, { task: frame.task, step: frame.step });
+        }
+        yield frame;
+      }
+      return;
+    } catch (error) {
+      if (Object(error).status !== 410 || !cursor || parts.size > PARTS_MAX) throw error;
+    }
+    // They keep the refused cursor, so a caller that resumes from one of them is told again.
+    for (const [part, { task, step }] of parts) {
+      yield { type: "reset", part, task, ...(step !== undefined && { step }), cursor };
+    }
+  }
+}
+
 /** Yields the events among the frames, and notes how the task ended. */
 export function readerOfFrames<Chunk>(
   frames: () => AsyncIterable<StreamFrame<Chunk>>,

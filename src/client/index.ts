@@ -33,7 +33,12 @@ import type {
   WorkerList,
 } from "./contract.ts";
 import { type Connect, checkClientOptions, type FollowOptions, followEvents } from "./events.ts";
-import { type FollowFromOptions, readerOfFrames, type StreamFrame } from "./followed-stream.ts";
+import {
+  type FollowFromOptions,
+  readerOfFrames,
+  type StreamFrame,
+  startingOver,
+} from "./followed-stream.ts";
 import type { NodeList, NodeQuery } from "./node-answer.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
 import type { TreeAnswer } from "./tree-answer.ts";
@@ -214,7 +219,7 @@ export class DashboardClient {
 
   /**
    * The events of a task's stream, each once and in order, until the task has ended. Reconnects
-   * like {@link follow}.
+   * like {@link follow}, and starts over like `followStream`.
    *
    * @throws DashboardError from the loop.
    */
@@ -224,7 +229,8 @@ export class DashboardClient {
     options: FollowFromOptions = {},
   ): StreamReader<Chunk> {
     checkClientOptions("stream", options, ["after", "signal", "onLost"]);
-    return readerOfFrames(() => this.#frames<Chunk>(id, name, options));
+    const framesAfter = (after?: string) => this.#frames<Chunk>(id, name, { ...options, after });
+    return readerOfFrames(() => startingOver(framesAfter, options.after));
   }
 
   async *#frames<Chunk>(id: string, name: string, options: FollowFromOptions) {

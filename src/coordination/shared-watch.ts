@@ -2,9 +2,11 @@
  * One watch of a range for many listeners, which are kept by topic. It runs only while it has some.
  *
  * A watch that fails or has died unnoticed is replaced by one that resumes from its position, so no
- * change is missed. If the history is lost, by a compaction or a restore, it continues from the
- * store's newest revision, which may be lower, and tells its owner of the gap.
+ * change is missed. If the history is compacted, it continues from the store's newest revision, and
+ * tells its owner of the gap. So it does when the store's epoch ends (`store/epochs.ts`). Then its
+ * position is 0 at once, because the store may be behind the old one.
  */
+import { onAbort } from "../base/async/aborted.ts";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
@@ -49,6 +51,7 @@ interface Run {
   isHistoryLost: boolean;
   maySkipPast: boolean;
   cancelProbe?: CancelTimer;
+  forgetEpoch?: (() => void) | undefined;
   readonly stop: AbortController;
 }
 
@@ -107,14 +110,15 @@ export class SharedWatch<Listener> {
 
   /** Starts the watch after a revision, unless it runs, has no listener, or is closed. */
   start(after: Revision): void {
-    if (this.#run || !this.#isWanted) return;
-    const run = {
-      position: after,
-      isHistoryLost: false,
-      maySkipPast: this.#owner.catchUp !== undefined,
-      stop: new AbortController(),
-    };
+    if (!this.#run && this.#isWanted) this.#begin(after, false);
+  }
+
+  #begin(position: Revision, isHistoryLost: boolean): void {
+    const maySkipPast = this.#owner.catchUp !== undefined && !isHistoryLost;
+    const run: Run = { position, isHistoryLost, maySkipPast, stop: new AbortController() };
     this.#run = run;
+    const ended = this.#store.epochs?.current.ended;
+    run.forgetEpoch = ended && onAbort(ended, () => this.#replace(0, true));
     if (this.#owner.probe && !this.#owner.hasHeartbeat) this.#probeLater(run);
     const loop = runLoop(this.#owner.name, this.#runtime, run.stop.signal, async (signal) => {
       while (!signal.aborted) await this.#follow(run, signal);
@@ -125,8 +129,9 @@ export class SharedWatch<Listener> {
   /** As `start`, for a revision that has to be read. Concurrent callers share one `find`. */
   async open(find: () => Promise<Revision>): Promise<void> {
     while (!this.#run && this.#isWanted) {
+      const ended = this.#store.epochs?.current.ended;
       this.#opening ??= find()
-        .then((after) => this.start(after))
+        .then((after) => (ended?.aborted ? undefined : this.start(after)))
         .finally(() => {
           this.#opening = undefined;
         });
@@ -136,10 +141,8 @@ export class SharedWatch<Listener> {
 
   /** Replaces the watch if it has missed a change that a listener found after a long silence. */
   expect(revision: Revision): void {
-    const { position } = this;
-    if (!this.#run || revision <= position) return;
-    this.#stop();
-    this.start(position);
+    if (!this.#run || this.hasGap || revision <= this.position) return;
+    this.#replace(this.position, false);
   }
 
   /** Ends the watch for good. */
@@ -154,7 +157,13 @@ export class SharedWatch<Listener> {
     return this.#topics.size > 0 && !this.#isClosed;
   }
 
+  #replace(position: Revision, isHistoryLost: boolean): void {
+    this.#stop();
+    if (this.#isWanted) this.#begin(position, isHistoryLost);
+  }
+
   #stop(): void {
+    this.#run?.forgetEpoch?.();
     this.#run?.cancelProbe?.();
     this.#run?.stop.abort();
     this.#run = undefined;

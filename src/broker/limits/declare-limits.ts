@@ -13,6 +13,7 @@
 
 import { publish } from "../../base/events/events.ts";
 import { digestOf } from "../../base/values/digest.ts";
+import type { Epoch } from "../../store/epochs.ts";
 import type { Store } from "../../store/store.ts";
 import { type DeclaredLimit, declaredLimits, numberText } from "../../task/define/limit-options.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
@@ -110,11 +111,12 @@ function requireSame(
   );
 }
 
-/** Stores limits that are given with single enqueues, each once per process. */
+/** Stores limits that are given with single enqueues, each once per process and epoch. */
 export class UsedLimits {
   readonly budgets: BudgetCheck = new BudgetCheck();
   readonly #store: Store;
   readonly #known = new Map<string, Promise<void>>();
+  #epoch: Epoch | undefined;
 
   constructor(store: Store) {
     this.#store = store;
@@ -129,6 +131,8 @@ export class UsedLimits {
   #use({ name, key, kind, count, perMs, cost }: LimitRecord): Promise<void> {
     const budget = cost !== undefined;
     const id = `${name} ${kind} ${key !== undefined} ${budget}`;
+    if (this.#epoch?.ended.aborted) this.#known.clear();
+    this.#epoch = this.#store.epochs?.current;
     const known = this.#known.get(id);
     if (known) return known;
     const use = async () => {

@@ -35,7 +35,7 @@ export function streamRefusalOf(error: unknown): unknown {
   if (code === "DECODE_FAILED")
     return new FeedRefusal(409, "The server cannot decrypt the stream.");
   if (code !== "HISTORY_LOST") return error;
-  return new FeedRefusal(410, "The cursor is too old. Read the stream again without one.");
+  return new FeedRefusal(410, "The cursor is too old, or its events were lost. Read without one.");
 }
 
 /** What the page is told of an error; `undefined` if the fault is the server's. */

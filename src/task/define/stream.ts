@@ -57,7 +57,8 @@ export interface StreamOptions {
 
 /**
  * The events of a stream, until its task has ended. The loop throws `TASK_NOT_FOUND` if the task is
- * removed, `HISTORY_LOST` if the cursor is too old, and `INVALID_OPTIONS` if it is invalid.
+ * removed, `HISTORY_LOST` if the cursor is too old or a failover has lost events before it, and
+ * `INVALID_OPTIONS` if it is invalid.
  */
 export interface StreamReader<Value = unknown> extends AsyncIterable<StreamEvent<Value>> {
   /** How the task has ended; `undefined` unless the loop has read the stream to its end. */

@@ -1,4 +1,5 @@
 /** The keys of streams; see `task/steps/stream-records.ts`. */
+import { digestOf } from "../../base/values/digest.ts";
 import { type KeyRange, prefixEnd, prefixRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import { PREFIX } from "./families.ts";
@@ -53,6 +54,8 @@ export function streamEntriesRange(prefix: string, name: string, after = "", las
 
 const REVISION_DIGITS = 11;
 const COUNT_DIGITS = 8;
+/** More events than an attempt writes. */
+const ATTEMPT_EVENTS = 2 ** 26;
 
 /**
  * The place of an event in its stream, as text that sorts. `revision` is that of the task's state
@@ -62,6 +65,34 @@ export function streamOffset(revision: Revision, count: number): string {
   return revisionText(revision) + count.toString(36).padStart(COUNT_DIGITS, "0");
 }
 
+/**
+ * The count at which an attempt begins. After a restore, another attempt may run under the same
+ * revision, and must not repeat the offsets that readers have got from the lost one.
+ */
+export function startOfAttempt(worker: string | undefined, takenAt: number | undefined): number {
+  return ATTEMPT_EVENTS + Number.parseInt(digestOf([worker, takenAt]).slice(0, 10), 16);
+}
+
+/** Whether an offset was counted from a {@link startOfAttempt}, not from 0. */
+export function hasOwnStart(offset: string): boolean {
+  return countOf(offset) >= ATTEMPT_EVENTS;
+}
+
+/** Whether one attempt has counted both offsets. */
+export function isOfSameAttempt(one: string, other: string): boolean {
+  const isNear = Math.abs(countOf(one) - countOf(other)) < ATTEMPT_EVENTS;
+  return isNear && revisionOfOffset(one) === revisionOfOffset(other);
+}
+
+/** The revision under which an offset was counted. */
+export function revisionOfOffset(offset: string): Revision {
+  return Number.parseInt(offset.slice(0, REVISION_DIGITS), 36);
+}
+
+function countOf(offset: string): number {
+  return Number.parseInt(offset.slice(REVISION_DIGITS), 36);
+}
+
 /** A revision as text that sorts. */
 export function revisionText(revision: Revision): string {
   return revision.toString(36).padStart(REVISION_DIGITS, "0");
@@ -69,7 +100,7 @@ export function revisionText(revision: Revision): string {
 
 /** The offset that is `by` events later. */
 export function shiftedOffset(offset: string, by: number): string {
-  const count = Number.parseInt(offset.slice(REVISION_DIGITS), 36) + by;
+  const count = countOf(offset) + by;
   return offset.slice(0, REVISION_DIGITS) + count.toString(36).padStart(COUNT_DIGITS, "0");
 }
 

@@ -49,6 +49,8 @@ const PART = {
   last: "text?",
   /** The offset of its reset. */
   reset: "text?",
+  /** If a later attempt has reset it: the offset of its last chunk in each attempt. */
+  ends: "texts?",
   /** 1: its batches stay despite the reset, because its step may count again. */
   kept: "number?",
   /** The kept part that it repeats. It is complete once that one is no longer kept. */

@@ -7,6 +7,7 @@
  * copy of it changes nothing. Deletions need no guard, because no key is ever used again.
  */
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
+import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
@@ -23,6 +24,11 @@ import { AttemptStaleError } from "../../task/failure.ts";
 import { cleanupWrite } from "../../task/indexes/cleanup.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import {
+  isOfSameAttempt,
+  parseStreamEntryKey,
+  revisionOfOffset,
+  revisionText,
+  startOfAttempt,
   streamEntriesRange,
   streamEntryKey,
   streamHeadKey,
@@ -92,7 +98,8 @@ export class StreamLog {
   readonly #deps: StreamLogDeps;
   readonly #run: StreamLogRun;
   readonly #base: Revision;
-  #offsets = 0;
+  /** The count of its last offset. */
+  #count: number | undefined;
   #created: Revision | undefined;
   #storedHead: StreamHead;
   #headRevision: Revision = 0;
@@ -105,6 +112,8 @@ export class StreamLog {
   readonly #filling = new Map<LoggedPart, Batch>();
   /** Parts whose stored records lag behind their chunks. */
   readonly #lagging = new Set<LoggedPart>();
+  /** Parts of earlier attempts whose resets are queued, and still lack their `ends`. */
+  readonly #unmeasured: LoggedPart[] = [];
   #isWriting = false;
   #room: Promise<void> | undefined;
   #deleting: Promise<void> = Promise.resolve();
@@ -188,6 +197,7 @@ export class StreamLog {
       this.parts.delete(part);
       return;
     }
+    if (is === "reset" && revisionOfOffset(part.id) < this.#base) this.#unmeasured.push(part);
     this.#enqueue({ is, part, fields: { kept: state === "kept" ? 1 : 0 } });
     if (state === "reset") this.#deleteBatches(part);
   }
@@ -263,6 +273,9 @@ export class StreamLog {
       if (this.#created === undefined) await this.#findTask();
       for (let [first] = this.#queue; first; [first] = this.#queue) {
         if (first.is === "copy") await this.#readCopy(first.part, first.from);
+        while (this.#unmeasured.length > 0) {
+          await inLanes(this.#unmeasured.splice(0), (part) => this.#measure(part));
+        }
         await this.#commit(this.#nextWrites(taken));
         for (const change of taken.splice(0)) if (change.is === "flush") change.done.resolve();
       }
@@ -279,6 +292,19 @@ export class StreamLog {
     const batches = (await this.#entriesOf(from)).slice(0, -1);
     const copied = batches.map(({ value }): Change => ({ is: "copied", part, value }));
     this.#queue = [...copied, ...this.#queue.slice(1)];
+  }
+
+  /** Finds the `ends` of a part, which prove the cursors of readers once its batches are gone. */
+  async #measure(part: LoggedPart): Promise<void> {
+    const { last = part.id } = part.record;
+    // Only a numbered part has several attempts, and only the record of another one lags.
+    const [after, until] = isNumbered(part)
+      ? [part.id, last]
+      : [last, revisionText(revisionOfOffset(last) + 1)];
+    const entries = await this.#entriesBetween(part, after, until);
+    const offsets = [after, ...entries.map(({ key }) => parseStreamEntryKey(key).offset)];
+    const ends = offsets.filter((offset, at) => !isOfSameAttempt(offset, offsets[at + 1] ?? ""));
+    part.record = { ...part.record, ends };
   }
 
   /** Moves as many changes as fit one commit to `taken`, and returns their writes. */
@@ -378,8 +404,12 @@ export class StreamLog {
   }
 
   /** The batches of a part that has ended, followed by its reset if it has one. */
-  #entriesOf({ id, record }: LoggedPart): Promise<Entry[]> {
-    const range = streamEntriesRange(this.#prefix, record.name, id, record.reset ?? record.last);
+  #entriesOf(part: LoggedPart): Promise<Entry[]> {
+    return this.#entriesBetween(part, part.id, part.record.reset ?? part.record.last);
+  }
+
+  #entriesBetween({ id, record }: LoggedPart, after: string, last?: string): Promise<Entry[]> {
+    const range = streamEntriesRange(this.#prefix, record.name, after, last);
     return this.#read(async (store) => {
       const own: Entry[] = [];
       for await (const { entries } of pagesOf(store, range, { limit: 200 })) {
@@ -401,8 +431,9 @@ export class StreamLog {
   }
 
   #advance(count: number): string {
-    this.#offsets += count;
-    return streamOffset(this.#base, this.#offsets);
+    const { worker, at } = this.#run.attempt.state;
+    this.#count = (this.#count ?? startOfAttempt(worker, at)) + count;
+    return streamOffset(this.#base, this.#count);
   }
 }
 
