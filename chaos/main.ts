@@ -8,6 +8,9 @@
  *
  * `npm run chaos -- crash [--times 500 --seed S]`: kills this many writers of an embedded store,
  * simulates a power failure at every moment of another one, and examines the results.
+ *
+ * `npm run chaos -- restores --members postgres|1 [--times 10]`: runs 100 transfers for each of
+ * that many failovers that lose writes, or restores of an etcd snapshot.
  */
 import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -23,13 +26,15 @@ import { etcdPlace, planEtcd } from "./places/etcd-place.ts";
 import { managedPlace } from "./places/managed-place.ts";
 import type { Place } from "./places/place.ts";
 import { postgresPlace } from "./places/postgres-place.ts";
+import { etcdSite, postgresSite } from "./restores/sites.ts";
+import { runTransfers } from "./restores/transfers.ts";
 import { discard, runChaos } from "./run.ts";
 import { verdictText } from "./verdict.ts";
 
 const { values, positionals, number, oneOf, duration } = readOptions(
   import.meta.url,
   {
-    times: { type: "string", default: "500" },
+    times: { type: "string" },
     runs: { type: "string", default: "1" },
     duration: { type: "string", default: "60s" },
     seed: { type: "string", default: String(1 + (systemClock.now() % 1_000_000)) },
@@ -49,7 +54,7 @@ if (etcd !== undefined) oneOf("etcd", ["3.4", "3.5", "upgrade"]);
 const cast = oneOf("cast", ["large", "small"]);
 const members = oneOf("members", ["3", "1", "embedded", "postgres", "postgres-managed"]);
 const stormMs = duration("duration", 1_000, 86_400_000);
-const times = number("times", 1, 100_000);
+const timesOr = (usual: number) => (values.times ? number("times", 1, 100_000) : usual);
 const firstSeed = number("seed", 0, 2 ** 32);
 const runs = number("runs", 1, 10_000);
 
@@ -58,6 +63,7 @@ const AFTERMATH_MS_MAX = 900_000;
 
 /** Commits per chain of the writer in the power failure test. */
 const POWER_COMMITS = 40;
+const TRANSFERS_PER_RESTORE = 100;
 
 async function open(seed: number, logs: string, older?: URL): Promise<Place> {
   if (members === "embedded") return embeddedPlace(logs);
@@ -102,6 +108,7 @@ function commandFor(seed: number): string {
 }
 
 async function crash(seed: number, directory: string): Promise<boolean> {
+  const times = timesOr(500);
   console.log(`crashes of an embedded store, seed ${seed}`);
   const kills = await tryKills({ directory, seed, times, say: console.log });
   const slowest = Math.round(Math.max(...kills.openedMs));
@@ -117,6 +124,18 @@ async function crash(seed: number, directory: string): Promise<boolean> {
   const wrong = [...kills.wrong, ...loss.wrong];
   for (const what of wrong) console.log(`  ${what}`);
   console.log(wrong.length === 0 ? "Nothing is broken." : `${wrong.length} findings`);
+  return wrong.length === 0;
+}
+
+async function restores(): Promise<boolean> {
+  const isPostgres = oneOf("members", ["postgres", "1"]) === "postgres";
+  const times = timesOr(10);
+  await using site = await (isPostgres ? postgresSite() : etcdSite());
+  const plan = { restores: times, transfers: TRANSFERS_PER_RESTORE * times, say: console.log };
+  const wrong = await runTransfers(site, plan);
+  if (wrong.length > 0) console.log(`${wrong.length} findings:`);
+  for (const what of wrong) console.log(`  ${what}`);
+  if (wrong.length === 0) console.log(`${plan.transfers} transfers: none is half done or stuck.`);
   return wrong.length === 0;
 }
 
@@ -168,5 +187,6 @@ async function storms(first: number, runs: number): Promise<boolean> {
 }
 
 const [what] = positionals;
+if (what === "restores") process.exit((await restores()) ? 0 : 1);
 if (what === "crash") process.exit((await inDirectory(firstSeed, crash)) ? 0 : 1);
 process.exit((await storms(firstSeed, runs)) ? 0 : 1);

@@ -39,6 +39,8 @@ const STORMS = [
   { members: "3" },
   { members: "postgres", older: PREVIOUS_RELEASE },
   { members: "postgres-managed" },
+  { members: "postgres", restores: "10" },
+  { members: "1", restores: "5" },
 ];
 const STORM = ["--duration", "60s", "--seed", "9"];
 
@@ -247,7 +249,7 @@ function sayWhatIsSlow(tests) {
 async function runStorms() {
   const failures = [];
   let passed = 0;
-  for (const { members, older } of STORMS) {
+  for (const { members, older, restores } of STORMS) {
     const storm = ["--members", members];
     const missing = missingFor(members);
     if (missing) {
@@ -257,7 +259,8 @@ async function runStorms() {
     const known = older && (await run("git", ["cat-file", "-e", `${older}^{commit}`])) === 0;
     if (older && !known) say(`This clone lacks commit ${older}: a storm has no older processes.`);
     const beside = known ? ["--beside", older] : [];
-    const program = ["chaos/main.ts", ...storm, ...beside, ...STORM];
+    const kind = restores ? ["restores", "--times", restores] : [...beside, ...STORM];
+    const program = ["chaos/main.ts", ...storm, ...kind];
     const show = (text) => process.stdout.write(text);
     const { code, said } = await listen(["--import", "tsx", ...program], show);
     if (code === 0) passed += 1;

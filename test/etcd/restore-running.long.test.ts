@@ -3,11 +3,11 @@ import { dirname, join } from "node:path";
 import { type TestContext, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import { createDeferred } from "../../src/base/async/deferred.ts";
+import type { Duration } from "../../src/base/time/duration.ts";
 import { openEtcdStore } from "../../src/store/etcd/index.ts";
 import { del, type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
-import { type KeyRange, prefixRange } from "../../src/store/range.ts";
-import type { RangeOptions } from "../../src/store/store.ts";
+import { prefixRange } from "../../src/store/range.ts";
 import { defineTask, type RegisteredTask } from "../../src/task/define/task.ts";
 import { parsePermitKey } from "../../src/task/keys/limit-keys.ts";
 import { encodeRecord } from "../../src/task/records/records.ts";
@@ -20,8 +20,6 @@ const WAIT = { timeout: 90_000 };
 class SteeredStore extends PassingStore {
   /** Another task gets the permit that the next take asks for, and gives it back. */
   losesNextPermit = false;
-  /** The worker's audit of its own tasks waits for this. */
-  beforeAudit: Promise<unknown> | undefined;
 
   override async commit(parts: readonly Part[]) {
     const permit = parts.flatMap(({ writes }) => writes).find(({ key }) => parsePermitKey(key));
@@ -33,19 +31,18 @@ class SteeredStore extends PassingStore {
     await this.below.commit([{ guards: [], writes: [del(permit.key)] }]);
     return results;
   }
-
-  override async range(range: KeyRange, options?: RangeOptions) {
-    if (range.start.startsWith("hand/")) await this.beforeAudit;
-    return this.below.range(range, options);
-  }
 }
 
-async function setup({ expect, onTestFinished }: TestContext, tasks: readonly RegisteredTask[]) {
+async function setup(
+  { expect, onTestFinished }: TestContext,
+  tasks: readonly RegisteredTask[],
+  leaseTtl: Duration = "5m",
+) {
   const server = await startEtcd();
   const store = new SteeredStore(await openEtcdStore(optionsOf(server.url)));
   const app = await createApp({ store, tasks, logger: false });
-  // With so long a lease, the worker keeps its session however slow the restore is.
-  const worker = app.createWorker({ concurrency: 4, leaseTtl: "5m", drain: 0, awake: 0 });
+  // With the long default, the worker keeps its session however slow the restore is.
+  const worker = app.createWorker({ concurrency: 4, leaseTtl, drain: 0, awake: 0 });
   onTestFinished(async () => {
     await app.close();
     await store.close();
@@ -101,17 +98,15 @@ test.concurrent.for(["limited", "parent"])(
 test.concurrent("restore: a task runs again although the rest of its batch ends first", async (context) => {
   const gates = { a: createDeferred<void>(), b: createDeferred<void>() };
   const hold = defineTask({ name: "hold", run: (name: "a" | "b") => gates[name].promise });
-  const { store, snapshot, restore, untilState, together } = await setup(context, [hold]);
+  const { snapshot, restore, untilState, together } = await setup(context, [hold]);
   await together(() => Promise.all([hold.delay("a", { id: "a" }), hold.delay("b", { id: "b" })]));
   await Promise.all([untilState("a", "running"), untilState("b", "running")]);
   await snapshot();
   gates.a.resolve();
   await untilState("a", "succeeded");
-  const audit = createDeferred<void>();
-  store.beforeAudit = audit.promise;
   await restore();
   gates.b.resolve();
-  await untilState("b", "succeeded").finally(audit.resolve);
+  await untilState("b", "succeeded");
   await untilState("a", "succeeded");
 });
 
@@ -132,7 +127,7 @@ test.concurrent("restore: a workflow ends although the store has lost its first 
       });
     },
   });
-  const { snapshot, restore, untilState } = await setup(context, [flow]);
+  const { snapshot, restore, untilState } = await setup(context, [flow], "5s");
   const { id } = await flow.delay(null);
   await begun.promise;
   await snapshot();

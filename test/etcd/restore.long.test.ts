@@ -3,7 +3,10 @@ import { dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createApp } from "../../src/app/app.ts";
 import { listen } from "../../src/base/events/events.ts";
+import { EpochStore } from "../../src/store/epoch-store.ts";
 import { openEtcdStore } from "../../src/store/etcd/index.ts";
+import { openStore } from "../../src/store/open-store.ts";
+import { del } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { defineTask } from "../../src/task/define/task.ts";
 import { optionsOf, putMany, putPart, takeEvents } from "../support/etcd-driver.ts";
@@ -72,10 +75,12 @@ test.for([
   });
   await expect(quiet.next()).rejects.toMatchObject({ code: "HISTORY_LOST" });
   await expect(busy.next()).rejects.toMatchObject({ code: "HISTORY_LOST" });
-  expect(warnings).toEqual(flags === BUMP ? [] : [expect.stringContaining("--bump-revision")]);
+  // One for each of the two clients.
+  const advice = expect.stringContaining("--bump-revision");
+  expect(warnings).toEqual(flags === BUMP ? [] : [advice, advice]);
 });
 
-test("restore: it is reported once, also if no watch has outlasted the outage", async () => {
+test("restore: each client reports it once, also if no watch has outlasted the outage", async () => {
   const { server, proxy, direct, store, snapshot, quiet, busy, warnings } =
     await watchBeyondSnapshot();
   const { connections } = proxy;
@@ -85,25 +90,53 @@ test("restore: it is reported once, also if no watch has outlasted the outage", 
     await server.restore(snapshot);
     await putMany(direct, "quiet/", 20);
   });
-  const takeAll = () => takeEvents(store.watch(prefixRange("quiet/"), { after: 1 }), 20);
-  await expect(takeAll()).rejects.toMatchObject({ code: "HISTORY_LOST" });
-  expect(await takeAll()).toHaveLength(20);
-  expect(warnings).toHaveLength(1);
+  await store.get("quiet/any");
+  expect(await takeEvents(store.watch(prefixRange("quiet/"), { after: 1 }), 20)).toHaveLength(20);
+  expect(warnings).toHaveLength(2);
 });
 
-test.for(["overwritten", "overwritten and compacted"])(
-  "restore: a restart is none, also if the last put that was seen is %s",
-  async (fate) => {
-    const { server, proxy, direct, busy, warnings } = await watchBeyondSnapshot();
+test.for([
+  ["is still there", "busy/other", false, []],
+  ["is still there, but its history is compacted", "busy/other", true, []],
+  ["is overwritten", "busy/seen", false, []],
+  ["is overwritten and compacted", "busy/seen", true, ["unknown"]],
+] as const)(
+  "restore: the verdict after a restart, if the last put that was seen %s",
+  async ([, key, compacts, expected]) => {
+    const { server, proxy, direct, store, busy, warnings } = await watchBeyondSnapshot();
+    const verdicts: string[] = [];
+    store.epochs?.onLoss(({ verdict }) => verdicts.push(verdict));
     await holdOff(proxy, async () => {
       await server.restart();
-      const [put] = await direct.commit([putPart("busy/seen", "new")]);
-      if (fate !== "overwritten") await direct.compact(put?.revision ?? 0);
+      const [put] = await direct.commit([putPart(key, "new")]);
+      if (compacts) await direct.compact(put?.revision ?? 0);
     });
-    expect((await busy.next()).value.events).toMatchObject([{ key: "busy/seen", type: "put" }]);
+    if (expected.length > 0) await expect(busy.next()).rejects.toThrow("may have lost writes");
+    else expect((await busy.next()).value.events).toMatchObject([{ key, type: "put" }]);
+    expect(verdicts).toEqual(expected);
     expect(warnings).toEqual([]);
   },
 );
+
+test.for([
+  ["a put", putPart("late", "new")],
+  ["a deletion", { guards: [], writes: [del("kept")] }],
+] as const)("restore: after %s was lost, no commit of that epoch lands", async ([, lost]) => {
+  await using server = await startEtcd();
+  await using store = await openStore(server.url);
+  await store.commit([putPart("kept", "old")]);
+  const snapshot = await saveSnapshot(server);
+  const life = new EpochStore(store);
+  await life.commit([lost]);
+  await server.restore(snapshot, ...BUMP);
+  const [ofLife, ofProducer] = await Promise.allSettled([
+    life.commit([putPart("life", "new")]),
+    store.commit([putPart("producer", "new")]),
+  ]);
+  expect(ofLife).toMatchObject({ reason: { code: "HISTORY_LOST" } });
+  expect(ofProducer).toMatchObject({ value: [{ applied: true }] });
+  expect(await store.get("life")).toBeUndefined();
+});
 
 test.for([
   ["old revisions", "before", []],
