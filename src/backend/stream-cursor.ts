@@ -77,7 +77,7 @@ export class StreamCursor {
 
   /** The newest offset on which the reader's text depends; "" if there is none. */
   get reach(): string {
-    return this.#ahead > this.offset ? this.#ahead : this.offset;
+    return [this.#ahead, this.offset].sort()[1] as string;
   }
 
   /** Begins at a floor, without the chunks of the `hidden` parts. */

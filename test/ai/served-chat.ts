@@ -9,6 +9,7 @@ import express from "express";
 import { DurableChatTransport } from "../../src/client/index.ts";
 import { type ChatHandlerOptions, createChatHandler } from "../../src/dashboard/index.ts";
 import { createApp, defineTask, type TaskContext, type TaskHandle } from "../../src/index.ts";
+import type { Store } from "../../src/store/store.ts";
 import { ROOT } from "../tidy/files.ts";
 
 export const SECRET = "a secret of at least 32 characters";
@@ -22,6 +23,7 @@ export type Answer = (
 interface Setup {
   /** By default, a tab is the chat of `@ai-sdk/react`. */
   readonly createChat?: CreateChat;
+  readonly store?: Store;
   readonly handler?: Partial<ChatHandlerOptions>;
   readonly parser?: express.RequestHandler | undefined;
   /** Runs around the `delay` of each turn. */
@@ -76,7 +78,7 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
       await answer(ctx, { messages: [...messagesOf(row.owner, index), row.question], save });
     },
   });
-  const app = await createApp({ store: "memory:", tasks: [turn] });
+  const app = await createApp({ store: setup.store ?? "memory:", tasks: [turn] });
   await app.createWorker().start();
   const chats = createChatHandler(app, {
     secret: SECRET,

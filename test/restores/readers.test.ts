@@ -2,6 +2,14 @@
 import { describe, expect, test } from "vitest";
 import { followStream } from "../../src/client/index.ts";
 import { defineSignal, defineTask, type TaskHandle } from "../../src/index.ts";
+import { del, put, type Write } from "../../src/store/part.ts";
+import {
+  streamEntryKey,
+  streamHeadKey,
+  streamOffset,
+  streamsPrefix,
+} from "../../src/task/keys/stream-keys.ts";
+import { encodeRecord } from "../../src/task/records/records.ts";
 import { serveFeed } from "../dashboard/served-feed.ts";
 import { brief, collect, type Event, shownAfter, storedOf, text } from "../streams/support.ts";
 import { extent } from "../support/extent.ts";
@@ -176,6 +184,32 @@ test("a reader goes on if the history cannot be proven, but has lost nothing", a
   }
   await world.drive(live.ended);
   expect(brief(live.events)).toEqual(["Do ", "not ", "pay."]);
+});
+
+test("a cursor into what an older worker has written and deleted stays valid", async () => {
+  await using world = createWorld();
+  const app = await world.app();
+  const handle = await world.drive(app.tasks.enqueue("older"));
+  const prefix = streamsPrefix(handle.id, handle.revision);
+  const [part = "", first = "", second = ""] = [1, 2, 3].map((count) => streamOffset(1, count));
+  const reset = streamOffset(2, 1);
+  const record = { name: "text", round: 1, generation: 1, fence: 1, input: "", count: 1, bytes: 1 };
+  const keyAt = (offset: string) => streamEntryKey(prefix, "text", offset, part);
+  const commit = (...writes: Write[]) => world.store.commit([{ guards: [], writes }]);
+  await commit(
+    put(streamHeadKey(prefix), encodeRecord({ floors: { text: "" }, firstRound: 1 })),
+    put(streamHeadKey(prefix) + part, encodeRecord({ ...record, last: first })),
+    put(keyAt(first), encodeRecord({ count: 1, values: ["one"] })),
+    put(keyAt(second), encodeRecord({ count: 1, values: ["two"] })),
+  );
+  const cursor = (await collect(handle.stream(text, { follow: false })))[1]?.cursor;
+  expect(cursor).toMatch(new RegExp(`^[0-9a-f]{12}-${second}$`));
+  await commit(
+    put(streamHeadKey(prefix) + part, encodeRecord({ ...record, last: first, reset })),
+    put(keyAt(reset), encodeRecord({ count: 0 })),
+    ...[first, second].map((offset) => del(keyAt(offset))),
+  );
+  expect(await storedOf(handle, cursor)).toEqual(["reset"]);
 });
 
 test("followStream takes back what was lost, and starts over", async () => {
