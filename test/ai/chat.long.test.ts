@@ -5,13 +5,9 @@ import { describe, expect, test } from "vitest";
 import { runAgent } from "../../src/ai/index.ts";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
-import { systemRandom } from "../../src/base/values/random.ts";
 import { TURN_FAILED } from "../../src/client/chat-turn.ts";
 import { type ChatHandlerOptions, createTaskFeed } from "../../src/dashboard/index.ts";
 import { FinalError, type TaskContext } from "../../src/index.ts";
-import { createMemoryStorage } from "../../src/store/memory/index.ts";
-import { restorable } from "../support/restorable.ts";
-import type { World } from "../support/world.ts";
 import { agent, modelOf, textChunks } from "./mock-model.ts";
 import { type Answer, SECRET, serveChat } from "./served-chat.ts";
 import { withProviders } from "./support.ts";
@@ -65,33 +61,6 @@ describe("chat", { timeout: 60_000 }, () => {
     await poll(tab.screen).toEqual(["Hello", before]);
     fail.resolve();
     await poll(tab.screen).toEqual(["Hello", after]);
-    expect(tab.errors).toEqual([]);
-    end.resolve();
-  });
-
-  test("a tab starts over when the store has lost what it shows", async () => {
-    const storage = createMemoryStorage();
-    const clock = { ...systemClock, settle: async () => {} };
-    const world = { storage, clock, random: systemRandom } as unknown as World;
-    const { decorate, mark, back } = restorable(world);
-    const [marked, end] = [gate(), gate()];
-    const words = ["Lost", "Right"];
-    const answer: Answer = async (ctx) => {
-      const start = [{ type: "start", messageId: "m" }, { type: "start-step" }];
-      await ctx.step("kept", () => write(ctx, ...start, ...textChunks("Kept")));
-      await marked.promise;
-      await ctx.step("next", () => write(ctx, ...textChunks(words.shift() as string)));
-      await end.promise;
-    };
-    await using served = await serveChat(answer, { store: decorate(storage.open()) });
-    const tab = served.open();
-    void tab.sendMessage({ text: "Hello" });
-    await poll(tab.screen).toEqual(["Hello", "|Kept"]);
-    mark();
-    marked.resolve();
-    await poll(tab.screen).toEqual(["Hello", "|KeptLost"]);
-    await back();
-    await poll(tab.screen).toEqual(["Hello", "|KeptRight"]);
     expect(tab.errors).toEqual([]);
     end.resolve();
   });

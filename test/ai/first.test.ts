@@ -1,27 +1,13 @@
 /** The main rules of agents and chats. The long files beside this one use the real providers. */
-import * as ai from "ai";
+import type * as ai from "ai";
 import { expect, test } from "vitest";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { approvalSignal, chatChunks } from "../../src/client/chat-stream.ts";
 import { defineSignal, defineTask } from "../../src/index.ts";
 import { testApp } from "../../src/testing/index.ts";
 import { agent, modelOf } from "./mock-model.ts";
-import { serveChat } from "./served-chat.ts";
+import { createPlainChat as createChat, serveChat } from "./served-chat.ts";
 import { eventsOf } from "./support.ts";
-
-/** The SDK's chat, with plain fields in place of a framework's state. */
-function createChat(init: ai.ChatInit<ai.UIMessage>): ai.AbstractChat<ai.UIMessage> {
-  const state: ai.ChatState<ai.UIMessage> = {
-    status: "ready",
-    error: undefined,
-    messages: [],
-    pushMessage: (message) => state.messages.push(message),
-    popMessage: () => state.messages.pop(),
-    replaceMessage: (index, message) => state.messages.splice(index, 1, message),
-    snapshot: (value) => structuredClone(value),
-  };
-  return Reflect.construct(ai.AbstractChat, [{ ...init, state }]);
-}
 
 test("runAgent: a tool waits for its approval through a restart, and no call repeats", async () => {
   const model = modelOf("Done");

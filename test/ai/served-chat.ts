@@ -40,6 +40,20 @@ async function loadChat(): Promise<CreateChat> {
   return (init) => new Chat(init);
 }
 
+/** The SDK's chat, with plain fields in place of a framework's state. */
+export function createPlainChat(init: ai.ChatInit<ai.UIMessage>): ai.AbstractChat<ai.UIMessage> {
+  const state: ai.ChatState<ai.UIMessage> = {
+    status: "ready",
+    error: undefined,
+    messages: [],
+    pushMessage: (message) => state.messages.push(message),
+    popMessage: () => state.messages.pop(),
+    replaceMessage: (index, message) => state.messages.splice(index, 1, message),
+    snapshot: (value) => structuredClone(value),
+  };
+  return Reflect.construct(ai.AbstractChat, [{ ...init, state }]);
+}
+
 function tabOf(createChat: CreateChat, transport: DurableChatTransport) {
   const errors: string[] = [];
   const sendAutomaticallyWhen = ai.lastAssistantMessageIsCompleteWithApprovalResponses;
