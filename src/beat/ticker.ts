@@ -56,6 +56,7 @@ import { type Additions, aroundEnqueue } from "../task/define/middleware.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { nameOfKey, SCHEDULES_RANGE } from "../task/keys/keyspace.ts";
+import { saltOf } from "../task/processes/known-layout.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { BeatDeps } from "./leadership.ts";
@@ -224,7 +225,7 @@ class Ticker implements ActingSink {
     const asked = createDeferred<true>();
     let isAsked = false;
     const enqueue = (added: Additions) => {
-      const facts = { sequence: this.#nextSequence(), now: clock.now() };
+      const facts = { sequence: this.#nextSequence(), now: clock.now(), salt: saltOf(this.#store) };
       const part = runPart(stored, next, run, facts, added);
       isAsked = true;
       asked.resolve(true);

@@ -26,6 +26,7 @@ import { requireKey } from "../task/codec/codec.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { AttemptStaleError, failureOf, TaskNotFoundError } from "../task/failure.ts";
 import { handKey, workerKey } from "../task/keys/keyspace.ts";
+import { usesSeeds } from "../task/processes/known-layout.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { refusedKey } from "../task/processes/stopping-key.ts";
 import { resultOf } from "../task/read/task-payloads.ts";
@@ -266,6 +267,7 @@ export class Consumer {
       nextSequence: this.#nextSequence,
       retention: spec.retention ?? settings.retention ?? DEFAULT_RETENTION,
       spec,
+      seeds: usesSeeds(this.#store),
       parents: this.#parents,
       also: [del(handKey(attempt.state.worker as string, attempt.state.hand as number))],
     });

@@ -8,7 +8,7 @@ import type { LimitView } from "../broker/limits/limit-view.ts";
 import type { Store } from "../store/store.ts";
 import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
-import { LAYOUT_MAX, readMeta } from "../task/records/meta.ts";
+import { LAYOUT_MAX, readMeta, SEED_LAYOUT } from "../task/records/meta.ts";
 import { withCauses } from "./causes.ts";
 import { listenForRecords, recordFindings } from "./damaged-records.ts";
 import { checkDeploy } from "./deploy.ts";
@@ -65,8 +65,7 @@ export async function* examineWork(
 ): AsyncGenerator<Finding, void> {
   const { store } = app;
   const meta = await store.get(META_KEY);
-  const layout = meta ? readMeta(meta).schema : 1;
-  yield ok("schema", `key layout version ${layout}; this etask reads up to version ${LAYOUT_MAX}`);
+  yield layoutFinding(meta ? readMeta(meta).schema : 1);
   using records = listenForRecords();
   // Reading the first tasks reports the damaged ones.
   const tasks = (await app.tasks.list({ limit: LISTED_MAX })).items.length;
@@ -81,6 +80,16 @@ export async function* examineWork(
   yield* await checkDeploy(store);
   yield* await checkStranded(store, clock.now());
   yield recordFindings(records, tasks);
+}
+
+/** An older layout is no problem in itself: every new store has one, so that a rollback works. */
+function layoutFinding(layout: number): Finding {
+  const message = `key layout version ${layout}; this etask reads up to version ${LAYOUT_MAX}`;
+  if (layout >= SEED_LAYOUT) return ok("schema", message);
+  const words =
+    `With layout ${SEED_LAYOUT}, children, ticks and hooks keep their idempotency keys through ` +
+    "a failover or restore. Once all processes have this release, and you will not roll back, run:";
+  return { ...ok("schema", message), ...advise(words, "etask store upgrade") };
 }
 
 /** The findings of both examinations, each cause followed by its consequences. */

@@ -10,6 +10,7 @@ import type { Store } from "../store/store.ts";
 import type { Additions, EnqueueCall } from "../task/define/middleware.ts";
 import { tagMismatch } from "../task/enqueue/same-name.ts";
 import { ADMISSION_KEY, OPEN_RUNS_MAX, scheduleKey, taskKey } from "../task/keys/keyspace.ts";
+import { seedOfTick } from "../task/steps/seeds.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
 import {
   claimOfRuns,
@@ -36,6 +37,8 @@ export interface RunFacts {
   /** A fresh ULID. */
   readonly sequence: string;
   readonly now: number;
+  /** For a tick in a store of layout 3: the store's salt. */
+  readonly salt?: string | undefined;
 }
 
 /** The enqueue of a run, as middleware sees it. */
@@ -63,6 +66,7 @@ export function runPart(
   const { spec, bytes } = encodeSpec(request, {
     sequence: facts.sequence,
     createdAt: facts.now,
+    seed: facts.salt === undefined ? undefined : seedOfTick(facts.salt, run.id, definition.task),
   });
   const enqueue = enqueuePart(spec, bytes);
   const [, ...claimKeys] = enqueue.otherwise ?? [];

@@ -55,7 +55,7 @@ test("layout: a feature is refused until the upgrade, and processes keep running
   await producer.tasks.enqueue("manual", 1, { id: "manual", queue: "other" });
   expect(await producer.tasks.take("manual")).toBeDefined();
   await expect(world.app([], NEEDS_2)).rejects.toThrow(/option codec .* etask store upgrade$/);
-  expect(await upgradeLayout(world.store)).toEqual({ from: 1, to: 2, changed: true, older: [] });
+  expect(await upgradeLayout(world.store)).toEqual({ from: 1, to: 3, changed: true, older: [] });
   await world.app([], NEEDS_2);
   await world.clock.advance(NOTICE_MS);
   const enqueue = (n: number) => producer.tasks.enqueue("quick", { n }, { id: "t", in: "1s" });
@@ -79,6 +79,41 @@ test.each([
   expect(layoutOf(world)).toBe(1);
 });
 
+test("layout: a worker that reads layout 2 prevents the upgrade to layout 3", async () => {
+  await using world = createWorld();
+  await world.app();
+  await write(world, "worker/old", { host: "h", layout: 2 });
+  expect(await upgradeLayout(world.store)).toMatchObject({ from: 2, older: [{ name: "old" }] });
+  expect(layoutOf(world)).toBe(2);
+});
+
+test("layout: the upgrade keeps the record of whether a codec is in use, and the salt", async () => {
+  await using world = createWorld();
+  const meta = () => decodeMeta(world.storage.get("meta")?.value as Uint8Array);
+  await world.app();
+  await upgradeLayout(world.store);
+  await requireNoCodec(world.store);
+  const { salt } = meta();
+  expect(salt).toMatch(/^[\da-f]{32}$/);
+  await world.app([], NEEDS_2);
+  await expect(requireNoCodec(world.store)).rejects.toThrow("has no codec");
+  expect(meta()).toMatchObject({ schema: 3, salt });
+});
+
+test("layout: a codec is recorded even if the upgrade overtakes its app", async () => {
+  class Overtaken extends PassingStore {
+    override async commit(parts: readonly Part[]) {
+      await upgradeLayout(this.below);
+      return this.below.commit(parts);
+    }
+  }
+  await using world = createWorld();
+  await world.app();
+  await world.app([], { ...NEEDS_2, decorate: (store) => new Overtaken(store) });
+  expect(layoutOf(world)).toBe(3);
+  await expect(requireNoCodec(world.store)).rejects.toThrow("has no codec");
+});
+
 test("layout: a newer one stops worker and Beat, and running tasks finish", async () => {
   await using world = createWorld();
   using events = noteEvents("etask:store:newer-layout");
@@ -90,7 +125,7 @@ test("layout: a newer one stops worker and Beat, and running tasks finish", asyn
   ]);
   const handles = [await task.delay(), await task.delay()];
   await world.until(() => calls.length === 1);
-  await setLayout(world, 3);
+  await setLayout(world, 4);
   await world.clock.advance(NOTICE_MS);
   calls[0]?.end.resolve(undefined);
   expect(await world.drive(runs)).toMatchObject([{ reason: REFUSED }, { reason: REFUSED }]);
@@ -106,7 +141,7 @@ test("layout: an app that was idle starts no worker or Beat, and takes no task",
   const open = () => world.app([defineQuickTask("quick")], { beat: false });
   const [first, second, third] = [await open(), await open(), await open()];
   await first.tasks.enqueue("quick", { n: 1 }, { id: "t" });
-  await setLayout(world, 3);
+  await setLayout(world, 4);
   await world.clock.advance(NOTICE_MS);
   await expect(first.createWorker().run()).rejects.toMatchObject(REFUSED);
   await expect(second.createBeat().run()).rejects.toMatchObject(REFUSED);
@@ -119,11 +154,11 @@ test("layout: a producer checks in the commit of its enqueue, and never polls", 
   const { store } = await troubledApp(world, [quick]);
   const calls = () => store.reads.length + store.commits.length + store.watchCount;
   const before = calls();
-  await setLayout(world, 3);
+  await setLayout(world, 4);
   await world.clock.advance("1h");
   await expect(quick.delay({ n: 1 })).rejects.toMatchObject({ ...REFUSED, applied: "no" });
   expect(calls()).toBe(before + 1);
-  await expect(quick.delayMany([{ n: 1 }])).rejects.toThrow(/layout version 3/);
+  await expect(quick.delayMany([{ n: 1 }])).rejects.toThrow(/layout version 4/);
   expect(await taskRecords(world)).toEqual([]);
 });
 
@@ -134,10 +169,10 @@ test("layout: every way to create a task is refused by its own commit", async ()
   const open = () => world.app([defineQuickTask("quick")], { beat: false });
   const [bulk, claiming, scheduling] = [await open(), await open(), await open()];
   await scheduling.schedules.create("daily", { task: "quick", input: { n: 1 }, every: "1d" });
-  await setLayout(world, 3);
+  await setLayout(world, 4);
   await world.clock.advance(NOTICE_MS);
   const many = bulk.tasks.enqueueMany("quick", [{ input: { n: 1 } }]);
-  await expect(many).rejects.toThrow(/layout version 3/);
+  await expect(many).rejects.toThrow(/layout version 4/);
   const unique = claiming.tasks.enqueue("quick", { n: 1 }, { unique: { key: "k" } });
   await expect(unique).rejects.toMatchObject(REFUSED);
   await expect(scheduling.schedules.trigger("daily")).rejects.toMatchObject(REFUSED);
@@ -155,7 +190,7 @@ test("layout: an enqueue in a transaction is refused too", async () => {
   await using world = createWorld();
   const quick = defineQuickTask("quick");
   await world.app([quick], { decorate: (store) => new WithInbox(store) });
-  await setLayout(world, 3);
+  await setLayout(world, 4);
   await world.clock.advance(NOTICE_MS);
   await expect(quick.delay({ n: 1 }, { tx: {} as never })).rejects.toMatchObject(REFUSED);
   expect(await taskRecords(world)).toEqual([]);
@@ -171,7 +206,7 @@ test("layout: an agent allows the upgrade, and stops at a newer layout", async (
   expect(await upgradeLayout(store)).toMatchObject({ changed: true });
   await clock.advance(NOTICE_MS);
   expect(await store.get("agent/n")).toBeDefined();
-  await setLayout(world, 3);
+  await setLayout(world, 4);
   await clock.advance(NOTICE_MS);
   expect(await run).toMatchObject(REFUSED);
   expect(await store.get("agent/n")).toBeUndefined();
@@ -189,7 +224,7 @@ test("layout: a worker notices at once, and within five minutes if its watch is 
       .catch(() => stopped.push(app));
   await world.clock.advance(1_000);
   deaf.store.late = "meta";
-  await setLayout(world, 3);
+  await setLayout(world, 4);
   await world.clock.advance(1_000);
   expect(stopped).toHaveLength(1);
   await world.clock.advance("5m");

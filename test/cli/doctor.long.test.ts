@@ -28,6 +28,14 @@ test("doctor: a new store is sound, and the code is 0", async () => {
   expect(stdout).toMatch(/a conditional write takes \d+\.\d ms, a read \d+\.\d ms/);
 });
 
+test("doctor: advises the newest layout until the store has it", async () => {
+  await using place = await makePlace();
+  await place.within(async () => {});
+  expect((await place.etask("doctor")).stdout).toMatch(/idempotency keys.* etask store upgrade/);
+  await place.etask("store", "upgrade");
+  expect((await place.etask("doctor")).stdout).not.toContain("store upgrade");
+});
+
 test("doctor: an error that needs somebody is code 1, each finding says what to do", async () => {
   await using place = await makePlace();
   await place.within(async (app) => {

@@ -18,7 +18,7 @@ test("store upgrade: refuses while a node is older, and warns about producers", 
   expect((await place.etask("store", "upgrade", "--dry-run")).stdout).toContain("Would raise");
   expect(await place.etask("store", "upgrade")).toMatchObject({
     code: 0,
-    stdout: "Raised the store's layout from 1 to 2.",
+    stdout: "Raised the store's layout from 1 to 3.",
     stderr: expect.stringContaining("Producers"),
   });
 });

@@ -135,12 +135,12 @@ describe("the directory of an embedded store", () => {
     await using place = await setup();
     const url = `embedded:${place.directory}`;
     const app = await createApp({ store: url });
-    const meta = put("meta", Buffer.from('{"v":1,"schema":3,"createdAt":0}'));
+    const meta = put("meta", Buffer.from('{"v":1,"schema":4,"createdAt":0}'));
     await app.store.commit([{ guards: [], writes: [meta] }]);
     const { code, message } = await refusal(() => createApp({ store: url }), app.store);
     await app.close();
     expect(code).toBe("SCHEMA_VERSION");
-    expect(message).toContain("layout version 3; this etask reads up to version 2. Upgrade");
+    expect(message).toContain("layout version 4; this etask reads up to version 3. Upgrade");
   });
 
   test.each(["", "garbage", "{}", "[]", '{"schema":"1"}', '{"schema":1,"__proto__":{}}', "\xff"])(

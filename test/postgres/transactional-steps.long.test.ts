@@ -14,6 +14,8 @@ import {
   type TaskContext,
   type TransactionRunner,
 } from "../../src/index.ts";
+import { createMemoryStorage } from "../../src/store/memory/memory-storage.ts";
+import { upgradeLayout } from "../../src/task/processes/layout-upgrade.ts";
 import { runHandler, testApp } from "../../src/testing/index.ts";
 import { STEP_ROWS_SCHEMA } from "../../src/worker/steps/transaction/schema.ts";
 import { newStoreIn } from "../support/postgres-harness.ts";
@@ -106,6 +108,52 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
     expect([await shop.result(), await booked()]).toEqual(["seat", 1]);
     const [row] = await rows("select result from etask_transactions.steps");
     expect(row.result).not.toContain("seat");
+  });
+
+  test("a child that a restore has lost finds its row, unless its input differs", async () => {
+    const flip = (bytes: Uint8Array) => bytes.map((byte) => byte ^ 255);
+    const storage = createMemoryStorage({ clock: systemClock });
+    let seat = 0;
+    const child = defineTask({
+      name: "child",
+      run: (n: number, ctx) => ctx.transaction("book", pool, (tx) => book(tx).then(() => n)),
+    });
+    const flow = defineTask({ name: "flow", run: (_: undefined, ctx) => ctx.run(child, seat) });
+    const other = defineTask({
+      name: "other",
+      run: (_: undefined, ctx) => ctx.transaction("sweeps", pool, async () => {}),
+    });
+    const options = { tasks: [flow, child, other], codec: { encode: flip, decode: flip } };
+    const start = () => createApp({ ...options, store: storage.open(), logger: false });
+    const producer = await start();
+    await upgradeLayout(producer.store);
+    await flow.delay(undefined, { id: "f", queue: "flows" });
+    await producer.close();
+    const backup = storage.revision;
+    const runRestored = async (input: number, first = async () => {}) => {
+      storage.restore(backup, storage.revision + 100);
+      seat = input;
+      await using app = await start();
+      await app.createWorker({ queues: ["default"] }).start();
+      await first();
+      await app.createWorker({ queues: ["flows"] }).start();
+      return [await app.tasks.handle("f").result(), await booked()];
+    };
+    const sweep = async () => {
+      await makeDue();
+      await (await other.delay()).result();
+      expect(await rows("select from etask_transactions.steps where check_at <= now()")).toEqual(
+        [],
+      );
+    };
+    expect(await runRestored(1)).toEqual([1, 1]);
+    expect(await runRestored(1)).toEqual([1, 1]);
+    expect(await runRestored(2)).toEqual([2, 2]);
+    expect(await runRestored(2, sweep)).toEqual([2, 2]);
+    expect(await runRestored(1)).toEqual([1, 2]);
+    const stored = await rows("select result from etask_transactions.steps where step = 'book'");
+    for (const { result } of stored)
+      expect(JSON.parse(result).work).toHaveProperty("name", "child");
   });
 
   test("a step cannot fail while its database is away", async () => {

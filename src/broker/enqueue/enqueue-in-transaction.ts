@@ -27,6 +27,7 @@ import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { refusedDepositKey, taskKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
+import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
 import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
@@ -181,5 +182,6 @@ export async function failedAtOncePart(
   const key = taskKey(failed.id, "spec");
   const also = [put(key, formOf(failed).encode(failed)), ...tagWrites(failed)];
   const { spec } = await withPublishedHook(store, { spec: failed });
-  return { ...movePart(spec, from, state, { guards: [keyAbsent(key)], also }), witness: key };
+  const facts = { guards: [keyAbsent(key)], also, seeds: usesSeeds(store) };
+  return { ...movePart(spec, from, state, facts), witness: key };
 }

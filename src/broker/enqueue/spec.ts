@@ -11,6 +11,7 @@ import { inputOf } from "../../task/read/task-payloads.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isInUndo } from "../../task/steps/in-undo.ts";
+import type { Seed } from "../../task/steps/seeds.ts";
 import { withTags } from "../../task/tags.ts";
 
 /** A task's spec, and its encoded record. */
@@ -32,6 +33,8 @@ export interface SpecFacts {
   readonly sequence: string;
   readonly createdAt: number;
   readonly requestedAt?: number;
+  /** For a task that etask itself creates, in a store of layout 3. */
+  readonly seed?: Seed | undefined;
 }
 
 /**
@@ -127,6 +130,7 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts): EncodedSp
   if (request.schedule) spec.schedule = request.schedule;
   if (claim) Object.assign(spec, claimMembers(claim, facts.createdAt));
   if (request.parent) spec.parent = request.parent;
+  if (facts.seed) Object.assign(spec, facts.seed);
   if (request.byUndo) spec.byUndo = 1;
   if (request.chunk) spec.chunk = true;
   if (request.absent) spec.absent = request.absent;

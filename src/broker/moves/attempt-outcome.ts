@@ -67,6 +67,8 @@ export interface FinishFacts {
   readonly spec: SpecRecord | undefined;
   /** The size of the spec's record, if it is known already. */
   readonly specBytes?: number | undefined;
+  /** The store has seeds, so a hook gets one; see `task/steps/seeds.ts`. */
+  readonly seeds?: boolean;
   /** This end answers a requested cancellation. */
   readonly acknowledge?: boolean;
   /**

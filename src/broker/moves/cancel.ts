@@ -27,6 +27,7 @@ import { TaskNotFoundError } from "../../task/failure.ts";
 import { deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { requireId } from "../../task/keys/names.ts";
+import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
@@ -214,7 +215,8 @@ async function failUndos(
   const failed = { ...current, error: UNDOS_GIVEN_UP, reason: "no-retry" } as const;
   const final = finalState(failed, "failed", at, failedMs);
   const parent = await readParent(store, spec);
-  const part = move(await withPublishedHook(store, task), final, { parent });
+  const seeds = usesSeeds(store);
+  const part = move(await withPublishedHook(store, task), final, { parent, seeds });
   return {
     part: await holdingPermits(store, task, part),
     answer: { id, outcome: "cancelled", state: "failed" },

@@ -174,7 +174,7 @@ function ended(
   attempt: Attempt,
   outcome: AttemptEnd,
   to: FinalState,
-  { at, retention, spec, acknowledge, also, stepsEnded, leavesPermits }: FinishFacts,
+  { at, retention, spec, acknowledge, also, stepsEnded, leavesPermits, seeds }: FinishFacts,
   parent: ParentSeen | undefined,
 ): FinishPart {
   const { id, state } = attempt;
@@ -188,6 +188,7 @@ function ended(
     ...(parent && { parent, otherwise: stepRefusalKeys(parent, id) }),
     stepsEnded,
     leavesPermits,
+    seeds,
   });
   // Removing a workflow takes reads (`sweepUnkept`), and steps are removed with their parent.
   if (keepMs > 0 || hasFamily(task, state)) return { part, sweep: undefined };

@@ -19,6 +19,7 @@ import { formOf } from "../../task/records/form.ts";
 import { firstEntry, type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
+import { seedOfHook } from "../../task/steps/seeds.ts";
 
 /** Callers add writes to the part, such as those for held permits and agent calls. */
 const WRITES_MAX = PART_OPS_MAX - 8;
@@ -40,8 +41,12 @@ export async function withPublishedHook<Task extends { readonly spec: SpecRecord
   return published?.onFailed ? { ...task, spec: { ...spec, onFailed: 1 } } : task;
 }
 
-/** The spec of the hook for this move; `undefined` if it needs none. */
-export function hookFor(task: IndexedTask, end: StateRecord): SpecRecord | undefined {
+/** The spec of the hook for this move; `undefined` if it needs none. `seeds`: it gets a seed. */
+export function hookFor(
+  task: IndexedTask,
+  end: StateRecord,
+  seeds = false,
+): SpecRecord | undefined {
   if (end.state !== "failed" && end.state !== "expired") return undefined;
   // The input of a chunk is not that of its type.
   if (!isWhole(task) || !task.onFailed || task.chunk) return undefined;
@@ -62,6 +67,7 @@ export function hookFor(task: IndexedTask, end: StateRecord): SpecRecord | undef
     ...(tags && { tags }),
     ...(retention && { retention }),
     createdAt: end.at,
+    ...((seeds || task.seed !== undefined) && seedOfHook(task, end.generation)),
     hookOf: { id, ...failure },
   };
 }

@@ -36,6 +36,8 @@ export interface MoveFacts {
   readonly stepsEnded?: boolean | undefined;
   /** Its handler may still run, so its permits stay taken; see `permits.ts`. */
   readonly leavesPermits?: boolean | undefined;
+  /** For a move that may start a hook: the store has seeds; see `task/steps/seeds.ts`. */
+  readonly seeds?: boolean | undefined;
 }
 
 /**
@@ -56,7 +58,7 @@ export function movePart(
   }
   const placed = placedForUndo(spec, from, wanted);
   const end = isUndoing(placed) && isFinal(placed.state) ? undoFailed(id, placed) : placed;
-  const hook = isFinal(from.state) ? undefined : hookFor(spec, end);
+  const hook = isFinal(from.state) ? undefined : hookFor(spec, end, facts.seeds);
   const to = hook ? { ...end, hooks: [...(end.hooks ?? []), hook.id] } : end;
   const of = isFinal(to.state) ? spec.parent : undefined;
   const news = of && parentNews(id, to, required(parent), of.wakes === 1);

@@ -77,8 +77,8 @@ export function beginNext(
     const states = after.map((each) => (each === id ? to : stateIn(others?.get(each))));
     if (!states.every((state) => state?.state === "succeeded")) continue;
     const results = states.map((state) => state?.result);
-    // This process lacks the key of a result, which the parent's worker may have.
-    if (results.some(isEnvelope)) return undefined;
+    // This process lacks a key, which the parent's worker may have.
+    if (results.some(isEnvelope) || isEnvelope(draft.parentInputs)) return undefined;
     const input = inputFrom(results, joined);
     const spec = { ...draft, ...(input !== undefined && { input }), createdAt: to.at };
     const bytes = formOf(spec).encode(spec);

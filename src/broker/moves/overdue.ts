@@ -14,6 +14,7 @@ import type { Store } from "../../store/store.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
 import type { FindPublished } from "../../task/enqueue/published-definition.ts";
 import type { TaskFailure } from "../../task/failure.ts";
+import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, deadlineOf, hasBegun, isUndoing } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
@@ -24,9 +25,9 @@ import { readRetention } from "../queues/queue-settings.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
 import { withPublishedHook } from "./hook.ts";
-import { move } from "./move.ts";
+import { type MoveFacts, move } from "./move.ts";
 import { finalState } from "./next-state.ts";
-import { type ParentSeen, readParent } from "./parent-news.ts";
+import { readParent } from "./parent-news.ts";
 
 /** How long after a missed deadline the worker has to end a running task itself. */
 export const FORCE_MS = 5_000;
@@ -104,7 +105,8 @@ export async function endOverdue(
   const parent = await readParent(store, task.spec);
   const fails = overdue.to !== "cancelled" || isUndoing(task.state);
   const ending = fails ? await withPublishedHook(store, task, find) : task;
-  const part = overduePart(ending, overdue, { at, failedMs, parent }, also);
+  const facts = { parent, also, seeds: usesSeeds(store) };
+  const part = overduePart(ending, overdue, { at, failedMs }, facts);
   const [result] = await store.commit([await holdingPermits(store, task, part)]);
   if (!result?.applied) return false;
   publish("etask:task:overdue", { id: task.spec.id, state: overdue.to, why: overdue.why });
@@ -114,17 +116,18 @@ export async function endOverdue(
 function overduePart(
   task: StoredTask,
   { to, facts }: Overdue,
-  { at, failedMs, parent }: { at: number; failedMs: number; parent: ParentSeen | undefined },
-  also: Part["writes"],
+  { at, failedMs }: { at: number; failedMs: number },
+  { also = [], parent, seeds }: Partial<MoveFacts>,
 ): Part {
   const current = currentState(task.spec, task.state);
   // Only the worker knows whether a running attempt has written a log, so this assumes that it has.
   const running = current.state === "running";
   const logged = running ? { logged: 1 } : undefined;
   const final = finalState({ ...current, ...facts, ...logged }, to, at, failedMs);
-  if (!running) return move(task, final, { also, parent });
+  if (!running) return move(task, final, { also, parent, seeds });
   const answers = acknowledgeWrites(task.spec.id, current.worker);
   const guards = [stateAsRead(task)];
   // The handler did not obey, and may still run.
-  return move(task, final, { guards, also: [...answers, ...also], parent, leavesPermits: true });
+  const writes = [...answers, ...also];
+  return move(task, final, { guards, also: writes, parent, seeds, leavesPermits: true });
 }

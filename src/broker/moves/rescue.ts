@@ -54,6 +54,8 @@ export interface RescueFacts {
   readonly gotOn?: boolean;
   /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
   readonly isAfterOutage?: boolean;
+  /** The store has seeds, so a hook gets one; see `task/steps/seeds.ts`. */
+  readonly seeds?: boolean;
 }
 
 /**
@@ -71,7 +73,7 @@ export function rescuePart(
   facts: RescueFacts,
 ): { part: Part; state: "pending" | "failed" | "cancelled" } {
   const from = state.worker as string;
-  const { parent, gotOn = false } = facts;
+  const { parent, seeds, gotOn = false } = facts;
   const losses = gotOn ? [] : countedLosses(state, attempts, facts.at);
   const { lost, accused, guilty } = blameFor(
     spec.id,
@@ -100,7 +102,7 @@ export function rescuePart(
     const final = finalState(ending, "cancelled", facts.at, facts.failedMs);
     const also = acknowledgeWrites(spec.id, from);
     return {
-      part: movePart(spec, state, final, { guards, also, parent }),
+      part: movePart(spec, state, final, { guards, also, parent, seeds }),
       state: ends("cancelled"),
     };
   }
@@ -110,7 +112,7 @@ export function rescuePart(
       : workerLost([...losses.map(({ worker }) => worker), from], lost);
     const failing: StateRecord = { ...next, error, reason: "worker-lost" };
     const final = finalState(failing, "failed", facts.at, facts.failedMs);
-    return { part: movePart(spec, state, final, { guards, parent }), state: ends("failed") };
+    return { part: movePart(spec, state, final, { guards, parent, seeds }), state: ends("failed") };
   }
   const pending: StateRecord = { ...next, state: "pending", ...positionOf(spec, state) };
   const outcome = facts.remains.stopping ? "shutdown" : "worker-lost";

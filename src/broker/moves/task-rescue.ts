@@ -11,6 +11,7 @@ import { DEFAULT_RETENTION } from "../../task/define/enqueue-options.ts";
 import { type FindPublished, publishedOnce } from "../../task/enqueue/published-definition.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
+import { usesSeeds } from "../../task/processes/known-layout.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { RetentionRecord, StateRecord } from "../../task/records/records.ts";
@@ -125,7 +126,8 @@ export class TaskRescue {
     // The state was last written when the attempt took the task or recorded its first step, so
     // steps recorded since then are this attempt's.
     const gotOn = hasCounted(state) && (await hasStoredStepSince(store, id, modRevision, since));
-    const rescue = (of: StoredTask) => rescuePart(entry, state, of, { ...facts, parent, gotOn });
+    const known = { ...facts, parent, gotOn, seeds: usesSeeds(store) };
+    const rescue = (of: StoredTask) => rescuePart(entry, state, of, known);
     const plain = rescue(task);
     const { part: moved, state: next } =
       plain.state === "failed" ? rescue(await withPublishedHook(store, task, find)) : plain;

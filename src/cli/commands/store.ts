@@ -14,7 +14,8 @@ Examples:
 `;
 
 const UPGRADE_HELP = `
-Run it when createApp asks for it, after you have upgraded etask in all processes. Older releases
+Run it after you have upgraded etask in all processes; they can keep running. With layout 3,
+children, ticks and hooks keep their idempotency keys through a failover or restore. Older releases
 cannot open the store afterwards, and there is no way back. The command refuses while a known
 worker, Beat or node is older. It cannot check producers, or Beats that do not lead.
 

@@ -18,6 +18,7 @@ export interface UserShape {
 const SPEC: UserShape = {
   input: "input",
   origin: "value",
+  parentInputs: "value",
   ending: { error: "failure" },
   hookOf: { error: "failure" },
 };
@@ -29,7 +30,7 @@ const SCHEDULE: UserShape = { definition: { input: "input" } };
 const TASK: UserShape = {
   result: "value",
   error: "failure",
-  asleep: { failing: { error: "failure" } },
+  asleep: { failing: { error: "failure" }, next: { spec: { parentInputs: "value" } } },
   detail: "value",
   late: { result: "value" },
 };

@@ -1,5 +1,5 @@
 /**
- * Notices that a newer etask has raised the store's layout while this process runs.
+ * Notices that the store's layout is raised while this process runs, also beyond what it reads.
  *
  * It watches the layout only while a worker, Beat or agent listens. A producer checks as part of an
  * enqueue, so an idle one sends nothing to the store.
@@ -16,6 +16,7 @@ import { keyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { ensureLayout, type LayoutNeed, readMeta, SchemaVersionError } from "../records/meta.ts";
+import { noteLayout } from "./known-layout.ts";
 
 /** The layout is also read this often, because a watch can die unnoticed. */
 const POLL_MS = 300_000;
@@ -46,8 +47,7 @@ export class LayoutMonitor {
 
   /** The first check; see {@link ensureLayout}. */
   async open(needs: readonly LayoutNeed[] = []): Promise<void> {
-    this.revision = await ensureLayout(this.#store, this.#runtime.clock, needs);
-    this.confirm();
+    this.update(await ensureLayout(this.#store, this.#runtime.clock, needs));
   }
 
   /** Reads the layout again; throws what the store throws. */
@@ -107,7 +107,7 @@ export class LayoutMonitor {
     this.revision = entry?.modRevision ?? 0;
     this.confirm();
     try {
-      if (entry) readMeta(entry);
+      if (entry) noteLayout(this.#store, readMeta(entry));
     } catch (error) {
       if (error instanceof SchemaVersionError) this.#fail(error);
       else publish("etask:record:malformed", { key: META_KEY, reason: messageOf(error) });

@@ -14,9 +14,8 @@ import {
 } from "../keys/keyspace.ts";
 import { NODES_RANGE } from "../keys/node-keys.ts";
 import { readOr } from "../read/task-reader.ts";
-import { LAYOUT_MAX, readMeta } from "../records/meta.ts";
+import { encodeLayout, LAYOUT_MAX, readMeta } from "../records/meta.ts";
 import { decodeObject } from "../records/record-members.ts";
-import { encodeRecord } from "../records/records.ts";
 
 /** A known process that does not read the newest layout. */
 export interface OlderProcess {
@@ -46,12 +45,13 @@ export async function upgradeLayout(
 ): Promise<LayoutUpgrade | undefined> {
   const entry = await store.get(META_KEY);
   if (!entry) return undefined;
-  const { schema: from, createdAt } = readMeta(entry);
+  const meta = readMeta(entry);
+  const from = meta.schema;
   const older = from < LAYOUT_MAX ? await olderProcesses(store) : [];
   const plan = { from, to: LAYOUT_MAX, changed: false, older };
   if (dryRun || from === LAYOUT_MAX || older.length > 0) return plan;
   const guards = [keyUnchanged(META_KEY, entry.modRevision)];
-  const writes = [put(META_KEY, encodeRecord({ schema: LAYOUT_MAX, createdAt }))];
+  const writes = [put(META_KEY, encodeLayout(LAYOUT_MAX, meta))];
   const [result] = await store.commit([{ guards, writes, witness: META_KEY }]);
   if (result?.applied) return { ...plan, changed: true };
   throw new StoreBusyError("Another process has just changed the layout. Run the command again.");

@@ -5,16 +5,20 @@
 
 import { messageOf, RecordMalformedError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { secureBytes } from "../../base/values/random.ts";
 import { keyAbsent, keyUnchanged, put } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
-import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
+import type { Entry, PartResult, Store } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { decodeMeta } from "./decode.ts";
 import { encodeRecord, type MetaRecord } from "./records.ts";
 
 /** The newest layout that this release reads. It also reads all earlier ones. */
-export const LAYOUT_MAX = 2;
+export const LAYOUT_MAX = 3;
+
+/** The first layout in which the tasks that etask creates have seeds; see `steps/seeds.ts`. */
+export const SEED_LAYOUT = 3;
 
 /** The newest layout that the previous release reads, so that a rollback can open a new store. */
 const LAYOUT_OF_PREVIOUS = 2;
@@ -33,8 +37,8 @@ export class SchemaVersionError extends StoreError {
 }
 
 /**
- * Checks the store's layout, and returns the revision of `meta`. An empty store gets the newest
- * layout that the previous release reads, or a newer one for `needs`.
+ * Checks the store's layout, and returns `meta`. An empty store gets the newest layout
+ * that the previous release reads, or a newer one for `needs`.
  *
  * @throws SchemaVersionError (`SCHEMA_VERSION`) when the layout is unknown, or too old for a need.
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when `meta` is not our record.
@@ -43,16 +47,30 @@ export async function ensureLayout(
   store: Store,
   clock: Clock,
   needs: readonly LayoutNeed[],
-): Promise<Revision> {
+): Promise<Pick<Entry, "value" | "modRevision">> {
   const entry = (await store.get(META_KEY)) ?? (await createMeta(store, clock, needs));
   requireLayout(entry, needs);
-  const { schema, createdAt, unused } = readMeta(entry);
-  if (!unused || needs.length === 0) return entry.modRevision;
+  const { schema, createdAt, unused, salt } = readMeta(entry);
+  if (!unused || needs.length === 0) return entry;
   const guards = [keyUnchanged(META_KEY, entry.modRevision)];
-  const writes = [put(META_KEY, encodeRecord({ schema, createdAt }))];
-  const [result] = await store.commit([{ guards, writes, witness: META_KEY }]);
-  // Any other write of `meta` has dropped `unused` too, and the monitor notices its revision.
-  return result?.applied ? result.revision : entry.modRevision;
+  const value = encodeRecord({ schema, createdAt, salt });
+  const writes = [put(META_KEY, value)];
+  const [result] = await store.commit([
+    { guards, writes, otherwise: [META_KEY], witness: META_KEY },
+  ]);
+  if (result?.applied) return { value, modRevision: result.revision };
+  // An upgrade keeps `unused`. Any other write has dropped it, and the monitor notices its revision.
+  const current = result?.reads[0];
+  return current && readMeta(current).unused ? ensureLayout(store, clock, needs) : entry;
+}
+
+/** Encodes `meta` for a store that gets this layout. It keeps its salt, or gets one if it is due. */
+export function encodeLayout(
+  schema: number,
+  { createdAt, unused, salt }: Omit<MetaRecord, "schema">,
+): Buffer {
+  const kept = schema >= SEED_LAYOUT ? (salt ?? secureBytes(16).toString("hex")) : undefined;
+  return encodeRecord({ schema, createdAt, unused, salt: kept });
 }
 
 /** Checks `meta` as it was read; throws like {@link ensureLayout}. */
@@ -90,8 +108,8 @@ async function createMeta(store: Store, clock: Clock, needs: readonly LayoutNeed
   const needed = Math.max(LAYOUT_OF_PREVIOUS, ...needs.map(({ layout }) => layout));
   // A store whose `meta` was deleted may still be in use.
   const schema = (await isEmpty(store)) ? needed : 1;
-  const unused = schema > 1 && needs.length === 0 ? 1 : undefined;
-  const value = encodeRecord({ schema, createdAt: clock.now(), unused });
+  const isUnused = schema > 1 && needs.length === 0;
+  const value = encodeLayout(schema, { createdAt: clock.now(), ...(isUnused && { unused: 1 }) });
   const [result] = await store.commit([
     {
       guards: [keyAbsent(META_KEY)],

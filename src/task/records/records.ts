@@ -159,6 +159,8 @@ export const SPEC = {
   inputSince: "number?",
   /** How often it got another input after it had begun, which gives its transactions new rows. */
   newInputs: "whole?",
+  /** Set if etask has created it in a store of layout 3; see `steps/seeds.ts`. */
+  seed: "text?",
   /** Set if it runs the hook of a failed task. */
   hookOf: "hookOf?",
 } as const;
@@ -226,6 +228,8 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
   readonly askedAfter?: readonly [revision: number, key: string, count: number];
   /** For a step that has started over: the digest of the input that its parent gave it. */
   readonly origin?: string;
+  /** With `seed`: the digest of the inputs of the tasks above it. */
+  readonly parentInputs?: string;
 }
 
 /** The checked fields of {@link ParentRecord}. */
@@ -539,6 +543,8 @@ export interface MetaRecord {
   readonly createdAt: number;
   /** 1 until an app opens the store that needs more than layout 1, as one with a codec does. */
   readonly unused?: number;
+  /** Since layout 3: a random text, from which the seeds of ticks are derived. */
+  readonly salt?: string;
 }
 
 /** Writes a record. */

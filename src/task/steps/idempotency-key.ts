@@ -2,7 +2,8 @@
  * Idempotency keys. A key stays through attempts and plain retries, and never serves two pieces of
  * work. It is derived from fields of the spec, and is not stored.
  *
- * - `id`, `createdAt` and `sequence` tell a task from an earlier one with the same id.
+ * - `id`, `createdAt` and `sequence` tell a task from an earlier one with the same id. A task that
+ *   etask may create again has `seed` and `parentInputs` for that; see `seeds.ts`.
  * - `round` and `newInputs` never fall, so no key comes back with an earlier input. Steps have the
  *   round in their own key, as they have the retry that forgot them (`forgotten-steps.ts`).
  * - `input` covers an edit by 0.4.0, which raises no count.
@@ -18,7 +19,8 @@ import type { SpecRecord } from "../records/records.ts";
 export type KeySource = Pick<
   SpecRecord,
   "id" | "createdAt" | "sequence" | "round" | "newInputs" | "input" | "newItems"
->;
+> &
+  Pick<SpecRecord, "seed" | "parentInputs">;
 
 /** A piece of a task's work. `step` is the current key of a step. */
 export type Work =
@@ -31,10 +33,14 @@ export type Work =
   /** The row of `ctx.transaction`, in a database that several stores may share. */
   | { readonly is: "row"; readonly step: string; readonly store: string };
 
+/** Most inputs with which a task can be created again and commit the same transactional step. */
+const ROWS_MAX = 16;
+
 /** The key of a piece of work: a UUID of version 8, for a row 32 hexadecimal digits. */
 export function idempotencyKeyOf(spec: KeySource, work: Work): string {
   const { input, round = 1, newInputs, newItems } = spec;
-  const task = [spec.id, spec.createdAt, spec.sequence];
+  const identity = identityOf(spec);
+  const task = spec.seed === undefined ? identity : [...identity, spec.parentInputs];
   switch (work.is) {
     case "task":
       return uuidOf([...task, input, round, newInputs ?? 0, "task"]);
@@ -44,8 +50,26 @@ export function idempotencyKeyOf(spec: KeySource, work: Work): string {
       return uuidOf([...task, input, work.step]);
     case "row":
       // Rows are swept by processes that may be unable to decrypt the input.
-      return digestOf([work.store, ...task, newInputs, work.step]);
+      return digestOf([work.store, ...identity, newInputs, work.step]);
   }
+}
+
+/** What tells a task from all others. It depends on no input. */
+export function identityOf(spec: KeySource): readonly unknown[] {
+  if (spec.seed !== undefined) return [spec.seed];
+  return [spec.id, spec.createdAt, spec.sequence];
+}
+
+/**
+ * The ids that the row of a transactional step may have. An id must not depend on an input, because
+ * it is stored plain. So a task that is created again with another input finds the row of the
+ * earlier one, and takes the next id.
+ */
+export function* rowIdsOf(spec: KeySource, step: string, store: string): Generator<string, void> {
+  const first = idempotencyKeyOf(spec, { is: "row", step, store });
+  yield first;
+  if (spec.seed === undefined) return;
+  for (let count = 1; count < ROWS_MAX; count += 1) yield digestOf([first, count]);
 }
 
 function uuidOf(fields: readonly unknown[]): string {

@@ -175,13 +175,13 @@ export class Isolation {
   async #run(
     runner: Runner,
     place: TaskPlace,
-    { id, createdAt, sequence, round, newInputs, input }: KeySource,
+    { id, createdAt, sequence, seed, parentInputs, round, newInputs, input }: KeySource,
     context: TaskContext & MayBeKeyed,
     resultBytesMax: BytesMax,
   ): Promise<unknown> {
     const { queue, priority, headers, tags, attempt, fence, signal, isKeyedStep = false } = context;
     const call = {
-      ...({ id, createdAt, sequence, round, newInputs, input } as KeySource),
+      ...({ id, createdAt, sequence, seed, parentInputs, round, newInputs, input } as KeySource),
       ...{ queue, priority, headers, tags, attempt, fence, isKeyedStep, resultBytesMax },
       ...place,
     };

@@ -17,10 +17,9 @@ export function specAtHand({ spec, attempt }: AttemptRun): SpecRecord | undefine
   return spec?.id === attempt.id && !isEncodedSpec(spec) ? spec : undefined;
 }
 
-function isEncodedSpec({ input, ending, hookOf }: SpecRecord): boolean {
-  return (
-    isEnvelope(input) || ending?.error?.encoded !== undefined || hookOf?.error.encoded !== undefined
-  );
+function isEncodedSpec({ input, parentInputs, ending, hookOf }: SpecRecord): boolean {
+  if (isEnvelope(input) || isEnvelope(parentInputs)) return true;
+  return ending?.error?.encoded !== undefined || hookOf?.error.encoded !== undefined;
 }
 
 /**

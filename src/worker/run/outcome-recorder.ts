@@ -45,6 +45,7 @@ import { failureOf, rebuildError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { bellKey } from "../../task/keys/step-keys.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
+import { usesSeeds } from "../../task/processes/known-layout.ts";
 import { isDeferred, loopRound } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
@@ -333,6 +334,7 @@ export class OutcomeRecorder {
       // Its producer may not have known the hook.
       spec: spec && task?.onFailed && !spec.onFailed ? { ...spec, onFailed: 1 } : spec,
       specBytes,
+      seeds: usesSeeds(this.#deps.store),
       parents: this.#parents,
       stepsEnded: run.stepsEnded,
       leavesPermits,

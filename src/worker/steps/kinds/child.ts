@@ -1,6 +1,6 @@
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { enqueuePart } from "../../../broker/enqueue/enqueue.ts";
-import { encodeSpec, withAdditions } from "../../../broker/enqueue/spec.ts";
+import { type EncodedSpec, encodeSpec, idOf, withAdditions } from "../../../broker/enqueue/spec.ts";
 import type { Write } from "../../../store/part.ts";
 import { requestOf } from "../../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
@@ -14,7 +14,9 @@ import { withChanges } from "../../../task/define/variant.ts";
 import { expiredFailure, type TaskFailure } from "../../../task/failure.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { ID_LENGTH_MAX, isId } from "../../../task/keys/names.ts";
+import { usesSeeds } from "../../../task/processes/known-layout.ts";
 import type { StateRecord } from "../../../task/records/records.ts";
+import { seedOfChild } from "../../../task/steps/seeds.ts";
 import { tagsFollowInput, withParentTags, withTags } from "../../../task/tags.ts";
 import type { NewTask, StepsHost } from "../engine/host.ts";
 import type { StepState } from "../engine/step-state.ts";
@@ -119,10 +121,18 @@ export function surrounded(
   return aroundEnqueue(middleware, call, enqueue, () => ({ count }));
 }
 
+/** The spec of a step's task that is created now, from its {@link childRequest}. */
+export function childSpec(host: StepsHost, request: EnqueueRequest): EncodedSpec {
+  const createdAt = host.runtime.clock.now();
+  const sequence = host.nextSequence();
+  const id = idOf(request, sequence);
+  const seed = usesSeeds(host.store) ? seedOfChild(host.spec, id, request.name) : undefined;
+  return encodeSpec(request, { createdAt, sequence, seed });
+}
+
 /** Builds the transaction part that creates a task and applies the writes in `also`. */
 export function newTask(host: StepsHost, request: EnqueueRequest, also: readonly Write[]): NewTask {
-  const times = { createdAt: host.runtime.clock.now(), sequence: host.nextSequence() };
-  const { spec, bytes } = encodeSpec(request, times);
+  const { spec, bytes } = childSpec(host, request);
   const part = enqueuePart(spec, bytes);
   return {
     part: { ...part, writes: [...part.writes, ...also] },

@@ -11,7 +11,6 @@ import { inLanes } from "../../../base/async/lanes.ts";
 import { copyJson } from "../../../base/values/json.ts";
 import { madeNow } from "../../../base/values/made-now.ts";
 import { type BytesMax, enlarged } from "../../../base/values/payload.ts";
-import { encodeSpec } from "../../../broker/enqueue/spec.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
 import { inputFrom } from "../../../broker/moves/next-steps.ts";
 import { StoreError } from "../../../store/store-errors.ts";
@@ -34,6 +33,7 @@ import {
   childDraft,
   childId,
   childRequest,
+  childSpec,
   failureOfChild,
   idTaken,
   lostItsRace,
@@ -290,8 +290,7 @@ export class TaskWork implements StepWork {
     const isUnderWay = (task: TaskWork) =>
       task.step.state.is === "blocked" ? task.#isChained(waits) : task.step.state.is !== "paused";
     if (!steps.every((task) => !task.step.isLost && isUnderWay(task))) return false;
-    const times = { createdAt: host.runtime.clock.now(), sequence: host.nextSequence() };
-    const { spec } = encodeSpec(childRequest(this.#request, this.#id, {}), times);
+    const { spec } = childSpec(host, childRequest(this.#request, this.#id, {}));
     // These times count from its start, which is not known yet.
     if (spec.deadlineAt !== undefined || spec.expiresAt !== undefined) return false;
     // The worker that ends the step before may be too old to store it in its form.

@@ -1,5 +1,6 @@
 /** `ctx.transaction`: commits the function of a step together with its row. See `schema.ts`. */
 import { InvalidOptionsError, messageOf } from "../../../base/errors.ts";
+import { digestOf } from "../../../base/values/digest.ts";
 import { encodeJson, fieldsIn } from "../../../base/values/json.ts";
 import { secureBytes } from "../../../base/values/random.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
@@ -10,7 +11,8 @@ import { getSince } from "../../../store/read-since.ts";
 import { contextOf } from "../../../task/codec/user-fields.ts";
 import { isSnooze, type Snooze, snooze } from "../../../task/define/outcome.ts";
 import { ERASED_RESULT, IDENTITY_KEY } from "../../../task/keys/keyspace.ts";
-import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
+import { saltOf } from "../../../task/processes/known-layout.ts";
+import { idempotencyKeyOf, rowIdsOf } from "../../../task/steps/idempotency-key.ts";
 import type { StepsHost } from "../engine/host.ts";
 import type { Step } from "../engine/step.ts";
 import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/function.ts";
@@ -85,8 +87,8 @@ export class StepRow implements AtomicEffect {
     for (let count = 0; count < REPEATS_MAX; count += 1) {
       call.signal.throwIfAborted();
       try {
-        const row = await this.#commit(call);
-        if (row.is === "done" && !this.#mayTrustRow()) continue;
+        const row = await this.#ownRow((id) => this.#commit(id, call));
+        if (!row) continue;
         if (row.is === "done") return await this.#decode(row.result);
         if (row.is === "closed") throw new Error("Another attempt has ended this step.");
       } catch (error) {
@@ -117,13 +119,9 @@ export class StepRow implements AtomicEffect {
     if (this.#step.engine.host.epochEnded?.aborted) return "undecided";
     this.#store = await storeIdentity(this.#step.engine.host);
     try {
-      const { value: row, isConfirmed } = await transact(this.#open, (sql) =>
-        this.#put(sql, "closed"),
-      );
-      if (row.is === "done" && !this.#mayTrustRow()) return "undecided";
-      if (row.is === "done") return { value: await this.#decode(row.result) };
-      if (isConfirmed || (await this.#isStored(row))) return "none";
-      throw runnerMisused("has not committed");
+      const row = await this.#ownRow((id) => this.#close(id));
+      if (!row) return "undecided";
+      return row.is === "done" ? { value: await this.#decode(row.result) } : "none";
     } catch (error) {
       if (isSqlConflict(error)) return "undecided";
       if (!(error instanceof Rollback)) throw error;
@@ -143,9 +141,41 @@ export class StepRow implements AtomicEffect {
     if (this.#sweeps) await sweepStepRows(this.#step.engine.host, this.#open, this.#store);
   }
 
+  /**
+   * Calls `write` with each id of the step, until its row is not that of other work. Returns
+   * `undefined` if a row must be read again.
+   */
+  async #ownRow(write: (id: string) => Promise<Row>): Promise<Row | undefined> {
+    const { engine, key, name } = this.#step;
+    for (const id of rowIdsOf(engine.host.spec, key, this.#store)) {
+      const row = await write(id);
+      if (row.is !== "done") return row;
+      if (!this.#mayTrustRow(id)) return undefined;
+      if (await this.#isOwnResult(row.result)) return row;
+    }
+    throw new InvalidOptionsError(
+      `The step ${name} has committed for too many other inputs, because its task was created ` +
+        "again after restores. Check what it did, then enqueue the work as a new task.",
+    );
+  }
+
   /** False if the row was seen on a server that the store has left since, which may have lost it. */
-  #mayTrustRow(): boolean {
-    return this.#step.engine.host.store.upkeep?.sawStepRow?.(this.#place, this.#id) !== false;
+  #mayTrustRow(id: string): boolean {
+    return this.#step.engine.host.store.upkeep?.sawStepRow?.(this.#place, id) !== false;
+  }
+
+  async #isOwnResult(result: string): Promise<boolean> {
+    const own = this.#workKey;
+    if (own === undefined || result === ERASED_RESULT) return true;
+    const { work } = JSON.parse(result);
+    return ((await this.#step.engine.host.coder?.decode(work)) ?? work) === own;
+  }
+
+  /** For a task that may be created again: the step's key, which depends on all inputs. */
+  get #workKey(): string | undefined {
+    const { engine, key } = this.#step;
+    const { spec } = engine.host;
+    return spec.seed && idempotencyKeyOf(spec, { is: "function", step: key });
   }
 
   /** Whether the database is away or refuses etask, which says nothing about the step. */
@@ -154,9 +184,9 @@ export class StepRow implements AtomicEffect {
     return error === this.#refusal || isSessionLost(error) || hasSqlState(error, ...NO_LOGIN);
   }
 
-  async #commit(call: EffectTry): Promise<Row> {
+  async #commit(id: string, call: EffectTry): Promise<Row> {
     const { value, isConfirmed } = await transact(this.#open, async (sql, tx): Promise<Row> => {
-      const row = await this.#put(sql, "open");
+      const row = await this.#put(sql, id, "open");
       if (row.is !== "open") return row;
       if (row.horizon > this.#horizon) throw new Rollback(row);
       this.#sweeps = row.sweeps;
@@ -166,27 +196,35 @@ export class StepRow implements AtomicEffect {
       if (isSnooze(returned)) throw new Rollback(returned);
       const result = await this.#encode(returned);
       call.signal.throwIfAborted();
-      await this.#put(sql, "done", result);
+      await this.#put(sql, id, "done", result);
       return { is: "done", result };
     });
-    if (!isConfirmed && !(await this.#isStored(value))) throw runnerMisused("has not committed");
+    if (!isConfirmed) await this.#requireStored(id, value);
     return value;
   }
 
-  async #isStored({ is }: Row): Promise<boolean> {
-    const [query, ...values] =
-      is === "new store" ? [HAS_STORE, this.#store] : [HAS_ROW, this.#id, is];
-    return (await transact(this.#open, (sql) => sql.run(query, values))).value === "1";
+  async #close(id: string): Promise<Row> {
+    const { value, isConfirmed } = await transact(this.#open, (sql) =>
+      this.#put(sql, id, "closed"),
+    );
+    if (!isConfirmed && value.is !== "done") await this.#requireStored(id, value);
+    return value;
   }
 
-  get #id(): string {
-    const { engine, key } = this.#step;
-    return idempotencyKeyOf(engine.host.spec, { is: "row", step: key, store: this.#store });
+  async #requireStored(id: string, { is }: Row): Promise<void> {
+    const [query, ...values] = is === "new store" ? [HAS_STORE, this.#store] : [HAS_ROW, id, is];
+    const { value: count } = await transact(this.#open, (sql) => sql.run(query, values));
+    if (count !== "1") throw runnerMisused("has not committed");
   }
 
-  async #put(sql: OwnSql, state: "open" | "done" | "closed", result = ""): Promise<Row> {
-    const { id, fence } = this.#step.engine.host.attempt;
-    const values = [this.#id, this.#store, id, this.#step.key, String(fence), state, result];
+  async #put(
+    sql: OwnSql,
+    id: string,
+    state: "open" | "done" | "closed",
+    result = "",
+  ): Promise<Row> {
+    const { id: task, fence } = this.#step.engine.host.attempt;
+    const values = [id, this.#store, task, this.#step.key, String(fence), state, result];
     const hasCreated = this.#hasCreated;
     this.#hasCreated = false;
     try {
@@ -214,9 +252,11 @@ export class StepRow implements AtomicEffect {
 
   async #encode(value: unknown): Promise<string> {
     const { coder, spec } = this.#step.engine.host;
-    const holder = { value };
-    if (coder?.encodes && value !== undefined) {
-      await coder.encodeFields([{ holder, name: "value", kind: "value" }], contextOf(spec));
+    const holder = { value, work: this.#workKey };
+    if (coder?.encodes) {
+      const names = (["value", "work"] as const).filter((name) => holder[name] !== undefined);
+      const fields = names.map((name) => ({ holder, name, kind: "value" as const }));
+      await coder.encodeFields(fields, contextOf(spec));
     }
     return JSON.stringify(holder);
   }
@@ -273,7 +313,10 @@ function storeIdentity(host: StepsHost): Promise<string> {
 async function readOrCreate({ store }: StepsHost): Promise<string> {
   let entry = await store.get(IDENTITY_KEY);
   while (!entry) {
-    const writes = [put(IDENTITY_KEY, encodeJson({ id: secureBytes(12).toString("hex") }))];
+    // With a salt, the store gets the same name again if a restore has lost this write.
+    const salt = saltOf(store);
+    const id = salt ? digestOf(["identity", salt]).slice(0, 24) : secureBytes(12).toString("hex");
+    const writes = [put(IDENTITY_KEY, encodeJson({ id }))];
     const [result] = await store.commit([{ guards: [keyAbsent(IDENTITY_KEY)], writes }]);
     entry = await getSince(store, IDENTITY_KEY, result?.revision ?? 0);
   }

@@ -3,11 +3,13 @@ import { inLanes } from "../../../base/async/lanes.ts";
 import { within } from "../../../base/async/within.ts";
 import { publish } from "../../../base/events/events.ts";
 import { keyRange } from "../../../store/range.ts";
+import type { Store } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
+import { usesSeeds } from "../../../task/processes/known-layout.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { decodeSpec } from "../../../task/records/decode.ts";
-import { isForgotten } from "../../../task/steps/forgotten-steps.ts";
-import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
+import { isForgotten, stepOfTask } from "../../../task/steps/forgotten-steps.ts";
+import { rowIdsOf } from "../../../task/steps/idempotency-key.ts";
 import type { StepsHost } from "../engine/host.ts";
 import { isSqlConflict, type OpenTransaction, transact } from "./runner.ts";
 
@@ -84,15 +86,32 @@ async function sweep(host: StepsHost, open: OpenTransaction, store: string): Pro
     const { entries, revision } = await source.range(keyRange(taskKey(task, "spec")), { limit: 1 });
     const spec = entries[0] && readOr(entries[0], decodeSpec);
     horizon = Math.max(horizon, revision);
+    const isGone = entries.length === 0 && !(await mayBeCreatedAgain(source, task));
     for (const [id, key, fence] of steps) {
       const isObsolete = spec
-        ? idempotencyKeyOf(spec, { is: "row", step: key, store }) !== id ||
-          (!spec.chunk && isForgotten(spec, key))
-        : entries.length === 0;
+        ? ![...rowIdsOf(spec, key, store)].includes(id) || (!spec.chunk && isForgotten(spec, key))
+        : isGone;
       // A read from before the row was written proves nothing.
       (isObsolete && revision >= fence ? obsolete : kept).push(id);
     }
   });
   const values = [obsolete.join(), kept.join(), String(horizon), store];
   await transact(open, (sql) => sql.run(REMOVE, values));
+}
+
+/**
+ * Whether a missing task is a current step of a workflow that exists. Steps are removed with their
+ * workflow, so a restore has lost it, and with a seed it needs its rows again.
+ */
+async function mayBeCreatedAgain(store: Store, id: string): Promise<boolean> {
+  if (!usesSeeds(store)) return false;
+  const names = id.split("/");
+  while (names.length > 1) {
+    const key = names.pop() as string;
+    const entry = await store.get(taskKey(names.join("/"), "spec"));
+    const above = entry && readOr(entry, decodeSpec);
+    // The task of a map has its index after the key of the step.
+    if (above) return [key, stepOfTask(key, new Set())].some((each) => !isForgotten(above, each));
+  }
+  return false;
 }
