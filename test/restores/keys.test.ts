@@ -27,7 +27,7 @@ function defineShop() {
     run: (what: string, ctx) => pay(`after ${what}`, ctx.idempotencyKey),
   });
   const payAll = async (what: string, ctx: TaskContext) => {
-    pay(what, ctx.idempotencyKey);
+    await ctx.step("own", () => pay(what, ctx.idempotencyKey));
     await ctx.step("pay", ({ id }) => pay(`step of ${what}`, id));
     await ctx.run(charge, `child of ${what}`);
   };

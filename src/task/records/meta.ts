@@ -59,12 +59,12 @@ export async function ensureLayout(
     { guards, writes, otherwise: [META_KEY], witness: META_KEY },
   ]);
   if (result?.applied) return { value, modRevision: result.revision };
-  // An upgrade keeps `unused`. Any other write has dropped it, and the monitor notices its revision.
+  // An upgrade keeps `unused`. Other writes drop it, and the monitor notices their revision.
   const current = result?.reads[0];
   return current && readMeta(current).unused ? ensureLayout(store, clock, needs) : entry;
 }
 
-/** Encodes `meta` for a store that gets this layout. It keeps its salt, or gets one if it is due. */
+/** Encodes `meta` for a store that gets this layout, with a new salt if it needs one. */
 export function encodeLayout(
   schema: number,
   { createdAt, unused, salt }: Omit<MetaRecord, "schema">,

@@ -20,7 +20,7 @@ export type Seed = Pick<SpecRecord, "seed" | "parentInputs">;
 /** A map starts thousands of tasks, and its workflow's input may be large. */
 const inputDigests = new WeakMap<SpecRecord, string>();
 
-/** The seed of a step's task. Its `id` ends with the step's key, which is new once it is forgotten. */
+/** The seed of a step's task. `id` ends with the step's key, which is new for a forgotten step. */
 export function seedOfChild(parent: SpecRecord, id: string, name: string): Seed {
   const parentInputs = inputDigests.get(parent) ?? digestOf([parent.parentInputs, parent.input]);
   inputDigests.set(parent, parentInputs);

@@ -159,7 +159,7 @@ export class StepRow implements AtomicEffect {
     );
   }
 
-  /** False if the row was seen on a server that the store has left since, which may have lost it. */
+  /** False if the row was seen on a server that the store has left, so that it may be lost. */
   #mayTrustRow(id: string): boolean {
     return this.#step.engine.host.store.upkeep?.sawStepRow?.(this.#place, id) !== false;
   }
