@@ -168,9 +168,9 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/rescue.ts",
-        find: 'movePart(spec, state, final, { guards, parent }), state: ends("failed") };',
+        find: 'movePart(spec, state, final, { guards, parent, seeds }), state: ends("failed") };',
         replace:
-          'movePart(spec, state, final, { guards, parent: parent && { ...parent, state: undefined } }), state: ends("failed") };',
+          'movePart(spec, state, final, { guards, parent: parent && { ...parent, state: undefined }, seeds }), state: ends("failed") };',
       },
     ],
     caughtBy: ["W4"],
