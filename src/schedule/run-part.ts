@@ -63,11 +63,9 @@ export function runPart(
   const jitterMs = run.triggered ? 0 : jitterOf(name, run.tick, definition.jitterMs);
   const startAt = run.tick + jitterMs + (definition.debounce?.waitMs ?? 0);
   const request = withAdditions(requestOf(name, definition, run, startAt), added);
-  const { spec, bytes } = encodeSpec(request, {
-    sequence: facts.sequence,
-    createdAt: facts.now,
-    seed: facts.salt === undefined ? undefined : seedOfTick(facts.salt, run.id, definition.task),
-  });
+  const { sequence, now: createdAt, salt } = facts;
+  const seed = salt === undefined ? undefined : seedOfTick(salt, run.id, definition.task);
+  const { spec, bytes } = encodeSpec(request, { sequence, createdAt }, seed);
   const enqueue = enqueuePart(spec, bytes);
   const [, ...claimKeys] = enqueue.otherwise ?? [];
   const key = scheduleKey(name);

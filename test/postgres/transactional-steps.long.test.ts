@@ -141,7 +141,7 @@ describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => 
     };
     const sweep = async () => {
       await makeDue();
-      await (await other.delay()).result();
+      await (await other.delay(undefined)).result();
       expect(await rows("select from etask_transactions.steps where check_at <= now()")).toEqual(
         [],
       );

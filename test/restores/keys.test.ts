@@ -93,12 +93,12 @@ describe.each([
         await ctx.run(inner, 1);
         await ctx.map(charge, ["input 0", "input 1"], { as: "each" });
         await ctx.map(charge, ["item 0", "item 1"], { as: "chunked", chunk: 2 });
-        await ctx.run(follow, ctx.run(slow));
+        await ctx.run(follow, ctx.run(slow, undefined));
         await ctx.run(broken, "a child").catch(() => {});
       },
     });
     const { runTwice } = await open(world, [...tasks, slow, order], options);
-    await order.delay();
+    await order.delay(undefined);
     await broken.delay("a task");
     await broken.delay("an expired task", { expiresIn: "1s" });
     await world.clock.advance("2s");
@@ -120,7 +120,7 @@ describe.each([
       run: async (_: undefined, ctx) => ctx.run(inner, await ctx.step("price", () => price)),
     });
     const { runTwice } = await open(world, [...tasks, order], options);
-    await order.delay();
+    await order.delay(undefined);
     await runTwice(() => {
       price = 2;
     });
@@ -207,7 +207,7 @@ test("nothing that is stored plain depends on an encrypted input", async () => {
       name: "order",
       async run(input: string, ctx) {
         await ctx.run(inner, input);
-        await ctx.run(follow, ctx.run(slow));
+        await ctx.run(follow, ctx.run(slow, undefined));
       },
     });
     await (await open(world, [...tasks, slow, order], CODEC)).start();
@@ -233,10 +233,13 @@ test("layout 2 has no seeds; after the upgrade, old tasks keep their keys", asyn
       await ctx.run(charge, "a later child");
     },
   });
-  const order = defineTask({ name: "order", run: (_: undefined, ctx) => ctx.run(waiting) });
+  const order = defineTask({
+    name: "order",
+    run: (_: undefined, ctx) => ctx.run(waiting, undefined),
+  });
   const { start, mark, back } = await open(world, [...tasks, waiting, order]);
   await start();
-  await order.delay();
+  await order.delay(undefined);
   await world.clock.advance("1s");
   expect(records(world).join()).not.toMatch(/seed|salt|parentInputs/);
   await upgradeLayout(world.store);

@@ -33,8 +33,6 @@ export interface SpecFacts {
   readonly sequence: string;
   readonly createdAt: number;
   readonly requestedAt?: number;
-  /** For a task that etask itself creates, in a store of layout 3. */
-  readonly seed?: Seed | undefined;
 }
 
 /**
@@ -107,12 +105,13 @@ export function requireTimes(request: EnqueueRequest, createdAt: number): void {
 }
 
 /**
- * Makes the spec of a request from {@link takenRequest}.
+ * Makes the spec of a request from {@link takenRequest}. `seed` is for a task that etask itself
+ * creates.
  *
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the task would be due in more than 10 years,
  *   or expire before it may start.
  */
-export function encodeSpec(request: EnqueueRequest, facts: SpecFacts): EncodedSpec {
+export function encodeSpec(request: EnqueueRequest, facts: SpecFacts, seed?: Seed): EncodedSpec {
   const { name, input, options, claim } = request;
   const { dueAt, expiresAt, deadlineAt } = timesOf(request, facts.createdAt);
   const id = idOf(request, facts.sequence);
@@ -130,7 +129,7 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts): EncodedSp
   if (request.schedule) spec.schedule = request.schedule;
   if (claim) Object.assign(spec, claimMembers(claim, facts.createdAt));
   if (request.parent) spec.parent = request.parent;
-  if (facts.seed) Object.assign(spec, facts.seed);
+  if (seed) Object.assign(spec, seed);
   if (request.byUndo) spec.byUndo = 1;
   if (request.chunk) spec.chunk = true;
   if (request.absent) spec.absent = request.absent;

@@ -127,7 +127,7 @@ export function childSpec(host: StepsHost, request: EnqueueRequest): EncodedSpec
   const sequence = host.nextSequence();
   const id = idOf(request, sequence);
   const seed = usesSeeds(host.store) ? seedOfChild(host.spec, id, request.name) : undefined;
-  return encodeSpec(request, { createdAt, sequence, seed });
+  return encodeSpec(request, { createdAt, sequence }, seed);
 }
 
 /** Builds the transaction part that creates a task and applies the writes in `also`. */
