@@ -1,5 +1,6 @@
 /** What a page's chat shows when the store goes back in time. */
 import { expect, test } from "vitest";
+import { aborted } from "../../src/base/async/aborted.ts";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { systemClock } from "../../src/base/time/clock.ts";
 import { systemRandom } from "../../src/base/values/random.ts";
@@ -29,7 +30,7 @@ test("a tab starts over when the store has lost what it shows", { timeout: 60_00
     await ctx.step("kept", () => write(ctx, ...start, ...textChunks("Kept")));
     await marked.promise;
     await ctx.step("next", () => write(ctx, ...textChunks(words.shift() as string)));
-    await end.promise;
+    await Promise.race([end.promise, aborted(ctx.signal)]);
   };
   const setup = { store: decorate(storage.open()), createChat: createPlainChat };
   await using served = await serveChat(answer, setup);

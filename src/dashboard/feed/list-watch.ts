@@ -56,6 +56,7 @@ export class ListWatch {
       apply: (events) => {
         for (const event of events) this.#report(event);
       },
+      skipped: () => void this.#reportAll(),
       failed: (error) => {
         for (const listener of [...this.#topics.keys()]) {
           this.leave(listener);
@@ -63,6 +64,15 @@ export class ListWatch {
         }
       },
     });
+  }
+
+  /** After a failover or restore, any task may have changed. */
+  #reportAll(): void {
+    for (const [listener, topics] of this.#topics) {
+      for (const topic of topics) {
+        listener.changed(topic.startsWith("id ") ? topic.slice("id ".length) : undefined);
+      }
+    }
   }
 
   #report(event: WatchEvent): void {
