@@ -25,7 +25,7 @@ import type { Part } from "./part.ts";
 import { HistoryLostError, StoreUnavailableError } from "./store-errors.ts";
 
 /** The result of a proof. */
-export type Verdict = "kept" | "lost" | "unknown";
+export type ProofVerdict = "kept" | "lost" | "unknown";
 
 /** A time in which the store has lost nothing that this process has seen. */
 export interface Epoch {
@@ -39,19 +39,32 @@ export interface Epoch {
 
 /** Why an epoch has ended. */
 export interface Loss {
-  readonly verdict: Exclude<Verdict, "kept">;
+  readonly verdict: Exclude<ProofVerdict, "kept">;
   readonly error: HistoryLostError;
   /** The epoch that has begun. */
   readonly next: Epoch;
 }
 
 /** The epochs of one open store. */
-export class Epochs {
+export interface Epochs {
+  readonly current: Epoch;
+
   /**
    * Asks the store now, and ends the epoch if it has lost something.
    *
    * @throws StoreError when the store does not answer.
    */
+  prove(): Promise<unknown>;
+
+  /** Calls `listener` after the end of each epoch, until the returned function is called. */
+  onLoss(listener: (loss: Loss) => void): () => void;
+
+  /** @throws HistoryLostError (`HISTORY_LOST`) if a part belongs to an epoch that has ended. */
+  refuseVoided(parts: readonly Part[]): void;
+}
+
+/** The driver's side of {@link Epochs}: it can end one. */
+export class DriverEpochs implements Epochs {
   readonly prove: () => Promise<unknown>;
   readonly #listeners = new Set<(loss: Loss) => void>();
   #ending = sharedAbort();
@@ -67,13 +80,11 @@ export class Epochs {
     return this.#current;
   }
 
-  /** Calls `listener` after the end of each epoch, until the returned function is called. */
   onLoss(listener: (loss: Loss) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** @throws HistoryLostError (`HISTORY_LOST`) if a part belongs to an epoch that has ended. */
   refuseVoided(parts: readonly Part[]): void {
     if (!this.#voided) return;
     for (const part of parts) {
@@ -82,8 +93,8 @@ export class Epochs {
     }
   }
 
-  /** For drivers: acts on the verdict of a proof that has found the store at `revision`. */
-  settle(verdict: Verdict, revision: Revision): void {
+  /** Acts on the verdict of a proof that has found the store at `revision`. */
+  settle(verdict: ProofVerdict, revision: Revision): void {
     if (verdict === "kept") return;
     const what = verdict === "lost" ? "has lost" : "may have lost";
     const reason = new HistoryLostError(`The store ${what} writes in a failover or restore.`, 0);

@@ -27,7 +27,7 @@ async function hasSurvived(store: Store, run: AttemptRun): Promise<boolean> {
   return state.attempt === own.attempt && state.began === own.began;
 }
 
-/** Passes the commits of the attempts that `survivors` returns on to `store`; refuses all others. */
+/** Passes on the commits of the attempts that `survivors` returns, and refuses all others. */
 export function passSurvivors(store: Store, survivors: () => readonly AttemptRun[]): AfterEpoch {
   /** A part that is sent again must be the same object; see `store/resolving-store.ts`. */
   const copies = new WeakMap<Part, Part>();

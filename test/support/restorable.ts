@@ -1,6 +1,6 @@
 /** A world's store that goes back in time, with a driver that keeps the rules of `epochs.ts`. */
 import { onAbort } from "../../src/base/async/aborted.ts";
-import { Epochs, type Verdict } from "../../src/store/epochs.ts";
+import { DriverEpochs, type Epochs, type ProofVerdict } from "../../src/store/epochs.ts";
 import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import type { Part } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
@@ -13,7 +13,7 @@ import type { World } from "./world.ts";
 /** How the store comes back. */
 export interface Restore {
   /** What the processes find out. Default `lost`. */
-  readonly verdict?: Exclude<Verdict, "kept">;
+  readonly verdict?: Exclude<ProofVerdict, "kept">;
   /** Revisions repeat, as after a plain restore of etcd. Default: they jump ahead. */
   readonly repeats?: boolean;
   /** For how long the store is away first. */
@@ -45,7 +45,7 @@ export function restorable(world: World) {
 
 class Client extends PassingStore {
   isAway = false;
-  readonly #epochs = new Epochs(async () => this.#requireUp());
+  readonly #epochs = new DriverEpochs(async () => this.#requireUp());
   readonly #revision: () => number;
 
   constructor(below: Store, revision: () => number) {
@@ -57,7 +57,7 @@ class Client extends PassingStore {
     return this.#epochs;
   }
 
-  comeBack(verdict: Verdict): void {
+  comeBack(verdict: ProofVerdict): void {
     this.isAway = false;
     this.#epochs.settle(verdict, this.#revision());
   }

@@ -6,7 +6,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import type { Random } from "../../base/values/random.ts";
 import { type Epoch, requireEpoch } from "../epochs.ts";
 import { StoreClosedError, type StoreError, StoreUnavailableError } from "../store-errors.ts";
-import type { ConnectionProofs, Way } from "./connection-proofs.ts";
+import type { CallRoute, ConnectionProofs } from "./connection-proofs.ts";
 import type { Endpoint, EndpointPool, Purpose } from "./endpoints.ts";
 import {
   type AuthenticateResponse,
@@ -177,14 +177,14 @@ export class Caller {
       const timeoutMs = Math.max(1, Math.min(tryMs, endsAt - clock.monotonic()));
       const transport = endpoint.transport(call.purpose);
       try {
-        const way = {
+        const route = {
           transport,
           endpoint: endpoint.name,
           headers,
           timeoutMs,
           mostMs: this.#mostMs,
         };
-        const answer = await this.#send(call, way);
+        const answer = await this.#send(call, route);
         pool.answered();
         return answer;
       } catch (error) {
@@ -215,12 +215,12 @@ export class Caller {
   }
 
   /** One try. A call about keys waits until its connection is proven. */
-  #send<Answer>(call: EtcdCall<Answer>, way: Way): Promise<Answer> {
+  #send<Answer>(call: EtcdCall<Answer>, route: CallRoute): Promise<Answer> {
     const { method, request, decode, epoch } = call;
-    const { transport, headers, timeoutMs, mostMs } = way;
+    const { transport, headers, timeoutMs, mostMs } = route;
     const staysOnConnection = call.reads === true || epoch !== undefined;
     if (staysOnConnection && !this.#proofs.isProven(transport)) {
-      return this.#proofs.prove(way).then(() => this.#send(call, way));
+      return this.#proofs.prove(route).then(() => this.#send(call, route));
     }
     if (epoch) requireEpoch(epoch);
     const unary = { method, request, headers, timeoutMs, mostMs, staysOnConnection, decode };

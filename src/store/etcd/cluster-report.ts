@@ -1,4 +1,5 @@
 import { Caller } from "./caller.ts";
+import { ConnectionProofs } from "./connection-proofs.ts";
 import { type Endpoint, EndpointPool } from "./endpoints.ts";
 import { type EtcdOptions, type ResolvedEtcdOptions, resolveEtcdOptions } from "./etcd-options.ts";
 import { memberAddress } from "./member-address.ts";
@@ -44,7 +45,9 @@ export interface EtcdSilentMember {
 export async function reportCluster(options: EtcdOptions): Promise<EtcdClusterReport> {
   const resolved = resolveEtcdOptions(options);
   const pool = new EndpointPool(resolved.endpoints, resolved.tls, resolved);
-  const caller = new Caller(pool, { ...resolved, operationMs: resolved.tryMs });
+  // No key is read, so there is nothing to prove.
+  const proofs = new ConnectionProofs(resolved.namespace, async () => {});
+  const caller = new Caller(pool, proofs, { ...resolved, operationMs: resolved.tryMs });
   try {
     // Without a majority no token is issued, but some calls work without one.
     await caller.renewToken(caller.headers).catch(() => {});

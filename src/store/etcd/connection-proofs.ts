@@ -1,18 +1,18 @@
 /** Proves each new connection before it is used for keys; `witness.ts` says how. */
 import { publish } from "../../base/events/events.ts";
-import { type Epoch, Epochs } from "../epochs.ts";
+import { DriverEpochs, type Epoch } from "../epochs.ts";
 import type { RangePage, Revision } from "../store.ts";
 import { rangePage } from "./kv.ts";
 import { decodeRangeResponse, encodeRangeRequest } from "./proto/generated/etcd.ts";
 import { judgeError, wantsToken } from "./status.ts";
 import { RpcError, type Transport, type UnaryCall } from "./transport.ts";
-import { Witness } from "./witness.ts";
+import { HistoryWitness } from "./witness.ts";
 
 /** The recommended restore raises the revision by far more. */
 const BUMP_MIN = 100_000_000;
 
 /** The connection to prove, and how calls are made on it. */
-export interface Way extends Pick<UnaryCall<unknown>, "headers" | "timeoutMs" | "mostMs"> {
+export interface CallRoute extends Pick<UnaryCall<unknown>, "headers" | "timeoutMs" | "mostMs"> {
   readonly transport: Transport;
   /** The name of its server. */
   readonly endpoint: string;
@@ -20,16 +20,16 @@ export interface Way extends Pick<UnaryCall<unknown>, "headers" | "timeoutMs" | 
 
 /** The proofs of one open store. */
 export class ConnectionProofs {
-  readonly epochs: Epochs;
+  readonly epochs: DriverEpochs;
   readonly #namespace: string;
-  #witness = new Witness();
+  #witness = new HistoryWitness();
   #proven = new WeakSet<object>();
   readonly #underWay = new WeakMap<object, Promise<void>>();
 
   /** `readAny` makes any read of keys. */
   constructor(namespace: string, readAny: () => Promise<unknown>) {
     this.#namespace = namespace;
-    this.epochs = new Epochs(() => {
+    this.epochs = new DriverEpochs(() => {
       this.#proven = new WeakSet();
       return readAny();
     });
@@ -41,7 +41,7 @@ export class ConnectionProofs {
   }
 
   /** Where to note the answer to a call that began in `epoch`; nowhere if that has ended. */
-  witnessIn(epoch: Epoch): Witness | undefined {
+  witnessIn(epoch: Epoch): HistoryWitness | undefined {
     return epoch.ended.aborted ? undefined : this.#witness;
   }
 
@@ -52,32 +52,32 @@ export class ConnectionProofs {
   }
 
   /** Proves the transport's present connection. @throws RpcError */
-  prove(way: Way): Promise<void> {
-    const { connection } = way.transport;
+  prove(route: CallRoute): Promise<void> {
+    const { connection } = route.transport;
     const proof =
       this.#underWay.get(connection) ??
-      this.#prove(way, connection).finally(() => this.#underWay.delete(connection));
+      this.#prove(route, connection).finally(() => this.#underWay.delete(connection));
     this.#underWay.set(connection, proof);
     return proof;
   }
 
-  async #prove(way: Way, connection: object): Promise<void> {
+  async #prove(route: CallRoute, connection: object): Promise<void> {
     const [witness, proven] = [this.#witness, this.#proven];
     const seen = witness.revision;
-    const { verdict, revision } = await witness.prove((key, at) => this.#read(way, key, at));
+    const { verdict, revision } = await witness.prove((key, at) => this.#read(route, key, at));
     // Another proof has ended the epoch or asked for a new one, or the connection has changed.
-    if (proven !== this.#proven || connection !== way.transport.connection) return;
+    if (proven !== this.#proven || connection !== route.transport.connection) return;
     if (verdict !== "kept") {
-      this.#witness = new Witness();
+      this.#witness = new HistoryWitness();
       this.#proven = new WeakSet();
     }
     this.#proven.add(connection);
-    if (verdict === "lost" && revision - seen < BUMP_MIN) reportRepeats(way.endpoint);
+    if (verdict === "lost" && revision - seen < BUMP_MIN) reportRepeats(route.endpoint);
     this.epochs.settle(verdict, revision);
   }
 
-  async #read(way: Way, key: string, revision: Revision): Promise<RangePage | undefined> {
-    const { transport, headers, timeoutMs, mostMs } = way;
+  async #read(route: CallRoute, key: string, revision: Revision): Promise<RangePage | undefined> {
+    const { transport, headers, timeoutMs, mostMs } = route;
     const namespace = this.#namespace;
     const request = encodeRangeRequest({ key, revision }, namespace);
     const decode = (bytes: Uint8Array) => rangePage(decodeRangeResponse(bytes, namespace), {});

@@ -12,7 +12,7 @@
  * A proxy that keeps its connections to clients, such as `etcd grpc-proxy`, hides a restore, unless
  * it ends their watches.
  */
-import type { Verdict } from "../epochs.ts";
+import type { ProofVerdict } from "../epochs.ts";
 import type { Part } from "../part.ts";
 import type { Entry, PartResult, RangePage, Revision, WatchEvent } from "../store.ts";
 
@@ -26,8 +26,8 @@ const DELETIONS_MAX = 4;
 export type ReadKey = (key: string, revision: Revision) => Promise<RangePage | undefined>;
 
 /** What a proof has found. */
-export interface Proof {
-  readonly verdict: Verdict;
+export interface WitnessProof {
+  readonly verdict: ProofVerdict;
   readonly revision: Revision;
 }
 
@@ -35,7 +35,7 @@ type Put = Pick<Entry, "key" | "value" | "modRevision">;
 type Deletion = Pick<Entry, "key" | "modRevision">;
 
 /** The newest changes that a process has seen in one epoch. */
-export class Witness {
+export class HistoryWitness {
   #put: Put | undefined;
   /** Later than the put, newest last. */
   #deletions: Deletion[] = [];
@@ -81,7 +81,7 @@ export class Witness {
   }
 
   /** Looks for what was seen. Throws what `read` throws. */
-  async prove(read: ReadKey): Promise<Proof> {
+  async prove(read: ReadKey): Promise<WitnessProof> {
     const [put, deletions, seen] = [this.#put, this.#deletions, this.#revision];
     const keys = [...deletions, ...(put ? [put] : [])].map(({ key }) => key);
     const pages = await Promise.all(keys.map((key) => read(key, 0)));
@@ -109,7 +109,7 @@ export class Witness {
   }
 }
 
-async function verdictOn(put: Put, now: RangePage, read: ReadKey): Promise<Verdict> {
+async function verdictOn(put: Put, now: RangePage, read: ReadKey): Promise<ProofVerdict> {
   const hasChanged = (now.entries[0]?.modRevision ?? Number.POSITIVE_INFINITY) > put.modRevision;
   const then = hasChanged ? await read(put.key, put.modRevision) : now;
   if (!then) return "unknown";

@@ -13,7 +13,7 @@
  * next revision that this process writes. Until then the proof looks for the row itself.
  */
 import { remember } from "../../base/collections/remember.ts";
-import type { Verdict } from "../epochs.ts";
+import type { ProofVerdict } from "../epochs.ts";
 import type { Revision } from "../store.ts";
 import { hasSqlState } from "./failure.ts";
 import type { Statements } from "./statements.ts";
@@ -23,7 +23,7 @@ const NO_PRIVILEGE = "42501";
 
 /** What a proof has found. */
 export interface Proof {
-  readonly verdict: Verdict;
+  readonly verdict: ProofVerdict;
   readonly server: string;
   readonly revision: Revision;
 }
@@ -79,7 +79,7 @@ export class Continuity {
     return { ...found, verdict: before ? await this.#proveStepRows() : "unknown" };
   }
 
-  async #proveStepRows(): Promise<Verdict> {
+  async #proveStepRows(): Promise<ProofVerdict> {
     const ids = [...this.#stepRows];
     if (ids.length === 0) return "kept";
     try {

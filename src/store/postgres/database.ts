@@ -1,5 +1,5 @@
 import { messageOf } from "../../base/errors.ts";
-import { Epochs } from "../epochs.ts";
+import { DriverEpochs } from "../epochs.ts";
 import type { AllLimits } from "../limits.ts";
 import type { KeyRange } from "../range.ts";
 import type { Revision } from "../store.ts";
@@ -46,7 +46,7 @@ export class Database {
   readonly s: string;
   readonly limits: AllLimits;
   readonly secret: HintSecret;
-  readonly epochs: Epochs = new Epochs(() => this.tend());
+  readonly epochs: DriverEpochs = new DriverEpochs(() => this.tend());
   readonly continuity: Continuity;
   /** The id of the table `log`, which a restart and a failover keep. */
   readonly logOid: number;

@@ -33,6 +33,7 @@ function workerWith({ places = 4, queue, hasRoom = true, running = [] }: Case = 
     options: resolveWorkerOptions({ queues: ["q"], concurrency: places }),
     endedTrees: { has: ({ record }) => record.parent?.id === "over" },
     probation: new Probation(runtime.clock, () => {}),
+    oldHandlers: { has: () => false },
     strictTakes: new Set(),
     retries: { waitMs: () => 0 },
   };
