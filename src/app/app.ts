@@ -36,6 +36,7 @@ import type { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { factsOf } from "../task/enqueue/published-definition.ts";
 import { LayoutMonitor } from "../task/processes/layout-monitor.ts";
+import { refusingOnceMoved } from "../task/processes/movable-store.ts";
 import type { SpecRecord } from "../task/records/records.ts";
 import { Worker } from "../worker/worker.ts";
 import type { WorkerOptions } from "../worker/worker-options.ts";
@@ -150,7 +151,7 @@ export class App implements AsyncDisposable {
       registry,
       middleware,
       begin: workforce.enqueue,
-      writer: sameView(decoded, workforce.store),
+      writer: sameView(decoded, refusingOnceMoved(workforce.store, layout)),
       layout,
       order: new RequestOrder(() => ({
         ...this.#requestDeps(),

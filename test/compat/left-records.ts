@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { gunzipSync } from "node:zlib";
-import { put } from "../../src/store/part.ts";
+import { type Part, put } from "../../src/store/part.ts";
 import type { World } from "../support/world.ts";
 
 interface Left {
@@ -11,10 +11,10 @@ interface Left {
 }
 
 /**
- * Writes each record at its original revisions, because these are the order of the events. Returns
- * the side effects that had happened.
+ * The commits after revision `after` that write each record at its original revisions, because
+ * these are the order of the events, and the side effects that had happened.
  */
-export async function restore({ storage }: World, commit: string): Promise<string[]> {
+export async function leftBy(commit: string, after: number) {
   const file = new URL(`./workflows-${commit}.json`, import.meta.url);
   const json = existsSync(file)
     ? await readFile(file)
@@ -22,12 +22,19 @@ export async function restore({ storage }: World, commit: string): Promise<strin
   const { effects, records }: Left = JSON.parse(json.toString());
   const entries = Object.entries(records);
   const last = Math.max(...entries.map(([, [, modified]]) => modified));
-  while (storage.revision < last) {
-    const revision = storage.revision + 1;
+  const parts: Part[] = [];
+  for (let revision = after + 1; revision <= last; revision += 1) {
     const writes = entries
       .filter(([, [created, modified]]) => created === revision || modified === revision)
       .map(([key, [, , value]]) => put(key, Buffer.from(value)));
-    storage.commit([{ guards: [], writes: [...writes, put("unused", Buffer.from("{}"))] }]);
+    parts.push({ guards: [], writes: [...writes, put("unused", Buffer.from("{}"))] });
   }
+  return { parts, effects };
+}
+
+/** Writes those records, and returns the side effects. */
+export async function restore({ storage }: World, commit: string): Promise<string[]> {
+  const { parts, effects } = await leftBy(commit, storage.revision);
+  for (const part of parts) storage.commit([part]);
   return effects;
 }

@@ -18,6 +18,8 @@ export interface Events {
   "etask:store:misconfigured": { problem: string; advice: string };
   /** A newer etask has raised the store's layout, so this process stops using the store. */
   "etask:store:newer-layout": { error: unknown };
+  /** `etask store copy` has closed the store, so this process stops using it. */
+  "etask:store:moved": { to: string };
   /** No server of the store has answered for a moment. */
   "etask:store:away": { endpoints: readonly string[]; reason: string };
   /** PostgreSQL refuses writes. Published at most once a minute. */

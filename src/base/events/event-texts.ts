@@ -27,6 +27,7 @@ export const LOG_LINES: {
     "error",
     "the store has a newer layout, so this process stops taking, scheduling and enqueueing tasks",
   ],
+  "etask:store:moved": ["error", "the store has moved; restart this process with its new URL"],
   "etask:store:away": ["warn", "the store is unavailable; work resumes when it is back"],
   "etask:store:read-only": ["error", "the database is read-only; work resumes when it is writable"],
   "etask:store:back": ["warn", "the store is available again"],

@@ -6,6 +6,7 @@ import { type LayoutUpgrade, upgradeLayout } from "../../task/processes/layout-u
 import { readMeta } from "../../task/records/meta.ts";
 import { type Cli, type GlobalOptions, storeAlone, withStore } from "../cli.ts";
 import { EXIT } from "../failure.ts";
+import { addStoreCopy } from "./store-copy.ts";
 
 const EXAMPLES = `
 Examples:
@@ -60,6 +61,7 @@ export function addStore(program: Command, cli: Cli): void {
       });
   add("upgrade", "Raises the store's layout to the newest one.", UPGRADE_HELP, upgrade);
   add("repair", "Repairs delayed tasks that an older Beat has stranded.", REPAIR_HELP, repair);
+  addStoreCopy(group, cli);
 }
 
 async function upgrade(cli: Cli, store: Store, options: StoreOptions): Promise<void> {

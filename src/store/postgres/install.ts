@@ -20,7 +20,7 @@ import {
   needsFunctionsSql,
   UNTIMED_VERSION,
 } from "./sql/install.ts";
-import { firstRowsSql, MARKER_TABLE, TABLES, TABLES_VERSION } from "./sql/tables.ts";
+import { COPY_VERSION, firstRowsSql, MARKER_TABLE, TABLES, TABLES_VERSION } from "./sql/tables.ts";
 import { hasOldViewSql } from "./sql/views.ts";
 import type { Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
@@ -53,7 +53,8 @@ interface Inspected extends Pick<Installed, "secret"> {
   readonly logOid: number;
 }
 
-type Run = (text: string, ...columns: Column[]) => Promise<Row>;
+/** Runs statements as one transaction, and returns the row of the last one. */
+export type Run = (text: string, ...columns: Column[]) => Promise<Row>;
 
 /**
  * Checks that the server can hold a store, and creates or upgrades the schema. A server that is
@@ -65,9 +66,46 @@ export async function ensureInstalled(
   statements: Statements,
   location: PostgresLocation,
 ): Promise<Installed> {
-  const { schema, address, connectTimeoutMs: budgetMs } = location;
-  const run: Run = (text, ...columns) =>
-    statements.row({ text: `${SETTINGS} ${text}`, columns, budgetMs });
+  const { schema } = location;
+  const run = runnerFor(statements, location);
+  const { user, isInstalled, needsUpgrade, lackedRights } = await checkServer(run, location);
+  try {
+    if (!isInstalled) await run(installSql(schema));
+    const [lacked] = isInstalled
+      ? [lackedRights]
+      : await run(`select ${lackedRightsSql(schema)}`, "text?");
+    if (lacked) throw new StoreDeniedError(`It lacks ${lacked}.`, { cause: { code: "42501" } });
+    let found = await inspect(run, location);
+    if (isInstalled && needsUpgrade) {
+      await run(installSql(schema)).catch((error: unknown) => {
+        // The role may not upgrade. The old functions work, and a warning follows.
+        if (isTemporary(error)) throw error;
+      });
+      found = await inspect(run, location);
+    }
+    return { ...accepted(schema, found), secret: found.secret };
+  } catch (error) {
+    throw explained(error, location, user, isInstalled);
+  }
+}
+
+/** A {@link Run} that gives a server that is starting or failing over `connectTimeoutMs`. */
+export function runnerFor(statements: Statements, location: PostgresLocation): Run {
+  const budgetMs = location.connectTimeoutMs;
+  return (text, ...columns) => statements.row({ text: `${SETTINGS} ${text}`, columns, budgetMs });
+}
+
+/** What a server that can hold a store says of the schema and the role. */
+export interface CheckedServer {
+  readonly user: string;
+  readonly isInstalled: boolean;
+  readonly needsUpgrade: boolean;
+  readonly lackedRights: string | null | undefined;
+}
+
+/** Changes nothing. @throws StoreRefusedError unless the server can hold a store in the schema. */
+export async function checkServer(run: Run, location: PostgresLocation): Promise<CheckedServer> {
+  const { schema, address } = location;
   const [version, user, hasTables, formerName, needsUpgrade, lackedRights] = await run(
     `${REQUIRE_WRITABLE} select current_setting('server_version_num'), current_user,
       ${hasTablesSql(schema)}, ${formerNameSql(schema)},
@@ -87,24 +125,7 @@ export async function ensureInstalled(
   // Not mended here: a mended schema could no longer be renamed back under running processes.
   if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
   const isInstalled = hasTables === "t";
-  try {
-    if (!isInstalled) await run(installSql(schema));
-    const [lacked] = isInstalled
-      ? [lackedRights]
-      : await run(`select ${lackedRightsSql(schema)}`, "text?");
-    if (lacked) throw new StoreDeniedError(`It lacks ${lacked}.`, { cause: { code: "42501" } });
-    let found = await inspect(run, location);
-    if (isInstalled && needsUpgrade === "t") {
-      await run(installSql(schema)).catch((error: unknown) => {
-        // The role may not upgrade. The old functions work, and a warning follows.
-        if (isTemporary(error)) throw error;
-      });
-      found = await inspect(run, location);
-    }
-    return { ...accepted(schema, found), secret: found.secret };
-  } catch (error) {
-    throw explained(error, location, String(user), isInstalled);
-  }
+  return { user: String(user), isInstalled, needsUpgrade: needsUpgrade === "t", lackedRights };
 }
 
 /** Null if the role may not even use the schema; the server says so at the next statement. */
@@ -145,6 +166,12 @@ async function inspect(run: Run, { schema, address }: PostgresLocation): Promise
     });
   }
   const [version, json, logOid, hex, server] = row;
+  if (Number(version) === COPY_VERSION) {
+    throw new StoreRefusedError(
+      `The schema ${schema} at ${address} holds an unfinished copy of another store. Wait for ` +
+        "etask store copy to finish. If it was interrupted, run it again.",
+    );
+  }
   if (Number(version) !== TABLES_VERSION) {
     throw new StoreRefusedError(
       `The tables in schema ${schema} at ${address} have version ${version}, and this etask ` +
@@ -171,7 +198,8 @@ function accepted(schema: string, { facts, logOid }: Inspected): Installed {
   return { isUpgraded: functionsVersion >= UNTIMED_VERSION, limits, missing, logOid };
 }
 
-function explained(
+/** The error with the remedy, if it is about a missing right or a name that is taken. */
+export function explained(
   error: unknown,
   { schema, address }: PostgresLocation,
   user: string,

@@ -1,5 +1,6 @@
 /**
- * Notices that a newer etask has raised the store's layout while this process runs.
+ * Notices that a newer etask has raised the store's layout while this process runs, or that
+ * the store has moved.
  *
  * It watches the layout only while a worker, Beat or agent listens. A producer checks as part of an
  * enqueue, so an idle one sends nothing to the store.
@@ -15,12 +16,18 @@ import { keyUnchanged } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { META_KEY } from "../keys/keyspace.ts";
-import { ensureLayout, type LayoutNeed, readMeta, SchemaVersionError } from "../records/meta.ts";
+import {
+  ensureLayout,
+  type LayoutNeed,
+  readMeta,
+  SchemaVersionError,
+  StoreMovedError,
+} from "../records/meta.ts";
 
 /** The layout is also read this often, because a watch can die unnoticed. */
 const POLL_MS = 300_000;
 /** How long a check is valid. */
-const VALID_MS = 10_000;
+export const LAYOUT_VALID_MS = 10_000;
 
 /** What one app or agent knows of its store's layout. */
 export class LayoutMonitor {
@@ -41,7 +48,7 @@ export class LayoutMonitor {
 
   /** Whether the last check is too old to rely on. */
   get isStale(): boolean {
-    return this.#runtime.clock.monotonic() - this.#checkedAt >= VALID_MS;
+    return this.#runtime.clock.monotonic() - this.#checkedAt >= LAYOUT_VALID_MS;
   }
 
   /** The first check; see {@link ensureLayout}. */
@@ -151,7 +158,8 @@ export class LayoutMonitor {
 
   #fail(error: SchemaVersionError): void {
     this.error = error;
-    publish("etask:store:newer-layout", { error });
+    if (error instanceof StoreMovedError) publish("etask:store:moved", { to: error.to });
+    else publish("etask:store:newer-layout", { error });
     for (const listener of this.#listeners) listener();
   }
 }

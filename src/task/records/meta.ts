@@ -11,6 +11,7 @@ import type { Entry, PartResult, Revision, Store } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import { META_KEY } from "../keys/keyspace.ts";
 import { decodeMeta } from "./decode.ts";
+import { decodeMark, LAYOUT_MOVED } from "./moved-mark.ts";
 import { encodeRecord, type MetaRecord } from "./records.ts";
 
 /** The newest layout that this release reads. It also reads all earlier ones. */
@@ -30,6 +31,20 @@ export interface LayoutNeed {
 export class SchemaVersionError extends StoreError {
   readonly code = "SCHEMA_VERSION";
   readonly applied = "no";
+}
+
+/** `etask store copy` has closed the store. The code is the one that older releases give. */
+export class StoreMovedError extends SchemaVersionError {
+  /** The URL of the new store, without credentials. */
+  readonly to: string;
+
+  constructor(to: string) {
+    super(
+      `The store has moved to ${to}. Use that URL, with your credentials. If etask store copy ` +
+        "was interrupted, run it again first.",
+    );
+    this.to = to;
+  }
 }
 
 /**
@@ -79,6 +94,7 @@ export function readMeta({ value }: Pick<Entry, "value">): MetaRecord {
     );
   }
   if (Number.isInteger(meta.schema) && meta.schema >= 1 && meta.schema <= LAYOUT_MAX) return meta;
+  if (meta.schema === LAYOUT_MOVED) throw new StoreMovedError(decodeMark(value).movedTo);
   throw new SchemaVersionError(
     `The store has layout version ${meta.schema}; this etask reads up to version ${LAYOUT_MAX}. ` +
       "Upgrade etask, or use another namespace or directory.",

@@ -1,6 +1,9 @@
 /** Version of the tables. A release refuses any other, so raising it ends rolling deploys. */
 export const TABLES_VERSION = 1;
 
+/** The version of a second marker row, which closes the target of a copy; see `copy-target.ts`. */
+export const COPY_VERSION = 1_000;
+
 /** The table that marks a schema as ours. */
 export const MARKER_TABLE = "etask_store";
 

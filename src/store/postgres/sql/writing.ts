@@ -67,7 +67,8 @@ export function writingSql(s: string, channel: string): string {
   return revisions + applySql(s) + commitSql(s, channel) + inboxSql(s) + leasesSql(s) + tickSql(s);
 }
 
-function lockKey(s: string): string {
+/** The arguments of the advisory lock of writers. */
+export function lockKey(s: string): string {
   return `${LOCK_CLASS}, '${s}.log'::regclass::oid::int`;
 }
 

@@ -1,0 +1,36 @@
+/**
+ * The mark with which `etask store copy` closes its source. It takes the place of `meta`, and has a
+ * layout that no release reads, so that older releases refuse the store too.
+ */
+import { COMMON, type Decoder, decodeObject, decoder, type RecordOf } from "./record-members.ts";
+import { encodeRecord } from "./records.ts";
+
+/** The layout of a store that has moved. */
+export const LAYOUT_MOVED = 1_000;
+
+const MARK = {
+  /** The URL of the target, without credentials. */
+  movedTo: "text",
+  /** Also stored in an unfinished target, so that a second run recognizes it. */
+  copyId: "id",
+  formerSchema: "whole",
+} as const;
+
+/** The fields that the mark adds to `meta`. */
+export interface MovedMark extends RecordOf<typeof MARK> {}
+
+/** Reads the mark from a `meta` with {@link LAYOUT_MOVED}. */
+export const decodeMark: Decoder<MovedMark> = decoder(COMMON, MARK);
+
+/** `meta` with a mark. All of its other fields are kept. */
+export function withMark(meta: Uint8Array, movedTo: string, copyId: string): Uint8Array {
+  const fields = decodeObject(meta);
+  const formerSchema = fields.schema;
+  return encodeRecord({ ...fields, schema: LAYOUT_MOVED, movedTo, copyId, formerSchema });
+}
+
+/** `meta` as it was before {@link withMark}. */
+export function withoutMark(meta: Uint8Array): Uint8Array {
+  const { movedTo: _to, copyId: _id, formerSchema, ...fields } = decodeObject(meta);
+  return encodeRecord({ ...fields, schema: formerSchema });
+}
