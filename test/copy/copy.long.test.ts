@@ -13,7 +13,7 @@ import { jsonLines, makePlace, PROCESSES_MS } from "../cli/command.ts";
 import { withinOn, withinTerminal } from "../cli/within.ts";
 import { loadRelease } from "../compat/load-release.ts";
 import { compiledProgram } from "../support/compiled-program.ts";
-import { newStoreIn, postgresForFile } from "../support/postgres-harness.ts";
+import { newStoreIn, openDriverAt, postgresForFile } from "../support/postgres-harness.ts";
 import { Program } from "../support/program.ts";
 import { PREVIOUS_RELEASE } from "../support/releases.ts";
 import { createHastyClock } from "./hasty-clock.ts";
@@ -26,6 +26,11 @@ const copy = (...args: string[]) => withinOn(createHastyClock(), "store", "copy"
 const schemaIn = (url: string) => (parseStoreUrl(url) as PostgresLocation).schema;
 const refusal = (text: string) => ({ code: 3, stderr: expect.stringContaining(text) });
 const opening = (store: string) => createApp({ store, logger: false }).then((app) => app.close());
+
+async function openPrevious(store: string) {
+  const previous = await loadRelease(PREVIOUS_RELEASE);
+  return await previous.createApp({ store, logger: false });
+}
 
 /** A folder with tasks, and the URL of a schema that does not exist. */
 async function openPair(tasks = 3) {
@@ -83,27 +88,31 @@ test("store copy: a dry run changes nothing; a copy keeps revisions, and continu
   expect(listed.stderr).not.toMatch(/hunter2|upgrad/);
 });
 
-test("store copy: the previous release refuses both stores, also as a running producer", async () => {
+test.concurrent("store copy: a running producer of the previous release loses no task", async () => {
   await using pair = await openPair();
   const { from, to } = pair;
-  const previous = await loadRelease(PREVIOUS_RELEASE);
-  const open = async (store: string) => await previous.createApp({ store, logger: false });
-  await using producer = await open(from);
+  await using producer = await openPrevious(from);
   const accepted = ["last"];
   const copied = withinTerminal(from, "", "store", "copy", from, to);
   const marker = `select from pg_tables where schemaname = '${schemaIn(to)}'`;
   await vi.waitFor(async () => expect(await server().sql(marker)).not.toEqual([]), 30_000);
-  await expect(open(from)).rejects.toMatchObject({ code: "SCHEMA_VERSION" });
-  await expect(open(to)).rejects.toMatchObject({ code: "STORE_REFUSED" });
-  await expect(opening(to)).rejects.toThrow("holds an unfinished copy");
+  await expect(openPrevious(from)).rejects.toMatchObject({ code: "SCHEMA_VERSION" });
   // Its last check is recent, unless the machine is very slow.
   await producer.tasks.enqueue("mail", 0, { id: "last" }).catch(() => accepted.pop());
 
   const { code, stderr } = await copied;
   expect([code, stderr]).toEqual([0, expect.stringContaining(`${"█".repeat(30)} 100%`)]);
   await expect(producer.tasks.enqueue("mail", 0)).rejects.toMatchObject({ code: "SCHEMA_VERSION" });
-  await using moved = await open(to);
+  await using moved = await openPrevious(to);
   expect((await moved.tasks.list()).items).toHaveLength(3 + accepted.length);
+});
+
+test.concurrent("examples: move.ts ends its workflow on PostgreSQL", async () => {
+  const example = compiledProgram(new URL("../../examples/move.ts", import.meta.url));
+  await using program = new Program([example, newStoreIn(server().url)]);
+  expect(await program.ended, program.text).toBe(0);
+  expect(program.lines).toContain("42 EUR are paid");
+  expect(program.lines.filter((line) => line === "the invoice is sent")).toHaveLength(1);
 });
 
 test("store copy: after a kill at any stage, no store is open, and the next run finishes", async () => {
@@ -120,6 +129,7 @@ test("store copy: after a kill at any stage, no store is open, and the next run 
   for (const call of ["claim 2", "insert 1", "has 1", "clear 1", "commit 2"]) {
     await killAfter(call);
     await expect(opening(to), call).rejects.toThrow("holds an unfinished copy");
+    await expect(openPrevious(to), call).rejects.toThrow("have version 1000");
   }
   expect(await copy(other.from, to)).toMatchObject(refusal("is not empty"));
   expect(await copy(from, other.to)).toMatchObject(refusal("is marked as moved to"));
@@ -148,7 +158,7 @@ test("store copy: a write to the source or a damaged copy keeps the target close
 test("store copy: a store that was open before cannot write, and a call from SQL waits", async () => {
   await using pair = await openPair();
   const { from, to } = pair;
-  await using early = await openStore(to);
+  await using early = await openDriverAt(to);
   await copyWith(from, to, async () => {
     const write = early.commit([{ guards: [], writes: [put("selftest/early", Buffer.of())] }]);
     await expect(write).rejects.toMatchObject({ code: "STORE_UNAVAILABLE" });

@@ -101,7 +101,7 @@ export async function copyStore(copy: Copy): Promise<CopySize | undefined> {
  *
  * @throws StoreRefusedError (`STORE_REFUSED`) when the copy has finished.
  */
-export async function abortCopy(copy: Copy, { force = false } = {}): Promise<boolean> {
+export async function abortCopy(copy: Copy, { force }: { force: boolean }): Promise<boolean> {
   const { source, target, runtime } = copy;
   const meta = await readSourceMeta(source);
   if (!meta.mark) return false;

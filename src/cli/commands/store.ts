@@ -45,8 +45,8 @@ interface StoreOptions extends GlobalOptions {
 export function addStore(program: Command, cli: Cli): void {
   const group = program
     .command("store")
-    .summary("upgrade or repair the store")
-    .description("Upgrades or repairs the store.")
+    .summary("upgrade, repair or move the store")
+    .description("Upgrades, repairs or moves the store.")
     .addHelpText("after", EXAMPLES);
   const add = (name: string, description: string, help: string, run: typeof upgrade) =>
     group
