@@ -1,4 +1,4 @@
-// A workflow begins in a folder, and ends on PostgreSQL. Needs `pg` and a schema that is not in use:
+// A workflow begins in a folder, and ends on PostgreSQL. Needs `pg` and an unused schema:
 // node --import tsx examples/move.ts 'postgres://USER@HOST:PORT/DATABASE?schema=moved'
 import { execFileSync } from "node:child_process";
 import { EventEmitter, once } from "node:events";

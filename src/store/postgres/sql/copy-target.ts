@@ -114,7 +114,8 @@ export function openSql(schema: string, run: CopyRun, revision: number): string 
   return `set local synchronous_commit = on;
 do $$ declare head bigint; begin
   perform pg_advisory_xact_lock(${lockKey(s)});
-  delete from ${s}.${MARKER_TABLE} where version = ${COPY_VERSION} and server = ${holderSql(s, run)};
+  delete from ${s}.${MARKER_TABLE}
+  where version = ${COPY_VERSION} and server = ${holderSql(s, run)};
   if not found then ${REFUSE} end if;
   select greatest(max(revision) + 1, ${revision}) into head from ${s}.log;
   delete from ${s}.log;
