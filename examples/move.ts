@@ -17,8 +17,8 @@ const progress = new EventEmitter();
 const invoiced = once(progress, "invoiced");
 const order = defineTask({
   name: "order",
-  async run(_: undefined, ctx) {
-    await ctx.step("invoice", () => console.log("the invoice is sent"));
+  async run(number: number, ctx) {
+    await ctx.step("invoice", () => console.log(`invoice ${number} is sent`));
     progress.emit("invoiced");
     return `${await ctx.waitFor(paid)} EUR are paid`;
   },
@@ -26,7 +26,7 @@ const order = defineTask({
 
 const before = await createApp({ store: source, tasks: [order] });
 await before.createWorker().start();
-const { id } = await order.delay();
+const { id } = await order.delay(7);
 await invoiced;
 await before.close();
 

@@ -112,7 +112,7 @@ test.concurrent("examples: move.ts ends its workflow on PostgreSQL", async () =>
   await using program = new Program([example, newStoreIn(server().url)]);
   expect(await program.ended, program.text).toBe(0);
   expect(program.lines).toContain("42 EUR are paid");
-  expect(program.lines.filter((line) => line === "the invoice is sent")).toHaveLength(1);
+  expect(program.lines.filter((line) => line === "invoice 7 is sent")).toHaveLength(1);
 });
 
 test("store copy: after a kill at any stage, no store is open, and the next run finishes", async () => {
