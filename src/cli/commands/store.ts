@@ -6,6 +6,7 @@ import { type LayoutUpgrade, upgradeLayout } from "../../task/processes/layout-u
 import { readMeta } from "../../task/records/meta.ts";
 import { type Cli, type GlobalOptions, storeAlone, withStore } from "../cli.ts";
 import { EXIT } from "../failure.ts";
+import { addStoreCopy } from "./store-copy.ts";
 
 const EXAMPLES = `
 Examples:
@@ -45,8 +46,8 @@ interface StoreOptions extends GlobalOptions {
 export function addStore(program: Command, cli: Cli): void {
   const group = program
     .command("store")
-    .summary("upgrade or repair the store")
-    .description("Upgrades or repairs the store.")
+    .summary("upgrade, repair or move the store")
+    .description("Upgrades, repairs or moves the store.")
     .addHelpText("after", EXAMPLES);
   const add = (name: string, description: string, help: string, run: typeof upgrade) =>
     group
@@ -61,6 +62,7 @@ export function addStore(program: Command, cli: Cli): void {
       });
   add("upgrade", "Raises the store's layout to the newest one.", UPGRADE_HELP, upgrade);
   add("repair", "Repairs delayed tasks that an older Beat has stranded.", REPAIR_HELP, repair);
+  addStoreCopy(group, cli);
 }
 
 async function upgrade(cli: Cli, store: Store, options: StoreOptions): Promise<void> {
