@@ -36,6 +36,7 @@ import type { Registry } from "../task/define/registry.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { factsOf } from "../task/enqueue/published-definition.ts";
 import { LayoutMonitor } from "../task/processes/layout-monitor.ts";
+import { reportLosses } from "../task/processes/loss-report.ts";
 import type { SpecRecord } from "../task/records/records.ts";
 import { Worker } from "../worker/worker.ts";
 import type { WorkerOptions } from "../worker/worker-options.ts";
@@ -419,7 +420,10 @@ async function openApp(plan: AppPlan): Promise<App> {
   let store: Store | undefined;
   let app: App | undefined;
   let observed: AsyncDisposable | undefined;
+  let stopReports: ReturnType<typeof reportLosses> | undefined;
   const closeStore = async () => {
+    const reported = stopReports?.();
+    if (reported) await reported;
     if (!isOpenStore(given)) await store?.close();
   };
   const release: Release = async (inUse) => {
@@ -436,6 +440,7 @@ async function openApp(plan: AppPlan): Promise<App> {
   };
   try {
     store = isOpenStore(given) ? given : await openStoreAt(given, { clock, random });
+    stopReports = reportLosses(store, { clock, random });
     if (testFor(plan)) throw new StoreClosedError("A test app was opened meanwhile.");
     const layout = new LayoutMonitor(store, { clock, random });
     await layout.open(plan.layoutNeeds);

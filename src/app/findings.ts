@@ -5,6 +5,7 @@ import type { Store } from "../store/store.ts";
 import { dismissFindings, findingsIn } from "../task/indexes/lasting-findings.ts";
 import { findingRange } from "../task/keys/diagnosis-keys.ts";
 import { requireId } from "../task/keys/names.ts";
+import { dismissLoss, LOSS_FINDING_ID } from "../task/processes/loss-record.ts";
 import { pagingOf } from "../task/query/query.ts";
 import type { Page } from "../task/read/page.ts";
 
@@ -49,9 +50,13 @@ export class Findings {
     return { items, cursor: more ? `${entries.at(-1)?.key}.` : undefined, revision };
   }
 
-  /** Ends the finding about a task, and leaves the task as it is. Returns whether there was one. */
+  /**
+   * Ends the finding about a task, and leaves the task as it is. Returns whether there was one. The
+   * id `store:restored` stands for the finding that the store has lost writes.
+   */
   async dismiss(id: string, ...extra: []): Promise<boolean> {
     requireNoOptions("dismiss", extra);
+    if (id === LOSS_FINDING_ID && (await dismissLoss(this.#store))) return true;
     return (await dismissFindings(this.#store, requireId(id))) > 0;
   }
 }

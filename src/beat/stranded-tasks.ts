@@ -3,7 +3,8 @@
  * deleted that entry when they could not read the task, which then never ran.
  *
  * No index lists such tasks, so the search reads all tasks, page by page. Each repair is guarded by
- * the task as it was read, and is safe beside running workers.
+ * the task as it was read, and is safe beside running workers. The same pages are searched for
+ * running tasks that no live worker has (`orphaned-tasks.ts`).
  */
 
 import { inLanes } from "../base/async/lanes.ts";
@@ -11,20 +12,21 @@ import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { failDuePart } from "../broker/moves/promote.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { keyAbsent, type Part, put } from "../store/part.ts";
-import { type KeyRange, pagesOf } from "../store/range.ts";
+import { pagesOf } from "../store/range.ts";
 import { getSince, readingSince } from "../store/read-since.ts";
 import type { Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { PREFIX } from "../task/keys/families.ts";
-import { dueKey, dueRange, idOfDueKey, tasksRange } from "../task/keys/keyspace.ts";
+import { dueKey, dueRange, idOfDueKey } from "../task/keys/keyspace.ts";
 import { readyRange } from "../task/keys/ready-keys.ts";
-import { readTasks, type TasksRead } from "../task/read/read-tasks.ts";
+import { readTasks } from "../task/read/read-tasks.ts";
 import { joinRecords, readOr, readRecords, type TaskRecords } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { decodeReady } from "../task/records/decode.ts";
 import { formOf } from "../task/records/form.ts";
 import { entriesOf } from "../task/records/index-entries.ts";
+import { type OrphanedTask, orphansIn, searchRanges } from "./orphaned-tasks.ts";
 
 const PAGE_KEYS = 200;
 /** A search ends after the page on which it has this many candidates. */
@@ -41,6 +43,7 @@ export interface StrandedTask {
 /** The result of a search. */
 export interface StrandedSearch {
   readonly tasks: readonly StrandedTask[];
+  readonly orphans: readonly OrphanedTask[];
   /** False if the search ended at one of its bounds. */
   readonly complete: boolean;
 }
@@ -54,20 +57,24 @@ export async function findStrandedTasks(
   const reader = new PageReader(store);
   const tasks: StrandedTask[] = [];
   const damaged: TaskRecords[] = [];
-  let rest: KeyRange | undefined = tasksRange("");
-  for (let keys = 0; rest && keys < keysMax && tasks.length + damaged.length < CANDIDATES_MAX; ) {
-    const page: TasksRead = await readTasks(reader, rest, PAGE_KEYS);
+  const orphans: OrphanedTask[] = [];
+  const ranges = searchRanges(now);
+  const hasRoom = () => tasks.length + damaged.length + orphans.length < CANDIDATES_MAX;
+  for (let keys = 0; ranges[0] && keys < keysMax && hasRoom(); ) {
+    const page = await readTasks(reader, ranges[0], PAGE_KEYS);
+    orphans.push(...(await orphansIn(store, page)));
     const reads = page.groups.map(({ id, entries }) => joinRecords(id, entries, page.revision));
     tasks.push(...(await inLanes(reads, (read) => checkReadable(store, read, now))).flat());
     damaged.push(
       ...reads.filter(({ unreadable, state }) => unreadable === "damaged-spec" && !state),
     );
     keys += page.keys;
-    rest = page.rest;
+    if (page.rest) ranges[0] = page.rest;
+    else ranges.shift();
   }
   const unlisted = await withoutIndexEntry(store, damaged, keysMax);
   tasks.push(...(await inLanes(unlisted ?? [], (read) => checkDamaged(store, read, now))).flat());
-  return { tasks, complete: !rest && unlisted !== undefined };
+  return { tasks, orphans, complete: ranges.length === 0 && unlisted !== undefined };
 }
 
 /** A readable task is stranded if it is due and has no entry. The repair restores its entries. */

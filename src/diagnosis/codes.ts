@@ -5,6 +5,7 @@ export const CHECK_OF = {
   "store-unavailable": "store",
   "store-missing": "store",
   "store-slow": "store",
+  "store-restored": "restore",
   "store-filling": "space",
   "store-full": "space",
   "not-compacted": "history",

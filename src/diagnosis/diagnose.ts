@@ -21,6 +21,7 @@ import { checkClusters } from "./clusters.ts";
 import { advise, error, type Finding, firstFindings, ok } from "./finding.ts";
 import { checkKeyWaits } from "./key-waits.ts";
 import { checkLasting } from "./lasting.ts";
+import { checkLostWrites } from "./lost-writes.ts";
 import { checkDownNodes, checkNodes } from "./nodes.ts";
 import { checkStuckRequests } from "./requests.ts";
 import { checkRestarts } from "./restarts.ts";
@@ -129,7 +130,8 @@ export async function checkWork(
   const schedules = firstFindings(ofSchedules, "schedule");
   const down = nodes.length > 0 ? await checkDownNodes(store) : [];
   if (nodes.length > 0) down.push(...(await checkRestarts(scene)));
-  const [lasting, blocked, clusters] = await Promise.all([
+  const [restored, lasting, blocked, clusters] = await Promise.all([
+    checkLostWrites(scene),
     checkLasting(scene),
     checkBlockedWorkers(scene, work),
     checkClusters(scene, workers),
@@ -158,7 +160,7 @@ export async function checkWork(
   ];
   const isRefuted = ({ level, check }: Finding) =>
     level === "ok" && problems.some((problem) => problem.check === check);
-  return [...problems, ...all.filter((finding) => !isRefuted(finding))];
+  return [...restored, ...problems, ...all.filter((finding) => !isRefuted(finding))];
 }
 
 /** Publishes each finding when it appears and when it is gone, until `signal` aborts. */

@@ -70,7 +70,11 @@ export async function* examineWork(
   using records = listenForRecords();
   // Reading the first tasks reports the damaged ones.
   const tasks = (await app.tasks.list({ limit: LISTED_MAX })).items.length;
-  yield* await checkWork(store, () => clock.now(), options);
+  const work = await checkWork(store, () => clock.now(), options);
+  const stranded = await checkStranded(store, clock.now());
+  const isRefuted = ({ level, check }: Finding) =>
+    level === "ok" && stranded.some((finding) => finding.check === check);
+  yield* work.filter((finding) => !isRefuted(finding));
   const limits = await app.limits.list({ limit: LISTED_MAX });
   const ahead = await checkWrittenAhead(store, limits.items, clock.now());
   yield* ahead;
@@ -79,7 +83,7 @@ export async function* examineWork(
     yield ok("clocks", "no clock skew: an embedded store runs on one machine");
   }
   yield* await checkDeploy(store);
-  yield* await checkStranded(store, clock.now());
+  yield* stranded;
   yield recordFindings(records, tasks);
 }
 
@@ -102,21 +106,26 @@ async function checkDriver(location: StoreLocation): Promise<Finding[]> {
   }
 }
 
-/** Reports delayed tasks that will never start, and says if it could not check all tasks. */
+/** Reports tasks that will never start or end, and says if it could not check all tasks. */
 async function checkStranded(store: Store, now: number): Promise<Finding[]> {
-  const { tasks, complete } = await findStrandedTasks(store, now, KEYS_MAX);
-  if (tasks.length === 0) {
-    const note = `none in the first ${KEYS_MAX} records; check all: etask store repair --dry-run`;
-    return complete ? [] : [ok("stranded", note)];
-  }
-  const count = `${complete ? "" : "at least "}${counted(tasks.length, "task")}`;
-  const ids = tasks.map(({ id }) => id);
-  const message = `${count} cannot start because of a missing index entry: ${firstFew(ids, 3)}`;
-  return [
-    error(
-      "stranded",
-      message,
-      advise("See what a repair would do:", "etask store repair --dry-run"),
-    ),
+  const { tasks, orphans, complete } = await findStrandedTasks(store, now, KEYS_MAX);
+  const report = (found: readonly { id: string }[], what: string): Finding[] => {
+    if (found.length === 0) return [];
+    const count = `${complete ? "" : "at least "}${counted(found.length, "task")}`;
+    const ids = found.map(({ id }) => id);
+    const advice = advise("See what a repair would do:", "etask store repair --dry-run");
+    return [error("stranded", `${count} ${what}: ${firstFew(ids, 3)}`, advice)];
+  };
+  // The check of running tasks has reported the listed ones.
+  const unlisted = orphans.filter(({ isListed }) => !isListed);
+  const findings = [
+    ...report(tasks, "cannot start because of a missing index entry"),
+    ...report(unlisted, "in the state running, but on no worker's list").map((finding) => ({
+      ...finding,
+      check: "running",
+    })),
   ];
+  if (findings.length > 0 || complete) return findings;
+  const note = `none in the first ${KEYS_MAX} records; check all: etask store repair --dry-run`;
+  return [ok("stranded", note)];
 }

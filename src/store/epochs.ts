@@ -43,6 +43,8 @@ export interface Loss {
   readonly error: HistoryLostError;
   /** The epoch that has begun. */
   readonly next: Epoch;
+  /** A time at which the store still had the old history; 0 if none is known. */
+  readonly lastAnswerAt: number;
 }
 
 /** The epochs of one open store. */
@@ -53,6 +55,8 @@ export class Epochs {
    * @throws StoreError when the store does not answer.
    */
   readonly prove: () => Promise<unknown>;
+  /** When the store last answered a commit or renewed a lease; set by `resolving-store.ts`. */
+  lastAnswerAt = 0;
   readonly #listeners = new Set<(loss: Loss) => void>();
   #ending = sharedAbort();
   #current: Epoch = { ended: this.#ending.signal, since: 0, underWay: new Set() };
@@ -94,7 +98,8 @@ export class Epochs {
     const next: Epoch = { ended: this.#ending.signal, since: revision, underWay: new Set() };
     this.#current = next;
     ending.abort(reason);
-    for (const listener of [...this.#listeners]) listener({ verdict, error: reason, next });
+    const loss: Loss = { verdict, error: reason, next, lastAnswerAt: this.lastAnswerAt };
+    for (const listener of [...this.#listeners]) listener(loss);
   }
 }
 

@@ -7,7 +7,7 @@ import { requireInteger } from "../base/values/options.ts";
 import type { Random } from "../base/values/random.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
-import type { Entry, PartResult, Store } from "./store.ts";
+import type { Entry, LeaseId, PartResult, Store } from "./store.ts";
 import { asUnknown, isUnavailable, mayHaveLanded, StoreClosedError } from "./store-errors.ts";
 
 /**
@@ -91,7 +91,9 @@ class ResolvingStore extends PassingStore {
     let unknown = parts.some((part) => this.#unresolved.has(part));
     for (let tries = 1; ; tries += 1) {
       try {
-        return await this.#try(parts, unknown);
+        const results = await this.#try(parts, unknown);
+        this.#noteAnswer();
+        return results;
       } catch (error) {
         unknown ||= mayHaveLanded(error);
         const pauseMs = backoffMs(tries, PAUSE_MS_FIRST, PAUSE_MS_MAX, this.#runtime.random);
@@ -104,6 +106,16 @@ class ResolvingStore extends PassingStore {
         }
       }
     }
+  }
+
+  override keepAlive(lease: LeaseId): Promise<void> {
+    const renewed = this.below.keepAlive(lease);
+    return this.epochs ? renewed.then(() => this.#noteAnswer()) : renewed;
+  }
+
+  #noteAnswer(): void {
+    const { epochs } = this;
+    if (epochs) epochs.lastAnswerAt = this.#runtime.clock.now();
   }
 
   override async close(): Promise<void> {

@@ -124,7 +124,7 @@ test("stranded: only tasks without an index entry are found and repaired", async
   const { tasks } = await find();
   expect(tasks.map(({ id }) => id)).toEqual(["readable", "damaged"]);
   await world.store.commit(tasks.map(({ repair }) => repair));
-  expect(await find()).toEqual({ tasks: [], complete: true });
+  expect(await find()).toEqual({ tasks: [], orphans: [], complete: true });
   app.createBeat().start();
   await world.clock.advance(1_000);
   expect(await stateOf(world, "readable")).toBe("pending");

@@ -30,3 +30,47 @@ test("store repair: changes a stranded task, but not in a dry run", async () => 
   const { stdout } = await place.etask("store", "repair", "--json");
   expect(jsonLines(stdout)).toEqual([{ id: "t", state: "failed", changed: true }]);
 });
+
+test("store repair: rescues a running task that no worker lists", async () => {
+  await using place = await makePlace();
+  await place.within((app) => app.tasks.enqueue("job", 1, { id: "t" }));
+  const state = '{"v":1,"state":"running","attempt":1,"at":0,"worker":"w","hand":1}';
+  await write(place, put("task/t#state", Buffer.from(state)));
+  expect(await place.etask("doctor")).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining("1 task in the state running, but on no worker's list: t"),
+  });
+  const repair = async (...flags: string[]) =>
+    (await place.etask("store", "repair", ...flags)).stdout;
+  expect(await repair("--dry-run")).toBe("Task t would be rescued from worker w.");
+  expect(await repair()).toBe("Task t was rescued from worker w, and is pending.");
+  expect(await repair()).toBe("No task is stranded.");
+});
+
+test("store restored: pauses for a review, which doctor asks for until store resume", async () => {
+  await using place = await makePlace();
+  expect(await place.etask("store", "restored", "--pause")).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("The store is empty"),
+  });
+  const options = { id: "sdb", queue: "disks", atMostOnce: true };
+  await place.within((app) => app.tasks.enqueue("format", 1, options));
+  await place.etask("queues", "pause", "mail");
+  const restored = async (...flags: string[]) =>
+    (await place.etask("store", "restored", ...flags)).stdout;
+  expect(await restored("--copy", "--dry-run")).toContain("Would pause queue disks.");
+  expect(await restored("--pause")).toContain("Paused queue disks.");
+  expect(await restored("--pause")).toContain("The queue disks is paused already.");
+  expect(await place.etask("doctor")).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/error +restore +the store has lost writes.*\n.*store review/),
+  });
+  expect((await place.etask("store", "review")).stdout).toMatch(
+    /task +sdb +format +disks +pending/,
+  );
+  const { stdout } = await place.etask("store", "resume", "--json");
+  expect(jsonLines(stdout)).toMatchObject([
+    { resumed: ["default", "disks"], stillPaused: ["mail"] },
+  ]);
+  expect((await place.etask("doctor")).stdout).not.toContain("lost writes");
+});

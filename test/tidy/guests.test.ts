@@ -120,7 +120,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "steps/rehearsal",
     "streams/standalone-streams",
   ],
-  beat: ["beat-view", "stranded-tasks"],
+  beat: ["beat-view", "orphaned-tasks", "stranded-tasks"],
   diagnosis: [
     "availability",
     "codes",

@@ -18,6 +18,13 @@ export interface Events {
   "etask:store:misconfigured": { problem: string; advice: string };
   /** A newer etask has raised the store's layout, so this process stops using the store. */
   "etask:store:newer-layout": { error: unknown };
+  /**
+   * The store has lost writes between `from`, if that is known, and `at`. `error`: why this process
+   * could not record the loss.
+   */
+  "etask:store:lost-writes": { from?: number; at: number; error?: unknown };
+  /** The store's history was compacted while it was away, so a loss cannot be ruled out. */
+  "etask:store:unproven": Record<string, never>;
   /** No server of the store has answered for a moment. */
   "etask:store:away": { endpoints: readonly string[]; reason: string };
   /** PostgreSQL refuses writes. Published at most once a minute. */

@@ -1,4 +1,5 @@
 import { firstFew } from "../text/first-few.ts";
+import { lostWritesText } from "../text/lost-writes.ts";
 import { ageText } from "../time/duration.ts";
 import type { Events } from "./event-payloads.ts";
 
@@ -26,6 +27,15 @@ export const LOG_LINES: {
   "etask:store:newer-layout": [
     "error",
     "the store has a newer layout, so this process stops taking, scheduling and enqueueing tasks",
+  ],
+  "etask:store:lost-writes": (span) => [
+    "error",
+    `${lostWritesText(span)}; list the tasks that may run again: etask store review`,
+  ],
+  "etask:store:unproven": [
+    "warn",
+    "the store may have lost writes: its history was compacted while this process was " +
+      "disconnected; if it was restored from a backup, run: etask store restored",
   ],
   "etask:store:away": ["warn", "the store is unavailable; work resumes when it is back"],
   "etask:store:read-only": ["error", "the database is read-only; work resumes when it is writable"],

@@ -1,4 +1,4 @@
-import { incrementBase32, ulid } from "ulid";
+import { encodeTime, incrementBase32, ulid } from "ulid";
 import type { Random } from "../values/random.ts";
 import { CLOCKS_APART_MS, type Clock } from "./clock.ts";
 
@@ -9,6 +9,11 @@ import { CLOCKS_APART_MS, type Clock } from "./clock.ts";
 export type IdSource = (isWanted?: (stem: string, last: string) => boolean) => string;
 
 const DIGITS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
+
+/** How the ids that are generated at a time begin. */
+export function idPrefixAt(ms: number): string {
+  return encodeTime(Math.max(0, Math.floor(ms)), 10);
+}
 
 /**
  * A source of ULIDs (https://github.com/ulid/spec) with injected clock and randomness. Within one

@@ -28,13 +28,13 @@ import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   handRange,
   lostKey,
-  RESTORED_KEY,
   signalRange,
   workerKey,
   workerOfHandKey,
   workerOfSignalKey,
 } from "../../task/keys/keyspace.ts";
 import { listAcceptances } from "../../task/nodes/acceptances.ts";
+import { lossRevision } from "../../task/processes/loss-record.ts";
 import { stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeHand } from "../../task/records/decode.ts";
@@ -186,7 +186,7 @@ export function readHands(entries: readonly Entry[]): Hand[] {
 /** Whether a worker has taken nothing since the store lost writes, which explains its end. */
 async function isFromBeforeRestore(store: Store, hands: readonly Entry[]): Promise<boolean> {
   if (hands.length === 0) return false;
-  const recordedAt = (await store.get(RESTORED_KEY))?.modRevision ?? 0;
+  const recordedAt = await lossRevision(store);
   const noticedAt = Math.max(recordedAt, store.epochs?.current.since ?? 0);
   return hands.every(({ modRevision }) => modRevision <= noticedAt);
 }

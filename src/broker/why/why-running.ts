@@ -9,6 +9,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import type { FailingStep } from "../../task/records/records.ts";
 import { readJournal } from "../../task/steps/step-record.ts";
+import { isUnlisted } from "../moves/relist.ts";
 import { because, type See, template, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
@@ -44,6 +45,13 @@ export async function whyRunning(
   const workers = await readWorkers(store);
   const worker = workers.find((each) => each.id === state?.worker);
   const reasons: WhyReason[] = [];
+  if (state && (await isUnlisted(store, id, state, task.stateRevision))) {
+    const whose = worker ? "does not list it" : "is gone, and left no record of it";
+    const text =
+      `Its worker ${state.worker} ${whose}, as can happen after a failover. It stays running ` +
+      "until the Beat's scan of all tasks reaches it, or the store is repaired";
+    return [because("worker-gone", text, "etask store repair"), ...atNode];
+  }
   if (!worker) {
     const others = workers.some(({ concurrency }) => concurrency > 0);
     const verb =

@@ -1,11 +1,14 @@
 import type { Command } from "commander";
+import { type OrphanedTask, rescueOrphans } from "../../beat/orphaned-tasks.ts";
 import { findStrandedTasks } from "../../beat/stranded-tasks.ts";
 import type { Store } from "../../index.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
 import { type LayoutUpgrade, upgradeLayout } from "../../task/processes/layout-upgrade.ts";
+import { readRecords } from "../../task/read/task-reader.ts";
 import { readMeta } from "../../task/records/meta.ts";
 import { type Cli, type GlobalOptions, storeAlone, withStore } from "../cli.ts";
 import { EXIT } from "../failure.ts";
+import { addRestoreCommands } from "./store-restored.ts";
 
 const EXAMPLES = `
 Examples:
@@ -24,8 +27,9 @@ Examples:
 `;
 
 const REPAIR_HELP = `
-A Beat before 0.4.0 lost track of a delayed task if it could not read it. Such a task starts now,
-however late that is, or fails if its spec is damaged. The command reads all tasks.
+A running task that no live worker has is treated like any task of a lost worker. A delayed task
+that no index lists starts now, however late that is, or fails if its spec is damaged. The command
+reads all tasks.
 
 Examples:
   $ etask store repair --dry-run
@@ -59,7 +63,8 @@ export function addStore(program: Command, cli: Cli): void {
         await withStore(cli, { ...options, reads: true }, (store) => run(cli, store, options));
       });
   add("upgrade", "Raises the store's layout to the newest one.", UPGRADE_HELP, upgrade);
-  add("repair", "Repairs delayed tasks that an older Beat has stranded.", REPAIR_HELP, repair);
+  add("repair", "Repairs tasks that would never start or never end.", REPAIR_HELP, repair);
+  addRestoreCommands(group, cli);
 }
 
 async function upgrade(cli: Cli, store: Store, options: StoreOptions): Promise<void> {
@@ -85,11 +90,12 @@ function upgradeLines(result: LayoutUpgrade | undefined): string[] {
   ];
 }
 
-async function repair({ output, clock }: Cli, store: Store, options: StoreOptions): Promise<void> {
+async function repair(cli: Cli, store: Store, options: StoreOptions): Promise<void> {
+  const { output, clock } = cli;
   const meta = await store.get(META_KEY);
   // Throws if the layout is newer than this release.
   if (meta) readMeta(meta);
-  const { tasks, complete } = await findStrandedTasks(store, clock.now());
+  const { tasks, orphans, complete } = await findStrandedTasks(store, clock.now());
   for (const { id, state, repair: part } of tasks) {
     const changed = !options.dryRun && (await store.commit([part]))[0]?.applied === true;
     const outcome =
@@ -98,6 +104,23 @@ async function repair({ output, clock }: Cli, store: Store, options: StoreOption
     else if (options.dryRun) output.line(`Task ${id} would be ${outcome}.`);
     else output.line(`Task ${id} was ${changed ? outcome : "skipped: it has just changed"}.`);
   }
+  if (!options.dryRun) await rescueOrphans(store, cli, orphans);
+  for (const orphan of orphans) await printOrphan(cli, store, orphan, options);
   if (!complete) output.note("More tasks may be stranded. Repair these, then search again.");
-  else if (tasks.length === 0 && !output.json) output.line("No task is stranded.");
+  else if (tasks.length + orphans.length === 0 && !output.json) output.line("No task is stranded.");
+}
+
+async function printOrphan(
+  { output }: Cli,
+  store: Store,
+  { id, worker, isListed }: OrphanedTask,
+  { dryRun }: StoreOptions,
+): Promise<void> {
+  const { state: now } = await readRecords(store, id);
+  const state = now?.state ?? "removed";
+  const isLeft = state === "running" && now?.worker === worker;
+  if (output.json) output.record({ id, state, changed: !dryRun && !(isLeft && isListed) });
+  else if (dryRun) output.line(`Task ${id} would be rescued from worker ${worker}.`);
+  else if (!isLeft) output.line(`Task ${id} was rescued from worker ${worker}, and is ${state}.`);
+  else output.line(`Task ${id} is left to the workers. For the reason: etask tasks why ${id}`);
 }

@@ -1,0 +1,39 @@
+import { listQueues } from "../../broker/queues/queue-view.ts";
+import { requestIn } from "../../broker/requests/request-record.ts";
+import { schedulesIn } from "../../schedule/change-schedule.ts";
+import { pagesOf } from "../../store/range.ts";
+import type { Store } from "../../store/store.ts";
+import { decodePublished } from "../../task/enqueue/published-definition.ts";
+import { DEFINITIONS_RANGE } from "../../task/keys/definition-keys.ts";
+import { SCHEDULES_RANGE } from "../../task/keys/keyspace.ts";
+import { DEFAULT_QUEUE, isQueue } from "../../task/keys/names.ts";
+import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
+import { readNamed } from "../../task/read/task-reader.ts";
+import { taskPages } from "./all-tasks.ts";
+
+/**
+ * Every queue that the store names anywhere, sorted. A queue needs no record of its own, and may be
+ * empty until a task is due or a schedule fires. So this reads all tasks.
+ */
+export async function allQueueNames(store: Store, now: number): Promise<string[]> {
+  const names = new Set<unknown>([DEFAULT_QUEUE]);
+  // Before the tasks, because a request may become one meanwhile.
+  for await (const { entries } of pagesOf(store, REQUESTS_RANGE)) {
+    for (const { task, options } of entries.map(({ value }) => requestIn(value))) {
+      names.add(task?.options?.queue).add(Object(options).queue);
+    }
+  }
+  for await (const { entries } of pagesOf(store, SCHEDULES_RANGE)) {
+    for (const { record } of schedulesIn(entries)) names.add(record.definition.queue);
+  }
+  const definitions = await readNamed(store, DEFINITIONS_RANGE, decodePublished);
+  for (const { queue } of definitions.values()) names.add(queue);
+  for (const { queue } of await listQueues(store, now)) names.add(queue);
+  for await (const tasks of taskPages(store)) {
+    for (const { spec, state } of tasks) {
+      names.add(spec.queue).add(state?.queue);
+      for (const next of state?.asleep?.next ?? []) names.add(next.spec.queue);
+    }
+  }
+  return [...names].filter(isQueue).sort();
+}

@@ -1,0 +1,14 @@
+import { lostWritesText } from "../base/text/lost-writes.ts";
+import { isOpenLoss, LOSS_FINDING_ID, readLoss } from "../task/processes/loss-record.ts";
+import { advise, error, type Finding, type Scene } from "./finding.ts";
+
+/** Reports a recorded loss of writes, until it is dismissed or a week old. */
+export async function checkLostWrites({ store, now }: Scene): Promise<Finding[]> {
+  const loss = await readLoss(store);
+  if (!loss || !isOpenLoss(loss, now)) return [];
+  const effects = "Tasks enqueued then may be gone, and tasks that ran then may run again";
+  const advice = advise("Check the atMostOnce tasks that may begin again:", "etask store review");
+  const finding = error("store-restored", `${lostWritesText(loss)}. ${effects}`, advice);
+  const key = `restored ${loss.at}`;
+  return [{ ...finding, key, since: new Date(loss.at), dismiss: LOSS_FINDING_ID }];
+}

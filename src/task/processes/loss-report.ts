@@ -1,0 +1,62 @@
+/**
+ * Tells the operator when this process finds that its store has lost writes: by an event, and if
+ * the loss is proven, by the record behind the finding (`loss-record.ts`).
+ *
+ * The span of the loss begins at the last heartbeat that has survived. But a process may notice the
+ * loss late, when another Beat has led since. So a heartbeat counts only if it is no newer than the
+ * last answer that this process had before the loss.
+ */
+import type { Runtime } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
+import { publish } from "../../base/events/events.ts";
+import { outside } from "../../base/events/outside.ts";
+import { processWide } from "../../base/process/process-wide.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import type { Loss } from "../../store/epochs.ts";
+import type { Store } from "../../store/store.ts";
+import { type LossRecord, lastHeartbeatAt, recordLoss } from "./loss-record.ts";
+
+/** How long the end of the reports waits for one that is under way. */
+const CLOSE_MS_MAX = 2_000;
+
+/** Apps and agents may share a connection. The first to hear of a loss reports it. */
+const REPORTED = processWide("reported losses", () => new WeakSet<Loss>());
+
+/** Reports each loss of writes until the result is called. Await that before closing the store. */
+export function reportLosses(store: Store, runtime: Runtime): () => Promise<void> | undefined {
+  const ending = new AbortController();
+  let reports: Promise<unknown> | undefined;
+  const unsubscribe = store.epochs?.onLoss((loss) => {
+    if (REPORTED.has(loss)) return;
+    REPORTED.add(loss);
+    if (loss.verdict === "unknown") return publish("etask:store:unproven", {});
+    reports = Promise.all([reports, outside(() => report(store, runtime, loss, ending.signal))]);
+  });
+  return () => {
+    unsubscribe?.();
+    ending.abort();
+    return reports && within(reports, { ms: CLOSE_MS_MAX, clock: runtime.clock }).then(() => {});
+  };
+}
+
+async function report(
+  store: Store,
+  runtime: Runtime,
+  { lastAnswerAt }: Loss,
+  signal: AbortSignal,
+): Promise<void> {
+  let loss: LossRecord = { at: runtime.clock.now(), resumedAfter: lastAnswerAt };
+  try {
+    const from = await untilAnswered(() => lastHeartbeatAt(store), runtime, signal);
+    if (from !== undefined && from <= lastAnswerAt) loss = { ...loss, from };
+    loss = await untilAnswered(() => recordLoss(store, loss, lastAnswerAt), runtime, signal);
+    publish("etask:store:lost-writes", spanOf(loss));
+  } catch (error) {
+    // For example, the role of an agent may not use these keys.
+    publish("etask:store:lost-writes", { ...spanOf(loss), error });
+  }
+}
+
+function spanOf({ from, at }: LossRecord): { from?: number; at: number } {
+  return from ? { from, at } : { at };
+}
