@@ -116,14 +116,15 @@ test("a heartbeat from after the loss does not narrow the span; a finding expire
 test("after a pause for a review nothing starts, wherever it waited in the backup", async () => {
   await using world = createWorld();
   const { disks, format } = defineFormat();
-  const app = await world.app([format]);
-  await world.drive(format.delay("taken", { id: "taken", queue: "running" }));
+  const wipe = defineTask({ name: "wipe", run: (disk: string) => void disks.push(disk) });
+  const app = await world.app([format, wipe]);
+  await world.drive(wipe.delay("taken", { id: "taken", queue: "running" }));
   const lost = await world.app([], { beat: false });
-  await world.drive(lost.tasks.take({ queues: ["running"] }));
+  await world.drive(lost.tasks.take("taken"));
   await world.drive(format.delay("waits", { id: "waits" }));
   await world.drive(format.delay("due", { id: "due", queue: "delayed", in: "5s" }));
-  const schedule = { task: format, input: "tick", queue: "ticks", every: "1h", catchUp: "last" };
-  await world.drive(app.schedules.create("hourly", schedule as never));
+  const schedule = { task: format, input: "tick", queue: "ticks", every: "1h" } as const;
+  await world.drive(app.schedules.create("hourly", schedule));
   await world.drive(app.queues.pause("mail", { by: "anna" }));
   const backup = world.storage.revision;
   await world.drive(lost.close());
@@ -135,15 +136,15 @@ test("after a pause for a review nothing starts, wherever it waited in the backu
   expect(paused).toEqual(["default", "delayed", "running", "ticks"]);
   await steps.record();
   expect((await steps.pauseQueues()).filter(({ changed }) => changed)).toEqual([]);
-  expect(await reviewed(world)).toEqual(["hourly yes", "due yes", "taken yes", "waits yes"]);
+  expect(await reviewed(world)).toEqual(["hourly yes", "due yes", "taken no", "waits yes"]);
   await world.drive(app.createWorker({ queues: paused }).start());
-  await world.clock.advance(45_000);
+  await world.clock.advance(25_000);
   expect(disks).toEqual([]);
   expect(await reviewed(world)).toContainEqual(expect.stringMatching(/^hourly@/));
 
   await world.drive(app.tasks.cancel("waits"));
   expect(await steps.resumeQueues()).toEqual({ resumed: paused, stillPaused: ["mail"] });
-  await world.until(() => disks.length === 3);
+  await world.clock.advance(3_000);
   expect([disks.sort(), await findingsOf(world)]).toEqual([["due", "taken", "tick"], []]);
 });
 

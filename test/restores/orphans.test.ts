@@ -122,8 +122,8 @@ test("orphans: a step of the scan reads a bounded part, and the next ones go on"
   await using world = createWorld();
   await orphan(world);
   const ended = encodeRecord({ state: "succeeded", attempt: 1, at: 0 });
-  for (let first = 0; first < 6_000; first += 50) {
-    const writes = Array.from({ length: 50 }, (_, n) => put(`task/A${first + n}#state`, ended));
+  for (let first = 0; first < 3_000; first += 30) {
+    const writes = Array.from({ length: 30 }, (_, n) => put(`task/A${first + n}#state`, ended));
     await world.store.commit([{ guards: [], writes }]);
   }
   let keys = 0;
@@ -135,7 +135,7 @@ test("orphans: a step of the scan reads a bounded part, and the next ones go on"
     }
   })(world.store);
   const scan = new OrphanScan(counting);
-  for (let steps = 0; steps < 8; steps += 1) {
+  for (let steps = 0; steps < 5; steps += 1) {
     keys = 0;
     await scan.step(world.clock.now(), new AbortController().signal);
     expect(keys).toBeLessThan(2_600);

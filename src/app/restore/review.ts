@@ -56,8 +56,8 @@ function wasUnfinishedAndDue(task: StoredTask, { at, resumedAfter }: LossRecord)
   // The run of a schedule is created again after the loss.
   if (Math.min(spec.createdAt, spec.schedule?.tick ?? spec.createdAt) > at) return false;
   const state = currentState(spec, task.state);
-  if (state.at > resumedAfter) {
-    // It has changed since the backup, whose state is not known any more.
+  if (state.at >= resumedAfter) {
+    // It may have changed since the backup, whose state is then not known any more.
     const { dueAt = 0 } = spec;
     return dueAt <= at || (state.takenAt ?? dueAt) < dueAt;
   }
