@@ -20,7 +20,7 @@ export async function allQueueNames(store: Store, now: number): Promise<string[]
   // Before the tasks, because a request may become one meanwhile.
   for await (const { entries } of pagesOf(store, REQUESTS_RANGE)) {
     for (const { task, options } of entries.map(({ value }) => requestIn(value))) {
-      names.add(task?.options?.queue).add(Object(options).queue);
+      names.add(task?.options?.settings?.queue).add(Object(options).queue);
     }
   }
   for await (const { entries } of pagesOf(store, SCHEDULES_RANGE)) {
