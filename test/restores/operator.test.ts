@@ -143,9 +143,26 @@ test("after a pause for a review nothing starts, wherever it waited in the backu
   expect(await reviewed(world)).toContainEqual(expect.stringMatching(/^hourly@/));
 
   await world.drive(app.tasks.cancel("waits"));
-  expect(await steps.resumeQueues()).toEqual({ resumed: paused, stillPaused: ["mail"] });
+  expect(await steps.resumeQueues()).toMatchObject({ resumed: paused, stillPaused: ["mail"] });
   await world.clock.advance(3_000);
   expect([disks.sort(), await findingsOf(world)]).toEqual([["due", "taken", "tick"], []]);
+});
+
+test("a task that a transaction has requested is paused and reviewed too", async () => {
+  await using world = createWorld();
+  const request = {
+    op: "enqueue",
+    id: "t",
+    name: "job",
+    at: 0,
+    options: { queue: "sql" },
+    sql: {},
+  };
+  await world.store.commit([{ guards: [], writes: [put("request/1#t", encodeRecord(request))] }]);
+  const steps = new RestoredStore(world.store, world);
+  expect(await steps.pauseQueues()).toContainEqual({ name: "sql", changed: true });
+  await steps.record();
+  expect(await reviewed(world)).toEqual(["t unknown"]);
 });
 
 test("a copy keeps no address of an agent, and no active schedule", async () => {

@@ -1,5 +1,4 @@
 import { listQueues } from "../../broker/queues/queue-view.ts";
-import { requestIn } from "../../broker/requests/request-record.ts";
 import { schedulesIn } from "../../schedule/change-schedule.ts";
 import { pagesOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
@@ -7,9 +6,8 @@ import { decodePublished } from "../../task/enqueue/published-definition.ts";
 import { DEFINITIONS_RANGE } from "../../task/keys/definition-keys.ts";
 import { SCHEDULES_RANGE } from "../../task/keys/keyspace.ts";
 import { DEFAULT_QUEUE, isQueue } from "../../task/keys/names.ts";
-import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { readNamed } from "../../task/read/task-reader.ts";
-import { taskPages } from "./all-tasks.ts";
+import { queueOfRequest, requestPages, taskPages } from "./all-work.ts";
 
 /**
  * Every queue that the store names anywhere, sorted. A queue needs no record of its own, and may be
@@ -17,11 +15,8 @@ import { taskPages } from "./all-tasks.ts";
  */
 export async function allQueueNames(store: Store, now: number): Promise<string[]> {
   const names = new Set<unknown>([DEFAULT_QUEUE]);
-  // Before the tasks, because a request may become one meanwhile.
-  for await (const { entries } of pagesOf(store, REQUESTS_RANGE)) {
-    for (const { task, options } of entries.map(({ value }) => requestIn(value))) {
-      names.add(task?.options?.settings?.queue).add(Object(options).queue);
-    }
+  for await (const requests of requestPages(store)) {
+    for (const request of requests) names.add(queueOfRequest(request));
   }
   for await (const { entries } of pagesOf(store, SCHEDULES_RANGE)) {
     for (const { record } of schedulesIn(entries)) names.add(record.definition.queue);

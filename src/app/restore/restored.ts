@@ -113,17 +113,15 @@ export class RestoredStore {
   }
 
   /** Resumes the queues that {@link pauseQueues} has paused, and dismisses the finding. */
-  async resumeQueues(): Promise<{ resumed: string[]; stillPaused: string[] }> {
+  async resumeQueues(): Promise<{ resumed: string[]; stillPaused: string[]; dismissed: boolean }> {
     const queues = new Queues(this.#store, this.#runtime);
     const [resumed, stillPaused]: [string[], string[]] = [[], []];
     for (const [name, { paused }] of await readNamed(this.#store, QUEUES_RANGE, decodeQueue)) {
       if (paused) (paused.by === AUTHOR ? resumed : stillPaused).push(name);
     }
-    if (!this.#dryRun) {
-      for (const name of resumed) await queues.resume(name);
-      await dismissLoss(this.#store);
-    }
-    return { resumed, stillPaused };
+    if (this.#dryRun) return { resumed, stillPaused, dismissed: false };
+    for (const name of resumed) await queues.resume(name);
+    return { resumed, stillPaused, dismissed: await dismissLoss(this.#store) };
   }
 
   /** Pauses all schedules. */

@@ -2,17 +2,19 @@
  * Lists the work that a loss of writes may repeat. Nothing marks it: it follows from the times in
  * the tasks and in the record of the loss. In doubt, a task is listed.
  */
+import type { RequestRecord } from "../../broker/requests/request-record.ts";
 import { schedulesIn } from "../../schedule/change-schedule.ts";
 import { pagesOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { SCHEDULES_RANGE } from "../../task/keys/keyspace.ts";
+import { DEFAULT_QUEUE } from "../../task/keys/names.ts";
 import { type LossRecord, readLoss } from "../../task/processes/loss-record.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, ownDueAt } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal, type TaskState } from "../../task/records/state.ts";
-import { taskPages } from "./all-tasks.ts";
+import { queueOfRequest, requestPages, taskPages } from "./all-work.ts";
 
 /** A task that was unfinished and due when writes were lost, or a schedule with such a run. */
 export interface Repeatable {
@@ -22,8 +24,8 @@ export interface Repeatable {
   /** The name of the task. */
   readonly name: string;
   readonly queue: string;
-  /** The present state; `due` for a schedule. */
-  readonly state: TaskState | "due";
+  /** The present state; `due` for a schedule, `requested` for a task that does not exist yet. */
+  readonly state: TaskState | "due" | "requested";
   /** `unknown` if it was enqueued by name, and no worker has applied its definition yet. */
   readonly atMostOnce: "yes" | "no" | "unknown";
 }
@@ -45,6 +47,9 @@ async function* repeatableAfter(store: Store, loss: LossRecord): AsyncGenerator<
       const { task: name, queue } = definition;
       return [{ kind: "schedule", id, name, queue, state: "due", atMostOnce: onceOf(definition) }];
     });
+  }
+  for await (const requests of requestPages(store)) {
+    yield requests.filter(({ at = 0 }) => at <= loss.at).flatMap(requestedBy);
   }
   for await (const tasks of taskPages(store)) {
     yield tasks.filter((task) => wasUnfinishedAndDue(task, loss)).map(repeatableOf);
@@ -71,6 +76,16 @@ function repeatableOf({ id, spec, state: stored }: StoredTask): Repeatable {
   const { queue } = positionOf(spec, current);
   const { state } = current;
   return { kind: "task", id, name: spec.name, queue, state, atMostOnce: onceOf(spec) };
+}
+
+function requestedBy(request: Partial<RequestRecord>): Repeatable[] {
+  const { op, id = "", task } = request;
+  if (op !== "enqueue" && op !== "signalOrStart") return [];
+  const name = String(task?.name ?? request.name);
+  const queue = String(queueOfRequest(request) ?? DEFAULT_QUEUE);
+  const settings = task?.options?.settings;
+  const atMostOnce = settings ? onceOf(settings) : "unknown";
+  return [{ kind: "task", id, name, queue, state: "requested", atMostOnce }];
 }
 
 function onceOf(task: Pick<SpecRecord, "atMostOnce" | "byName">): Repeatable["atMostOnce"] {

@@ -145,11 +145,13 @@ async function review({ output }: Cli, store: Store, { all }: RestoreOptions): P
 
 async function resume(cli: Cli, store: Store, { dryRun = false }: RestoreOptions): Promise<void> {
   const { output } = cli;
-  const { resumed, stillPaused } = await new RestoredStore(store, cli, dryRun).resumeQueues();
-  if (output.json) return output.record({ resumed, stillPaused, dryRun });
+  const result = await new RestoredStore(store, cli, dryRun).resumeQueues();
+  if (output.json) return output.record({ ...result, dryRun });
+  const { resumed, stillPaused, dismissed } = result;
   for (const name of resumed) output.line(`${dryRun ? "Would resume" : "Resumed"} queue ${name}.`);
   if (resumed.length === 0) output.line("No queue is paused for a review.");
   for (const name of stillPaused) {
     output.line(`The queue ${name} has another pause. To end it: etask queues resume ${name}`);
   }
+  if (dismissed) output.line("Dismissed the finding about lost writes.");
 }
