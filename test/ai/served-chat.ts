@@ -9,6 +9,7 @@ import express from "express";
 import { DurableChatTransport } from "../../src/client/index.ts";
 import { type ChatHandlerOptions, createChatHandler } from "../../src/dashboard/index.ts";
 import { createApp, defineTask, type TaskContext, type TaskHandle } from "../../src/index.ts";
+import type { Store } from "../../src/store/store.ts";
 import { ROOT } from "../tidy/files.ts";
 
 export const SECRET = "a secret of at least 32 characters";
@@ -22,6 +23,7 @@ export type Answer = (
 interface Setup {
   /** By default, a tab is the chat of `@ai-sdk/react`. */
   readonly createChat?: CreateChat;
+  readonly store?: Store;
   readonly handler?: Partial<ChatHandlerOptions>;
   readonly parser?: express.RequestHandler | undefined;
   /** Runs around the `delay` of each turn. */
@@ -36,6 +38,20 @@ async function loadChat(): Promise<CreateChat> {
   const { resolve } = createRequire(join(ROOT, "test/demo/packages/package.json"));
   const { Chat } = await import(pathToFileURL(resolve("@ai-sdk/react")).href);
   return (init) => new Chat(init);
+}
+
+/** The SDK's chat, with plain fields in place of a framework's state. */
+export function createPlainChat(init: ai.ChatInit<ai.UIMessage>): ai.AbstractChat<ai.UIMessage> {
+  const state: ai.ChatState<ai.UIMessage> = {
+    status: "ready",
+    error: undefined,
+    messages: [],
+    pushMessage: (message) => state.messages.push(message),
+    popMessage: () => state.messages.pop(),
+    replaceMessage: (index, message) => state.messages.splice(index, 1, message),
+    snapshot: (value) => structuredClone(value),
+  };
+  return Reflect.construct(ai.AbstractChat, [{ ...init, state }]);
 }
 
 function tabOf(createChat: CreateChat, transport: DurableChatTransport) {
@@ -76,7 +92,7 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
       await answer(ctx, { messages: [...messagesOf(row.owner, index), row.question], save });
     },
   });
-  const app = await createApp({ store: "memory:", tasks: [turn] });
+  const app = await createApp({ store: setup.store ?? "memory:", tasks: [turn] });
   await app.createWorker().start();
   const chats = createChatHandler(app, {
     secret: SECRET,
