@@ -36,6 +36,8 @@ const directories = new WeakMap<Store, AgentDirectory>();
 /** Finds live agents, and is shared by all callers of a store. */
 export class AgentDirectory {
   readonly runtime: DialRuntime;
+  /** When the store last lost writes, by the monotonic clock. An earlier loss counts from now. */
+  lostAt: number = Number.NEGATIVE_INFINITY;
   readonly #store: Store;
   readonly #agents = new Map<string, KnownAgent>();
   #users = 0;
@@ -47,6 +49,11 @@ export class AgentDirectory {
   constructor(store: Store, runtime: DialRuntime) {
     this.#store = store;
     this.runtime = runtime;
+    const noteLoss = () => {
+      this.lostAt = runtime.clock.monotonic();
+    };
+    if (store.epochs?.current.since) noteLoss();
+    store.epochs?.onLoss(noteLoss);
   }
 
   /** The directory of a store. The first caller's `runtime` counts. */

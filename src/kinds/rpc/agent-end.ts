@@ -30,6 +30,8 @@ export class AgentEnd {
   readonly #withinMs: number;
   /** When the time is over, by the monotonic clock. */
   #until = 0;
+  #result: unknown;
+  #isWithdrawn = false;
 
   /**
    * @throws InvalidOptionsError for an invalid time, or for a call that may go to another agent
@@ -68,6 +70,19 @@ export class AgentEnd {
   }
 
   /**
+   * Records the promise again, because the store may have lost it.
+   *
+   * @throws like {@link Restarts.promise}.
+   */
+  async renew(): Promise<void> {
+    const restarts = this.#deps.restarts();
+    if (this.#isWithdrawn || !restarts || (await restarts.has(this.#request))) return;
+    await restarts.promise(this.#request, this.#timeLeft);
+    if (this.#result === undefined) return;
+    await restarts.promise(this.#request, this.#timeLeft, this.#result);
+  }
+
+  /**
    * The method has returned: waits until the agent stops.
    *
    * @throws AgentNotBackError when that takes too long; the reason of `signal` if the call was
@@ -75,6 +90,7 @@ export class AgentEnd {
    */
   async follow(result: unknown, signal: AbortSignal): Promise<void> {
     const { clock, stopping } = this.#deps;
+    this.#result = result;
     // Without the result, the next life still knows that the method was called.
     const keep = async () => this.#deps.restarts()?.promise(this.#request, this.#timeLeft, result);
     if (result !== undefined) await untilAnswered(keep, this.#deps, stopping).catch(() => {});
@@ -99,6 +115,7 @@ export class AgentEnd {
     const signals = this.#request.worker ? [stopping] : [stopping, signal];
     await untilOver({ ms: TOGETHER_MS, clock, signals });
     if (stopping.aborted) return true;
+    this.#isWithdrawn = true;
     // Must happen before the failure is reported, or the next life might report a success.
     const withdraw = async () => this.#deps.restarts()?.withdraw(this.#request);
     await untilAnswered(withdraw, this.#deps, stopping).catch(() => {});

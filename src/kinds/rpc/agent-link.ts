@@ -169,7 +169,8 @@ function cancelWhenAborted(call: ClientCall, options: CallOptions, agent: KnownA
   const onAbort = async () => {
     if (isKept(options) && agent.record.keeps && isLeftToNext(signal)) return call.cancel();
     giveUpAfter(OBEY_MS);
-    const request = { task: context.id, fence: context.fence, reason: reasonOf(signal.reason) };
+    const { id: task, fence, calls } = context;
+    const request = { task, fence, reason: reasonOf(signal.reason), worker: calls?.worker ?? "" };
     const answer = agent.connection(tls).cancel(request, clock);
     const { found } = await answer.catch(() => ({ found: false }));
     // The call may have ended, with the result still on its way.

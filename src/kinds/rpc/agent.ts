@@ -7,6 +7,8 @@
  * it lives. Only if another agent has taken its name by then does it tell its handlers to stop; it
  * serves again, as another life, when the name is free.
  *
+ * If the store goes back in time, the agent continues too (`call-recovery.ts`).
+ *
  * After `stop`: no new call is accepted, and the presence says so; calls continue up to `drain`;
  * the rest is told to stop, and abandoned after {@link OBEY_MS}; the results that no worker has
  * confirmed are stored; the presence is removed; the server closes. If the process dies at any
@@ -26,6 +28,7 @@ import { VERSION } from "../../base/version.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
 import { isOpenStore, openStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
+import { confirmCaller } from "../../task/nodes/callers.ts";
 import { enrolNode, followDrain, isDrained } from "../../task/nodes/nodes.ts";
 import { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
 import { isIdleOrder } from "../../task/read/live-agents.ts";
@@ -43,12 +46,13 @@ import { type AgentHandlers, type AgentServer, type Listen, listenByGrpc } from 
 import { CallBook } from "./call-book.ts";
 import { CallDispatcher } from "./call-dispatcher.ts";
 import { CallLine } from "./call-line.ts";
+import { CallRecovery } from "./call-recovery.ts";
 import { CapacityReporter } from "./capacity-reporter.ts";
 import { type AgentPresence, certificateOf, newIncarnation, register } from "./presence.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { Restarts } from "./restarts.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
-import { isTaskWanted } from "./task-wanted.ts";
+import { isCallWanted } from "./task-wanted.ts";
 
 /** How long to wait for handlers that were told to stop. */
 const OBEY_MS = 5_000;
@@ -67,6 +71,7 @@ export class Agent implements AsyncDisposable {
   readonly #dispatcher: CallDispatcher;
   readonly #line: CallLine;
   readonly #book: CallBook;
+  readonly #recovery: CallRecovery;
   readonly #drain: AgentDrain;
   readonly #idleRoom: IdleRoom;
   readonly #standstill: Standstill;
@@ -107,10 +112,20 @@ export class Agent implements AsyncDisposable {
       ...{ line: this.#line, book: this.#book, drain: this.#drain, idleRoom: this.#idleRoom },
       codec,
       restarts: () => this.#restarts,
-      isWanted: ({ task }) => isTaskWanted(store, task),
+      isWanted: (call) => isCallWanted(store, call),
+      confirm: (request) => confirmCaller(store, name, request),
       wasAway: () => this.#standstill.lately,
       refused: () => this.#capacityReporter.notify(),
       freed: () => this.#capacityReporter.freed(),
+    });
+    this.#recovery = new CallRecovery({
+      clock,
+      random,
+      graceMs,
+      dispatcher: this.#dispatcher,
+      book: this.#book,
+      records: () => this.#records,
+      report: async () => this.#presence?.report({ recalls: this.#recovery.recalls }) ?? false,
     });
   }
 
@@ -118,6 +133,8 @@ export class Agent implements AsyncDisposable {
   async start(listen: Listen): Promise<this> {
     const [options, dispatcher, stop] = [this.#options, this.#dispatcher, this.#stop.signal];
     const renewed = () => void this.#presence?.report(certificateOf(options)).catch(() => {});
+    const stopListening = this.#store.epochs?.onLoss(() => this.#recovery.noteLoss());
+    if (stopListening) onAbort(this.#giveUp.signal, stopListening);
     try {
       this.#server = await listen({ ...handlersOf(dispatcher), renewed }, options, stop);
       await this.#layout.open();
@@ -126,8 +143,9 @@ export class Agent implements AsyncDisposable {
       await this.stop().catch(() => {});
       throw error;
     }
-    const report = async (what: Parameters<AgentPresence["report"]>[0]) =>
-      this.#presence?.report(what);
+    const report = async (what: Parameters<AgentPresence["report"]>[0]) => {
+      await this.#presence?.report(what);
+    };
     const waits = async () => {
       const first = await this.#line.read();
       return first === undefined ? first : isIdleOrder(first) ? "idle" : "ordinary";
@@ -139,6 +157,8 @@ export class Agent implements AsyncDisposable {
       this.#drain.run(() => this.#reportDrained(), stop),
       this.#idleRoom.run(stop),
     ]);
+    // Also while the agent stops, because its methods may go on for long.
+    void this.#recovery.run(this.#giveUp.signal);
     this.#forgetSignals = leaveAtSignals(options.clock, () => this.stop());
     const stopWatching = this.#layout.onNewer(() => void this.stop().catch(() => {}));
     onAbort(stop, stopWatching);
@@ -217,7 +237,12 @@ export class Agent implements AsyncDisposable {
     const open = async () => {
       await this.#open(incarnation);
       free = this.#dispatcher.free === 0 ? 0 : this.#dispatcher.callsMax;
-      return { free, ...(this.#records && { records: true as const }) };
+      const { recalls } = this.#recovery;
+      return {
+        free,
+        ...(this.#records && { records: true as const }),
+        ...(recalls.length > 0 && { recalls }),
+      };
     };
     const life = { address, incarnation, dial: this.#dial };
     this.#presence = await register(this.#store, this.#options, life, open);
@@ -265,8 +290,7 @@ export class Agent implements AsyncDisposable {
       } finally {
         for (const each of forget) each();
       }
-      if (!this.#records || stop.aborted) continue;
-      await Promise.all([this.#book.audit(dispatcher.incarnation), this.#line.tidy()]);
+      if (this.#records && !stop.aborted) await this.#line.tidy();
     }
   }
 
@@ -302,7 +326,8 @@ export class Agent implements AsyncDisposable {
     this.#dispatcher.abortAll("stopping");
     await within(this.#dispatcher.idle(), { ms: OBEY_MS, clock });
     this.#dispatcher.refuseAll();
-    await within(this.#book.flush(), { ms: Math.max(OBEY_MS, until - clock.monotonic()), clock });
+    const stored = Promise.all([this.#book.flush(), this.#recovery.compare().catch(() => {})]);
+    await within(stored, { ms: Math.max(OBEY_MS, until - clock.monotonic()), clock });
     this.#giveUp.abort();
     await this.#presence?.session.close();
     await this.#server?.close();

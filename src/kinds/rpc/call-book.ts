@@ -6,6 +6,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { publish } from "../../base/events/events.ts";
+import { StoreSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import {
   type Acceptance,
@@ -15,9 +16,17 @@ import {
   listAcceptances,
   type MethodEnd,
   type Offerer,
+  readAcceptance,
   storeEnd,
 } from "../../task/nodes/acceptances.ts";
+import {
+  type KnownCall,
+  readStanding,
+  recordAgain,
+  type Standing,
+} from "../../task/nodes/restored-calls.ts";
 import type { CallRequest } from "./protocol.ts";
+import type { ServedCall } from "./served-call.ts";
 
 /** Time for a worker to record a result that it was sent. */
 const CONFIRM_MS = 250;
@@ -31,11 +40,17 @@ interface CallBookDeps extends Runtime {
   readonly giveUp: AbortSignal;
 }
 
+/** A record, and the epoch of the store in which it was seen. */
+interface SeenRecord {
+  readonly accepted: Acceptance;
+  readonly epoch: unknown;
+}
+
 /** The records of one agent's calls. */
 export class CallBook {
   readonly #deps: CallBookDeps;
   /** By task, the records whose end is not stored yet. */
-  readonly #open = new Map<string, Acceptance>();
+  readonly #open = new Map<string, SeenRecord>();
   /** By task, the last of its writes, which happen one after the other. */
   readonly #writes = new Map<string, { readonly done: Promise<unknown>; readonly hurry: Wakeup }>();
 
@@ -51,27 +66,20 @@ export class CallBook {
     incarnation: string,
     conditions: Pick<Offerer, "whileDrained" | "isWanted">,
   ): Promise<boolean> {
-    const { store, agent, clock, giveUp } = this.#deps;
-    const { task: id, method, input, fence, edition = "", outcomes = 0, begun = 1 } = request;
+    const { store, agent, giveUp } = this.#deps;
+    const { task: id, method, input, fence, begun = 1 } = request;
     const { worker = "", revision = 0, order = "" } = request;
-    const [call, address] = [callDigest(method, input, request.repeat), this.#deps.address()];
+    const digest = callDigest(method, input, request.repeat);
     const accepted = await this.#write(id, async () => {
+      const call = this.#knownCall(request, digest, incarnation);
+      const epoch = this.#epoch;
       const known = this.#open.get(id);
-      if (known?.record.outcomes === outcomes && known.record.call === call) return known;
-      const record = {
-        incarnation,
-        address,
-        call,
-        edition,
-        outcomes,
-        fence,
-        begun,
-        at: clock.now(),
-        ...(request.byLabels && { byLabels: 1 }),
-      };
+      const stored = known?.epoch === epoch ? known?.accepted.record : undefined;
+      if (stored?.outcomes === call.outcomes && stored.call === digest) return known;
+      const record = { ...call, fence, begun };
       const offerer = { worker, revision, order, ...conditions };
       const found = await acceptCall(store, this.#deps, { agent, id, record }, offerer, giveUp);
-      if (found) this.#open.set(id, found);
+      if (found) this.#open.set(id, { accepted: found, epoch });
       return found;
     });
     return accepted !== undefined;
@@ -79,15 +87,12 @@ export class CallBook {
 
   /** Stores how a call has ended: at once, or if it `isSent`, unless its worker confirms it. */
   ended(task: string, end: MethodEnd, isSent: boolean): void {
-    const { store, clock, giveUp } = this.#deps;
     if (!this.#open.has(task) && !this.isWriting(task)) return;
     void this.#write(task, async (hurry) => {
-      const accepted = this.#open.get(task);
-      if (!accepted) return;
-      if (isSent) await hurry.waitFor(CONFIRM_MS, clock);
-      await storeEnd(store, this.#deps, accepted, end, giveUp).finally(() =>
-        this.#open.delete(task),
-      );
+      const seen = this.#open.get(task);
+      if (!seen) return;
+      if (isSent) await hurry.waitFor(CONFIRM_MS, this.#deps.clock);
+      await this.#storeEnd(seen, end).finally(() => this.#open.delete(task));
     });
   }
 
@@ -104,15 +109,66 @@ export class CallBook {
   }
 
   /**
-   * Ends the records of this life for calls that it does not have: a restore has brought them back.
+   * Writes what a restored store lacks of a call that has begun. Resolves to how its task stands,
+   * or to `undefined` if the store has failed.
    */
-  async audit(incarnation: string): Promise<void> {
-    const { store, agent, giveUp } = this.#deps;
-    for (const found of await listAcceptances(store, { agent })) {
-      const isKnown = this.#open.has(found.id) || this.isWriting(found.id);
-      if (isKnown || !isUnderWay(found) || found.record.incarnation !== incarnation) continue;
-      await storeEnd(store, this.#deps, found, { is: "lost", code: "AGENT_GONE" }, giveUp);
+  restore(served: ServedCall, incarnation: string): Promise<Standing["is"] | undefined> {
+    const name = { agent: this.#deps.agent, id: served.request.task };
+    return this.#write(name.id, async () => {
+      const [epoch, store] = [this.#epoch, this.#restoredStore];
+      const known = this.#knownCall(served.request, served.digest, incarnation);
+      const standing = await readStanding(store, name.id, known);
+      let found = await readAcceptance(store, name, 0);
+      const [{ end }, runs] = [served, served.state !== "ended"];
+      if (!found && standing.is === "due" && (runs || end)) {
+        found = await recordAgain(store, name, { ...known, ...(end && { end }) }, standing);
+      }
+      if (!found || !isSameCall(found.record, known)) return standing.is;
+      if (end) await this.#storeEnd({ accepted: found, epoch }, end);
+      else if (runs) this.#open.set(name.id, { accepted: found, epoch });
+      if (isUnderWay(found)) await served.renewPromise();
+      return standing.is;
+    });
+  }
+
+  /**
+   * Ends the records of this life that a restore has brought back, except those of `known` tasks.
+   *
+   * @throws what the store throws.
+   */
+  async endUnknown(incarnation: string, known: ReadonlySet<string>): Promise<void> {
+    const { agent } = this.#deps;
+    const epoch = this.#epoch;
+    for (const accepted of await listAcceptances(this.#restoredStore, { agent })) {
+      const { id, record } = accepted;
+      if (known.has(id) || !isUnderWay(accepted) || record.incarnation !== incarnation) continue;
+      await this.#write(id, async () => {
+        if (this.#open.has(id) || epoch !== this.#epoch) return;
+        await this.#storeEnd({ accepted, epoch }, { is: "lost", code: "AGENT_GONE" });
+      });
     }
+  }
+
+  get #epoch() {
+    return this.#deps.store.epochs?.current;
+  }
+
+  /** Refuses reads from before the loss was noticed. */
+  get #restoredStore(): Store {
+    return new StoreSince(this.#deps.store, this.#epoch?.since ?? 0);
+  }
+
+  #knownCall(request: CallRequest, call: string, incarnation: string): KnownCall {
+    const { edition = "", outcomes = 0, byLabels } = request;
+    const [address, at] = [this.#deps.address(), this.#deps.clock.now()];
+    return { incarnation, address, call, edition, outcomes, at, ...(byLabels && { byLabels: 1 }) };
+  }
+
+  #storeEnd({ accepted, epoch }: SeenRecord, end: MethodEnd): Promise<void> {
+    const { store, giveUp } = this.#deps;
+    // A restored store may need long to reach a revision of the lost history again.
+    const since = () => (epoch === this.#epoch ? accepted.revision : (this.#epoch?.since ?? 0));
+    return storeEnd(store, this.#deps, accepted, end, giveUp, since);
   }
 
   #write<T>(task: string, write: (hurry: Wakeup) => Promise<T>): Promise<T | undefined> {
@@ -123,4 +179,9 @@ export class CallBook {
     this.#writes.set(task, { done, hurry });
     return done;
   }
+}
+
+function isSameCall(one: KnownCall, other: KnownCall): boolean {
+  const isOfSameRun = one.incarnation === other.incarnation && one.edition === other.edition;
+  return isOfSameRun && one.call === other.call;
 }

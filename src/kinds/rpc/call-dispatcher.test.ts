@@ -56,6 +56,7 @@ function dispatcherOf(
     codec: { check: async (_, promised) => promised },
     ...{ methods, callsMax: 10, clock, graceMs: 60_000, isWanted },
     wasAway: () => false,
+    confirm: async ({ fence }) => fence,
     idleRoom: new IdleRoom({ clock, random: createSeededRandom(1) }, undefined, () => {}),
     line: { admits: async () => true, refused: () => {} },
     book: {

@@ -15,6 +15,10 @@
  *   back later. A handler that ignores the request keeps its task, because two at once on one disk
  *   must never happen.
  *
+ * A copy of the store issues fences too, and a restored one may repeat them. So before another
+ * caller may take over or end a recorded call, the agent's own store must confirm that it holds the
+ * task. That verdict overrides the fences. Without an answer, the caller has to try again.
+ *
  * If there is no free slot, an ordinary call takes that of an idle one in the same way: the idle
  * one is told to stop, and the other waits here for its end. If it were refused instead, the idle
  * one could be back first.
@@ -53,13 +57,15 @@ import { isBegun } from "./call-state.ts";
 import { CallTable } from "./call-table.ts";
 import { type CallStream, type Refusal, refuse } from "./outbox.ts";
 import { type CallRequest, type CancelRequest, PROTOCOL } from "./protocol.ts";
-import { busy, GONE, STALE, undecodable } from "./refusals.ts";
+import { busy, GONE, NOT_HOLDER, STALE, UNCONFIRMED, undecodable } from "./refusals.ts";
 import { abortReasonOf, type CallAbortReason } from "./rpc-errors.ts";
 import { type KeepOptions, ServedCall } from "./served-call.ts";
 
 const SUPERSEDE_MS = 30_000;
 /** How long to wait for the store's answer whether a call is still wanted. */
 const WANTED_MS = 1_000;
+/** The same for whether a caller holds its task. Workers wait 5 s for an answer. */
+const CONFIRM_MS = 4_000;
 const STOPPED = { is: "stopped" } as const;
 
 /** The options of a dispatcher. */
@@ -68,6 +74,8 @@ export interface CallDispatcherOptions extends KeepOptions {
   readonly callsMax: number;
   /** Whether the process was frozen a moment ago. */
   readonly wasAway: () => boolean;
+  /** The revision of the task's state if the store shows the caller as its holder, else 0. */
+  readonly confirm: (request: CallRequest) => Promise<number>;
   /** The node's room for idle calls. */
   readonly idleRoom: IdleRoom;
   readonly line: Pick<CallLine, "admits" | "refused">;
@@ -140,7 +148,7 @@ export class CallDispatcher {
   /** Tells idle calls to stop if they are in the way, and may be stopped. */
   preempt(): void {
     if (this.#deps.idleRoom.work.running === 0 || this.room.idle) return;
-    const inTheWay = this.#calls.open.filter(({ request }) => request.idle && request.preemptible);
+    const inTheWay = this.#calls.open.filter(isPreemptible);
     for (const call of inTheWay) call.abort("preempted");
     if (inTheWay.length > 0) this.#deps.refused();
   }
@@ -148,18 +156,49 @@ export class CallDispatcher {
   /** Accepts or refuses a call. */
   admit(stream: CallStream): void {
     const { request } = stream;
+    if (!this.#refusalOf(request) && this.#needsConfirmation(request)) void this.#confirm(stream);
+    else this.#checkDrain(stream, false);
+  }
+
+  #needsConfirmation(request: CallRequest): boolean {
+    const { task, fence, worker, idle } = request;
+    const known = this.#calls.newest(task);
+    const isStale = fence < this.#calls.highestFence(task);
+    if (known?.isOfCaller(request) && !isStale) return false;
+    if (known?.isRecorded || this.#calls.of(task).some((call) => call.isRecorded)) return true;
+    const displaces = !idle && this.#calls.open.some(isPreemptible);
+    return Boolean(worker) && (isStale || displaces);
+  }
+
+  async #confirm(stream: CallStream): Promise<void> {
+    const { request } = stream;
+    const { confirm, clock } = this.#deps;
+    const highest = this.#calls.highestFence(request.task);
+    const answer = confirm(request).catch(() => undefined);
+    const revision = await within(answer, { ms: CONFIRM_MS, clock });
+    if (revision === undefined) for (const call of this.#calls.of(request.task)) call.prolong();
+    if (stream.cancelled) return;
+    if (!revision) return refuse(stream, revision === 0 ? NOT_HOLDER : UNCONFIRMED, true);
+    // The worker may have begun a newer attempt, or another worker may have come meanwhile.
+    const isLatest =
+      revision === request.revision && highest === this.#calls.highestFence(request.task);
+    this.#checkDrain(stream, isLatest && request.fence < highest);
+  }
+
+  #checkDrain(stream: CallStream, overridesFence: boolean): void {
+    const { request } = stream;
     // Only recorded calls can be exempt. One that continues must not wait for the store.
     if (!this.isDrained || !request.worker || this.#calls.newest(request.task)?.isFor(request)) {
-      this.#admit(stream, false);
+      this.#admit(stream, false, overridesFence);
       return;
     }
     void this.#deps.drain.exempts(request.task, request.revision).then((isExempt) => {
-      this.#admit(stream, isExempt);
+      this.#admit(stream, isExempt, overridesFence);
       if (isExempt) this.#deps.drain.changed();
     });
   }
 
-  #admit(stream: CallStream, isExempt: boolean): void {
+  #admit(stream: CallStream, isExempt: boolean, overridesFence: boolean): void {
     const { request } = stream;
     const { task, fence } = request;
     const refusal = this.#refusalOf(request);
@@ -168,7 +207,7 @@ export class CallDispatcher {
       return;
     }
     const known = this.#calls.newest(task);
-    const isStale = fence < this.#calls.highestFence(task);
+    const isStale = !overridesFence && fence < this.#calls.highestFence(task);
     if (!isStale && known?.isFor(request)) {
       this.#calls.noteFence(task, fence);
       known.takeOver(stream);
@@ -205,10 +244,21 @@ export class CallDispatcher {
   }
 
   /** Tells the handler of a call to stop. Returns whether the call exists. */
-  cancel({ task, fence, reason }: CancelRequest): boolean {
-    const call = this.#calls.of(task).find((each) => each.request.fence === fence);
+  cancel(request: CancelRequest): boolean {
+    const { task, reason } = request;
+    const call = this.#calls.of(task).find((each) => each.isOfCaller(request));
     call?.abort(abortReasonOf(reason));
     return call !== undefined;
+  }
+
+  /** Notes that the store has gone back in time. Returns the calls that it has or remembers. */
+  noteLoss(): ServedCall[] {
+    return this.#calls.noteLoss();
+  }
+
+  /** Whether a call has ended, and another one of its task has come since. */
+  isReplaced(call: ServedCall): boolean {
+    return call.state === "ended" && (this.#calls.newest(call.request.task) ?? call) !== call;
   }
 
   /** Tells all handlers to stop. */
@@ -256,9 +306,9 @@ export class CallDispatcher {
 
   /** Takes the task for the call's fence, or returns why that is refused. */
   #claim(request: CallRequest, isExempt: boolean): Refusal | undefined {
-    const { task, fence, idle } = request;
+    const { task, idle } = request;
     const newest = this.#calls.of(task).at(-1);
-    if (newest?.request.fence === fence) return busy("The agent is already serving this attempt.");
+    if (newest?.isOfCaller(request)) return busy("The agent is already serving this attempt.");
     const full = `The agent is at its limit of ${this.#deps.callsMax} concurrent calls.`;
     const lack =
       this.#whyShut(isExempt) ??
@@ -295,7 +345,7 @@ export class CallDispatcher {
     if (older || idle || this.freeWhileDrained > 0) return older;
     return this.#calls.open
       .filter(hasSlot)
-      .find(({ request, signal }) => request.idle && request.preemptible && !signal.aborted);
+      .find((call) => isPreemptible(call) && !call.signal.aborted);
   }
 
   /** Takes a call to its end. Never rejects. */
@@ -370,9 +420,9 @@ export class CallDispatcher {
   }
 
   /** Assumes yes if the store does not answer in time. */
-  async #isWanted({ request }: ServedCall): Promise<boolean> {
+  async #isWanted(call: ServedCall): Promise<boolean> {
     const { isWanted, clock } = this.#deps;
-    const answer = isWanted(request).catch(() => true);
+    const answer = isWanted(call).catch(() => true);
     return (await within(answer, { ms: WANTED_MS, clock })) ?? true;
   }
 
@@ -387,6 +437,10 @@ export class CallDispatcher {
     this.#idle?.resolve();
     this.#idle = undefined;
   }
+}
+
+function isPreemptible({ request }: ServedCall): boolean {
+  return Boolean(request.idle && request.preemptible);
 }
 
 function hasSlot({ state }: ServedCall): boolean {

@@ -39,10 +39,24 @@ export class CallTable {
 
   /** The highest fence of a task; 0 if it is not remembered. */
   highestFence(task: string): number {
-    return Math.max(this.#fences.get(task) ?? 0, this.newest(task)?.request.fence ?? 0);
+    const newest = this.newest(task);
+    const own = newest && !newest.predatesLoss ? newest.request.fence : 0;
+    return Math.max(this.#fences.get(task) ?? 0, own);
   }
 
-  /** Notes a fence that is at least the highest. */
+  /**
+   * Forgets the fences, which a store that has gone back in time may issue again. Returns all
+   * calls: the open ones, and then the newest first.
+   */
+  noteLoss(): ServedCall[] {
+    this.#fences.clear();
+    const ended = Array.from(this.#ended.values(), ({ call }) => call).reverse();
+    const calls = [...this.open, ...ended];
+    for (const call of calls) call.predatesLoss = true;
+    return calls;
+  }
+
+  /** Notes the fence of the current attempt. */
   noteFence(task: string, fence: number): void {
     remember(this.#fences, task, fence, TASKS_MAX);
   }

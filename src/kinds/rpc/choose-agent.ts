@@ -8,6 +8,7 @@ import { readRecords } from "../../task/read/task-reader.ts";
 import type { CallOptions } from "./call-options.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { PROTOCOL } from "./protocol.ts";
+import { recallingAgent } from "./recalled-calls.ts";
 import { AgentMethodUnknownError, AgentProtocolError, RpcDeniedError } from "./rpc-errors.ts";
 
 /**
@@ -19,8 +20,9 @@ const PATIENCE_MS = 300_000;
 const AVOIDED_MAX = 16;
 
 /**
- * Narrows the labels of a task to the nodes that this attempt should use: the one that may still
- * run a call that was presumed lost, or else those on which the task has not failed.
+ * Narrows the labels of a task to the nodes that this attempt should use: the one that has a call
+ * from before a restore, or may still run one that was presumed lost, or else those on which the
+ * task has not failed.
  */
 export async function narrowChoice(
   options: CallOptions,
@@ -28,7 +30,10 @@ export async function narrowChoice(
 ): Promise<CallOptions["choice"]> {
   const { directory, choice, context } = options;
   if (!directory.known) await directory.listed(context.signal);
-  if (typeof choice === "string" || !context.calls?.isRepeat) return choice;
+  if (typeof choice === "string") return choice;
+  const recalling = recallingAgent(options);
+  if (recalling?.open) return { ...choice, only: recalling.name };
+  if (!context.calls?.isRepeat) return choice;
   const open = directory.find(choice).filter((agent) => agent.open);
   // Its agent would have stored the end of the method, and a drained node has no calls.
   const mayRun = ({ name, record: life }: KnownAgent) =>

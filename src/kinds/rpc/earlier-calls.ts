@@ -15,6 +15,7 @@ import {
 import { searchAcceptances } from "../../task/nodes/search-acceptances.ts";
 import type { CallOptions } from "./call-options.ts";
 import { isRecordOf } from "./follow-call.ts";
+import { recallingAgent, untilRecalled } from "./recalled-calls.ts";
 
 /** The records of a task, and the one that the attempt must follow or wait for. */
 export interface EarlierCalls {
@@ -26,14 +27,27 @@ export interface EarlierCalls {
 /** Reads the records at the agent that the task names, or at any node if it has labels. */
 export async function readEarlierCalls(options: CallOptions): Promise<EarlierCalls> {
   const { choice, context, directory } = options;
+  if (typeof choice !== "string" && !directory.known && !context.calls?.agents.length) {
+    await directory.listed(context.signal);
+  }
+  const earlier = await readRecordsOf(options);
+  if (earlier.followed || !(await untilRecalled(options))) return earlier;
+  return readRecordsOf(options);
+}
+
+async function readRecordsOf(options: CallOptions): Promise<EarlierCalls> {
+  const { choice, context, directory } = options;
   const { id, store, fence, calls, signal } = context;
+  if (!calls) return { records: [] };
   const isNamed = typeof choice === "string";
-  if (!calls || !(isNamed ? calls.mayBeAt(choice) : calls.isRepeat || calls.agents.length > 0)) {
+  const recalling = recallingAgent(options)?.name;
+  const agents = isNamed ? [choice] : [...new Set(calls.agents.concat(recalling ?? []))];
+  if (!(isNamed ? calls.mayBeAt(choice) : calls.isRepeat || agents.length > 0)) {
     return { records: [] };
   }
   const readAt = (agent: string) => readAcceptance(store, { agent, id }, fence);
   const read = async () => {
-    const own = await Promise.all((isNamed ? [choice] : calls.agents).map(readAt));
+    const own = await Promise.all(agents.map(readAt));
     const found = own.filter((call) => call !== undefined);
     if (isNamed || !calls.isRepeat || found.some((call) => isRecordOf(options, call))) return found;
     return searchAcceptances(store, id, fence);

@@ -38,15 +38,16 @@ export interface AgentPresence {
   readonly session: Session;
   /**
    * Updates the published data. A failure is harmless: callers then learn it from the agent itself.
+   * If the key is gone, this ends the session and resolves to false.
    *
    * @throws what the store throws.
    */
   report(
     changes: Pick<
       AgentRecord,
-      "leaving" | "free" | "room" | "drained" | "freeWhileDrained" | "certifiedUntil"
+      "leaving" | "free" | "room" | "drained" | "freeWhileDrained" | "certifiedUntil" | "recalls"
     >,
-  ): Promise<void>;
+  ): Promise<boolean>;
 }
 
 /** When the certificate of an agent expires, if it has one. */
@@ -71,7 +72,7 @@ export async function register(
   store: Store,
   options: ResolvedAgentOptions,
   { address, incarnation, dial }: { address: string; incarnation: string; dial: Dial },
-  open: (incarnation: string) => Promise<Pick<AgentRecord, "free" | "records">>,
+  open: (incarnation: string) => Promise<Pick<AgentRecord, "free" | "records" | "recalls">>,
 ): Promise<AgentPresence> {
   const { clock, random, name, leaseTtlMs } = options;
   const key = agentKey(name);
@@ -93,13 +94,16 @@ export async function register(
     ...(await open(incarnation)),
     ...certificateOf(options),
   };
-  const session = await enter(store, { clock, random }, key, record);
+  const unlisted = new AbortController();
+  const session = await enter(store, { clock, random }, key, record, unlisted.signal);
   return {
     incarnation,
     session,
     report: async (changes) => {
       record = { ...record, ...changes };
-      await session.put(encodeAgent(record));
+      const isListed = await session.put(encodeAgent(record));
+      if (!isListed) unlisted.abort();
+      return isListed;
     },
   };
 }
@@ -109,12 +113,14 @@ async function enter(
   runtime: Runtime,
   key: string,
   record: AgentRecord,
+  ends: AbortSignal,
 ): Promise<Session> {
   try {
     return await openSession(store, runtime, {
       key,
       value: encodeAgent(record),
       ttlMs: record.ttlMs,
+      ends,
     });
   } catch (error) {
     // Another agent was faster.

@@ -84,6 +84,7 @@ export interface CancelRequest {
   readonly task: string;
   readonly fence: number;
   readonly reason: string;
+  readonly worker?: string;
 }
 
 /** The state of an agent. */

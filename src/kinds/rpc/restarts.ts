@@ -114,6 +114,11 @@ export class Restarts {
     }
   }
 
+  /** Whether the store has the promise of a call. */
+  async has({ task, edition }: CallRequest): Promise<boolean> {
+    return (await readRestart(this.#store, this.#agent, task))?.edition === edition;
+  }
+
   /** Withdraws the promise. */
   async withdraw({ task }: CallRequest): Promise<void> {
     this.#left.delete(task);

@@ -165,7 +165,7 @@ async function runAt<Input>(
     payloadOf(input, { what: "input", of: route.method, bytesMax, bounded: "agents" });
   }
   const repeat = (await calls?.count(callDigest(route.method, bytes))) ?? 0;
-  const directory = AgentDirectory.of(context.store);
+  const directory = AgentDirectory.of(calls?.lastingStore ?? context.store);
   const done = directory.use();
   try {
     const options = { ...route, directory, choice, input: bytes, repeat, context };

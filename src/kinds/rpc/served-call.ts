@@ -5,9 +5,8 @@
  * either the handler is told to stop immediately, or the call is kept, which happens if the task's
  * next attempt will come here. A kept call continues without a caller until that attempt takes it
  * over. It is told to stop if none has come within {@link KeepOptions.graceMs}, or as soon as the
- * store says that the task is over; while the store does not answer, it continues.
+ * store says that the task is over. That time begins anew whenever a caller cannot be confirmed.
  */
-import { createHash } from "node:crypto";
 import { untilOver } from "../../base/async/within.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
@@ -16,7 +15,7 @@ import { MESSAGE_PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.
 import { requireLogText } from "../../task/attempts/log.ts";
 import { clampPercent, detailOf } from "../../task/define/task-kind.ts";
 import { FinalError, type TaskFailure } from "../../task/failure.ts";
-import type { MethodEnd } from "../../task/nodes/acceptances.ts";
+import { callDigest, type MethodEnd } from "../../task/nodes/acceptances.ts";
 import { AgentEnd, type AgentEndDeps } from "./agent-end.ts";
 import type { AgentCall, AgentMethod } from "./agent-method.ts";
 import { CallLog } from "./call-log.ts";
@@ -31,18 +30,26 @@ import { CallAbortedError, type CallAbortReason, RpcUnavailableError } from "./r
 const POLL_MS = 2_000;
 const ID_BYTES = 6;
 
+/** What decides whether a call is still wanted. */
+export interface WantedCall {
+  readonly request: CallRequest;
+  readonly predatesLoss: boolean;
+}
+
 /** What happens to calls without a caller. */
 export interface KeepOptions extends AgentEndDeps {
   /** How long they continue; 0: not at all. */
   readonly graceMs: number;
   /** Whether the task still needs an attempt, as far as is known. */
-  readonly isWanted: (request: CallRequest) => Promise<boolean>;
+  readonly isWanted: (call: WantedCall) => Promise<boolean>;
 }
 
 /** A call that this agent has taken on. */
 export class ServedCall {
   /** Its task has `whileDrained`. */
   isExempt = false;
+  /** The store has gone back in time since its caller came, and may not know of its attempt. */
+  predatesLoss = false;
   readonly #deps: KeepOptions;
   #request: CallRequest;
   #state: CallState = "offered";
@@ -53,6 +60,9 @@ export class ServedCall {
   #caller: AbortController | undefined;
   /** Set while it is rebooting. */
   #end: AgentEnd | undefined;
+  /** When the wait for another caller is over, by the monotonic clock. */
+  #waitsUntil = 0;
+  #digest: string | undefined;
 
   constructor(stream: CallStream, options: KeepOptions) {
     this.#deps = options;
@@ -75,9 +85,25 @@ export class ServedCall {
     return true;
   }
 
-  /** The request of the newest attempt; after the end of a kept call, with a digest as input. */
+  /** The request of the newest attempt; after the end of a kept call, without its input. */
   get request(): CallRequest {
     return this.#request;
+  }
+
+  /** Tells it apart from other calls of its task. */
+  get digest(): string {
+    this.#digest ??= digestOf(this.#request);
+    return this.#digest;
+  }
+
+  /** The result or failure of its method, as its record would have it. */
+  get end(): MethodEnd | undefined {
+    const { last } = this.#outbox;
+    if (last?.event === "result") {
+      return this.#withLog({ is: "result", result: decodeValue(last.result.output) });
+    }
+    if (last?.event !== "failure") return undefined;
+    return this.#withLog({ is: "failure", failure: last.failure as TaskFailure });
   }
 
   /** Aborts when the call must stop. */
@@ -112,31 +138,60 @@ export class ServedCall {
     return this.#outbox.sent;
   }
 
+  /** Whether a request comes from the attempt that has this call. */
+  isOfCaller({ worker, fence }: Pick<CallRequest, "worker" | "fence">): boolean {
+    const own = this.#request;
+    return fence === own.fence && (!worker || !own.worker || worker === own.worker);
+  }
+
   /** Whether this call, running or finished, does what another one asks for. */
   isFor(request: CallRequest): boolean {
-    const { method, input, edition, outcomes, fence } = this.#request;
+    const { method, input, outcomes = 0 } = this.#request;
     if (this.#state === "refused") return false;
     const isOver = this.#state === "ended";
     // The attempt of a recorded call follows it to its end, even if it was told to stop.
     const isFollowed = this.isRecorded && !isOver && outcomes === request.outcomes;
     if (!isFollowed && (!this.isKept || request.keep !== true || this.signal.aborted)) return false;
-    if (request.method !== method || request.edition !== edition) return false;
+    if (request.method !== method || !this.#isOfEdition(request)) return false;
     if (request.repeat !== this.#request.repeat) return false;
-    if (!(isOver ? digestOf(request.input) : request.input).equals(input)) return false;
+    if (isOver ? digestOf(request) !== this.digest : !request.input.equals(input)) return false;
     const { last, sent } = this.#outbox;
     // If an outcome was recorded since, a caller may have acted on this result already.
-    if (!last || fence === request.fence || outcomes === request.outcomes) return true;
+    if (!last || this.isOfCaller(request) || this.#request.outcomes === request.outcomes) {
+      return true;
+    }
+    if (this.predatesLoss && (request.outcomes ?? 0) < outcomes) return true;
     return last.event === "result" && !sent;
+  }
+
+  /** A lost task that etask has created again has a new time of creation, but its old key. */
+  #isOfEdition({ edition, idempotencyKey }: CallRequest): boolean {
+    const own = this.#request;
+    if (edition === own.edition) return true;
+    if (!this.predatesLoss || !idempotencyKey || idempotencyKey !== own.idempotencyKey)
+      return false;
+    return withoutTime(edition) === withoutTime(own.edition);
   }
 
   /** Gives the call to another attempt, or to the same one on another connection. */
   takeOver(stream: CallStream): void {
     // A caller that has seen the record sends no expiry, but the method may not have begun yet.
     const { input, expiresAt = 0 } = this.#request;
+    this.predatesLoss &&= this.isOfCaller(stream.request);
     this.#request = { ...stream.request, input, expiresAt };
     this.#caller?.abort();
     this.#outbox.dismiss(STALE);
     this.#listen(stream);
+  }
+
+  /** Begins the time anew for which it continues without a caller. */
+  prolong(): void {
+    this.#waitsUntil = this.#deps.clock.monotonic() + this.#deps.graceMs;
+  }
+
+  /** Records again that its method ends the agent, if it does. Throws what the store throws. */
+  async renewPromise(): Promise<void> {
+    if (this.#state === "rebooting") await this.#end?.renew();
   }
 
   /** Tells the handler to stop; only the first reason counts. */
@@ -171,10 +226,17 @@ export class ServedCall {
     this.change("end");
     this.#caller?.abort();
     // An ended call only has to recognize its input, which may be large.
-    if (this.isKept) this.#request = { ...this.#request, input: digestOf(this.#request.input) };
+    if (this.isKept) {
+      this.#digest = this.digest;
+      this.#request = { ...this.#request, input: encodeValue(undefined) };
+    }
+    return end && this.#withLog(end);
+  }
+
+  #withLog(end: MethodEnd): MethodEnd {
     // Beside a result of the largest size, the lines would not fit into a commit.
     const fits = this.#outbox.bytes <= MESSAGE_PAYLOAD_BYTES_MAX;
-    return end && { ...end, log: this.#log.from(fits ? 0 : this.#log.count) };
+    return { ...end, log: this.#log.from(fits ? 0 : this.#log.count) };
   }
 
   async #call(method: AgentMethod): Promise<MethodEnd | undefined> {
@@ -227,17 +289,17 @@ export class ServedCall {
   }
 
   async #awaitCaller(): Promise<void> {
-    const { clock, graceMs, isWanted } = this.#deps;
+    const { clock, isWanted } = this.#deps;
     const caller = new AbortController();
     this.#caller = caller;
     const { signal } = caller;
-    const until = clock.monotonic() + graceMs;
+    this.prolong();
     while (!signal.aborted) {
-      const left = until - clock.monotonic();
+      const left = this.#waitsUntil - clock.monotonic();
       if (left <= 0) return this.abort("disconnected");
       await untilOver({ ms: Math.min(left, POLL_MS), clock, signals: [signal] });
       if (signal.aborted) return;
-      const wanted = await isWanted(this.#request).catch(() => true);
+      const wanted = await isWanted(this).catch(() => true);
       if (!wanted && !signal.aborted) return this.abort("cancelled");
     }
   }
@@ -298,8 +360,12 @@ function withoutWorker(cause: unknown): Error {
   return new RpcUnavailableError(text, { cause });
 }
 
-function digestOf(input: Buffer): Buffer {
-  return createHash("sha256").update(input).digest();
+function digestOf({ method, input, repeat }: CallRequest): string {
+  return callDigest(method, input, repeat);
+}
+
+function withoutTime(edition = ""): string {
+  return edition.slice(edition.indexOf(".") + 1);
 }
 
 const RESULT_RULES = { what: "result", bytesMax: MESSAGE_PAYLOAD_BYTES_MAX, bounded: "agents" };

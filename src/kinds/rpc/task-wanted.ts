@@ -1,6 +1,8 @@
 import type { Store } from "../../store/store.ts";
 import { mustKeepEntries, readRecords } from "../../task/read/task-reader.ts";
+import { editionOf } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
+import type { WantedCall } from "./served-call.ts";
 
 /**
  * Whether a task still needs its attempt: it has not ended, and nobody has cancelled it.
@@ -12,4 +14,16 @@ export async function isTaskWanted(store: Store, id: string): Promise<boolean> {
   if (mustKeepEntries(read)) return true;
   const { task } = read;
   return task !== undefined && !task.cancel && !(task.state && isFinal(task.state.state));
+}
+
+/**
+ * The same for a call. One from before a loss is also wanted if its task is missing, or has expired
+ * because its start is missing.
+ */
+export async function isCallWanted(store: Store, call: WantedCall): Promise<boolean> {
+  if (await isTaskWanted(store, call.request.task)) return true;
+  if (!call.predatesLoss) return false;
+  const { task } = await readRecords(store, call.request.task);
+  if (!task || task.state?.state === "expired") return true;
+  return editionOf(task.spec, task.state ?? { attempt: 0 }) !== call.request.edition;
 }

@@ -86,6 +86,10 @@ export interface AgentCalls {
   relay(call: string, lines: number, log: () => void): void;
   /** Releases the handler's slot and pauses its timeout. The returned function restores both. */
   rest(): () => Promise<void>;
+  /** Only pauses the timeout. The returned function starts it anew. */
+  pauseTimeout(): () => void;
+  /** The store that all lives of the worker share. Writes must use that of the context. */
+  readonly lastingStore: Store;
 }
 
 /** The `App` of a handler. This layer cannot import it, so `app/app.ts` augments the interface. */

@@ -172,15 +172,19 @@ export async function acceptCall(
   }
 }
 
-/** Stores how a method has ended, unless its record is gone or is that of another call. */
+/**
+ * Stores how a method has ended, unless its record is gone or is that of another call. `since`
+ * returns the oldest revision that a read may show.
+ */
 export async function storeEnd(
   store: Store,
   runtime: Runtime,
   accepted: Acceptance,
   end: MethodEnd,
   giveUp: AbortSignal,
+  since: () => Revision,
 ): Promise<void> {
-  const read = () => readAcceptance(store, accepted, accepted.revision);
+  const read = () => readAcceptance(store, accepted, since());
   let found = await untilAnswered(read, runtime, giveUp);
   const { fence, call } = accepted.record;
   while (found?.record.fence === fence && found.record.call === call) {

@@ -20,7 +20,7 @@ import { encodeRecord } from "../records/records.ts";
 import type { NodeFacts } from "./node-selector.ts";
 
 /** No id or name begins with this. */
-const NOBODY = "~";
+export const NOBODY = "~";
 const RESTARTS_KEPT = 10;
 
 /**

@@ -339,6 +339,8 @@ export const AGENT = {
   certifiedUntil: "number?",
   /** Its host's room for idle calls; absent: not reported. */
   room: "room?",
+  /** After a restore: digests of the ids of tasks whose calls it has, which the store may lack. */
+  recalls: "texts?",
 } as const;
 
 /** `agent/{name}` */

@@ -16,7 +16,7 @@ import { cancelForForgottenNode } from "../../broker/nodes/forget.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, type Part } from "../../store/part.ts";
 import { StoreSince } from "../../store/read-since.ts";
-import type { PartResult, Revision } from "../../store/store.ts";
+import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { readLogRecords } from "../../task/attempts/log.ts";
 import { fieldsOfCall } from "../../task/codec/user-fields.ts";
 import type { AgentCalls, CallStatus } from "../../task/define/context.ts";
@@ -228,6 +228,15 @@ export class AttemptCalls implements AgentCalls {
       if (!run.aborted) await run.slot?.regain();
       run.runs(true);
     };
+  }
+
+  pauseTimeout(): () => void {
+    this.#run.runs(false);
+    return () => this.#run.runs(true);
+  }
+
+  get lastingStore(): Store {
+    return this.#deps.lastingStore ?? this.#deps.store;
   }
 
   /** Whether a node has the task or its result, so that it must not wait in its queue again. */

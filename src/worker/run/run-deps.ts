@@ -6,6 +6,8 @@ import type { Coder } from "../../task/codec/coder.ts";
 export interface AttemptRunDeps {
   /** Encodes what is written. Reads return what is stored. */
   readonly store: Store;
+  /** The worker's store, if `store` ends with an epoch. */
+  readonly lastingStore?: Store;
   readonly coder: Coder;
   readonly runtime: Runtime;
   readonly giveUp: AbortSignal;

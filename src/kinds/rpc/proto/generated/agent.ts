@@ -263,6 +263,10 @@ export const agentDescriptor: object = {
                     "reason": {
                       "type": "string",
                       "id": 3
+                    },
+                    "worker": {
+                      "type": "string",
+                      "id": 4
                     }
                   }
                 },

@@ -1,0 +1,46 @@
+/**
+ * Leads a task with labels back to its node when the store has lost the start of its call. The node
+ * lists the task in its key (`call-recovery.ts`), but needs a moment to notice the loss.
+ */
+import { createHash } from "node:crypto";
+import { within } from "../../base/async/within.ts";
+import type { CallOptions } from "./call-options.ts";
+import type { KnownAgent } from "./known-agent.ts";
+
+/** How long agents get to notice a loss. They use the store at least once per lease. */
+const NOTICE_MS = 10_000;
+const RECALL_LENGTH = 11;
+
+/** Stands for a task in the `recalls` of an agent's key. */
+export function recallOf(task: string): string {
+  return createHash("sha256").update(task).digest("base64url").slice(0, RECALL_LENGTH);
+}
+
+/** The agent that has a call of this task from before a loss, if the task has labels. */
+export function recallingAgent(options: CallOptions): KnownAgent | undefined {
+  const { directory, choice, context } = options;
+  if (typeof choice === "string") return undefined;
+  const agents = directory.find(choice).filter(({ record }) => record.recalls?.length);
+  const recall = agents.length > 0 ? recallOf(context.id) : "";
+  return agents.find(({ record }) => record.recalls?.includes(recall));
+}
+
+/**
+ * Waits until an agent lists the task, or all have had the time for that. The task keeps its
+ * permits, because its method may be running. Resolves to whether the records must be read again.
+ */
+export async function untilRecalled(options: CallOptions): Promise<boolean> {
+  const { directory, choice, context } = options;
+  const { calls, signal } = context;
+  if (typeof choice === "string" || !calls) return false;
+  const { clock } = directory.runtime;
+  const leftMs = () => directory.lostAt + NOTICE_MS - clock.monotonic();
+  if (leftMs() <= 0) return false;
+  const resume = calls.pauseTimeout();
+  while (leftMs() > 0 && !signal.aborted && !recallingAgent(options)) {
+    await within(directory.changed, { ms: leftMs(), clock, signals: [signal] });
+  }
+  resume();
+  signal.throwIfAborted();
+  return true;
+}

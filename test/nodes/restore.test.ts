@@ -1,0 +1,171 @@
+/** What agents do when their store goes back in time. */
+import { describe, expect, test } from "vitest";
+import { defineTask } from "../../src/index.ts";
+import { type AgentOptions, rpcTask } from "../../src/kinds/rpc/index.ts";
+import { prefixRange } from "../../src/store/range.ts";
+import type { Store } from "../../src/store/store.ts";
+import { listLiveAgents } from "../../src/task/read/live-agents.ts";
+import { type Restore, restorable } from "../support/restorable.ts";
+import { TroubledStore } from "../support/troubled-store.ts";
+import { createWorld } from "../support/world.ts";
+import { createFleet } from "./virtual-fleet.ts";
+
+const LONG = { tags: "long" };
+const WAYS: readonly (readonly [string, Restore, { tags?: string }])[] = [
+  ["a restore that repeats revisions", { repeats: true }, {}],
+  ["a quick failover", {}, LONG],
+  ["a failover that outlasts the leases", { outageMs: 20_000 }, LONG],
+  ["a history that cannot be proven", { verdict: "unknown" }, LONG],
+];
+
+async function open(options: Partial<Parameters<typeof rpcTask<string>>[0]> = {}) {
+  const world = createWorld();
+  const fleet = createFleet(world);
+  const { decorate, mark, back } = restorable(world);
+  const format = rpcTask<string>({ name: "format", agent: "a", method: "work", ...options });
+  const flow = defineTask({
+    name: "flow",
+    run: (_: undefined, ctx) => ctx.run("format", format, "sda"),
+  });
+  const { app } = await fleet.startWorker([format, flow], decorate);
+  return {
+    ...fleet,
+    world,
+    app,
+    format,
+    flow,
+    mark,
+    back,
+    startAgent: (name: string, more?: Partial<AgentOptions>, wrap = (store: Store) => store) =>
+      fleet.startAgent(name, wrap(decorate(world.storage.open())), more),
+    records: () => world.storage.range(prefixRange("accepted/"), {}).entries.map(({ key }) => key),
+    [Symbol.asyncDispose]: async () => {
+      await fleet[Symbol.asyncDispose]();
+      await world[Symbol.asyncDispose]();
+    },
+  };
+}
+
+describe.each(WAYS)("restore of agents: after %s", (_, way, tags) => {
+  test("a method whose record is lost goes on, and keeps its permit", tags, async () => {
+    await using fleet = await open({ atMostOnce: true, limit: { running: 1 } });
+    const { world, format, works } = fleet;
+    await fleet.startAgent("a", {}, (below) => {
+      const store = new TroubledStore(below);
+      store.trouble = ([part]) => {
+        if (part?.witness?.startsWith("accepted/") && works.length === 0) fleet.mark();
+        return undefined;
+      };
+      return store;
+    });
+    const [first] = await world.drive(format.delayMany(["sda", "sdb"]));
+    const work = await fleet.begun(1);
+    await fleet.back(way);
+    await world.clock.advance(15_000);
+    expect([works.length, work.call.signal.aborted]).toEqual([1, false]);
+    expect(fleet.records()).toHaveLength(1);
+    work.end.resolve("done");
+    expect(await world.drive(Promise.resolve(first?.result()))).toBe("done");
+    expect((await fleet.begun(2)).input).toBe("sdb");
+  });
+
+  test("a task with labels returns to its node, whose key is lost too", tags, async () => {
+    await using fleet = await open({ agent: { labels: {} }, timeout: "1h" });
+    const { world, format, works } = fleet;
+    const tasks = await world.drive(format.delayMany(["sda", "sdb"], { in: "1s" }));
+    fleet.mark();
+    await fleet.startAgent("a");
+    const running = await fleet.begun(2);
+    works[0]?.end.resolve("ended");
+    await world.clock.advance(1_000);
+    for (const name of ["b", "c"]) await fleet.startAgent(name);
+    await fleet.back(way);
+    await world.clock.advance(15_000);
+    running.end.resolve("ran on");
+    expect(works).toHaveLength(2);
+    const results = await world.drive(Promise.all(tasks.map((task) => task.result())));
+    expect(results.toSorted()).toEqual(["ended", "ran on"]);
+    await world.clock.advance(12_000);
+    expect((await world.drive(listLiveAgents(world.store))).get("a")?.recalls).toEqual([]);
+    expect(fleet.records()).toEqual([]);
+  });
+
+  test("the result of a call whose end is lost outlasts its agent", tags, async () => {
+    await using fleet = await open({ atMostOnce: true });
+    const { world, format, works } = fleet;
+    const agent = await fleet.startAgent("a");
+    const task = await world.drive(format.delay("sda"));
+    const work = await fleet.begun(1);
+    fleet.mark();
+    work.end.resolve("done");
+    await world.clock.advance(1_000);
+    await fleet.back(way);
+    if (way.outageMs) await world.clock.advance(5_000);
+    await world.drive(agent.stop());
+    await world.clock.advance(10_000);
+    expect(await world.drive(fleet.app.tasks.get(task.id))).toMatchObject({ result: "done" });
+    expect(works).toHaveLength(1);
+  });
+
+  test("the result of a later attempt serves the one that has come back", LONG, async () => {
+    await using fleet = await open({ retry: { attempts: 2 } });
+    const { world, format, works } = fleet;
+    await fleet.startAgent("a");
+    const task = await world.drive(format.delay("sda", { in: "1s" }));
+    fleet.mark();
+    (await fleet.begun(1)).end.reject(new Error("busy"));
+    (await fleet.begun(2)).end.resolve("done");
+    await world.clock.advance(1_000);
+    await fleet.back(way);
+    await world.clock.advance(15_000);
+    expect(await world.drive(fleet.app.tasks.get(task.id))).toMatchObject({ result: "done" });
+    expect(works).toHaveLength(2);
+  });
+
+  test("a record that comes back for a forgotten call frees its permit", LONG, async () => {
+    await using fleet = await open({ limit: { running: 1 } });
+    const { world, format } = fleet;
+    await fleet.startAgent("a");
+    const [first] = await world.drive(format.delayMany(["sda", "sdb"]));
+    const work = await fleet.begun(1);
+    fleet.mark();
+    await world.drive(Promise.resolve(first?.cancel()));
+    await world.until(() => work.call.signal.aborted);
+    (await fleet.begun(2)).end.resolve("done");
+    await world.clock.advance(1_000);
+    await fleet.back(way);
+    await world.clock.advance(15_000);
+    const { attempts } = await world.drive(fleet.app.tasks.attempts(String(first?.id)));
+    expect(attempts[0]).toMatchObject({ error: { code: "AGENT_GONE" } });
+  });
+
+  test("a reboot whose announcement is lost succeeds", LONG, async () => {
+    await using fleet = await open({ atMostOnce: true });
+    const { world, format, works } = fleet;
+    const agent = await fleet.startAgent("a");
+    const task = await world.drive(format.delay("sda"));
+    const work = await fleet.begun(1);
+    fleet.mark();
+    await world.drive(work.call.endsAgent());
+    work.end.resolve("rebooted");
+    await world.clock.advance(1_000);
+    await fleet.back(way);
+    await world.clock.advance(10_000);
+    await world.drive(agent.stop());
+    await fleet.startAgent("a");
+    expect(await world.drive(task.result())).toBe("rebooted");
+    expect(works).toHaveLength(1);
+  });
+
+  test("a method goes on although its task is lost", LONG, async () => {
+    await using fleet = await open();
+    const { world, format } = fleet;
+    await fleet.startAgent("a");
+    fleet.mark();
+    await world.drive(format.delay("sda"));
+    const work = await fleet.begun(1);
+    await fleet.back(way);
+    await world.clock.advance(60_000);
+    expect(work.call.signal.aborted).toBe(false);
+  });
+});
