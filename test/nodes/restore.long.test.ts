@@ -58,13 +58,8 @@ test.concurrent.for([
     await vi.waitUntil(isWaiting, { timeout: 30_000 });
 
     await server.ctl("snapshot", "save", join(folder, "etask.db"));
-    // Old revisions repeat fences, and an agent refuses a fence below one that it has seen.
-    const cancelled = flags.length === 0 ? ids[2] : undefined;
-    if (cancelled) await app.tasks.cancel(cancelled);
     gate.resolve();
-    await Promise.all(
-      ids.filter((id) => id !== cancelled).map((id) => app.handle(id).result(WAIT)),
-    );
+    await Promise.all(ids.map((id) => app.handle(id).result(WAIT)));
     // The agent has nothing more to report, and the snapshot says that it is full.
     await agentSays({ free: 1, room: { idle: true } });
     const later = await local.delay("later", { in: "1h" });
@@ -73,8 +68,8 @@ test.concurrent.for([
     await using operator = await createApp({ store: server.url, beat: false, logger: false });
     const ends = await Promise.all(ids.map((id) => operator.handle(id).settle(WAIT)));
     context.expect(ends.map(({ state }) => state)).toEqual(ids.map(() => "succeeded"));
-    // The agent still remembers the result of the call that it had.
-    context.expect(begun.filter((name) => name === "sda")).toHaveLength(1);
+    // The agent still remembers the results of its calls.
+    context.expect(begun.filter((name) => name !== "local").toSorted()).toEqual(["sda", "sdb"]);
     context.expect(await operator.tasks.get(later.id)).toBeUndefined();
   },
 );

@@ -1,9 +1,9 @@
 /** What agents do when their store goes back in time. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { defineTask } from "../../src/index.ts";
 import { type AgentOptions, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
-import type { Store } from "../../src/store/store.ts";
 import { listLiveAgents } from "../../src/task/read/live-agents.ts";
 import { type Restore, restorable } from "../support/restorable.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
@@ -28,6 +28,7 @@ async function open(options: Partial<Parameters<typeof rpcTask<string>>[0]> = {}
     run: (_: undefined, ctx) => ctx.run("format", format, "sda"),
   });
   const { app } = await fleet.startWorker([format, flow], decorate);
+  const connect = () => decorate(world.storage.open());
   return {
     ...fleet,
     world,
@@ -36,8 +37,9 @@ async function open(options: Partial<Parameters<typeof rpcTask<string>>[0]> = {}
     flow,
     mark,
     back,
-    startAgent: (name: string, more?: Partial<AgentOptions>, wrap = (store: Store) => store) =>
-      fleet.startAgent(name, wrap(decorate(world.storage.open())), more),
+    connect,
+    startAgent: (name: string, more?: Partial<AgentOptions>, store = connect()) =>
+      fleet.startAgent(name, store, more),
     records: () => world.storage.range(prefixRange("accepted/"), {}).entries.map(({ key }) => key),
     [Symbol.asyncDispose]: async () => {
       await fleet[Symbol.asyncDispose]();
@@ -50,14 +52,12 @@ describe.each(WAYS)("restore of agents: after %s", (_, way, tags) => {
   test("a method whose record is lost goes on, and keeps its permit", tags, async () => {
     await using fleet = await open({ atMostOnce: true, limit: { running: 1 } });
     const { world, format, works } = fleet;
-    await fleet.startAgent("a", {}, (below) => {
-      const store = new TroubledStore(below);
-      store.trouble = ([part]) => {
-        if (part?.witness?.startsWith("accepted/") && works.length === 0) fleet.mark();
-        return undefined;
-      };
-      return store;
-    });
+    const store = new TroubledStore(fleet.connect());
+    store.trouble = ([part]) => {
+      if (part?.witness?.startsWith("accepted/") && works.length === 0) fleet.mark();
+      return undefined;
+    };
+    await fleet.startAgent("a", {}, store);
     const [first] = await world.drive(format.delayMany(["sda", "sdb"]));
     const work = await fleet.begun(1);
     await fleet.back(way);
@@ -125,18 +125,40 @@ describe.each(WAYS)("restore of agents: after %s", (_, way, tags) => {
   test("a record that comes back for a forgotten call frees its permit", LONG, async () => {
     await using fleet = await open({ limit: { running: 1 } });
     const { world, format } = fleet;
-    await fleet.startAgent("a");
-    const [first] = await world.drive(format.delayMany(["sda", "sdb"]));
-    const work = await fleet.begun(1);
+    const deaf = createDeferred<void>();
+    const work = vi.fn(() => deaf.promise);
+    await fleet.startAgent("a", { methods: { work } });
+    const abandoned = await world.drive(format.delay("sda"));
+    await world.until(() => work.mock.calls.length > 0);
+    await world.drive(abandoned.cancel({ grace: 0 }));
+    await world.drive(abandoned.settle());
     fleet.mark();
-    await world.drive(Promise.resolve(first?.cancel()));
-    await world.until(() => work.call.signal.aborted);
-    (await fleet.begun(2)).end.resolve("done");
-    await world.clock.advance(1_000);
+    deaf.resolve();
+    await world.until(() => fleet.records().length === 0);
     await fleet.back(way);
-    await world.clock.advance(15_000);
-    const { attempts } = await world.drive(fleet.app.tasks.attempts(String(first?.id)));
-    expect(attempts[0]).toMatchObject({ error: { code: "AGENT_GONE" } });
+    const next = await world.drive(format.delay("sdb"));
+    await world.drive(next.result({ timeout: "30s" }));
+    expect(work).toHaveBeenCalledTimes(2);
+  });
+
+  test("a task keeps its permit while its agent has yet to register again", LONG, async () => {
+    await using fleet = await open({ agent: (node) => node, limit: { running: 1 } });
+    const { world, format, works } = fleet;
+    await fleet.startAgent("b");
+    await world.drive(format.delay("a", { in: "1s" }));
+    await world.drive(format.delay("b", { in: "2s" }));
+    fleet.mark();
+    const cutOff = new TroubledStore(fleet.connect());
+    await fleet.startAgent("a", {}, cutOff);
+    const work = await fleet.begun(1);
+    cutOff.away = true;
+    await fleet.back(way);
+    await world.clock.advance(6_000);
+    cutOff.away = false;
+    await world.clock.advance(10_000);
+    expect([works.length, work.call.signal.aborted]).toEqual([1, false]);
+    work.end.resolve(undefined);
+    expect((await fleet.begun(2)).node).toBe("b");
   });
 
   test("a reboot whose announcement is lost succeeds", LONG, async () => {
@@ -155,6 +177,21 @@ describe.each(WAYS)("restore of agents: after %s", (_, way, tags) => {
     await fleet.startAgent("a");
     expect(await world.drive(task.result())).toBe("rebooted");
     expect(works).toHaveLength(1);
+  });
+
+  test("a step that is created again takes over the call of the lost one", LONG, async () => {
+    await using fleet = await open({ agent: { labels: {} } });
+    const { world, flow, works } = fleet;
+    for (const name of ["a", "b", "c"]) await fleet.startAgent(name);
+    const task = await world.drive(flow.delay(undefined, { in: "1s" }));
+    fleet.mark();
+    const work = await fleet.begun(1);
+    await world.clock.advance(1_000);
+    await fleet.back(way);
+    await world.clock.advance(15_000);
+    expect([works.length, work.call.signal.aborted]).toEqual([1, false]);
+    work.end.resolve("done");
+    expect(await world.drive(task.result())).toBe("done");
   });
 
   test("a method goes on although its task is lost", LONG, async () => {

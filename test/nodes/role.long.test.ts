@@ -1,11 +1,12 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { createApp } from "../../src/app/app.ts";
+import { createDeferred } from "../../src/base/async/deferred.ts";
 import { listen } from "../../src/base/events/events.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { startEtcd } from "../support/etcd-server.ts";
 import { textOf } from "../tidy/files.ts";
-import { WAIT } from "./cluster.ts";
+import { until, WAIT } from "./cluster.ts";
 
 /** The arguments of the etcdctl commands in the guide. */
 function commandsOfGuide(): string[][] {
@@ -75,4 +76,31 @@ test.each([
   const handles = await work.delayMany([1, 2, 3, 4, 5]);
   expect(await Promise.all(handles.map((handle) => handle.result(WAIT)))).toEqual([1, 2, 3, 4, 5]);
   expect(failures).toEqual([]);
+});
+
+test("role: the etcd role of the guide lets an agent confirm the next worker", async () => {
+  await using server = await startEtcd({ auth: true });
+  await grant(server, /^$/);
+  const work = rpcTask({ name: "work", agent: "node-7", method: "work", atMostOnce: true });
+  await using app = await createApp({ store: `${server.url}/fleet`, tasks: [work] });
+  const first = app.createWorker({ drain: 0 });
+  await first.start();
+  const [begun, end] = [createDeferred<AgentCall>(), createDeferred<string>()];
+  const method = (_input: unknown, call: AgentCall) => {
+    begun.resolve(call);
+    return end.promise;
+  };
+  await using _agent = await serveAgent({
+    store: `etcd://node-7:s3cret@127.0.0.1:${server.endpoint.port}/fleet`,
+    name: "node-7",
+    methods: { work: method },
+  });
+  const handle = await work.delay();
+  const call = await begun.promise;
+  const { fence } = call;
+  await first.stop();
+  await app.createWorker().start();
+  await until(() => call.fence > fence);
+  end.resolve("done");
+  expect(await handle.result(WAIT)).toBe("done");
 });

@@ -278,6 +278,35 @@ test("dispatcher: an attempt that takes a call over is recorded once the call is
   await clock.advance(1);
   expect(recorded).toEqual([1, 2]);
   admit(3, { ...RECORDED, outcomes: 3 });
+  await clock.settle();
   expect(recorded).toEqual([1, 2, 3]);
   expect(ends).toHaveLength(1);
+});
+
+test("dispatcher: the holder of a task takes its call over even with a lower fence", async () => {
+  const confirm = async ({ worker }: CallRequest) => (worker === "holder" ? 3 : 0);
+  const { clock, admit, ends } = createDispatcher({ confirm });
+  admit(5, RECORDED);
+  await clock.settle();
+  const stranger = admit(9, { ...RECORDED, worker: "stranger", revision: 9 });
+  const outdated = admit(2, { ...RECORDED, worker: "holder", revision: 2 });
+  await clock.settle();
+  const holder = admit(3, { ...RECORDED, worker: "holder", revision: 3 });
+  await clock.settle();
+  for (const refused of [stranger, outdated]) expect(refused[0]).toBe("ATTEMPT_STALE");
+  expect([holder, ends.length]).toEqual([["accepted"], 1]);
+});
+
+test("dispatcher: after a loss, a task that is created again finds its call by its key", async () => {
+  const { clock, dispatcher, admit, ends } = createDispatcher();
+  const keyed = { keep: true, idempotencyKey: "k", outcomes: 1 };
+  admit(5, { ...keyed, edition: "100.1" });
+  await clock.advance(1);
+  ends[0]?.();
+  await dispatcher.idle();
+  dispatcher.noteLoss();
+  expect(admit(3, { ...keyed, edition: "200.1" })).toEqual(["accepted", "result", "end"]);
+  admit(4, { ...keyed, edition: "200.2" });
+  await clock.advance(1);
+  expect(ends).toHaveLength(2);
 });

@@ -1,6 +1,6 @@
 /**
- * Leads a task with labels back to its node when the store has lost the start of its call. The node
- * lists the task in its key (`call-recovery.ts`), but needs a moment to notice the loss.
+ * Leads a task back to its node when the store has lost the start of its call. The node lists the
+ * task in its key (`call-recovery.ts`), but needs a moment to notice the loss.
  */
 import { createHash } from "node:crypto";
 import { within } from "../../base/async/within.ts";
@@ -26,18 +26,21 @@ export function recallingAgent(options: CallOptions): KnownAgent | undefined {
 }
 
 /**
- * Waits until an agent lists the task, or all have had the time for that. The task keeps its
- * permits, because its method may be running. Resolves to whether the records must be read again.
+ * After a loss, waits until the task's agent has a key, or for labels until one lists the task, or
+ * until all have had the time for that. The task keeps its permits, because its method may be
+ * running. Resolves to whether the records must be read again.
  */
 export async function untilRecalled(options: CallOptions): Promise<boolean> {
   const { directory, choice, context } = options;
   const { calls, signal } = context;
-  if (typeof choice === "string" || !calls) return false;
+  if (!calls) return false;
   const { clock } = directory.runtime;
   const leftMs = () => directory.lostAt + NOTICE_MS - clock.monotonic();
   if (leftMs() <= 0) return false;
+  const isFound = () =>
+    typeof choice === "string" ? directory.get(choice) : recallingAgent(options);
   const resume = calls.pauseTimeout();
-  while (leftMs() > 0 && !signal.aborted && !recallingAgent(options)) {
+  while (leftMs() > 0 && !signal.aborted && !isFound()) {
     await within(directory.changed, { ms: leftMs(), clock, signals: [signal] });
   }
   resume();
