@@ -10,6 +10,8 @@
  * slow and fails. With `--tags`, their tasks have tags. `--hooks` runs tasks with `onFailed`
  * (`hooks/`), and `--large` gives some tasks of the usual plans inputs that etcd would refuse.
  *
+ * With `--restores`, the store of any of these worlds returns to an earlier state (`restores/`).
+ *
  * `--cluster` runs up to 24 workers (`cluster/`). With one seed, `--timeline MS` prints the commits
  * and handlers of the last MS milliseconds, and `--worker w2` adds that worker's reads and watches.
  *
@@ -62,6 +64,7 @@ const { values, number } = readOptions(import.meta.url, {
   codec: { type: "boolean", default: false },
   tags: { type: "boolean", default: false },
   large: { type: "boolean", default: false },
+  restores: { type: "boolean", default: false },
   mutations: { type: "boolean", default: false },
   only: { type: "string" },
 });
@@ -75,6 +78,7 @@ const MODES = [
   "codec",
   "tags",
   "large",
+  "restores",
 ] as const;
 const TIMELINE_MS_MAX = 3_600_000;
 const RUNS_MAX = 1_000_000;
@@ -122,7 +126,7 @@ async function many(first: number, runs: number): Promise<void> {
 }
 
 async function one(seed: number): Promise<void> {
-  const other = await otherWorld(values)?.(seed);
+  const other = await otherWorld(values)?.(seed, values);
   const report = other ?? (await runPlan(planFor(seed, values)));
   say(`seed ${seed} at ${commit()}: ${report.events} events, digest ${report.digest}`);
   if (values.cluster) tellCluster(seed, report);
@@ -155,7 +159,7 @@ function tellCluster(seed: number, report: Omit<Report, "plan">): void {
   for (const line of timelineOf(report, ms, values.worker)) say(`  ${line}`);
 }
 
-function planText({ cast, rates, incidents, steps }: Plan): string[] {
+function planText({ cast, rates, incidents, steps, restores = [] }: Plan): string[] {
   const wrong = Object.entries(rates).filter(([, rate]) => rate > 0);
   return [
     ...cast.map(({ name, role }) => `  ${name}: ${JSON.stringify(role)}`),
@@ -163,6 +167,7 @@ function planText({ cast, rates, incidents, steps }: Plan): string[] {
     ...incidents.map(
       ({ at, kind, actor = "", ms = 0 }) => `  ${at.toFixed(0)} ${kind} ${actor} ${ms.toFixed(0)}`,
     ),
+    ...restores.map((restore) => `  restore ${JSON.stringify(restore)}`),
     ...steps.map(
       ({ at, actor, act }) => `  ${at.toFixed(0)} ${actor} ${JSON.stringify(act).slice(0, 300)}`,
     ),

@@ -6,15 +6,16 @@ import { runHooks } from "./hooks/run-hooks.ts";
 import { findingText } from "./oracle/finding.ts";
 import { runReplace } from "./replace/run-replace.ts";
 import { runRequests } from "./requests/run-requests.ts";
+import type { WorldOptions } from "./restores/plan.ts";
 import { withLargeValues } from "./world/large.ts";
-import { type Plan, planOf } from "./world/plan.ts";
+import { type Plan, planOf, withRestores } from "./world/plan.ts";
 import { type Report, runPlan } from "./world/run.ts";
 import { taggedPlanOf } from "./world/tags.ts";
 
 type Counts = Omit<Report, "plan">;
 
 /** The seeds to run: `count` of them, starting with `first`. */
-export interface SeedsTask {
+export interface SeedsTask extends WorldOptions {
   readonly first: number;
   readonly count: number;
   /** Run each seed twice and compare the events. */
@@ -40,7 +41,7 @@ export interface SeedsTask {
 /** Runs a seed in the kind of world that the modes ask for; `undefined` for the usual plans. */
 export function otherWorld(
   modes: Omit<SeedsTask, "first" | "count">,
-): ((seed: number) => Promise<Counts>) | undefined {
+): ((seed: number, options: WorldOptions) => Promise<Counts>) | undefined {
   if (modes.cluster) return runCluster;
   if (modes.replace) return runReplace;
   if (modes.fleet) return runFleet;
@@ -49,8 +50,9 @@ export function otherWorld(
 }
 
 /** The usual plan of a seed, in these modes. */
-export function planFor(seed: number, modes: Pick<SeedsTask, "codec" | "tags" | "large">): Plan {
-  const plan = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
+export function planFor(seed: number, modes: Omit<SeedsTask, "first" | "count">): Plan {
+  const usual = { ...(modes.tags ? taggedPlanOf : planOf)(seed), codec: modes.codec };
+  const plan = modes.restores ? withRestores(usual) : usual;
   return modes.large ? withLargeValues(plan) : plan;
 }
 
@@ -79,7 +81,7 @@ export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
   const answer = nothing();
   for (let seed = task.first; seed < task.first + task.count; seed += 1) {
     const other = otherWorld(task);
-    const run = () => (other ? other(seed) : runPlan(planFor(seed, task)));
+    const run = () => (other ? other(seed, task) : runPlan(planFor(seed, task)));
     const report = await run();
     add(answer, report);
     const failure =

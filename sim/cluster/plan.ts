@@ -1,4 +1,5 @@
 /** What happens in a cluster. Times are milliseconds since the beginning of the world. */
+import type { Restore } from "../restores/plan.ts";
 import type { TaskType, Work } from "./tasks.ts";
 
 /** One worker. The first is named `w1`. */
@@ -41,6 +42,8 @@ export interface ClusterPlan {
   readonly outages?: readonly Outage[];
   /** The queues that have a `concurrency` of their own. */
   readonly queueConcurrency?: Readonly<Record<string, number>>;
+  /** When the store returns to an earlier state. */
+  readonly restores?: readonly Restore[];
   /** The world ends then, or when all tasks have ended. */
   readonly endsAt: number;
 }

@@ -1,7 +1,11 @@
 /** Runs a world of many workers on a store that answers promptly. */
+import { StoreError } from "../../src/store/store-errors.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
+import { restoresOf, type WorldOptions } from "../restores/plan.ts";
+import { Restores } from "../restores/restores.ts";
 import { Actor, type Role, type SimLife } from "../world/actor.ts";
 import { Ledger } from "../world/ledger.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
@@ -15,8 +19,12 @@ import { checkSlots } from "./slot-check.ts";
 import { defineTypes } from "./tasks.ts";
 
 /** Runs the world of a seed and returns its report. */
-export function runCluster(seed: number): Promise<Omit<Report, "plan">> {
-  return runClusterPlan(clusterPlanOf(seed));
+export function runCluster(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
+  const plan = clusterPlanOf(seed);
+  if (!options.restores) return runClusterPlan(plan);
+  const until = Math.max(...plan.arrivals.map(({ at }) => at));
+  const restores = restoresOf(seed, { from: SETUP_MS, until, mayRepeat: true });
+  return runClusterPlan({ ...plan, restores });
 }
 
 /** Runs a plan until its end or its first finding. */
@@ -30,13 +38,18 @@ export async function runClusterPlan(plan: ClusterPlan): Promise<Omit<Report, "p
   using _errors = noteErrors(journal);
   checkSlots(journal, plan);
   checkOrder(journal);
+  if (plan.restores) {
+    const fail = journal.fail.bind(journal);
+    new Restores({ seed: plan.seed, network, victims: () => workers, fail }, plan.restores);
+  }
   planProducer(journal, plan);
-  for (const member of members) planWorker(journal, plan, member);
+  const workers = members.map((member) => planWorker(journal, plan, member));
   const hasFailed = () => findings.length > 0;
   await scheduler.run(SETUP_MS, hasFailed);
   const setupCommits = costs.commits;
   await scheduler.run(Math.max(...plan.arrivals.map(({ at }) => at)) + SETUP_MS, hasFailed);
   await scheduler.run(plan.endsAt, () => hasFailed() || journal.ends === history.tasks.size);
+  await network.restores?.expectRescued(hasFailed);
   const played = new Map([
     ["workers", members.length],
     ["started tasks", journal.ranOn.size],
@@ -62,11 +75,18 @@ function planProducer(journal: Journal, plan: ClusterPlan): void {
   for (const [index, arrival] of plan.arrivals.entries()) {
     const { at, type = "plain", queue = "default", priority = 0, ...work } = arrival;
     const id = `t${index}-${plan.seed % 1_000}`;
-    scheduler.after(at, () => void app().tasks.enqueue(type, work, { id, queue, priority }));
+    scheduler.after(at, () => {
+      const enqueued = app().tasks.enqueue(type, work, { id, queue, priority });
+      if (plan.restores) enqueued.catch(ignoreStoreError);
+    });
   }
 }
 
-function planWorker(journal: Journal, plan: ClusterPlan, member: Member): void {
+function ignoreStoreError(error: unknown): void {
+  if (!(error instanceof StoreError)) throw error;
+}
+
+function planWorker(journal: Journal, plan: ClusterPlan, member: Member): Actor {
   const { network } = journal;
   const { scheduler } = network;
   const { name, queues, planned } = member;
@@ -87,6 +107,7 @@ function planWorker(journal: Journal, plan: ClusterPlan, member: Member): void {
     if (outage.worker !== name) continue;
     scheduler.after(outage.at, () => beginOutage(journal, member, actor, outage));
   }
+  return actor;
 }
 
 function beginOutage(journal: Journal, member: Member, actor: Actor, { frozenMs }: Outage): void {
@@ -111,11 +132,17 @@ function beginOutage(journal: Journal, member: Member, actor: Actor, { frozenMs 
 
 function createActor(journal: Journal, { seed }: ClusterPlan, role: Role, member?: Member): Actor {
   const lacks: readonly string[] = member?.planned.lacks ?? [];
-  const begin = (id: string) => journal.begin(member as Member, id);
-  const program = ({ clock }: SimLife) => ({
-    tasks: defineTypes(clock, begin).filter(({ name }) => !lacks.includes(name)),
-    opened: () => {},
-  });
+  const program = ({ clock, process }: SimLife) => {
+    const begin = (ctx: TaskContext) => {
+      const held = [process.link?.handles(ctx), journal.begin(member as Member, ctx.id)];
+      const free = () => {
+        for (const each of held) each?.[Symbol.dispose]();
+      };
+      return { [Symbol.dispose]: free };
+    };
+    const tasks = defineTypes(clock, begin).filter(({ name }) => !lacks.includes(name));
+    return { tasks, opened: () => {} };
+  };
   const world = { seed, network: journal.network, ledger: new Ledger(), program };
   return new Actor(world, member?.name ?? PRODUCER, role);
 }

@@ -36,9 +36,9 @@ export type TaskType = "plain" | "other" | "parent" | keyof typeof LIMITS;
 export const LIMITED_TYPES: readonly TaskType[] = Object.keys(LIMITS) as TaskType[];
 
 /** Defines all types. Each handler calls `begin`, and disposes of the result to free its slot. */
-export function defineTypes(clock: Clock, begin: (id: string) => Disposable): BaseTask[] {
+export function defineTypes(clock: Clock, begin: (ctx: TaskContext) => Disposable): BaseTask[] {
   const run = async ({ ms, failures = 0 }: Work, ctx: TaskContext) => {
-    using _slot = begin(ctx.id);
+    using _slot = begin(ctx);
     await clock.sleep(ms, ctx.signal);
     if (ctx.attempt <= failures) throw new Error("A planned failure.");
   };

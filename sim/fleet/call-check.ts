@@ -18,7 +18,7 @@ export class CallCheck {
     this.#journal = journal;
     this.#storage = storage;
     journal.events.on("begin", (run) => {
-      const earlier = journal.runs.filter(({ id }) => id === run.id);
+      const earlier = journal.runs.filter(({ id, isUnrecorded }) => id === run.id && !isUnrecorded);
       for (const before of earlier) this.#checkRepeat(before, run);
       if (earlier.length === 0) this.#checkExpiry(run);
       run.signal.addEventListener("abort", () => this.#checkAbort(run));
@@ -34,6 +34,7 @@ export class CallCheck {
   checkResult({ id, state, lateResult }: TaskView): void {
     const journal = this.#journal;
     const run = journal.runs.findLast((each) => each.id === id);
+    if (run?.isUnrecorded) return;
     if (run?.end !== "returned" || !callsAgent(run.kind) || journal.isForgotten(run)) return;
     if (state === "succeeded" || lateResult || run.job.serial !== journal.jobOf(id).serial) return;
     if (run.hasRebooted) journal.fail("A12", id, "it does not show that its node is back");
@@ -43,6 +44,7 @@ export class CallCheck {
   /** At the end: a log has no line twice, and has the last line of a method or marks the gap. */
   checkLog({ id, state, resolved }: TaskView, lines: readonly string[]): void {
     const journal = this.#journal;
+    if (journal.runs.some((run) => run.id === id && run.isUnrecorded)) return;
     const own = lines.filter((line) => !line.startsWith("…"));
     if (new Set(own).size < own.length) journal.fail("A17", id, `its log repeats lines: ${lines}`);
     const runs = journal.runs.filter((run) => run.id === id && run.end === "returned");

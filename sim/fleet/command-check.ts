@@ -41,8 +41,9 @@ export class CommandCheck {
   async drain(node: string, command: () => Promise<unknown>): Promise<void> {
     const journal = this.#journal;
     const askedAt = journal.now;
+    const isKept = journal.span();
     await command();
-    if (!this.#storage.get(drainKey(node))) return;
+    if (!isKept() || !this.#storage.get(drainKey(node))) return;
     for (const run of journal.runs) {
       if (run.node !== node || !journal.isActive(run)) continue;
       // It may have begun while the answer was on its way.
@@ -55,6 +56,7 @@ export class CommandCheck {
   async forget(node: string, keepsTasks: boolean, command: () => Promise<unknown>): Promise<void> {
     const journal = this.#journal;
     const tasks = journal.openTasks().filter((task) => namesNode(task, node));
+    const isKept = journal.span();
     const request = { node, until: Infinity };
     journal.forgets.add(request);
     try {
@@ -65,7 +67,8 @@ export class CommandCheck {
       throw error;
     }
     request.until = journal.now;
-    if (!keepsTasks) this.#cancelled.push(...tasks.map((task) => ({ ...task, at: journal.now })));
+    if (keepsTasks || !isKept()) return;
+    this.#cancelled.push(...tasks.map((task) => ({ ...task, at: journal.now })));
   }
 
   /** Whether a forget that returned before `time` had to cancel the task. */

@@ -37,7 +37,7 @@ export function createFleet(seed: number, callsMax: readonly number[]): Fleet {
   const network = new Network(scheduler, chanceFor(seed, "network"));
   const wires = new Wires(scheduler, chanceFor(seed, "wires"));
   const journal = new Journal(scheduler);
-  network.storage.listen((batch) => journal.step(batch));
+  network.listen((batch) => journal.step(batch));
   const world = { seed, network, wires, journal };
   const concurrency = chance.pick([2, 10]);
   const options = { concurrency, drain: "1s", leaseTtl: "3s", idle: false } as const;

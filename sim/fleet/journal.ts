@@ -7,10 +7,12 @@ import type { Entry, Revision, WatchBatch } from "../../src/store/store.ts";
 import { nameOfKey } from "../../src/task/keys/keyspace.ts";
 import { type Acceptance, acceptanceIn } from "../../src/task/nodes/acceptances.ts";
 import { isFinal } from "../../src/task/records/state.ts";
-import type { Life, Scheduler } from "../engine/scheduler.ts";
+import type { Scheduler } from "../engine/scheduler.ts";
+import type { Process } from "../network/network.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { HistoryCheck } from "../oracle/history-check.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
+import type { Restores } from "../restores/restores.ts";
 import type { Job } from "./tasks.ts";
 
 /** What a method knows when it begins. */
@@ -19,7 +21,7 @@ interface MethodStart {
   readonly fence: number;
   readonly job: Job;
   readonly node: string;
-  readonly life: Life;
+  readonly life: Process;
   readonly signal: AbortSignal;
 }
 
@@ -41,6 +43,10 @@ export interface MethodRun extends MethodStart {
   /** 1, and one more for each manual retry of its task before it was taken. */
   readonly generation: number;
   readonly call: Call;
+  /** It began on a history that a restore loses, so the store may know nothing of it. */
+  readonly isUnrecorded: boolean;
+  /** Whether no restore has begun since it did. */
+  readonly isUndisturbed: () => boolean;
   end?: "returned" | "threw";
   hasRebooted?: boolean;
 }
@@ -74,6 +80,7 @@ export class Journal {
   readonly forgets: Set<{ readonly node: string; until: number }> = new Set();
   /** The serials of the jobs that the operator has given to existing tasks. */
   readonly newInputs: Set<number> = new Set();
+  restores: Restores | undefined;
   readonly #scheduler: Scheduler;
   /** By node and task, the latest call. */
   readonly #calls = new Map<string, Call>();
@@ -92,6 +99,8 @@ export class Journal {
   }
 
   fail(invariant: Finding["invariant"], subject: string, what: string): void {
+    // Processes then act on revisions that the checks do not get.
+    if (invariant.startsWith("A") && this.restores?.isLosing) return;
     this.findings.push({ invariant, revision: 0, subject, what });
   }
 
@@ -101,9 +110,11 @@ export class Journal {
     const call = this.#calls.get(`${node}/${id}`) ?? { acceptedAt: this.now, fence };
     const generation = this.generationOf(id, fence);
     const [number, kind] = [this.runs.length, this.kindOf(id)];
-    const run: MethodRun = { ...start, number, kind, generation, call };
+    const isUnrecorded = life.link?.isInDoubt === true;
+    const isUndisturbed = life.link?.span() ?? (() => true);
+    const run: MethodRun = { ...start, number, kind, generation, call, isUnrecorded, isUndisturbed };
     this.#scheduler.note(`${life.name} begins ${id}: ${JSON.stringify(start.job)}`);
-    this.events.emit("begin", run);
+    if (!isUnrecorded) this.events.emit("begin", run);
     this.runs.push(run);
     try {
       const result = await method(run);
@@ -117,6 +128,7 @@ export class Journal {
 
   /** A method takes its node down. */
   reboots(run: MethodRun): void {
+    if (run.isUnrecorded || run.life.link?.isInDoubt) return;
     run.hasRebooted = true;
     this.events.emit("reboot", run);
     this.down.set(run.node, run);
@@ -141,6 +153,12 @@ export class Journal {
       this.#scheduler.note(`${id} is ${next?.state} ${next?.error?.code ?? ""}`);
       this.events.emit("change", step);
     }
+  }
+
+  /** Returns a function that tells whether no restore has met the time from now on. */
+  span(): () => boolean {
+    const history = this.restores?.history;
+    return () => this.restores?.begun === history;
   }
 
   kindOf(id: string): string {
@@ -171,6 +189,7 @@ export class Journal {
   /** Whether a method is running on a node that is not presumed dead. */
   isActive(run: MethodRun): boolean {
     // An agent that stops abandons the methods that ignore it, and its process ends.
+    if (run.isUnrecorded) return false;
     if (run.end || run.life.dead || run.signal.reason?.reason === "stopping") return false;
     return !run.call.isLost && !this.isForgotten(run);
   }

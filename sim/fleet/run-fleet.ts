@@ -5,6 +5,8 @@
  */
 import { chanceFor } from "../engine/chance.ts";
 import { NO_FAULTS } from "../network/faults.ts";
+import { restoresOf, type WorldOptions } from "../restores/plan.ts";
+import { Restores } from "../restores/restores.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { planFaults } from "./faults.ts";
 import { createFleet, type Fleet, runUntil } from "./fleet.ts";
@@ -19,12 +21,13 @@ const COMMANDS_MS = 40_000;
 const SETTLED_MS = 60_000;
 
 /** Runs the fleet of a seed and returns its report. */
-export async function runFleet(seed: number): Promise<Omit<Report, "plan">> {
-  const checksOrder = seed % 8 === 0;
+export async function runFleet(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
+  const checksOrder = seed % 8 === 0 && !options.restores;
   const fleet = createFleet(seed, checksOrder ? [1] : [1, 2, 1_000]);
   const { scheduler, network, journal } = fleet;
   using _errors = noteErrors(journal);
   const operator = new Operator(fleet);
+  if (options.restores) planRestores(fleet);
   start(fleet);
   if (checksOrder) checkOrder(journal);
   if (seed % 4 !== 0) planFaults(fleet, TASKS_MS);
@@ -34,8 +37,17 @@ export async function runFleet(seed: number): Promise<Omit<Report, "plan">> {
   scheduler.note("peace");
   network.rates = NO_FAULTS;
   await runUntil(fleet, SETTLED_MS - FAULTS_MS);
+  await runUntil(fleet, (network.restores?.endsAt ?? 0) - scheduler.now);
   await recover(fleet, operator);
+  await network.restores?.expectRescued(() => journal.findings.length > 0);
   return reportOf(fleet, operator);
+}
+
+/** Revisions never repeat, because agents compare fences. */
+function planRestores({ seed, network, journal, workers, nodes, producer, cli }: Fleet): void {
+  const victims = () => [...workers, ...nodes, producer, cli];
+  const plan = restoresOf(seed, { from: 1_000, until: TASKS_MS, mayRepeat: false });
+  journal.restores = new Restores({ seed, network, victims, fail: journal.fail.bind(journal) }, plan);
 }
 
 function start({ seed, scheduler, producer, cli, workers, nodes }: Fleet): void {

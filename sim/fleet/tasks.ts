@@ -85,7 +85,9 @@ export function fleetTasks({ clock, process }: SimLife, journal: Journal): BaseT
       ...{ name: "pay", atMostOnce: true, retry },
       run: (job: Job, { id, fence, signal }) => {
         const start = { id, fence, signal, job, life: process, node: process.name };
-        return journal.during(start, () => work(job, clock, signal));
+        const handler = process.link?.handles({ id, signal });
+        const done = journal.during(start, () => work(job, clock, signal));
+        return handler ? done.finally(handler[Symbol.dispose]) : done;
       },
     }),
     defineTask({

@@ -4,6 +4,7 @@
  */
 
 import type { App } from "../../src/app/app.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
 import type { FailedTask } from "../../src/task/define/failed-task.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
@@ -12,6 +13,8 @@ import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
 import { FAULTS, NO_FAULTS } from "../network/faults.ts";
 import { Network } from "../network/network.ts";
+import { restoresOf, type WorldOptions } from "../restores/plan.ts";
+import { Restores } from "../restores/restores.ts";
 import { Actor, type Role, type SimLife } from "../world/actor.ts";
 import { Incidents } from "../world/incidents.ts";
 import { Ledger } from "../world/ledger.ts";
@@ -36,12 +39,12 @@ const WORKER: Role = {
 };
 
 /** Runs the world of a seed and returns its report. */
-export async function runHooks(seed: number): Promise<Omit<Report, "plan">> {
+export async function runHooks(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, chanceFor(seed, "network"));
   const check = new HookCheck();
   using _errors = noteErrors(check);
-  network.storage.listen((batch) => check.step(batch));
+  network.listen((batch) => check.step(batch));
   const actor = (name: string, role: Role) => {
     const program = (life: SimLife) => ({
       tasks: name === "untyped" ? [] : tasksOf(life, check),
@@ -51,6 +54,10 @@ export async function runHooks(seed: number): Promise<Omit<Report, "plan">> {
   };
   const users = ["typed", "untyped"].map((name) => actor(name, { kind: "producer" }));
   const actors = [...users, actor("w1", WORKER), actor("w2", WORKER)];
+  if (options.restores) {
+    const world = { seed, network, victims: () => actors, fail: check.fail.bind(check) };
+    new Restores(world, restoresOf(seed, { from: 1_000, until: CALLS_MS, mayRepeat: true }));
+  }
   for (const each of actors) each.start();
   const hasFailed = () => check.findings.length > 0;
   // The workers publish their definitions first.
@@ -65,6 +72,7 @@ export async function runHooks(seed: number): Promise<Omit<Report, "plan">> {
   }
   await scheduler.run(2 * CALLS_MS, hasFailed);
   network.rates = NO_FAULTS;
+  await network.restores?.expectRescued(hasFailed);
   while (!hasFailed() && check.open().length > 0 && scheduler.now < WAIT_MS_MAX) {
     await scheduler.run(scheduler.now + 1_000, hasFailed);
   }
@@ -89,7 +97,7 @@ function call({ tasks }: App, chance: Chance): Promise<unknown> {
 }
 
 /** The input of each task is its id. Hooks ignore their signal. */
-function tasksOf({ clock, random }: SimLife, check: HookCheck): BaseTask[] {
+function tasksOf({ clock, random, process }: SimLife, check: HookCheck): BaseTask[] {
   const work = async (failures: number) => {
     await clock.sleep(random.pick([0, 50, 1_200]));
     if (random.happens(failures)) throw random.pick([new Error("No."), new FinalError("Never.")]);
@@ -98,7 +106,11 @@ function tasksOf({ clock, random }: SimLife, check: HookCheck): BaseTask[] {
     if (input !== id) check.fail("H1", id, `its hook has got the input ${input}`);
     return work(0.2);
   };
-  const job = defineTask({ name: "job", run: (_id: string) => work(0.8), onFailed });
+  const run = (_id: string, ctx: TaskContext) => {
+    const handler = process.link?.handles(ctx);
+    return handler ? work(0.8).finally(handler[Symbol.dispose]) : work(0.8);
+  };
+  const job = defineTask({ name: "job", run, onFailed });
   const flow = defineTask<string>({
     name: "flow",
     run: async (id, ctx) => {

@@ -8,11 +8,13 @@ import type { Clock } from "../../src/base/time/clock.ts";
 import { type AllLimits, ETCD_LIMITS } from "../../src/store/limits.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Part } from "../../src/store/part.ts";
-import type { LeaseId, PartResult } from "../../src/store/store.ts";
+import type { LeaseId, PartResult, Revision, WatchBatch } from "../../src/store/store.ts";
 import type { Chance } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
 import type { Database } from "../requests/database.ts";
+import type { Link } from "../restores/link.ts";
+import type { Restores } from "../restores/restores.ts";
 import { type Aim, type Fault, type FaultRates, NO_FAULTS } from "./faults.ts";
 
 /** A life that uses the store. */
@@ -26,6 +28,8 @@ export interface Process extends Life {
   readonly watches: Set<OpenWatch>;
   /** Number of its commits of which it does not know whether they were applied. */
   doubts?: number;
+  /** Only in a world with restores. */
+  link?: Link | undefined;
 }
 
 /** A watch of a process. */
@@ -34,6 +38,8 @@ export interface OpenWatch {
   end(): void;
   /** Drops it without an answer to whoever waits for the next batch. */
   forget(): void;
+  /** Lets it deliver again after an outage of the store. */
+  reconnect(): void;
 }
 
 /** A request to the store; `what` has the format of {@link Aim.on}. */
@@ -83,6 +89,8 @@ export class Network {
   hasTags = false;
   /** The database in which the store lives, if it has an inbox. */
   database: Database | undefined;
+  /** Only if the store returns to earlier states. */
+  restores: Restores | undefined;
   /** Number of faults of each kind. */
   readonly faults = new Map<string, number>();
   readonly leases: LeaseId[] = [];
@@ -97,6 +105,19 @@ export class Network {
   /** The writer of the current revision; `undefined` when a lease ends. */
   get writer(): Writer | undefined {
     return this.#writer;
+  }
+
+  /** Calls `listener` with each new revision, except those that a restore will lose. */
+  listen(listener: (batch: WatchBatch) => void): void {
+    this.storage.listen((batch) => {
+      if (!this.restores?.isLosing) listener(batch);
+    });
+  }
+
+  /** Compacts the history, but not beyond a revision to which the store will return. */
+  compact(revision: Revision): void {
+    const kept = this.restores?.keptOf(this.restores.history) ?? revision;
+    this.storage.compact(Math.min(revision, kept, this.storage.revision));
   }
 
   /** Decides whether a fault of this kind happens now; returns the details if an aim caused it. */

@@ -1,3 +1,4 @@
+import type { Epochs } from "../../src/store/epochs.ts";
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Part } from "../../src/store/part.ts";
 import { inRange, type KeyRange, keyRange } from "../../src/store/range.ts";
@@ -32,7 +33,8 @@ import { SimWatch } from "./sim-watch.ts";
 const STALE_REVISIONS_MAX = 40;
 const QUOTA_BYTES = 2_147_483_648;
 
-interface Request<Answer> {
+/** A request to the store. */
+export interface Request<Answer> {
   readonly what: string;
   /** Whether it writes. */
   readonly writes: boolean;
@@ -46,6 +48,7 @@ export class SimStore implements Store {
   readonly limits: Store["limits"];
   readonly upkeep: StoreUpkeep;
   readonly inbox: SimInbox | undefined;
+  readonly epochs: Epochs | undefined;
   readonly #network: Network;
   readonly #process: Process;
   #lacksMeta = false;
@@ -58,6 +61,8 @@ export class SimStore implements Store {
     this.#process = process;
     const { storage, database } = network;
     this.limits = storage.limits;
+    process.link = network.restores?.connect(process, (request) => this.#exchange(request));
+    this.epochs = process.link?.epochs;
     const ask: Ask = (what, act) => this.#ask({ what, writes: false, act });
     this.inbox = database && new SimInbox(network, database, process, ask);
     this.upkeep = {
@@ -67,7 +72,7 @@ export class SimStore implements Store {
           writes: false,
           act: () => {
             if (!network.mayCompact) throw new StoreDeniedError("Only root may compact.");
-            storage.compact(Math.min(revision, storage.revision));
+            network.compact(revision);
           },
         }),
       usage: () =>
@@ -102,14 +107,15 @@ export class SimStore implements Store {
   }
 
   range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
-    const { storage, hasTags } = this.#network;
+    const { storage, hasTags, restores } = this.#network;
     // Without tags the Beat's cleaner has no work. It gets no answer, because its requests and
     // timers would draw random numbers, and so change what recorded seeds do.
-    if (!hasTags && range.start === cleanupRange().start) return new Promise(() => {});
+    const isIdle = !hasTags && !restores;
+    if (isIdle && range.start === cleanupRange().start) return new Promise(() => {});
     // For the same reason, the check whether the store is empty takes no time in some processes.
     const isFree = this.#lacksMeta && range.start === "" && !this.#process.needsLayout;
     this.#lacksMeta = false;
-    if (isFree) return Promise.resolve(storage.range(range, options));
+    if (isFree && !restores) return Promise.resolve(storage.range(range, options));
     const what = `read ${range.start}`;
     const act = () => {
       if (options.revision === undefined) this.#network.database?.reveal(range);
@@ -179,7 +185,11 @@ export class SimStore implements Store {
     await this.close();
   }
 
-  #ask<Answer>({ what, writes, act }: Request<Answer>): Promise<Answer> {
+  #ask<Answer>(request: Request<Answer>): Promise<Answer> {
+    return this.#process.link?.ask(request) ?? this.#exchange(request);
+  }
+
+  #exchange<Answer>({ what, writes, act }: Request<Answer>): Promise<Answer> {
     if (this.#closed) return Promise.reject(new StoreClosedError());
     const { scheduler } = this.#network;
     const life = this.#process;
@@ -230,6 +240,7 @@ export class SimStore implements Store {
       : network.delayMs("slow", asked);
     const full = writes && network.strike("full", asked);
     const arrive = () => {
+      if (network.restores?.outage === "silent") return;
       const answer =
         full && network.chance.happens(0.5) ? FULL : attempt(() => act(late !== undefined));
       const lost = network.strike("dropReply", asked) || this.#process.deafUntil > scheduler.now;

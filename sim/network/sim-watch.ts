@@ -1,3 +1,4 @@
+import { onAbort } from "../../src/base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { inRange, type KeyRange } from "../../src/store/range.ts";
 import type { Revision, WatchBatch, WatchOptions } from "../../src/store/store.ts";
@@ -15,6 +16,9 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
   readonly #asks: Asked;
   readonly #unlisten: () => void;
   readonly #signal: AbortSignal | undefined;
+  /** Aborts with the epoch in which the watch was opened. */
+  readonly #epochEnded: AbortSignal | undefined;
+  #forgetEpoch: (() => void) | undefined;
   #position: Revision;
   #asked: Deferred<IteratorResult<WatchBatch>> | undefined;
   #onItsWay = false;
@@ -32,14 +36,20 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
       if (this.#asked && events.some(({ key }) => inRange(range, key))) this.#deliverSoon();
     });
     process.watches.add(this);
+    this.#epochEnded = process.link?.epochs.current.ended;
+    this.#forgetEpoch = this.#epochEnded && onAbort(this.#epochEnded, (why) => this.#fail(why));
     options.signal?.addEventListener("abort", this.end, { once: true });
     if (options.signal?.aborted) this.end();
   }
 
   next(): Promise<IteratorResult<WatchBatch>> {
+    if (this.#epochEnded?.aborted && !this.#signal?.aborted) {
+      return Promise.reject(this.#epochEnded.reason);
+    }
     if (this.#ended) return Promise.resolve({ done: true, value: undefined });
     this.#asked = createDeferred();
-    if (this.#network.storage.revision > this.#position) this.#deliverSoon();
+    const hasNews = this.#network.storage.revision > this.#position;
+    if (hasNews || this.#process.link?.isBehind) this.#deliverSoon();
     return this.#asked.promise;
   }
 
@@ -57,8 +67,19 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
   forget(): void {
     this.#ended = true;
     this.#unlisten();
+    this.#forgetEpoch?.();
     this.#process.watches.delete(this);
     this.#signal?.removeEventListener("abort", this.end);
+  }
+
+  reconnect(): void {
+    if (this.#asked) this.#deliverSoon();
+  }
+
+  #fail(error: unknown): void {
+    this.#asked?.reject(error);
+    this.#asked = undefined;
+    this.end();
   }
 
   #deliverSoon(): void {
@@ -83,18 +104,20 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
       this.#deliverSoon();
       return;
     }
+    if (this.#network.restores?.outage) return;
+    this.#process.link?.prove();
+    if (this.#ended) return;
     let batch: WatchBatch | undefined;
     try {
       batch = this.#network.storage.changes(this.#range, this.#position);
     } catch (error) {
-      this.#asked = undefined;
-      asked.reject(error);
-      this.end();
+      this.#fail(error);
       return;
     }
     const piece = batch && this.#pieceOf(batch);
     if (!piece) return;
     this.#position = piece.revision;
+    this.#process.link?.saw(piece.revision);
     this.#asked = undefined;
     asked.resolve({ done: false, value: piece });
   }

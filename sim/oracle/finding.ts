@@ -57,6 +57,7 @@ export type Invariant =
   | HookInvariant
   | ReplaceInvariant
   | ClusterInvariant
+  | RestoreInvariant
   | "P1"
   | "P2";
 
@@ -71,6 +72,9 @@ export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;
 
 /** The same in `sim/cluster`. */
 export type ClusterInvariant = `M${1 | 2 | 3 | 4}`;
+
+/** The same in `sim/restores`. */
+export type RestoreInvariant = `E${1 | 2 | 3 | 4 | 5}`;
 
 /** The same in `sim/hooks`. */
 export type HookInvariant = "H1" | "H2";

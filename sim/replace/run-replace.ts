@@ -13,6 +13,8 @@ import { Trace } from "../engine/trace.ts";
 import { FAULTS, NO_FAULTS } from "../network/faults.ts";
 import { Network } from "../network/network.ts";
 import type { Finding, Invariant } from "../oracle/finding.ts";
+import { restoresOf, type WorldOptions } from "../restores/plan.ts";
+import { Restores } from "../restores/restores.ts";
 import { Actor, type Role, type SimLife } from "../world/actor.ts";
 import { Incidents } from "../world/incidents.ts";
 import { Ledger } from "../world/ledger.ts";
@@ -44,7 +46,7 @@ interface Held {
 type Fail = (invariant: Invariant, subject: string, what: string) => void;
 
 /** Runs the world of a seed and returns its report. Odd seeds have faults. */
-export async function runReplace(seed: number): Promise<Omit<Report, "plan">> {
+export async function runReplace(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, chanceFor(seed, "network"));
   const findings: Finding[] = [];
@@ -58,11 +60,16 @@ export async function runReplace(seed: number): Promise<Omit<Report, "plan">> {
     new Actor({ seed, network, ledger: new Ledger(), program }, name, role);
   const producers = ["p1", "p2"].map((name) => actor(name, { kind: "producer" }));
   const actors = [...producers, actor("w1", WORKER), actor("w2", WORKER)];
+  if (options.restores) {
+    const world = { seed, network, victims: () => actors, fail };
+    new Restores(world, restoresOf(seed, { from: 500, until: CALLS_MS, mayRepeat: true }));
+  }
   for (const each of actors) each.start();
   planCalls(seed, scheduler, producers);
   if (seed % 2 === 1) planFaults(seed, network, actors);
   await scheduler.run(CALLS_MS + 4_000, () => false);
   network.rates = NO_FAULTS;
+  await network.restores?.expectRescued(() => findings.length > 0);
   const open = () => tasksIn(network).filter(({ state }) => !state || !isFinal(state.state));
   while (open().length > 0 && scheduler.now < WAIT_MS_MAX) {
     await scheduler.run(scheduler.now + 500, () => false);
@@ -80,11 +87,12 @@ export async function runReplace(seed: number): Promise<Omit<Report, "plan">> {
   return { findings, ...measuresOf(scheduler, network), played: new Map(), ...counts };
 }
 
-function publishTask({ clock }: SimLife, began: (id: string) => void) {
+function publishTask({ clock, process }: SimLife, began: (id: string) => void) {
   const pause = (ms: number) => new Promise<void>((resolve) => clock.after(ms, resolve));
   const run = async ({ how, ms }: Post, ctx: TaskContext) => {
-    began(ctx.id);
+    if (!process.link?.isLost(ctx.fence)) began(ctx.id);
     if (how === "deaf" || how === "obeys") {
+      using _handler = process.link?.handles(ctx);
       await pause(ms);
       if (how === "obeys") ctx.signal.throwIfAborted();
       return;

@@ -30,7 +30,8 @@ export interface RequestRow {
 
 /** A transaction of the application. */
 export class Transaction {
-  state: "open" | "committed" | "rolled back" = "open";
+  /** `lost`: it has committed, but a restore loses that. */
+  state: "open" | "committed" | "rolled back" | "lost" = "open";
   readonly xid: number;
   readonly deposits: Deposit[] = [];
   readonly requests: RequestRow[] = [];
@@ -62,6 +63,9 @@ export class Database {
   readonly #bounds: Bounds;
   #deposits: Deposit[] = [];
   #requests: RequestRow[] = [];
+  /** The transactions that have begun since the last restore. */
+  #recent: Transaction[] = [];
+  #isLosing = false;
   #xids = 0;
   #numbers = 0;
 
@@ -82,7 +86,20 @@ export class Database {
 
   begin(): Transaction {
     this.#xids += 1;
-    return new Transaction(this.#xids);
+    const tx = new Transaction(this.#xids);
+    this.#recent.push(tx);
+    return tx;
+  }
+
+  /** Returns a function that restores the present rows, and rolls back all open transactions. */
+  backUp(): () => void {
+    const [deposits, requests, takenInAt] = [[...this.#deposits], this.#requests, this.takenInAt];
+    this.#isLosing = true;
+    return () => {
+      [this.#deposits, this.#requests, this.takenInAt] = [deposits, requests, takenInAt];
+      this.#isLosing = false;
+      for (const tx of this.#recent.splice(0)) if (tx.state === "open") tx.state = "rolled back";
+    };
   }
 
   leaveRequest(tx: Transaction, subject: string, value: Uint8Array): void {
@@ -91,7 +108,8 @@ export class Database {
   }
 
   commit(tx: Transaction): void {
-    tx.state = "committed";
+    if (tx.state !== "open") return;
+    tx.state = this.#isLosing ? "lost" : "committed";
     this.#deposits = [...this.#deposits, ...tx.deposits].sort(byRefusedKey);
     this.#requests = [...this.#requests, ...tx.requests].sort((a, b) => a.number - b.number);
   }

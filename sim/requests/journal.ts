@@ -68,7 +68,7 @@ export class Journal {
 
   constructor(network: Network) {
     this.#network = network;
-    network.storage.listen((batch) => this.#step(decodedBatch(batch)));
+    network.listen((batch) => this.#step(decodedBatch(batch)));
   }
 
   fail(invariant: Finding["invariant"], about: Call | string, what: string): void {

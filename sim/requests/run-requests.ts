@@ -7,6 +7,8 @@ import { isHeartbeatKey } from "../../src/task/keys/keyspace.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { NO_FAULTS } from "../network/faults.ts";
 import type { Invariant } from "../oracle/finding.ts";
+import { restoresOf, type WorldOptions } from "../restores/plan.ts";
+import { Restores } from "../restores/restores.ts";
 import { LASTING, measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { checkErased } from "./erase-check.ts";
 import { nameOf } from "./journal.ts";
@@ -28,22 +30,24 @@ const STAYING = ["beat/", "worker/", "hand/", "signal/", "expire/"];
 const SLOW_TO_GO = ["deadline/", "mail/", "bell/", "debounce/", "throttle/"];
 
 /** Runs the world of a seed and returns its report. */
-export async function runRequests(seed: number): Promise<Omit<Report, "plan">> {
-  const world = createWorld(seed, CALLS_MS);
+export async function runRequests(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
+  const world = createWorld(seed, CALLS_MS, options);
   const { scheduler, network, journal } = world;
   using _errors = noteErrors(journal);
   for (const check of [checkOnce, checkTenants, checkOrder, checkErased]) check(journal, world);
+  if (options.restores) planRestores(world);
   const users = new Users(world);
   const chance = chanceFor(seed, "starts");
   for (const each of [...world.producers, world.operator]) each.start();
   for (const each of world.workers) {
     scheduler.after(chance.pick([0, 0, CALLS_MS / 2, FAULTS_MS]), () => each.start());
   }
-  if (world.hasFaults) planFaults(world, CALLS_MS);
+  if (seed % 2 === 1) planFaults(world, CALLS_MS);
   users.plan(CALLS_MS);
   await scheduler.run(FAULTS_MS, () => journal.findings.length > 0);
   if (journal.findings.length === 0) scheduler.note("peace");
   network.rates = NO_FAULTS;
+  await network.restores?.expectRescued(() => journal.findings.length > 0);
   await finish(world, users);
   return {
     findings: journal.findings,
@@ -53,6 +57,13 @@ export async function runRequests(seed: number): Promise<Omit<Report, "plan">> {
     takes: journal.takes,
     ends: journal.ends,
   };
+}
+
+/** Revisions never repeat, as on PostgreSQL. */
+function planRestores({ seed, network, journal, producers, workers, operator }: World): void {
+  const victims = () => [...producers, ...workers, operator];
+  const plan = restoresOf(seed, { from: 200, until: CALLS_MS, mayRepeat: false });
+  new Restores({ seed, network, victims, fail: journal.fail.bind(journal) }, plan);
 }
 
 async function finish(world: World, users: Users): Promise<void> {

@@ -117,7 +117,10 @@ export class SimInbox implements StoreInbox {
   /** The transaction has a connection of its own, which is at worst slow. */
   async #statementIn(tx: unknown): Promise<Transaction> {
     await this.#sleep(this.#network.delayMs("slow", { process: this.#process, what: "statement" }));
-    if (tx instanceof Transaction && tx.state === "open") return tx;
+    if (tx instanceof Transaction && tx.state === "open") {
+      this.#process.link?.prove();
+      return tx;
+    }
     throw new InvalidOptionsError("tx is not an open transaction.");
   }
 

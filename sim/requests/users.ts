@@ -105,6 +105,7 @@ export class Users {
     journal.note(call, `begins in ${process.name}, ${textOf(call)}`);
     const [requests, doubts] = [tx?.requests.length ?? 0, process.doubts];
     const deposits = tx?.deposits.length;
+    const isKept = process.link?.span() ?? (() => true);
     const answer: Answer = await this.#send(app, call).then(
       (task) => ({ task }),
       (error: unknown) => ({ error }),
@@ -117,7 +118,8 @@ export class Users {
       if (call.name) topic.ids.push(answer.task);
     } else if (answer.error instanceof StoreError) call.isRefused = answer.error.applied === "no";
     else call.isRefused = process.doubts === doubts;
-    if (!call.isRequest) journal.events.emit("answer", call, answer);
+    if (!isKept()) call.isRefused = false;
+    else if (!call.isRequest) journal.events.emit("answer", call, answer);
     return "task" in answer || call.isRefused === true;
   }
 
@@ -169,11 +171,12 @@ export class Users {
     return this.run("an erasure", operator, async (app) => {
       scheduler.note(`incident: erase ${tag}`);
       const isComplete = beginErasure(journal, tag);
+      const isKept = operator.process?.link?.span() ?? (() => true);
       try {
         const { complete, left } = await app.erase({ tag, timeout: "3s" });
         scheduler.note(`incident: erased ${tag}, left: ${left.map(({ id }) => id)}`);
         journal.count(`erase: ${complete ? "complete" : "incomplete"}`);
-        if (complete) isComplete();
+        if (complete && isKept()) isComplete();
       } catch (error) {
         if (!hasFaults || !(error instanceof StoreError)) {
           journal.fail("Q3", tag, `its erasure does not go ahead: ${error}`);

@@ -17,7 +17,7 @@ export interface Work {
 export interface Call {
   readonly id: string;
   readonly operation: Operation;
-  /** Whether it has missed the answer to a commit, which may have been applied. */
+  /** Whether it has missed the answer to a commit, which may have been applied, or met a restore. */
   isUnsure(): boolean;
   /** Called after each of its commits. */
   committed(): void;

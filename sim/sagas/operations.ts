@@ -70,7 +70,8 @@ async function call(id: string, operation: Operation, doer: Doer, enqueue: Enque
   const { clock, process, ledger } = doer;
   const { diary } = ledger;
   const doubts = doer.doubts?.();
-  const isUnsure = () => doer.doubts?.() !== doubts;
+  const isKept = ledger.span(process);
+  const isUnsure = () => doer.doubts?.() !== doubts || !isKept();
   const begun = { id, operation, isUnsure, committed: () => operation.dies && doer.die?.() };
   const since = clock.monotonic();
   diary.calls.set(process, begun);

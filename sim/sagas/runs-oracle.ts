@@ -39,7 +39,8 @@ export class RunsOracle {
     diary.onWork = (work) => keys.worked(work);
     diary.onWrong = (invariant, subject, what) => find(invariant, 0, subject, what);
     diary.onAnswer = (call, answer) => this.#callers.answered(call, answer, this.#isCalm);
-    diary.awaitedBy = (id) => (network.faults.has("stale") ? [] : old.awaitedBy(id));
+    const readsDiffer = () => network.faults.has("stale") || network.faults.has("restore");
+    diary.awaitedBy = (id) => (readsDiffer() ? [] : old.awaitedBy(id));
     diary.runOf = (id, fence) => {
       const { born, fresh, generation } = lineage.at(id, fence) ?? {};
       return `${born}#${fresh}#${generation}`;

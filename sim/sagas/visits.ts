@@ -42,12 +42,15 @@ export async function visit(act: Visit, doer: Doer): Promise<void> {
   }
 }
 
-async function complete(id: string, back: number, { app, clock, ledger: { diary } }: Doer) {
+async function complete(id: string, back: number, { app, clock, ledger, process }: Doer) {
+  const { diary } = ledger;
   const find = () => diary.tokens.get(id)?.at(-1 - back);
   for (let ms = 0; ms < WAIT_MS && !find(); ms += LOOK_MS) await clock.sleep(LOOK_MS);
   const token = find();
   if (token === undefined) return;
+  const isKept = ledger.span(process);
   await app.callbacks.complete(token, token, { timeout: WAIT_MS });
+  if (!isKept()) return;
   if (diary.completed.has(token)) diary.onWrong("W15", id, "a callback was completed twice");
   diary.completed.add(token);
   diary.count("callback");

@@ -287,6 +287,7 @@ async function enqueue(act: Act & { kind: "enqueue" }, doer: Doer): Promise<void
   const sentAt = doer.clock.monotonic();
   const order: Order = { n: input.n, sentAt, answer: { kind: "waiting" } };
   ledger.orders.push(order);
+  const isKept = ledger.span(doer.process);
   try {
     const handle =
       act.name === DECLARED
@@ -302,6 +303,8 @@ async function enqueue(act: Act & { kind: "enqueue" }, doer: Doer): Promise<void
     const mayHaveLanded = error instanceof StoreError && error.applied === "unknown";
     order.answer = mayHaveLanded ? { kind: "unknown" } : { kind: "refused", code };
     throw error;
+  } finally {
+    if (!isKept()) order.answer = { kind: "unknown" };
   }
 }
 
@@ -319,12 +322,16 @@ async function wait({ id, since }: Act & { kind: "wait" }, doer: Doer): Promise<
     outcome: undefined as string | undefined,
   };
   ledger.waits.push(waiting);
+  const isKept = ledger.span(process);
   try {
     const { state } = await handle.settle({ timeout: WAIT_MS_MAX });
     waiting.outcome = state;
   } catch (error) {
     waiting.outcome = isEtaskError(error) ? error.code : String(error);
     throw error;
+  } finally {
+    waiting.exists &&= isKept();
+    if (ledger.linkOf(process)?.isInDoubt) waiting.outcome = "LOST";
   }
 }
 
@@ -333,12 +340,14 @@ async function purge(queue: string, { queues }: App): Promise<void> {
 }
 
 async function watch(ms: number, { app, clock, process, ledger }: Doer): Promise<void> {
+  const isKept = ledger.span(process);
   const { revision: after } = await app.backend.list({ limit: 1 });
   const seen: Sighting["seen"] = [];
   ledger.sightings.push({ process, from: after, seen });
   const over = new AbortController();
   clock.after(ms, () => over.abort());
   for await (const change of app.backend.watch({ after, signal: over.signal })) {
+    if (!isKept()) continue;
     const { revision, id, kind, task } = change;
     seen.push({ revision, id, kind, state: task?.state, compacted: ledger.isCompacted(revision) });
   }

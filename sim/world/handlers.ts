@@ -85,7 +85,9 @@ export type Around = (
 
 /** Records handlers in the ledger of a world. */
 export function aroundFor(process: string, clock: Clock, ledger: Ledger): Around {
-  return async (input, { id, attempt, fence }, work) => {
+  return async (input, ctx, work) => {
+    const { id, attempt, fence } = ctx;
+    using _handler = "stages" in input ? undefined : ledger.linkOf(process)?.handles(ctx);
     const startedAt = clock.monotonic();
     const begun = ledger.begin({ id, attempt, fence, process, startedAt, given: { ...input } });
     input.spoilt = true;

@@ -69,7 +69,7 @@ export class Incidents {
         this.#skew(actor, Math.round(ms));
         return;
       case "compact":
-        storage.compact(Math.max(0, storage.revision - this.#chance.below(20)));
+        this.#network.compact(Math.max(0, storage.revision - this.#chance.below(20)));
         return;
       case "end a lease":
         this.#endLease();

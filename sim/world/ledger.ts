@@ -1,5 +1,6 @@
 /** What the processes themselves know: their requests, the answers, and their handler calls. */
 import type { Revision } from "../../src/store/store.ts";
+import type { Link } from "../restores/link.ts";
 import { Diary } from "../sagas/diary.ts";
 import type { Input } from "./handlers.ts";
 
@@ -75,6 +76,10 @@ export class Ledger {
 
   /** Whether the history at a revision was compacted. */
   isCompacted: (revision: Revision) => boolean = () => false;
+  /** The link of a process, in a world with restores. */
+  linkOf: (process: string) => Link | undefined = () => undefined;
+  /** By task id and fence, whether all that an attempt has learnt is kept. */
+  readonly #spans = new Map<string, () => boolean>();
   /** What handlers with steps were told: the longest story among all attempts. */
   readonly #told = new Map<string, string[]>();
 
@@ -92,9 +97,12 @@ export class Ledger {
   hears(key: string, fence: Revision): (what: string, together?: readonly string[]) => void {
     const known = this.#told.get(key) ?? [];
     this.#told.set(key, known);
+    const attempt = `${key.slice(0, key.indexOf("#"))}@${fence}`;
+    const isKept = this.#spans.get(attempt);
     let at = 0;
     return (what, together = []) => {
-      this.together.set(`${key.slice(0, key.indexOf("#"))}@${fence}`, together);
+      this.together.set(attempt, together);
+      if (isKept?.() === false) return;
       const before = known[at];
       if (before === undefined) known.push(what);
       else if (before !== what) {
@@ -119,8 +127,17 @@ export class Ledger {
     return this.runsOf.get(id)?.findLast((run) => run.fence === fence);
   }
 
+  /** Returns a function that tells whether all that a process has learnt since now is kept. */
+  span(process: string): () => boolean {
+    return this.linkOf(process)?.span() ?? (() => true);
+  }
+
+  /** Records a call of a handler, unless its take is lost in a restore. */
   begin(run: Omit<Run, "over" | "result">): Run {
     const begun: Run = { ...run, over: false, result: undefined };
+    const link = this.linkOf(run.process);
+    if (link) this.#spans.set(`${run.id}@${run.fence}`, link.span());
+    if (link?.isLost(run.fence)) return begun;
     this.runs.push(begun);
     const runs = this.runsOf.get(run.id);
     if (runs) runs.push(begun);

@@ -5,6 +5,7 @@
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { type Aim, FAULTS, type FaultRates, NO_FAULTS } from "../network/faults.ts";
+import { type Restore, restoresOf } from "../restores/plan.ts";
 import { withSagas } from "../sagas/plan-sagas.ts";
 import type { Role } from "./actor.ts";
 import { type Act, planAct, type Uses } from "./acts.ts";
@@ -68,6 +69,8 @@ export interface Plan {
   readonly codec?: boolean | undefined;
   /** Whether the store and the apps allow larger values than etcd. */
   readonly large?: boolean;
+  /** When the store returns to an earlier state. */
+  readonly restores?: readonly Restore[];
 }
 
 /**
@@ -113,9 +116,15 @@ export function planOf(seed: number): Plan {
   });
 }
 
+/** The plan with the restores of its seed. */
+export function withRestores(plan: Plan): Plan {
+  const bounds = { from: 500, until: plan.busyMs * 0.8, mayRepeat: true };
+  return { ...plan, restores: restoresOf(plan.seed, bounds) };
+}
+
 /** Whether it has no faults, and nobody takes tasks by id. */
-export function isOrdered({ rates, incidents, steps }: Plan): boolean {
-  const calm = incidents.length === 0 && FAULTS.every((fault) => rates[fault] === 0);
+export function isOrdered({ rates, incidents, steps, restores }: Plan): boolean {
+  const calm = !restores && incidents.length === 0 && FAULTS.every((fault) => rates[fault] === 0);
   return calm && steps.every(({ act }) => act.kind !== "take");
 }
 

@@ -18,6 +18,8 @@ import { CALL_MS_MAX, LATE_MS_MAX, Network } from "../network/network.ts";
 import { checkCounts } from "../oracle/count-check.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { Oracle } from "../oracle/oracle.ts";
+import type { Restore } from "../restores/plan.ts";
+import { Restores } from "../restores/restores.ts";
 import { hasSagas } from "../sagas/plan-sagas.ts";
 import { awaitingRestart } from "../sagas/restarts.ts";
 import { RunsOracle } from "../sagas/runs-oracle.ts";
@@ -87,6 +89,9 @@ const REMOVAL_MS_MAX = 90_000;
 /** The longest lease, including its delay. */
 const LEASE_MS_MAX = 40_000;
 
+/** The longest that a handler whose take was lost keeps its slot. */
+const LOST_HANDLER_MS_MAX = 17_000;
+
 /** Runs a plan and returns its report. */
 export async function runPlan(plan: Plan): Promise<Report> {
   const world = new World(plan);
@@ -137,7 +142,8 @@ class World {
     const world = { seed, network: this.#network, ledger: this.#ledger, declares, sagas, codecOf };
     for (const { name, role } of plan.cast) this.#actors.set(name, new Actor(world, name, role));
     this.#incidents = new Incidents(this.#network, this.#actors, chanceFor(seed, "incidents"));
-    this.#network.storage.listen((stored) => {
+    if (plan.restores) this.#planRestores(plan.restores);
+    this.#network.listen((stored) => {
       for (const key of plan.codec ? plainKeysIn(stored) : []) this.fail("C1", key, "it is plain");
       const batch = plan.codec ? decodedBatch(stored) : stored;
       const when = { at: this.#scheduler.now, late: this.#network.writer?.late === true };
@@ -152,6 +158,17 @@ class World {
       this.#runs.started(run);
     };
     this.#ledger.onOtherwise = (id, what) => this.fail("W3", id, what);
+  }
+
+  #planRestores(plan: readonly Restore[]): void {
+    const world = {
+      seed: this.#plan.seed,
+      network: this.#network,
+      victims: () => this.#actors.values(),
+      fail: this.fail.bind(this),
+    };
+    const { links } = new Restores(world, plan);
+    this.#ledger.linkOf = (process) => links.get(process);
   }
 
   /** Reports something that must never happen. */
@@ -182,6 +199,7 @@ class World {
     if (!this.#over()) await this.#peace();
     if (!this.#over()) await this.#counts();
     if (!this.#over()) await this.#removals();
+    await this.#network.restores?.expectRescued(() => this.#over());
     if (!this.#over() && this.#plan.clean) await this.#clean();
     if (!this.#over()) this.#oracle.finish();
   }
@@ -218,6 +236,10 @@ class World {
       this.#scheduler.after(incident.at, () => this.#incidents.happen(incident));
     }
     await this.#until(busyMs, () => false);
+    const { restores } = this.#network;
+    if (!restores) return;
+    this.#network.rates = NO_FAULTS;
+    await this.#until(restores.endsAt + LOST_HANDLER_MS_MAX - busyMs, () => false);
   }
 
   #do({ actor: name, act }: Step): void {
@@ -321,7 +343,8 @@ class World {
    */
   #stuck(): readonly string[] {
     const { faults } = this.#network;
-    const hasDead = faults.has("kill") && this.#scheduler.now < this.#peaceAt + LEASE_MS_MAX;
+    const wasKilled = faults.has("kill") || faults.has("restore");
+    const hasDead = wasKilled && this.#scheduler.now < this.#peaceAt + LEASE_MS_MAX;
     if (faults.has("watchSilent") || hasDead) return [];
     return this.#oracle.limits.stuck(this.#scheduler.now);
   }
@@ -390,8 +413,8 @@ class World {
 }
 
 /** When the last accident of a plan is forgotten; what else goes wrong may do so until peace. */
-function calmFrom({ rates, incidents }: Plan): number {
-  if (FAULTS.some((fault) => rates[fault] > 0)) return Number.POSITIVE_INFINITY;
+function calmFrom({ rates, incidents, restores }: Plan): number {
+  if (restores || FAULTS.some((fault) => rates[fault] > 0)) return Number.POSITIVE_INFINITY;
   const ends = incidents.map((incident) =>
     "on" in incident ? Number.POSITIVE_INFINITY : incident.at + Math.abs(incident.ms) + SETTLED_MS,
   );
