@@ -74,7 +74,7 @@ export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;
 export type ClusterInvariant = `M${1 | 2 | 3 | 4}`;
 
 /** The same in `sim/restores`. */
-export type RestoreInvariant = `E${1 | 2 | 3 | 4 | 5}`;
+export type RestoreInvariant = `E${1 | 2 | 3 | 4 | 5 | 6}`;
 
 /** The same in `sim/hooks`. */
 export type HookInvariant = "H1" | "H2";

@@ -13,6 +13,7 @@ import type { Victim } from "../world/incidents.ts";
 import { EpochCheck, leftByLostWorkers } from "./epoch-check.ts";
 import { type Exchange, Link } from "./link.ts";
 import { endOf, type Restore } from "./plan.ts";
+import { checkRepeats } from "./repeat-check.ts";
 
 /** What restores need of a world. */
 export interface RestoredWorld {
@@ -55,6 +56,8 @@ export class Restores {
     const check = new EpochCheck(world, this);
     network.storage.listen((batch) => check.noteWorkers(batch));
     network.listen((batch) => check.step(batch));
+    // The other worlds keep the layout of a new store.
+    if (seed % 3 !== 0) checkRepeats(world, this);
     for (const restore of plan) network.scheduler.after(restore.at, () => this.#begin(restore));
   }
 

@@ -8,7 +8,7 @@ import { isEtaskError } from "../../src/base/errors.ts";
 import type { Events } from "../../src/base/events/event-payloads.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { COMPACTION_KEY } from "../../src/task/keys/diagnosis-keys.ts";
-import { isHeartbeatKey, LEADER_KEY } from "../../src/task/keys/keyspace.ts";
+import { isHeartbeatKey, LEADER_KEY, RESTORED_KEY } from "../../src/task/keys/keyspace.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
@@ -75,6 +75,7 @@ export const LASTING: readonly string[] = [
   "expired/",
   "finding/",
   COMPACTION_KEY,
+  RESTORED_KEY,
 ];
 
 /** The time after the last accident until everything is back to normal. */
