@@ -8,7 +8,7 @@ import type { LimitView } from "../broker/limits/limit-view.ts";
 import type { Store } from "../store/store.ts";
 import { parseStoreUrl, type StoreLocation } from "../store/store-url.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
-import { LAYOUT_MAX, readMeta } from "../task/records/meta.ts";
+import { LAYOUT_MAX, readMeta, SEED_LAYOUT } from "../task/records/meta.ts";
 import { withCauses } from "./causes.ts";
 import { listenForRecords, recordFindings } from "./damaged-records.ts";
 import { checkDeploy } from "./deploy.ts";
@@ -65,12 +65,15 @@ export async function* examineWork(
 ): AsyncGenerator<Finding, void> {
   const { store } = app;
   const meta = await store.get(META_KEY);
-  const layout = meta ? readMeta(meta).schema : 1;
-  yield ok("schema", `key layout version ${layout}; this etask reads up to version ${LAYOUT_MAX}`);
+  yield layoutFinding(meta ? readMeta(meta).schema : 1);
   using records = listenForRecords();
   // Reading the first tasks reports the damaged ones.
   const tasks = (await app.tasks.list({ limit: LISTED_MAX })).items.length;
-  yield* await checkWork(store, () => clock.now(), options);
+  const work = await checkWork(store, () => clock.now(), options);
+  const stranded = await checkStranded(store, clock.now());
+  const isRefuted = ({ level, check }: Finding) =>
+    level === "ok" && stranded.some((finding) => finding.check === check);
+  yield* work.filter((finding) => !isRefuted(finding));
   const limits = await app.limits.list({ limit: LISTED_MAX });
   const ahead = await checkWrittenAhead(store, limits.items, clock.now());
   yield* ahead;
@@ -79,8 +82,18 @@ export async function* examineWork(
     yield ok("clocks", "no clock skew: an embedded store runs on one machine");
   }
   yield* await checkDeploy(store);
-  yield* await checkStranded(store, clock.now());
+  yield* stranded;
   yield recordFindings(records, tasks);
+}
+
+/** An older layout is no problem in itself: every new store has one, so that a rollback works. */
+function layoutFinding(layout: number): Finding {
+  const message = `key layout version ${layout}; this etask reads up to version ${LAYOUT_MAX}`;
+  if (layout >= SEED_LAYOUT) return ok("schema", message);
+  const words =
+    `With layout ${SEED_LAYOUT}, children, ticks and hooks keep their idempotency keys through ` +
+    "a failover or restore. Once all processes have this release, and you will not roll back, run:";
+  return { ...ok("schema", message), ...advise(words, "etask store upgrade") };
 }
 
 /** The findings of both examinations, each cause followed by its consequences. */
@@ -102,21 +115,26 @@ async function checkDriver(location: StoreLocation): Promise<Finding[]> {
   }
 }
 
-/** Reports delayed tasks that will never start, and says if it could not check all tasks. */
+/** Reports tasks that will never start or end, and says if it could not check all tasks. */
 async function checkStranded(store: Store, now: number): Promise<Finding[]> {
-  const { tasks, complete } = await findStrandedTasks(store, now, KEYS_MAX);
-  if (tasks.length === 0) {
-    const note = `none in the first ${KEYS_MAX} records; check all: etask store repair --dry-run`;
-    return complete ? [] : [ok("stranded", note)];
-  }
-  const count = `${complete ? "" : "at least "}${counted(tasks.length, "task")}`;
-  const ids = tasks.map(({ id }) => id);
-  const message = `${count} cannot start because of a missing index entry: ${firstFew(ids, 3)}`;
-  return [
-    error(
-      "stranded",
-      message,
-      advise("See what a repair would do:", "etask store repair --dry-run"),
-    ),
+  const { tasks, orphans, complete } = await findStrandedTasks(store, now, KEYS_MAX);
+  const report = (found: readonly { id: string }[], what: string): Finding[] => {
+    if (found.length === 0) return [];
+    const count = `${complete ? "" : "at least "}${counted(found.length, "task")}`;
+    const ids = found.map(({ id }) => id);
+    const advice = advise("See what a repair would do:", "etask store repair --dry-run");
+    return [error("stranded", `${count} ${what}: ${firstFew(ids, 3)}`, advice)];
+  };
+  // The check of running tasks has reported the listed ones.
+  const unlisted = orphans.filter(({ isListed }) => !isListed);
+  const findings = [
+    ...report(tasks, "cannot start because of a missing index entry"),
+    ...report(unlisted, "in the state running, but on no worker's list").map((finding) => ({
+      ...finding,
+      check: "running",
+    })),
   ];
+  if (findings.length > 0 || complete) return findings;
+  const note = `none in the first ${KEYS_MAX} records; check all: etask store repair --dry-run`;
+  return [ok("stranded", note)];
 }
