@@ -25,7 +25,7 @@ async function open(options: Partial<Parameters<typeof rpcTask<string>>[0]> = {}
   const format = rpcTask<string>({ name: "format", agent: "a", method: "work", ...options });
   const flow = defineTask({
     name: "flow",
-    run: (_: undefined, ctx) => ctx.run("format", format, "sda"),
+    run: (_: undefined, ctx) => ctx.run(format, "sda"),
   });
   const { app } = await fleet.startWorker([format, flow], decorate);
   const connect = () => decorate(world.storage.open());
