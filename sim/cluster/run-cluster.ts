@@ -19,7 +19,10 @@ import { checkSlots } from "./slot-check.ts";
 import { defineTypes } from "./tasks.ts";
 
 /** Runs the world of a seed and returns its report. */
-export function runCluster(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
+export function runCluster(
+  seed: number,
+  options: WorldOptions = {},
+): Promise<Omit<Report, "plan">> {
   const plan = clusterPlanOf(seed);
   if (!options.restores) return runClusterPlan(plan);
   const until = Math.max(...plan.arrivals.map(({ at }) => at));

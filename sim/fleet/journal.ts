@@ -112,7 +112,15 @@ export class Journal {
     const [number, kind] = [this.runs.length, this.kindOf(id)];
     const isUnrecorded = life.link?.isInDoubt === true;
     const isUndisturbed = life.link?.span() ?? (() => true);
-    const run: MethodRun = { ...start, number, kind, generation, call, isUnrecorded, isUndisturbed };
+    const run: MethodRun = {
+      ...start,
+      number,
+      kind,
+      generation,
+      call,
+      isUnrecorded,
+      isUndisturbed,
+    };
     this.#scheduler.note(`${life.name} begins ${id}: ${JSON.stringify(start.job)}`);
     if (!isUnrecorded) this.events.emit("begin", run);
     this.runs.push(run);

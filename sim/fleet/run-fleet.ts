@@ -21,7 +21,10 @@ const COMMANDS_MS = 40_000;
 const SETTLED_MS = 60_000;
 
 /** Runs the fleet of a seed and returns its report. */
-export async function runFleet(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
+export async function runFleet(
+  seed: number,
+  options: WorldOptions = {},
+): Promise<Omit<Report, "plan">> {
   const checksOrder = seed % 8 === 0 && !options.restores;
   const fleet = createFleet(seed, checksOrder ? [1] : [1, 2, 1_000]);
   const { scheduler, network, journal } = fleet;
@@ -47,7 +50,10 @@ export async function runFleet(seed: number, options: WorldOptions = {}): Promis
 function planRestores({ seed, network, journal, workers, nodes, producer, cli }: Fleet): void {
   const victims = () => [...workers, ...nodes, producer, cli];
   const plan = restoresOf(seed, { from: 1_000, until: TASKS_MS, mayRepeat: false });
-  journal.restores = new Restores({ seed, network, victims, fail: journal.fail.bind(journal) }, plan);
+  journal.restores = new Restores(
+    { seed, network, victims, fail: journal.fail.bind(journal) },
+    plan,
+  );
 }
 
 function start({ seed, scheduler, producer, cli, workers, nodes }: Fleet): void {

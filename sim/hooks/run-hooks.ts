@@ -39,7 +39,10 @@ const WORKER: Role = {
 };
 
 /** Runs the world of a seed and returns its report. */
-export async function runHooks(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
+export async function runHooks(
+  seed: number,
+  options: WorldOptions = {},
+): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, chanceFor(seed, "network"));
   const check = new HookCheck();

@@ -18,6 +18,7 @@ import { LIMIT_MUTATIONS } from "./limit-mutations.ts";
 import { MAP_MUTATIONS } from "./map-mutations.ts";
 import { OVER_MUTATIONS } from "./over-mutations.ts";
 import { RESTART_MUTATIONS } from "./restart-mutations.ts";
+import { RESTORE_MUTATIONS } from "./restore-mutations.ts";
 import { START_MUTATIONS } from "./start-mutations.ts";
 import { STEP_MUTATIONS } from "./step-mutations.ts";
 import { STORE_MUTATIONS } from "./store-mutations.ts";
@@ -64,4 +65,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...IDLE_MUTATIONS,
   ...START_MUTATIONS,
   ...CLUSTER_MUTATIONS,
+  ...RESTORE_MUTATIONS,
 ];

@@ -1,6 +1,6 @@
 /**
  * A worker finds tasks that the store says it runs and that it does not know. That is meant for a
- * restored store, but also repairs bugs of this kind, so they only show without it.
+ * late copy of a take, but also repairs bugs of this kind, so they only show without it.
  */
 export const NO_AUDIT = {
   file: "src/worker/peers/unattended.ts",

@@ -46,7 +46,10 @@ interface Held {
 type Fail = (invariant: Invariant, subject: string, what: string) => void;
 
 /** Runs the world of a seed and returns its report. Odd seeds have faults. */
-export async function runReplace(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
+export async function runReplace(
+  seed: number,
+  options: WorldOptions = {},
+): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, chanceFor(seed, "network"));
   const findings: Finding[] = [];

@@ -30,7 +30,10 @@ const STAYING = ["beat/", "worker/", "hand/", "signal/", "expire/"];
 const SLOW_TO_GO = ["deadline/", "mail/", "bell/", "debounce/", "throttle/"];
 
 /** Runs the world of a seed and returns its report. */
-export async function runRequests(seed: number, options: WorldOptions = {}): Promise<Omit<Report, "plan">> {
+export async function runRequests(
+  seed: number,
+  options: WorldOptions = {},
+): Promise<Omit<Report, "plan">> {
   const world = createWorld(seed, CALLS_MS, options);
   const { scheduler, network, journal } = world;
   using _errors = noteErrors(journal);

@@ -27,6 +27,8 @@ export interface RestoredWorld {
 const JUMP = 100;
 /** A process connects again, or is started again, within this time. */
 const RECONNECT_MS_MAX = 1_000;
+/** By then it has opened its app, too. */
+const RETURN_MS = 2_000;
 /** The longest lease, the grace for reclaimed tasks, and a search for lost workers. */
 const RESCUE_MS_MAX = 180_000;
 
@@ -34,7 +36,7 @@ const RESCUE_MS_MAX = 180_000;
 export class Restores {
   /** By the name of their process. */
   readonly links: Map<string, Link> = new Map();
-  /** When the store is back for the last time. */
+  /** When the store and the processes are back for the last time. */
   readonly endsAt: number;
   /** The number of restores so far. It identifies the history that the store has now. */
   history = 0;
@@ -51,13 +53,12 @@ export class Restores {
     this.#world = world;
     this.#plan = plan;
     this.#chance = chanceFor(seed, "restarts");
-    this.endsAt = Math.max(...plan.map(endOf));
+    this.endsAt = Math.max(...plan.map(endOf)) + RETURN_MS;
     network.restores = this;
     const check = new EpochCheck(world, this);
     network.storage.listen((batch) => check.noteWorkers(batch));
     network.listen((batch) => check.step(batch));
-    // The other worlds keep the layout of a new store.
-    if (seed % 3 !== 0) checkRepeats(world, this);
+    checkRepeats(world, this);
     for (const restore of plan) network.scheduler.after(restore.at, () => this.#begin(restore));
   }
 
@@ -92,7 +93,7 @@ export class Restores {
   /** E5. Call it after the faults; it runs the world until nothing is left. */
   async expectRescued(hasFailed: () => boolean): Promise<void> {
     const { scheduler, storage } = this.#world.network;
-    await scheduler.run(this.endsAt + RECONNECT_MS_MAX, hasFailed);
+    await scheduler.run(this.endsAt, hasFailed);
     const end = scheduler.now + RESCUE_MS_MAX;
     while (!hasFailed() && leftByLostWorkers(storage).length > 0 && scheduler.now < end) {
       await scheduler.run(scheduler.now + 1_000, hasFailed);

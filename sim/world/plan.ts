@@ -116,10 +116,15 @@ export function planOf(seed: number): Plan {
   });
 }
 
-/** The plan with the restores of its seed. */
+/** The plan with the restores of its seed. Some tasks get `atMostOnce`, to outlive those. */
 export function withRestores(plan: Plan): Plan {
   const bounds = { from: 500, until: plan.busyMs * 0.8, mayRepeat: true };
-  return { ...plan, restores: restoresOf(plan.seed, bounds) };
+  const chance = chanceFor(plan.seed, "at most once");
+  const steps = plan.steps.map(({ act, ...step }) => {
+    if (act.kind !== "enqueue" || !chance.happens(0.2)) return { ...step, act };
+    return { ...step, act: { ...act, options: { ...act.options, atMostOnce: true } } };
+  });
+  return { ...plan, steps, restores: restoresOf(plan.seed, bounds) };
 }
 
 /** Whether it has no faults, and nobody takes tasks by id. */
