@@ -41,6 +41,8 @@ export async function runFleet(
   network.rates = NO_FAULTS;
   await runUntil(fleet, SETTLED_MS - FAULTS_MS);
   await runUntil(fleet, (network.restores?.endsAt ?? 0) - scheduler.now);
+  // A process that the last restore has killed may still be starting.
+  await runUntil(fleet, SETTLED_MS, () => fleet.producer.app !== undefined);
   await recover(fleet, operator);
   await network.restores?.expectRescued(() => journal.findings.length > 0);
   return reportOf(fleet, operator);

@@ -25,16 +25,11 @@ import { type CallStream, Outbox, type Refusal } from "./outbox.ts";
 import { type CallRequest, decodeValue, encodeValue } from "./protocol.ts";
 import { busy, GONE, STALE } from "./refusals.ts";
 import { CallAbortedError, type CallAbortReason, RpcUnavailableError } from "./rpc-errors.ts";
+import type { WantedCall } from "./task-wanted.ts";
 
 /** How often the store is asked about the task of a call without a caller. */
 const POLL_MS = 2_000;
 const ID_BYTES = 6;
-
-/** What decides whether a call is still wanted. */
-export interface WantedCall {
-  readonly request: CallRequest;
-  readonly predatesLoss: boolean;
-}
 
 /** What happens to calls without a caller. */
 export interface KeepOptions extends AgentEndDeps {

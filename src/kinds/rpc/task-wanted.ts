@@ -2,7 +2,13 @@ import type { Store } from "../../store/store.ts";
 import { mustKeepEntries, readRecords } from "../../task/read/task-reader.ts";
 import { editionOf } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
-import type { WantedCall } from "./served-call.ts";
+import type { CallRequest } from "./protocol.ts";
+
+/** What decides whether a call is still wanted. */
+export interface WantedCall {
+  readonly request: CallRequest;
+  readonly predatesLoss: boolean;
+}
 
 /**
  * Whether a task still needs its attempt: it has not ended, and nobody has cancelled it.

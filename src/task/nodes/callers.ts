@@ -8,7 +8,7 @@ import { decodeState } from "../records/decode.ts";
 import { NOBODY } from "./nodes.ts";
 
 /** An attempt as its call describes it. Only a call that is to be recorded names its worker. */
-export interface Caller {
+interface Caller {
   readonly task: string;
   readonly fence: Revision;
   readonly worker?: string;
