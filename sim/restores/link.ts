@@ -1,5 +1,5 @@
 /** What the driver of one process knows of the store's history; it keeps `store/epochs.ts`. */
-import { Epochs, requireEpoch } from "../../src/store/epochs.ts";
+import { DriverEpochs, requireEpoch } from "../../src/store/epochs.ts";
 import type { Revision } from "../../src/store/store.ts";
 import { StoreUnavailableError } from "../../src/store/store-errors.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
@@ -17,7 +17,9 @@ interface Handler extends Pick<TaskContext, "id" | "signal"> {
 /** One process's link to a store that may go back in time. */
 export class Link {
   readonly process: Process;
-  readonly epochs: Epochs = new Epochs(() => this.ask({ what: "prove", writes: false, act() {} }));
+  readonly epochs: DriverEpochs = new DriverEpochs(() =>
+    this.ask({ what: "prove", writes: false, act() {} }),
+  );
   /** How often it was told that the store has lost writes, or may have. */
   losses = 0;
   /** The history that had begun when it was last told so. */
