@@ -186,6 +186,7 @@ type OperatorInvariant = "A11" | "A12" | "A13" | "A14" | "A15" | "A16" | "A17";
 type CommonInvariant = Exclude<
   Invariant,
   | "C1"
+  | `E${number}`
   | "I19"
   | "I20"
   | "P1"

@@ -50,6 +50,8 @@ export interface Loss {
 /** The epochs of one open store. */
 export interface Epochs {
   readonly current: Epoch;
+  /** When the store last answered a commit or renewed a lease; set by `resolving-store.ts`. */
+  lastAnswerAt: number;
 
   /**
    * Asks the store now, and ends the epoch if it has lost something.
@@ -68,7 +70,6 @@ export interface Epochs {
 /** The driver's side of {@link Epochs}: it can end one. */
 export class DriverEpochs implements Epochs {
   readonly prove: () => Promise<unknown>;
-  /** When the store last answered a commit or renewed a lease; set by `resolving-store.ts`. */
   lastAnswerAt = 0;
   readonly #listeners = new Set<(loss: Loss) => void>();
   #ending = sharedAbort();

@@ -68,7 +68,7 @@ describe.each(WAYS)("after %s", (_, way) => {
     mark();
     await advanceRevision();
     const after = await handle.setPriority(1);
-    const views = handle.watch();
+    const views = handle.watch()[Symbol.asyncIterator]();
     expect((await views.next()).value).toMatchObject({ priority: 1 });
     const live = codeOf(app.tasks.watch({ after }).next());
     await world.clock.settle();
@@ -99,7 +99,7 @@ describe.each(WAYS)("after %s", (_, way) => {
       async run(_: undefined, ctx) {
         await ctx.step("greet", () => ctx.log("hello"));
         const word = await ctx.waitFor(go);
-        await ctx.step("repeat", () => ctx.log(word));
+        await ctx.step("repeat", () => ctx.log(`${word}`));
         if (word === "lost") await ctx.waitFor(defineSignal("never"));
       },
     });

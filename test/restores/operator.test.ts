@@ -1,9 +1,11 @@
 /** How the operator learns that the store has lost writes, and reviews what may run again. */
+
 import { expect, test } from "vitest";
 import { RestoredStore } from "../../src/app/restore/restored.ts";
 import { type Repeatable, reviewLoss } from "../../src/app/restore/review.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { defineTask } from "../../src/index.ts";
+import type { DriverEpochs } from "../../src/store/epochs.ts";
 import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { lastHeartbeatAt, lossRevision, readLoss } from "../../src/task/processes/loss-record.ts";
@@ -90,7 +92,7 @@ test("processes share one record, also one that notices after the dismissal", as
   expect(await readLoss(world.store)).toMatchObject({ from, at });
   await world.drive(app.findings.dismiss("store:restored"));
   await world.clock.advance(30_000);
-  late.store.epochs?.settle("lost", world.storage.revision);
+  (late.store.epochs as DriverEpochs).settle("lost", world.storage.revision);
   await world.clock.settle();
   expect([await findingsOf(world), await readLoss(world.store)]).toMatchObject([[], { from, at }]);
 });
@@ -102,7 +104,7 @@ test("a heartbeat from after the loss does not narrow the span; a finding expire
   const beat = (await world.app()).createBeat();
   beat.start();
   await world.clock.advance(1_000);
-  producer.store.epochs?.settle("lost", world.storage.revision);
+  (producer.store.epochs as DriverEpochs).settle("lost", world.storage.revision);
   await world.clock.settle();
   const unknown = [{ message: expect.stringContaining("from an unknown time on") }];
   expect(await findingsOf(world)).toMatchObject(unknown);
