@@ -112,8 +112,8 @@ describe.each(WAYS)("after %s", (_, way) => {
       name: "talk",
       async run(_: undefined, ctx) {
         await ctx.step("greet", () => ctx.log("hello"));
-        const word = String(await ctx.waitFor(go));
-        await ctx.step("repeat", () => ctx.log(word));
+        const word = await ctx.waitFor(go);
+        await ctx.step("repeat", () => ctx.log(`${word}`));
         if (word === "lost") await ctx.waitFor(defineSignal("never"));
       },
     });
