@@ -69,7 +69,9 @@ export class Presence {
         this.#written = record;
       },
       (error: unknown) => {
-        if (!this.#ended) publish("etask:loop:failed", { loop: "presence", error });
+        // The end of the session, as after a restore, is reported already.
+        if (this.#ended || this.#session.lost.aborted) return;
+        publish("etask:loop:failed", { loop: "presence", error });
       },
     );
     // The pause starts now; a write still in flight at its end is awaited first.
