@@ -11,7 +11,7 @@ import { openCluster, until, WAIT } from "./cluster.ts";
 /** The requests to the store by which an agent reads its line, and records a call. */
 const STAGES = [
   { stage: "reads its line", request: "range", key: "call/node" },
-  { stage: "writes the record", request: "commit", key: "accepted/node" },
+  { stage: "writes the record", request: "commit", key: '"witness":"accepted/node' },
 ] as const;
 
 afterEach(() => void vi.restoreAllMocks());
