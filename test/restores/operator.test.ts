@@ -1,9 +1,11 @@
 /** How the operator learns that the store has lost writes, and reviews what may run again. */
+
 import { expect, test } from "vitest";
 import { RestoredStore } from "../../src/app/restore/restored.ts";
 import { type Repeatable, reviewLoss } from "../../src/app/restore/review.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { defineTask } from "../../src/index.ts";
+import type { DriverEpochs } from "../../src/store/epochs.ts";
 import { put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { lastHeartbeatAt, lossRevision, readLoss } from "../../src/task/processes/loss-record.ts";
@@ -90,7 +92,7 @@ test("processes share one record, also one that notices after the dismissal", as
   expect(await readLoss(world.store)).toMatchObject({ from, at });
   await world.drive(app.findings.dismiss("store:restored"));
   await world.clock.advance(30_000);
-  late.store.epochs?.settle("lost", world.storage.revision);
+  (late.store.epochs as DriverEpochs).settle("lost", world.storage.revision);
   await world.clock.settle();
   expect([await findingsOf(world), await readLoss(world.store)]).toMatchObject([[], { from, at }]);
 });
@@ -102,7 +104,7 @@ test("a heartbeat from after the loss does not narrow the span; a finding expire
   const beat = (await world.app()).createBeat();
   beat.start();
   await world.clock.advance(1_000);
-  producer.store.epochs?.settle("lost", world.storage.revision);
+  (producer.store.epochs as DriverEpochs).settle("lost", world.storage.revision);
   await world.clock.settle();
   const unknown = [{ message: expect.stringContaining("from an unknown time on") }];
   expect(await findingsOf(world)).toMatchObject(unknown);
@@ -143,9 +145,26 @@ test("after a pause for a review nothing starts, wherever it waited in the backu
   expect(await reviewed(world)).toContainEqual(expect.stringMatching(/^hourly@/));
 
   await world.drive(app.tasks.cancel("waits"));
-  expect(await steps.resumeQueues()).toEqual({ resumed: paused, stillPaused: ["mail"] });
+  expect(await steps.resumeQueues()).toMatchObject({ resumed: paused, stillPaused: ["mail"] });
   await world.clock.advance(3_000);
   expect([disks.sort(), await findingsOf(world)]).toEqual([["due", "taken", "tick"], []]);
+});
+
+test("a task that a transaction has requested is paused and reviewed too", async () => {
+  await using world = createWorld();
+  const request = {
+    op: "enqueue",
+    id: "t",
+    name: "job",
+    at: 0,
+    options: { queue: "sql" },
+    sql: {},
+  };
+  await world.store.commit([{ guards: [], writes: [put("request/1#t", encodeRecord(request))] }]);
+  const steps = new RestoredStore(world.store, world);
+  expect(await steps.pauseQueues()).toContainEqual({ name: "sql", changed: true });
+  await steps.record();
+  expect(await reviewed(world)).toEqual(["t unknown"]);
 });
 
 test("a copy keeps no address of an agent, and no active schedule", async () => {

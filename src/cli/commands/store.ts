@@ -8,6 +8,7 @@ import { readRecords } from "../../task/read/task-reader.ts";
 import { readMeta } from "../../task/records/meta.ts";
 import { type Cli, type GlobalOptions, storeAlone, withStore } from "../cli.ts";
 import { EXIT } from "../failure.ts";
+import { addStoreCopy } from "./store-copy.ts";
 import { addRestoreCommands } from "./store-restored.ts";
 
 const EXAMPLES = `
@@ -49,8 +50,8 @@ interface StoreOptions extends GlobalOptions {
 export function addStore(program: Command, cli: Cli): void {
   const group = program
     .command("store")
-    .summary("upgrade or repair the store")
-    .description("Upgrades or repairs the store.")
+    .summary("upgrade, repair or move the store")
+    .description("Upgrades, repairs or moves the store.")
     .addHelpText("after", EXAMPLES);
   const add = (name: string, description: string, help: string, run: typeof upgrade) =>
     group
@@ -64,6 +65,7 @@ export function addStore(program: Command, cli: Cli): void {
         await withStore(cli, { ...options, reads: true }, (store) => run(cli, store, options));
       });
   add("upgrade", "Raises the store's layout to the newest one.", UPGRADE_HELP, upgrade);
+  addStoreCopy(group, cli);
   add("repair", "Repairs tasks that would never start or never end.", REPAIR_HELP, repair);
   addRestoreCommands(group, cli);
 }
