@@ -9,10 +9,9 @@ import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { StateRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
-import { currentKey } from "../../src/task/steps/forgotten-steps.ts";
+import { currentKey, ownKey } from "../../src/task/steps/forgotten-steps.ts";
 import { decodeStep, PASSED_STEPS, type StepRecord } from "../../src/task/steps/step-record.ts";
 import type { FlowInput, Row } from "../world/flows.ts";
-import type { Origin } from "../world/handlers.ts";
 import type { Ledger } from "../world/ledger.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import type { HistoryCheck } from "./history-check.ts";
@@ -62,11 +61,11 @@ export class FlowCheck {
   /** A workflow that succeeds has a record of each function whose result it has waited for. */
   #checkJournal({ revision, id, before, next, task: { spec } }: TaskStep): void {
     if (next?.state !== "succeeded" || before?.state !== "running" || spec?.name !== "flow") return;
-    if (this.#ledger.lastRun(id, (next.result as Origin).fence)?.byHand) return;
+    if (this.#ledger.lastRun(id, Object(next.result).fence)?.byHand) return;
     const prefix = `step/${id}#`;
     const done = [...this.#steps].filter(([key, { done }]) => done && key.startsWith(prefix));
     // A name is the stage, the winners of earlier races, and the place in the stage.
-    const names = done.map(([key]) => key.slice(prefix.length).replace(/^(\d)[^.]*/, "$1"));
+    const names = done.map(([key]) => ownKey(key.slice(prefix.length)).replace(/^(\d)[^.]*/, "$1"));
     for (const [index, { waits, parts }] of (spec.input as FlowInput).stages.entries()) {
       for (const [at, { kind }] of parts.entries()) {
         if (waits !== "all" || kind !== "function" || names.includes(`${index}.${at}`)) continue;
