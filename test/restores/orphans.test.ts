@@ -94,10 +94,8 @@ test("orphans: a task that an agent has is listed for a worker to adopt", async 
   const call = { incarnation: "i", address: "127.0.0.1:1", call: "c", edition, outcomes: 1 };
   await write(world, acceptanceKey("n1", "a"), { ...call, fence: 1, begun: 1, at: 0 });
   await repair();
-  expect([(await stateOf("a"))?.state, (await stateOf("b"))?.state]).toEqual([
-    "running",
-    "pending",
-  ]);
+  const states = await Promise.all(["a", "b"].map(stateOf));
+  expect(states.map((each) => each?.state)).toEqual(["running", "pending"]);
   const { orphans } = await findStrandedTasks(world.store, world.clock.now());
   expect(orphans).toMatchObject([{ id: "a", isListed: true }]);
 });

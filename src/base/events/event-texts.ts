@@ -28,6 +28,7 @@ export const LOG_LINES: {
     "error",
     "the store has a newer layout, so this process stops taking, scheduling and enqueueing tasks",
   ],
+  "etask:store:moved": ["error", "the store has moved; restart this process with its new URL"],
   "etask:store:lost-writes": (span) => [
     "error",
     `${lostWritesText(span)}; list the tasks that may run again: etask store review`,
