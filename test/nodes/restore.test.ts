@@ -5,6 +5,7 @@ import { defineTask } from "../../src/index.ts";
 import { type AgentOptions, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import { upgradeLayout } from "../../src/task/processes/layout-upgrade.ts";
+import { readLoss } from "../../src/task/processes/loss-record.ts";
 import { listLiveAgents } from "../../src/task/read/live-agents.ts";
 import { type Restore, restorable } from "../support/restorable.ts";
 import { TroubledStore } from "../support/troubled-store.ts";
@@ -180,6 +181,40 @@ describe.each(WAYS)("restore of agents: after %s", (_, way, tags) => {
     await fleet.startAgent("a");
     expect(await world.drive(task.result())).toBe("rebooted");
     expect(works).toHaveLength(1);
+  });
+
+  test("the announcement of a reboot is removed again if it comes back", LONG, async () => {
+    await using fleet = await open();
+    const { world, format } = fleet;
+    const announcements = () => world.storage.range(prefixRange("restart/"), {}).entries;
+    const agent = await fleet.startAgent("a");
+    const task = await world.drive(format.delay("sda"));
+    const work = await fleet.begun(1);
+    await world.drive(work.call.endsAgent());
+    work.end.resolve("rebooted");
+    await world.clock.advance(1_000);
+    await world.drive(agent.stop());
+    fleet.mark();
+    await fleet.startAgent("a");
+    await world.drive(task.result());
+    await world.clock.advance(5_000);
+    expect(announcements()).toEqual([]);
+    await fleet.back(way);
+    expect(announcements()).toHaveLength(1);
+    await world.clock.advance(60_000);
+    expect([announcements(), fleet.works.length]).toEqual([[], 1]);
+  });
+
+  test("a loss that only an agent has noticed is recorded", LONG, async () => {
+    await using world = createWorld();
+    await using fleet = createFleet(world);
+    const { decorate, mark, back } = restorable(world);
+    await world.app();
+    await fleet.startAgent("a", decorate(world.storage.open()));
+    mark();
+    await back({ ...way, verdict: "lost" });
+    await world.clock.advance(1_000);
+    expect(await readLoss(world.store)).toMatchObject({ at: expect.any(Number) });
   });
 
   test("a step that is created again takes over the call of the lost one", LONG, async () => {

@@ -1,5 +1,6 @@
 /** What waits, watches and producers do when their store goes back in time. */
 import { describe, expect, test } from "vitest";
+import { ListWatch } from "../../src/dashboard/feed/list-watch.ts";
 import { defineSignal, defineTask } from "../../src/index.ts";
 import { extent } from "../support/extent.ts";
 import { type Restore, restorable } from "../support/restorable.ts";
@@ -77,6 +78,19 @@ describe.each(WAYS)("after %s", (_, way) => {
     await views.return?.();
     const later = codeOf(app.tasks.watch({ after }).next());
     expect(await world.drive(Promise.all([live, later]))).toEqual(["HISTORY_LOST", "HISTORY_LOST"]);
+  });
+
+  test("a page's list is told to read its tasks again", async () => {
+    await using world = createWorld();
+    const { app, mark, back } = await start(world);
+    const heard: unknown[] = [];
+    const hear = (what: unknown) => void heard.push(what);
+    const [watch, list] = [new ListWatch(), { changed: hear, failed: hear }];
+    mark();
+    await world.drive(watch.listen(app, list, "customer", ["shown"]));
+    await back(way);
+    watch.leave(list);
+    expect(heard).toEqual([undefined, "shown"]);
   });
 
   test("a caller is told that its question was lost", async () => {

@@ -32,7 +32,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "store-url",
     "views",
   ],
-  coordination: ["session", "shared-watch", "until-answered", "until-keys"],
+  coordination: ["each-epoch", "session", "shared-watch", "until-answered", "until-keys"],
   task: [
     "attempts/error-fields",
     "attempts/log",
@@ -69,6 +69,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "nodes/search-acceptances",
     "processes/layout-monitor",
     "processes/layout-upgrade",
+    "processes/loss-report",
     "query/dead-letter",
     "query/query",
     "query/search",

@@ -31,6 +31,7 @@ import type { Store } from "../../store/store.ts";
 import { confirmCaller } from "../../task/nodes/callers.ts";
 import { enrolNode, followDrain, isDrained } from "../../task/nodes/nodes.ts";
 import { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
+import { reportLosses } from "../../task/processes/loss-report.ts";
 import { isIdleOrder } from "../../task/read/live-agents.ts";
 import { LAYOUT_MAX } from "../../task/records/meta.ts";
 import { AgentCodec } from "./agent-codec.ts";
@@ -72,6 +73,7 @@ export class Agent implements AsyncDisposable {
   readonly #line: CallLine;
   readonly #book: CallBook;
   readonly #recovery: CallRecovery;
+  #stopLossReports: ReturnType<typeof reportLosses> | undefined;
   readonly #drain: AgentDrain;
   readonly #idleRoom: IdleRoom;
   readonly #standstill: Standstill;
@@ -135,6 +137,7 @@ export class Agent implements AsyncDisposable {
     const renewed = () => void this.#presence?.report(certificateOf(options)).catch(() => {});
     const stopListening = this.#store.epochs?.onLoss(() => this.#recovery.noteLoss());
     if (stopListening) onAbort(this.#giveUp.signal, stopListening);
+    this.#stopLossReports = reportLosses(this.#store, options);
     try {
       this.#server = await listen({ ...handlersOf(dispatcher), renewed }, options, stop);
       await this.#layout.open();
@@ -331,6 +334,7 @@ export class Agent implements AsyncDisposable {
     this.#giveUp.abort();
     await this.#presence?.session.close();
     await this.#server?.close();
+    await this.#stopLossReports?.();
     if (!isOpenStore(this.#options.store)) await this.#store.close();
     this.#standstill.stop();
     this.#forgetSignals();

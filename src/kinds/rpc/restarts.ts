@@ -12,8 +12,10 @@
  * its call has a record, which gets the late result from it.
  */
 
+import { aborted } from "../../base/async/aborted.ts";
 import { untilOver } from "../../base/async/within.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { inEachEpoch } from "../../coordination/each-epoch.ts";
 import { keyAbsent, keyPresent } from "../../store/part.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { acceptanceKey, restartKey } from "../../task/keys/call-keys.ts";
@@ -43,6 +45,8 @@ export class Restarts {
   readonly #agent: string;
   /** Promises of the agent's earlier lives. */
   readonly #left = new Map<string, RestartRecord>();
+  /** Those that were removed since. A restore may bring them back. */
+  readonly #removed = new Map<string, RestartRecord>();
   /** Whether the agent's role allows it to record calls. */
   readonly #records: boolean;
 
@@ -126,11 +130,27 @@ export class Restarts {
   }
 
   /** Removes the entries of earlier lives once their tasks have ended. Never rejects. */
-  async forgetEnded(clock: Clock, signal: AbortSignal): Promise<void> {
-    while (this.#left.size > 0) {
-      await untilOver({ ms: POLL_MS, clock, signals: [signal] });
-      if (signal.aborted) return;
-      for (const task of [...this.#left.keys()]) await this.#forget(task).catch(() => {});
+  forgetEnded(clock: Clock, signal: AbortSignal): Promise<void> {
+    let isAfterLoss = false;
+    return inEachEpoch(this.#store, signal, async (_, ends) => {
+      const doubted = new Map(isAfterLoss ? this.#removed : []);
+      isAfterLoss = true;
+      while (this.#left.size + doubted.size > 0) {
+        await this.#recall(doubted).catch(() => {});
+        await untilOver({ ms: POLL_MS, clock, signals: [ends] });
+        if (ends.aborted) return;
+        for (const task of [...this.#left.keys()]) await this.#forget(task).catch(() => {});
+      }
+      if (this.#removed.size > 0) await aborted(ends);
+    });
+  }
+
+  /** Takes back the removed entries that the store has again. Empties `doubted` as it goes. */
+  async #recall(doubted: Map<string, RestartRecord>): Promise<void> {
+    for (const [task, record] of doubted) {
+      const stored = await readRestart(this.#store, this.#agent, task);
+      if (stored?.by === record.by) this.#left.set(task, stored);
+      doubted.delete(task);
     }
   }
 
@@ -139,7 +159,10 @@ export class Restarts {
     const guards = this.#records ? [keyAbsent(acceptanceKey(this.#agent, task))] : [];
     const writes = [restartWrite(this.#agent, task, undefined)];
     const [result] = await this.#store.commit([{ guards, writes }]);
-    if (result?.applied) this.#left.delete(task);
+    const record = this.#left.get(task);
+    if (!result?.applied || !record) return;
+    this.#left.delete(task);
+    this.#removed.set(task, record);
   }
 }
 
