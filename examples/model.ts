@@ -37,7 +37,8 @@ await app.schedules.create("disk.check", { task: check, every: "1s" });
 // The Worker runs one task at a time.
 await app.createWorker({ concurrency: 1 }).start();
 
-// The Backend reports each change of the tasks whose ids start with "disk.".
+// The Backend reports each change of the tasks whose ids start with "disk.", from the first
+// enqueue on. A revision is the number of a change.
 const results = new Set();
 for await (const { task } of app.backend.watch({ prefix: "disk.", after: sda.revision })) {
   if (task?.state === "running" && task.progress) console.log(task.input, task.progress.percent);
