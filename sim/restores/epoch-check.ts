@@ -92,8 +92,8 @@ export class EpochCheck {
     if (part !== "state") return undefined;
     const next = stateIn(write.value);
     if (next.state === "running") return next.worker;
-    // Anybody may end an attempt whose grace for a cancel is over.
-    return next.cancel?.forced ? undefined : before?.worker;
+    // Anybody may end an attempt whose total timeout, or grace for a cancel, is over.
+    return next.cancel?.forced || next.reason === "total-timeout" ? undefined : before?.worker;
   }
 
   #checkBlame(link: Link, write: Write): void {
