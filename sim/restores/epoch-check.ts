@@ -12,9 +12,11 @@ import {
   isHeartbeatKey,
   nameOfKey,
   parseTaskKey,
+  taskKey,
   workerKey,
   workerOfHandKey,
 } from "../../src/task/keys/keyspace.ts";
+import { decodeSpec } from "../../src/task/records/decode.ts";
 import type { StateRecord } from "../../src/task/records/records.ts";
 import type { Link } from "./link.ts";
 import type { RestoredWorld, Restores } from "./restores.ts";
@@ -92,8 +94,15 @@ export class EpochCheck {
     if (part !== "state") return undefined;
     const next = stateIn(write.value);
     if (next.state === "running") return next.worker;
-    // Anybody may end an attempt whose total timeout, or grace for a cancel, is over.
-    return next.cancel?.forced || next.reason === "total-timeout" ? undefined : before?.worker;
+    return this.#isOverdue(id ?? "", next) ? undefined : before?.worker;
+  }
+
+  /** Anybody may end an attempt whose total timeout, or grace for a cancel, is over. */
+  #isOverdue(id: string, next: StateRecord): boolean {
+    // While an undo is pending, the spec has the end.
+    const spec = next.undo ? this.#world.network.storage.get(taskKey(id, "spec")) : undefined;
+    const { cancel, reason } = (spec && decodeSpec(spec.value).ending) ?? next;
+    return cancel?.forced === true || reason === "total-timeout";
   }
 
   #checkBlame(link: Link, write: Write): void {
