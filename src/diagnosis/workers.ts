@@ -7,6 +7,7 @@ import { RESTART_HITS } from "../broker/why/rules.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { BLOCKED_RANGE } from "../task/keys/diagnosis-keys.ts";
 import { placeText } from "../task/keys/worker-name.ts";
+import { resumeCommand } from "../task/processes/loss-record.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { readNamed } from "../task/read/task-reader.ts";
 import { decodeBlocked } from "../task/records/decode-members.ts";
@@ -78,6 +79,6 @@ export async function checkLostWorkers({ store, now }: Scene): Promise<Finding[]
 export function forgottenPause({ queue, paused, waiting }: QueueLoad, now: number): Finding[] {
   if (!paused || waiting > 0 || now - paused.at.getTime() < PAUSE_MS_LONG) return [];
   const message = `queue ${queue} has been paused for ${ageText(now - paused.at.getTime())}`;
-  const finding = warning("pause-forgotten", message, advise("", `etask queues resume ${queue}`));
+  const finding = warning("pause-forgotten", message, advise("", resumeCommand(queue, paused.by)));
   return [{ ...finding, key: `paused ${queue}`, since: paused.at, queue }];
 }

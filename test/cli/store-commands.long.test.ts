@@ -51,7 +51,7 @@ test("store restored: pauses for a review, which doctor asks for until store res
   await using place = await makePlace();
   expect(await place.etask("store", "restored", "--pause")).toMatchObject({
     code: 2,
-    stderr: expect.stringContaining("The store is empty"),
+    stderr: expect.stringMatching(/is empty.*\n.*--pause --store/),
   });
   const options = { id: "sdb", queue: "disks", atMostOnce: true };
   await place.within((app) => app.tasks.enqueue("format", 1, options));
@@ -68,6 +68,7 @@ test("store restored: pauses for a review, which doctor asks for until store res
   expect((await place.etask("store", "review")).stdout).toMatch(
     /task +sdb +format +disks +pending/,
   );
+  expect((await place.etask("tasks", "why", "sdb")).stdout).not.toContain("queues resume");
   const { stdout } = await place.etask("store", "resume", "--json");
   expect(jsonLines(stdout)).toMatchObject([
     { resumed: ["default", "disks"], stillPaused: ["mail"] },

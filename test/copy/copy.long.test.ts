@@ -228,3 +228,12 @@ test("store copy: refuses other pairs with the reason", async () => {
     expect(said.stderr).not.toContain("hunter2");
   }
 });
+
+test("store restored: creates no tables in a database that still waits for its backup", async () => {
+  const url = newStoreIn(server().url);
+  const args = ["store", "restored", "--pause", "--store", url];
+  const said = await withinOn(createHastyClock(), ...args);
+  expect(said).toMatchObject({ code: 2, stderr: expect.stringContaining("is empty") });
+  const found = await server().sql(`select to_regnamespace('${schemaIn(url)}') as schema`);
+  expect(found).toEqual([{ schema: null }]);
+});

@@ -187,3 +187,14 @@ test("a copy keeps no address of an agent, and no active schedule", async () => 
   expect(entries.filter(({ value }) => Buffer.from(value).includes(life.address))).toEqual([]);
   expect((await world.drive(app.schedules.get("hourly")))?.paused).toBeDefined();
 });
+
+test("a store in which a Beat leads is not taken for a copy", async () => {
+  await using world = createWorld();
+  const beat = (await world.app()).createBeat();
+  beat.start();
+  await world.clock.advance(1_000);
+  const steps = new RestoredStore(world.store, world);
+  await expect(world.drive(steps.requireUnused())).rejects.toThrow("may be production");
+  await world.drive(beat.stop());
+  await expect(world.drive(steps.requireUnused())).resolves.toBeUndefined();
+});

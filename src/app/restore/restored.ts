@@ -32,6 +32,7 @@ import {
   type LossRecord,
   lastHeartbeatAt,
   lossAfter,
+  REVIEW_AUTHOR,
   readLoss,
   recordLoss,
 } from "../../task/processes/loss-record.ts";
@@ -40,8 +41,6 @@ import { readMeta } from "../../task/records/meta.ts";
 import { decodeQueue } from "../../task/records/queue-record.ts";
 import { allQueueNames } from "./queue-names.ts";
 
-/** The author of the pauses, by which they are told from those of people. */
-const AUTHOR = "etask store restored";
 const QUEUE_REASON = "run etask store review, then etask store resume";
 const SCHEDULE_REASON = "this store is a copy";
 /** A leading Beat writes a heartbeat within this time. */
@@ -65,18 +64,20 @@ export class RestoredStore {
     this.#dryRun = dryRun;
   }
 
-  /**
-   * @throws InvalidOptionsError (`INVALID_OPTIONS`) if no app has ever used the store.
-   * @throws SchemaVersionError (`SCHEMA_VERSION`) if its layout is too new.
-   */
-  async requireUsed(): Promise<void> {
+  /** Whether an app has used the store. @throws SchemaVersionError if its layout is too new. */
+  async wasUsed(): Promise<boolean> {
     const meta = await this.#store.get(META_KEY);
-    if (meta) readMeta(meta);
-    else {
-      throw new InvalidOptionsError(
-        "The store is empty, so it is not the restored one. Name that with --store URL.",
-      );
-    }
+    return meta !== undefined && readMeta(meta) !== undefined;
+  }
+
+  /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if a Beat leads, as in production. */
+  async requireUnused(): Promise<void> {
+    const heartbeatAt = await lastHeartbeatAt(this.#store);
+    if (heartbeatAt === undefined || !(await this.#beatsAfter(heartbeatAt))) return;
+    throw new InvalidOptionsError(
+      "A Beat is using this store, so it may be production. Nothing was changed. If it is the " +
+        "copy, stop its workers and Beats, and run the command again.",
+    );
   }
 
   /** Records the loss. `isInUse`: a Beat leads already, so the last heartbeat tells nothing. */
@@ -106,7 +107,8 @@ export class RestoredStore {
     const all: Paused[] = [];
     for (const name of await allQueueNames(this.#store, this.#runtime.clock.now())) {
       const changed = !(await readQueueSettings(this.#store, name)).record.paused;
-      if (changed && !this.#dryRun) await queues.pause(name, { by: AUTHOR, reason: QUEUE_REASON });
+      if (changed && !this.#dryRun)
+        await queues.pause(name, { by: REVIEW_AUTHOR, reason: QUEUE_REASON });
       all.push({ name, changed });
     }
     return all;
@@ -117,7 +119,7 @@ export class RestoredStore {
     const queues = new Queues(this.#store, this.#runtime);
     const [resumed, stillPaused]: [string[], string[]] = [[], []];
     for (const [name, { paused }] of await readNamed(this.#store, QUEUES_RANGE, decodeQueue)) {
-      if (paused) (paused.by === AUTHOR ? resumed : stillPaused).push(name);
+      if (paused) (paused.by === REVIEW_AUTHOR ? resumed : stillPaused).push(name);
     }
     if (this.#dryRun) return { resumed, stillPaused, dismissed: false };
     for (const name of resumed) await queues.resume(name);
@@ -126,7 +128,7 @@ export class RestoredStore {
 
   /** Pauses all schedules. */
   async pauseSchedules(): Promise<Paused[]> {
-    const paused = { at: this.#runtime.clock.now(), by: AUTHOR, reason: SCHEDULE_REASON };
+    const paused = { at: this.#runtime.clock.now(), by: REVIEW_AUTHOR, reason: SCHEDULE_REASON };
     const pause = (stored: StoredSchedule | undefined) =>
       stored && !stored.record.paused
         ? { ...stored.record, paused, updatedAt: paused.at }

@@ -10,6 +10,7 @@ import { keyText } from "../../task/keys/key-text.ts";
 import { lineRange, linesRange } from "../../task/keys/limit-keys.ts";
 import { readyOrder, shardsOf } from "../../task/keys/ready-keys.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
+import { resumeCommand } from "../../task/processes/loss-record.ts";
 import { awakeIn, type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
 import { workersFor } from "../../task/read/missing-worker.ts";
 import { listRunning, type RunningTask } from "../../task/read/running-view.ts";
@@ -99,7 +100,7 @@ export async function obstaclesTo(
 
 function pausedReason(queue: string, paused: NonNullable<QueueRecord["paused"]>, now: number) {
   const since = `Queue ${queue} was paused ${ageText(now - paused.at)} ago`;
-  return because("paused", `${since}${byWhom(paused)}`, `etask queues resume ${queue}`);
+  return because("paused", `${since}${byWhom(paused)}`, resumeCommand(queue, paused.by));
 }
 
 function noIdleHostReason(workers: readonly LiveWorker[], now: number): WhyReason {

@@ -1,14 +1,20 @@
 /** The commands for a store that has gone back in time: `restored`, `review` and `resume`. */
 import type { Command } from "commander";
 import { type Paused, RestoredStore } from "../../app/restore/restored.ts";
-import { reviewLoss } from "../../app/restore/review.ts";
+import { type Repeatable, reviewLoss } from "../../app/restore/review.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { counted } from "../../base/text/counted.ts";
 import { lostWritesText } from "../../base/text/lost-writes.ts";
 import type { Store } from "../../index.ts";
-import { redactStoreUrl } from "../../store/store-url.ts";
+import { parseStoreUrl, redactStoreUrl } from "../../store/store-url.ts";
+import { META_KEY } from "../../task/keys/keyspace.ts";
 import { type Cli, type GlobalOptions, storeAlone, storeUrlOf, withStore } from "../cli.ts";
 
 const DRY_RUN = "show what would happen, and change nothing";
+
+const COLUMNS = ["KIND", "ID", "NAME", "QUEUE", "STATE", "AT MOST ONCE"];
+/** Rows that are printed together, so that their columns are aligned. */
+const ROWS_AT_ONCE = 1_000;
 
 const RESTORED_HELP = `
 Run it after you have restored a backup, before workers and Beats connect. With --pause, no task
@@ -16,6 +22,7 @@ starts until you run etask store resume. --pause and --copy read all tasks. It i
 
 Examples:
   $ etask store restored --pause
+  $ etask store restored --pause --store embedded:/var/lib/etask
   $ etask store restored --copy --store postgres://staging/shop
 `;
 
@@ -51,9 +58,11 @@ interface RestoreOptions extends GlobalOptions {
 export function addRestoreCommands(group: Command, cli: Cli): void {
   const action = (run: typeof restored) => async (_options: unknown, command: Command) => {
     const options = await storeAlone(cli, command.optsWithGlobals<RestoreOptions>());
+    const url = storeUrlOf(cli, options);
+    if (await isEmptySchema(cli, url)) throw emptyStore(url);
     // With `reads`, a mistyped directory does not become a store.
     await withStore(cli, { ...options, reads: true }, async (store) => {
-      await new RestoredStore(store, cli).requireUsed();
+      if (!(await new RestoredStore(store, cli).wasUsed())) throw emptyStore(url);
       await run(cli, store, options);
     });
   };
@@ -79,6 +88,22 @@ export function addRestoreCommands(group: Command, cli: Cli): void {
     .action(action(resume));
 }
 
+/** Opening a schema would create its tables, and a later `pg_restore` would fail on them. */
+async function isEmptySchema({ clock, random }: Cli, url: string): Promise<boolean> {
+  const location = parseStoreUrl(url);
+  if (location.driver !== "postgres") return false;
+  const { CopyTarget } = await import("../../store/postgres/copy-target.ts");
+  await using schema = new CopyTarget(location, { clock, random });
+  return (await schema.state(META_KEY)).is === "empty";
+}
+
+function emptyStore(url: string): InvalidOptionsError {
+  return new InvalidOptionsError(
+    `The store ${redactStoreUrl(url)} is empty. Restore the backup first, or name the restored ` +
+      "store with --store URL, including its schema or namespace.",
+  );
+}
+
 async function restored(cli: Cli, store: Store, options: RestoreOptions): Promise<void> {
   const { output } = cli;
   const { dryRun = false, copy = false } = options;
@@ -91,6 +116,7 @@ async function restored(cli: Cli, store: Store, options: RestoreOptions): Promis
     }
   };
   say(`store ${redactStoreUrl(storeUrlOf(cli, options))}`);
+  if (copy) await steps.requireUnused();
   // The pauses come first, in case a worker connects too early.
   const queues = options.pause || copy ? await steps.pauseQueues() : [];
   sayPaused("queue", queues);
@@ -119,28 +145,37 @@ async function review({ output }: Cli, store: Store, { all }: RestoreOptions): P
   }
   output.note(`It is recorded that ${lostWritesText(found.loss)}.`);
   const addRows = output.growingTable();
-  let [listed, others] = [0, 0];
+  const rows: string[][] = [];
+  const kinds = new Set<Repeatable["kind"]>();
+  let others = 0;
   for await (const page of found.pages) {
-    const items = page.filter(({ atMostOnce }) => all || atMostOnce !== "no");
-    listed += items.length;
-    others += page.length - items.length;
-    if (output.json) for (const item of items) output.record(item);
-    else {
-      addRows(
-        ["KIND", "ID", "NAME", "QUEUE", "STATE", "AT MOST ONCE"],
-        items.map((it) => [it.kind, it.id, it.name, it.queue, it.state, it.atMostOnce]),
-      );
+    for (const item of page) {
+      const { kind, id, name, queue, state, atMostOnce } = item;
+      if (!all && atMostOnce === "no") {
+        others += 1;
+        continue;
+      }
+      kinds.add(kind);
+      if (output.json) output.record(item);
+      else rows.push([kind, id, name, queue, state, atMostOnce]);
     }
+    if (rows.length >= ROWS_AT_ONCE) addRows(COLUMNS, rows.splice(0));
   }
-  if (listed === 0) output.note(`No ${all ? "" : "atMostOnce "}task was unfinished and due.`);
-  else output.note("Check what each has done. If one must not run again: etask tasks cancel ID");
+  addRows(COLUMNS, rows);
+  if (kinds.size === 0) output.note(`No ${all ? "" : "atMostOnce "}task was unfinished and due.`);
+  if (kinds.has("task")) {
+    output.note("Check what each has done. If one must not run again: etask tasks cancel ID");
+  }
+  if (kinds.has("schedule")) {
+    output.note("If a schedule must not repeat its runs: etask schedules pause NAME");
+  }
   if (others > 0) {
     output.note(
       `${counted(others, "other task")} may run again, and a workflow may start its atMostOnce ` +
         "steps again. To list them, add --all.",
     );
   }
-  output.note("When you are done: etask store resume");
+  if (found.loss.dismissed === undefined) output.note("When you are done: etask store resume");
 }
 
 async function resume(cli: Cli, store: Store, { dryRun = false }: RestoreOptions): Promise<void> {

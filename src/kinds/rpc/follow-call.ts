@@ -208,7 +208,8 @@ class RecordedCall {
   }
 
   #resultOf({ record }: Acceptance, end: MethodEnd): unknown {
-    const text = `agent ${this.#agent} at ${record.address}`;
+    // A copy of the store has no addresses.
+    const text = `agent ${this.#agent}${record.address ? ` at ${record.address}` : ""}`;
     const { context } = this.#options;
     if (end.log) relayLog(context, end.log);
     else if (!this.#hasListened) context.log(LOG_END_MISSING);

@@ -16,6 +16,9 @@ import { encodeRecord } from "../records/records.ts";
 /** The id under which the finding is dismissed. */
 export const LOSS_FINDING_ID = "store:restored";
 
+/** The author of the pauses for a review, by which they are told from those of people. */
+export const REVIEW_AUTHOR = "etask store restored";
+
 /** For how long a loss is a finding, unless it is dismissed. */
 const OPEN_MS = 7 * 86_400_000;
 
@@ -50,6 +53,11 @@ export async function lossRevision(store: Store): Promise<Revision> {
 /** Whether a loss is still a finding. */
 export function isOpenLoss({ at, dismissed }: LossRecord, now: number): boolean {
   return dismissed === undefined && now < at + OPEN_MS;
+}
+
+/** The command that leads to the end of a queue's pause, without skipping a review. */
+export function resumeCommand(queue: string, pausedBy: string | undefined): string {
+  return pausedBy === REVIEW_AUTHOR ? "etask store review" : `etask queues resume ${queue}`;
 }
 
 /** The time in the last heartbeat of a Beat. */
