@@ -119,6 +119,28 @@ test.for([
 );
 
 test.for([
+  ["a restart", (server: EtcdServer) => server.restart(), []],
+  ["a restore", (server: EtcdServer, file: string) => server.restore(file, ...BUMP), ["unknown"]],
+] as const)(
+  "restore: the verdict after %s, if the last put was compacted on a live connection",
+  async ([, interrupt, expected]) => {
+    const { server, proxy, direct, store, snapshot, busy } = await watchBeyondSnapshot();
+    const verdicts: string[] = [];
+    store.epochs?.onLoss(({ verdict }) => verdicts.push(verdict));
+    // Like the entry of a task that another worker has taken.
+    await direct.commit([{ guards: [], writes: [del("busy/seen")] }]);
+    await busy.next();
+    const [later] = await direct.commit([putPart("other/later", "new")]);
+    await direct.compact(later?.revision ?? 0);
+    // Like the check of a session, which shows the revision but no newer put.
+    await store.get("quiet/any");
+    await holdOff(proxy, () => interrupt(server, snapshot));
+    await store.get("quiet/any");
+    expect(verdicts).toEqual(expected);
+  },
+);
+
+test.for([
   ["a put", putPart("late", "new")],
   ["a deletion", { guards: [], writes: [del("kept")] }],
 ] as const)("restore: after %s was lost, no commit of that epoch lands", async ([, lost]) => {

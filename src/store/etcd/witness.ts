@@ -7,7 +7,11 @@
  * the revision of a put, is not what this process has seen, that revision was lost.
  *
  * A compaction leaves only the present entry. If that is the put, it is kept. If it is older, the
- * put was lost. If it is newer or absent, nothing is known.
+ * put was lost. If it is newer or absent, it matters how far the compaction went. A process that
+ * sees few puts is soon overtaken by it, although it stays connected. So nothing is known only if
+ * the highest revision seen is compacted too, as it is after the recommended restore. This misses a
+ * restore without a bump if etcd has then reached that revision, and has been compacted to one
+ * between the put and it, before this process is back.
  *
  * A proxy that keeps its connections to clients, such as `etcd grpc-proxy`, hides a restore, unless
  * it ends their watches.
@@ -92,7 +96,7 @@ export class HistoryWitness {
       (pages[index]?.entries[0]?.createRevision ?? modRevision) < modRevision;
     if (revision < seen || deletions.some(isUndone)) return { verdict: "lost", revision };
     const now = pages.at(-1);
-    return { verdict: put && now ? await verdictOn(put, now, read) : "kept", revision };
+    return { verdict: put && now ? await verdictOn(put, now, seen, read) : "kept", revision };
   }
 
   #notePut(put: Put): void {
@@ -109,11 +113,25 @@ export class HistoryWitness {
   }
 }
 
-async function verdictOn(put: Put, now: RangePage, read: ReadKey): Promise<ProofVerdict> {
-  const hasChanged = (now.entries[0]?.modRevision ?? Number.POSITIVE_INFINITY) > put.modRevision;
-  const then = hasChanged ? await read(put.key, put.modRevision) : now;
-  if (!then) return "unknown";
-  const [entry] = then.entries;
+async function verdictOn(
+  put: Put,
+  now: RangePage,
+  seen: Revision,
+  read: ReadKey,
+): Promise<ProofVerdict> {
+  if (!isReplacedIn(now, put)) return compared(now, put);
+  const then = await read(put.key, put.modRevision);
+  if (then) return compared(then, put);
+  const last = await read(put.key, seen);
+  if (!last) return "unknown";
+  return isReplacedIn(last, put) ? "kept" : compared(last, put);
+}
+
+function isReplacedIn({ entries: [entry] }: RangePage, put: Put): boolean {
+  return !entry || entry.modRevision > put.modRevision;
+}
+
+function compared({ entries: [entry] }: RangePage, put: Put): ProofVerdict {
   const isSame = entry?.modRevision === put.modRevision && !Buffer.compare(entry.value, put.value);
   return isSame ? "kept" : "lost";
 }
