@@ -160,6 +160,20 @@ test.for([
   expect(await store.get("life")).toBeUndefined();
 });
 
+test("restore: a client without watches proves the store before its next one", async () => {
+  await using server = await startEtcd();
+  await using store = await openEtcdStore(optionsOf(server.url));
+  const snapshot = await saveSnapshot(server);
+  const life = new EpochStore(store);
+  const [lost] = await life.commit([putPart("text/lost", "old")]);
+  await server.restore(snapshot);
+  await using other = await openEtcdStore(optionsOf(server.url));
+  await putMany(other, "text/", 5);
+  const watch = store.watch(prefixRange("text/"), { after: lost?.revision ?? 0 });
+  await expect(takeEvents(watch, 1)).rejects.toMatchObject({ code: "HISTORY_LOST" });
+  expect(life.ended.aborted).toBe(true);
+});
+
 test.for([
   ["old revisions", "before", []],
   ["old revisions", "after", []],

@@ -46,8 +46,9 @@ const CREATED_FAILURES_MAX = 2;
  *   which it was opened, so a new token means a new stream for all. If user and password do not get
  *   a new one: `StoreDeniedError`.
  * - **The store was restored from a backup**: when a server answers after a lost stream, no watch
- *   resumes before the proof (`witness.ts`). If the epoch ends, all watches end with
- *   `HistoryLostError`. So does one that begins after a revision which the store has not reached.
+ *   resumes before the proof (`witness.ts`), and none begins before it after a lost connection.
+ *   If the epoch ends, all watches end with `HistoryLostError`. So does one that begins after a
+ *   revision which the store has not reached.
  * - **The store is away**: watches wait without limit. Whoever needs to know makes a call.
  * - **The process dies**: all that is left of a watch at the server is a connection that ends.
  */
@@ -131,7 +132,13 @@ export class WatchHub implements SubscriptionOwner {
   #serve(watch: Subscription): void {
     if (isEmptyRange(watch.range)) return;
     if (this.#stream !== undefined) this.#stream.add(watch);
-    else if (this.#pause === undefined) this.#openStream();
+    else if (this.#pause === undefined) this.#openFirstStream();
+  }
+
+  /** While there was no stream, only the connection for keys could show an outage. */
+  #openFirstStream(): void {
+    this.#mustCheck ||= !this.#options.proofs.isProven(this.#pool.current("kv").transport("kv"));
+    this.#openStream();
   }
 
   #openStream(): void {

@@ -7,6 +7,7 @@ export class Holders {
 
   constructor(socket: Socket) {
     this.#socket = socket;
+    socket.unref();
   }
 
   /** Sets whether `stream` is one of them. */
