@@ -8,7 +8,7 @@ import { EpochStore } from "../../src/store/epoch-store.ts";
 import { type Part, put } from "../../src/store/part.ts";
 import { PassingStore } from "../../src/store/passing-store.ts";
 import { Statements } from "../../src/store/postgres/statements.ts";
-import { startPostgres } from "../support/postgres-server.ts";
+import { startPgBouncer, startPostgres } from "../support/postgres-server.ts";
 
 const WAIT = { timeout: 90_000 };
 const putting = (key: string): Part[] => [{ guards: [], writes: [put(key, Buffer.from("1"))] }];
@@ -128,4 +128,19 @@ test("failover: a transaction that is lost alone is repeated, though no revision
   back.resolve();
   await task.result(WAIT);
   expect(await halves()).toEqual(["open", "debit", "credit"]);
+});
+
+test("failover: the proof waits for no transaction that holds the pooler's connections", async () => {
+  await using server = await startPostgres();
+  await using pooler = await startPgBouncer(server, { default_pool_size: 1 });
+  const db = new pg.Pool({ connectionString: pooler.url }).on("error", () => {});
+  onTestFinished(() => db.end());
+  const book = defineTask({
+    name: "book",
+    run: (_: undefined, ctx) => ctx.transaction("book", db, () => "seat"),
+  });
+  await using app = await createApp({ store: pooler.url, tasks: [book], logger: false });
+  await app.createWorker({ drain: 0 }).start();
+  const task = await book.delay(undefined);
+  expect(await task.result({ timeout: 30_000 })).toBe("seat");
 });

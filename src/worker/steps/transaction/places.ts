@@ -3,7 +3,8 @@
  *
  * A transaction uses the application's connections, and may reach a promoted replica before any
  * call of the store does. So each one reports its *place*: the start of its server, and its
- * database. Before the first one at a new place goes on, the store is asked (`store/epochs.ts`).
+ * database. At a new place, it is rolled back before its function is called, and repeated once the
+ * store has been asked (`store/epochs.ts`).
  */
 import { remember } from "../../../base/collections/remember.ts";
 import type { StepsHost } from "../engine/host.ts";
@@ -14,18 +15,27 @@ const PLACES_MAX = 1_000;
 const proven = new WeakMap<AbortSignal, Map<string, true>>();
 
 /**
- * Resolves if a transaction at `place` may go on.
+ * Whether a transaction at `place` may go on.
+ *
+ * @throws HistoryLostError (`HISTORY_LOST`) when the epoch of the attempt has ended.
+ */
+export function isProven({ store, epochEnded }: StepsHost, place: string): boolean {
+  if (!store.epochs || !epochEnded) return true;
+  epochEnded.throwIfAborted();
+  return proven.get(epochEnded)?.has(place) === true;
+}
+
+/**
+ * Asks the store, after a transaction has seen `place`. That transaction must have ended: behind a
+ * pooler, it may hold the connection that the store needs.
  *
  * @throws StoreError when the store does not answer, or the epoch of the attempt has ended.
  */
-export async function requireProven(
-  { store, epochEnded }: StepsHost,
-  place: string,
-): Promise<void> {
+export async function prove({ store, epochEnded }: StepsHost, place: string): Promise<void> {
   if (!store.epochs || !epochEnded) return;
+  await store.epochs.prove();
+  epochEnded.throwIfAborted();
   const places = proven.get(epochEnded) ?? new Map<string, true>();
   proven.set(epochEnded, places);
-  if (!places.has(place)) await store.epochs.prove();
-  epochEnded.throwIfAborted();
   remember(places, place, true, PLACES_MAX);
 }

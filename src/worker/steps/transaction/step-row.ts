@@ -17,7 +17,7 @@ import type { StepsHost } from "../engine/host.ts";
 import type { Step } from "../engine/step.ts";
 import type { AtomicEffect, EffectTry, SettledEffect } from "../kinds/function.ts";
 import { ResultErased, reasonIn } from "../kinds/refusal.ts";
-import { requireProven } from "./places.ts";
+import { isProven, prove } from "./places.ts";
 import type { OwnSql } from "./role.ts";
 import { isSqlConflict, type OpenTransaction, runnerMisused, transact } from "./runner.ts";
 import { createStepRowsSql } from "./schema.ts";
@@ -50,7 +50,7 @@ type Row =
 
 /** Rolls a transaction back for a reason that is no failure. */
 class Rollback extends Error {
-  readonly why: "locked" | "no schema" | { readonly horizon: number } | Snooze;
+  readonly why: "locked" | "no schema" | "new place" | { readonly horizon: number } | Snooze;
 
   constructor(why: Rollback["why"]) {
     super("etask rolls this transaction back, and repeats it.");
@@ -98,7 +98,7 @@ export class StepRow implements AtomicEffect {
         const { why } = error;
         if (isSnooze(why)) return why;
         if (why === "locked") break;
-        if (why !== "no schema") {
+        if (typeof why === "object") {
           await call.requireHeld();
           this.#horizon = why.horizon;
           continue;
@@ -148,7 +148,7 @@ export class StepRow implements AtomicEffect {
   async #ownRow(write: (id: string) => Promise<Row>): Promise<Row | undefined> {
     const { engine, key, name } = this.#step;
     for (const id of rowIdsOf(engine.host.spec, key, this.#store)) {
-      const row = await write(id);
+      const row = await this.#atProvenPlace(() => write(id));
       if (row.is !== "done") return row;
       if (!this.#mayTrustRow(id)) return undefined;
       if (await this.#isOwnResult(row.result)) return row;
@@ -157,6 +157,21 @@ export class StepRow implements AtomicEffect {
       `The step ${name} has committed for too many other inputs, because its task was created ` +
         "again after restores. Check what it did, then enqueue the work as a new task.",
     );
+  }
+
+  /** Repeats `write` if it has met a place for which the store must be asked first. */
+  async #atProvenPlace(write: () => Promise<Row>): Promise<Row> {
+    for (;;) {
+      try {
+        return await write();
+      } catch (error) {
+        if (!(error instanceof Rollback && error.why === "new place")) throw error;
+      }
+      await prove(this.#step.engine.host, this.#place).catch((error: unknown) => {
+        this.#refusal = error;
+        throw error;
+      });
+    }
   }
 
   /** False if the row was seen on a server that the store has left, so that it may be lost. */
@@ -229,10 +244,11 @@ export class StepRow implements AtomicEffect {
     this.#hasCreated = false;
     try {
       const [place, row]: [string, string] = JSON.parse(await sql.run(PUT, values));
-      await requireProven(this.#step.engine.host, place);
       this.#place = place;
+      if (!isProven(this.#step.engine.host, place)) throw new Rollback("new place");
       return JSON.parse(row);
     } catch (error) {
+      if (error instanceof Rollback) throw error;
       const isMissing = hasSqlState(error, "3F000", "42883");
       if (isMissing && !hasCreated) throw new Rollback("no schema");
       if (hasSqlState(error, "55P03")) throw new Rollback("locked");
