@@ -488,9 +488,7 @@ export class Incarnation {
     await this.departure.leave(this.#taker.wasRefused);
     forgetStrays();
     // After a long failover, the lease is lost first, and the epoch when the store is back.
-    void Promise.all(Array.from(this.#executor.attempts, (run) => run.handlerDone)).then(
-      forgetEpoch,
-    );
+    void Promise.all(this.#executor.handlers.map((run) => run.handlerDone)).then(forgetEpoch);
     publish("etask:worker:stopped", { worker: this.worker, released });
   }
 
@@ -522,7 +520,7 @@ export class Incarnation {
 
   #loseEpoch(): void {
     this.#executor.loseEpoch();
-    for (const { attempt, handlerDone } of this.#executor.attempts) {
+    for (const { attempt, handlerDone } of this.#executor.handlers) {
       this.#deps.oldHandlers.add(attempt.id, handlerDone);
     }
   }

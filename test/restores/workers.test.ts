@@ -110,6 +110,28 @@ describe.each(WAYS)("after %s", (_, way) => {
     await world.drive(task.result());
   });
 
+  test("nor does it if that handler has outlived its attempt", async () => {
+    await using world = createWorld();
+    const ends: (() => void)[] = [];
+    const migrate = defineTask({
+      name: "migrate",
+      timeout: "5s",
+      limit: { running: 1 },
+      run: () => new Promise<void>((resolve) => ends.push(resolve)),
+    });
+    const { worker, mark, back } = await start(world, [migrate]);
+    await world.drive(worker.start());
+    const task = await world.drive(migrate.delay(undefined, { in: "1s" }));
+    mark();
+    await world.drive(task.settle());
+    await back(way);
+    await world.clock.advance(40_000);
+    expect(ends).toHaveLength(1);
+    ends[0]?.();
+    await world.until(() => ends.length > 1);
+    ends[1]?.();
+  });
+
   test("an atMostOnce handler whose start has survived goes on, and hides no other task", async () => {
     await using world = createWorld();
     const gates = { sda: gate(), sdb: gate() };

@@ -129,6 +129,8 @@ export class Executor {
   readonly #deps: ExecutorDeps;
   readonly #outcomes: OutcomeRecorder;
   readonly #running = new LinkedList<AttemptRun>();
+  /** The attempts that have ended while their handlers go on. */
+  readonly #outliving = new Set<AttemptRun>();
   /** With a codec: the same by task, so that their writes need not read the task's tags. */
   readonly #encoded = new Map<string, AttemptRun>();
   /** Source of the sequences of tasks that are steps. */
@@ -186,11 +188,13 @@ export class Executor {
     } finally {
       run.stopTimers();
       remove();
+      if (!run.handlerEnded) this.#outliving.add(run);
       if (this.#encoded.get(id) === run) this.#encoded.delete(id);
       this.keyWaits.ended(id);
       run.ended?.({ outcome: "lost" });
     }
     if (!run.handlerEnded) await run.handlerDone;
+    this.#outliving.delete(run);
     run.suspicion?.end();
     slot.leave();
   }
@@ -244,6 +248,11 @@ export class Executor {
   /** The attempts that {@link running} counts, in the order in which they were taken. */
   get attempts(): Iterable<AttemptRun> {
     return this.#running.items;
+  }
+
+  /** The {@link attempts}, and those that have ended while their handlers go on. */
+  get handlers(): readonly AttemptRun[] {
+    return [...this.#running.items, ...this.#outliving];
   }
 
   /** Tells the handler of a task that it is cancelled. Returns whether the task runs here. */
