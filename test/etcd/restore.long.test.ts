@@ -119,6 +119,28 @@ test.for([
 );
 
 test.for([
+  ["a restart", (server: EtcdServer) => server.restart(), []],
+  ["a restore", (server: EtcdServer, file: string) => server.restore(file, ...BUMP), ["unknown"]],
+] as const)(
+  "restore: the verdict after %s, if the last put was compacted on a live connection",
+  async ([, interrupt, expected]) => {
+    const { server, proxy, direct, store, snapshot, busy } = await watchBeyondSnapshot();
+    const verdicts: string[] = [];
+    store.epochs?.onLoss(({ verdict }) => verdicts.push(verdict));
+    // Like the entry of a task that another worker has taken.
+    await direct.commit([{ guards: [], writes: [del("busy/seen")] }]);
+    await busy.next();
+    const [later] = await direct.commit([putPart("other/later", "new")]);
+    await direct.compact(later?.revision ?? 0);
+    // Like the check of a session, which shows the revision but no newer put.
+    await store.get("quiet/any");
+    await holdOff(proxy, () => interrupt(server, snapshot));
+    await store.get("quiet/any");
+    expect(verdicts).toEqual(expected);
+  },
+);
+
+test.for([
   ["a put", putPart("late", "new")],
   ["a deletion", { guards: [], writes: [del("kept")] }],
 ] as const)("restore: after %s was lost, no commit of that epoch lands", async ([, lost]) => {
@@ -136,6 +158,20 @@ test.for([
   expect(ofLife).toMatchObject({ reason: { code: "HISTORY_LOST" } });
   expect(ofProducer).toMatchObject({ value: [{ applied: true }] });
   expect(await store.get("life")).toBeUndefined();
+});
+
+test("restore: a client without watches proves the store before its next one", async () => {
+  await using server = await startEtcd();
+  await using store = await openEtcdStore(optionsOf(server.url));
+  const snapshot = await saveSnapshot(server);
+  const life = new EpochStore(store);
+  const [lost] = await life.commit([putPart("text/lost", "old")]);
+  await server.restore(snapshot);
+  await using other = await openEtcdStore(optionsOf(server.url));
+  await putMany(other, "text/", 5);
+  const watch = store.watch(prefixRange("text/"), { after: lost?.revision ?? 0 });
+  await expect(takeEvents(watch, 1)).rejects.toMatchObject({ code: "HISTORY_LOST" });
+  expect(life.ended.aborted).toBe(true);
 });
 
 test.for([
