@@ -196,7 +196,9 @@ export class Database {
     return { more: more === "t", open: membersIn(open), server: String(server), expiryMs };
   }
 
-  #prove(): Promise<void> {
+  async #prove(): Promise<void> {
+    // A proof that is under way may have asked the former server. Its callers get its error.
+    if (this.#proving) await this.#proving.catch(() => {});
     this.#proving ??= this.#proveNow().finally(() => {
       this.#proving = undefined;
     });
