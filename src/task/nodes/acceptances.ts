@@ -166,10 +166,19 @@ export async function acceptCall(
     const { applied, revision, reads } = result;
     if (applied) return { agent, id, record, revision };
     const before = acceptanceIn(reads[0]);
+    // An earlier try has written the record, and a manual retry has added to it since.
+    if (result.resent && before && isUnderWay(before) && isSameOffer(before.record, record)) {
+      return before;
+    }
     const found = reads[0]?.modRevision ?? 0;
     if (found === seen || (before && decides(before.record, record))) return undefined;
     seen = found;
   }
+}
+
+function isSameOffer(one: Acceptance["record"], other: Acceptance["record"]): boolean {
+  const isOfSameAttempt = one.incarnation === other.incarnation && one.fence === other.fence;
+  return isOfSameAttempt && one.call === other.call;
 }
 
 /**
