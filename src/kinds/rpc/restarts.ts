@@ -45,8 +45,8 @@ export class Restarts {
   readonly #agent: string;
   /** Promises of the agent's earlier lives. */
   readonly #left = new Map<string, RestartRecord>();
-  /** Those that were removed since. A restore may bring them back. */
-  readonly #removed = new Map<string, RestartRecord>();
+  /** The tasks with a promise of this life, which ends soon after the first. */
+  readonly #own = new Set<string>();
   /** Whether the agent's role allows it to record calls. */
   readonly #records: boolean;
 
@@ -62,10 +62,7 @@ export class Restarts {
    */
   static async read(store: Store, agent: string, since: Revision): Promise<Restarts> {
     const restarts = new Restarts(store, agent, since > 0);
-    for (const [task, record] of await listRestarts(store, agent, since)) {
-      if (record) restarts.#left.set(task, record);
-      await (record ? restarts.#forget(task) : write(store, agent, task, undefined));
-    }
+    await restarts.#readLeft(since);
     return restarts;
   }
 
@@ -87,6 +84,7 @@ export class Restarts {
     result?: unknown,
   ): Promise<void> {
     const { task, method, edition = "" } = request;
+    this.#own.add(task);
     const record: RestartRecord = {
       method,
       edition,
@@ -126,31 +124,38 @@ export class Restarts {
   /** Withdraws the promise. */
   async withdraw({ task }: CallRequest): Promise<void> {
     this.#left.delete(task);
+    this.#own.delete(task);
     await write(this.#store, this.#agent, task, undefined);
   }
 
-  /** Removes the entries of earlier lives once their tasks have ended. Never rejects. */
+  /**
+   * Removes the entries of earlier lives once their tasks have ended, also those that a restore
+   * brings back, until `signal` aborts. Never rejects.
+   */
   forgetEnded(clock: Clock, signal: AbortSignal): Promise<void> {
-    let isAfterLoss = false;
+    let mustRead = false;
+    const read = async () => {
+      await this.#readLeft(this.#store.epochs?.current.since ?? 0);
+      mustRead = false;
+    };
     return inEachEpoch(this.#store, signal, async (_, ends) => {
-      const doubted = new Map(isAfterLoss ? this.#removed : []);
-      isAfterLoss = true;
-      while (this.#left.size + doubted.size > 0) {
-        await this.#recall(doubted).catch(() => {});
+      while (!ends.aborted && (mustRead || this.#left.size > 0)) {
+        if (mustRead) await read().catch(() => {});
         await untilOver({ ms: POLL_MS, clock, signals: [ends] });
-        if (ends.aborted) return;
+        if (signal.aborted) return;
         for (const task of [...this.#left.keys()]) await this.#forget(task).catch(() => {});
       }
-      if (this.#removed.size > 0) await aborted(ends);
+      await aborted(ends);
+      mustRead = true;
     });
   }
 
-  /** Takes back the removed entries that the store has again. Empties `doubted` as it goes. */
-  async #recall(doubted: Map<string, RestartRecord>): Promise<void> {
-    for (const [task, record] of doubted) {
-      const stored = await readRestart(this.#store, this.#agent, task);
-      if (stored?.by === record.by) this.#left.set(task, stored);
-      doubted.delete(task);
+  async #readLeft(since: Revision): Promise<void> {
+    const [store, agent] = [this.#store, this.#agent];
+    for (const [task, record] of await listRestarts(store, agent, since)) {
+      if (this.#own.has(task)) continue;
+      if (record) this.#left.set(task, record);
+      await (record ? this.#forget(task) : write(store, agent, task, undefined));
     }
   }
 
@@ -159,10 +164,7 @@ export class Restarts {
     const guards = this.#records ? [keyAbsent(acceptanceKey(this.#agent, task))] : [];
     const writes = [restartWrite(this.#agent, task, undefined)];
     const [result] = await this.#store.commit([{ guards, writes }]);
-    const record = this.#left.get(task);
-    if (!result?.applied || !record) return;
-    this.#left.delete(task);
-    this.#removed.set(task, record);
+    if (result?.applied) this.#left.delete(task);
   }
 }
 
