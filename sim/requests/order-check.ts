@@ -19,7 +19,8 @@ export function checkOrder(journal: Journal, world: Hindrances): void {
     const first = call.earlier.find(
       (each) => !each.isConsumed && precedes(journal, each, call, task),
     );
-    if (!first) return;
+    // It may have seen the request carried out in a history that is lost.
+    if (!first || (!call.isRequest && call.isKept?.() === false)) return;
     if (goesAhead(call) && isHindered(call)) journal.count(`${call.op} goes ahead`);
     else journal.fail("Q3", call, `${how} while the request of ${nameOf(first)} waits`);
   };

@@ -25,7 +25,7 @@ const WAIT_MS_MAX = 400_000;
  * What living processes keep, also a cancel's signal that a silent watch has withheld from its
  * worker, and shared entries that list tasks until their retention ends.
  */
-const STAYING = ["beat/", "worker/", "hand/", "signal/", "expire/"];
+const STAYING = ["beat/", "worker/", "full/", "hand/", "signal/", "expire/"];
 /** Timers, and the signals and claims that they remove, last for minutes. Few worlds wait. */
 const SLOW_TO_GO = ["deadline/", "mail/", "bell/", "debounce/", "throttle/"];
 

@@ -48,6 +48,8 @@ export interface Call extends Order {
   isInvalid?: boolean;
   /** Its request is gone from the store. */
   isConsumed?: boolean;
+  /** Whether all that its process has learnt since its beginning is kept. */
+  isKept?: () => boolean;
   /** Its caller was told that nothing was written. */
   isRefused?: boolean;
   /** An erasure that began after its commit was complete. */

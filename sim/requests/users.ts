@@ -106,6 +106,7 @@ export class Users {
     const [requests, doubts] = [tx?.requests.length ?? 0, process.doubts];
     const deposits = tx?.deposits.length;
     const isKept = process.link?.span() ?? (() => true);
+    call.isKept = isKept;
     const answer: Answer = await this.#send(app, call).then(
       (task) => ({ task }),
       (error: unknown) => ({ error }),

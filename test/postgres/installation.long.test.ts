@@ -167,6 +167,8 @@ describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
     await expect.poll(() => store.get("k").catch(String)).toMatch("was renamed");
     await expect(putText(store, "k")).rejects.toMatchObject({ applied: "no" });
     await db.server.sql(installSql("etask_old"), "shop");
+    // The other schema has another history.
+    await expect(putText(store, "k")).rejects.toThrow("has lost writes");
     await putText(store, "k");
     const written = (s: string) =>
       db.server.sql(`select from ${s}.entries where key = 'k'`, "shop");
