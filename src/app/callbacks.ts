@@ -8,10 +8,12 @@ import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { type SentValue, sendToCallback, withdrawIfClosed } from "../broker/moves/callback.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
 import { firstChange, ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
+import type { Epoch } from "../store/epochs.ts";
 import { del } from "../store/part.ts";
 import { type KeyRange, keyRange } from "../store/range.ts";
 import { getSince, StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
+import { HistoryLostError } from "../store/store-errors.ts";
 import { CallbackClosedError } from "../task/define/callback.ts";
 import type { WaitOptions } from "../task/define/handle.ts";
 import { SignalRefusedError } from "../task/define/signal.ts";
@@ -57,13 +59,14 @@ export class Callbacks {
     if (!place) throw new CallbackClosedError("unknown");
     options.signal?.throwIfAborted();
     const given = { ...place, token, value: copy, sequence: nextSequence() };
+    const epoch = store.epochs?.current;
     const sent = await sendToCallback(writer, clock, given);
 
     const late = () =>
       `The workflow has not checked the value within ${ms} ms. The value stays stored, and counts ` +
       `if the workflow accepts it. To see why it has not: etask tasks why ${sent.id}`;
     using limit = limitWait({ clock, ms, signal: options.signal, late });
-    const wait = () => answerTo(store, sent, limit.signal);
+    const wait = () => answerTo(store, sent, epoch, limit.signal);
     const answered = await within(untilAnswered(wait, this.#runtime, limit.signal), {
       signals: [limit.signal],
     });
@@ -84,6 +87,7 @@ export class Callbacks {
 async function answerTo(
   store: Store,
   sent: SentValue,
+  epoch: Epoch | undefined,
   signal: AbortSignal,
 ): Promise<Entry | undefined> {
   const { id, wait, sentKey, revision } = sent;
@@ -91,8 +95,10 @@ async function answerTo(
   const nextChange = (after: Revision, also: readonly KeyRange[] = []) =>
     untilKeys(store, [keyRange(sentKey), ...also], { after, signal }, firstChange);
   for (let since = revision; !signal.aborted; ) {
+    requireKept(epoch);
     const read = await readRecords(new StoreSince(store, since), id);
     const entry = await getSince(store, sentKey, read.readRevision);
+    requireKept(epoch);
     if (!entry) {
       // The task was removed, perhaps after it had accepted the value.
       const next = await nextChange(revision);
@@ -106,4 +112,13 @@ async function answerTo(
     since = next?.modRevision ?? since;
   }
   return undefined;
+}
+
+/** After a loss, the store may lack the value, or have another record at its revision. */
+function requireKept(epoch: Epoch | undefined): void {
+  if (!epoch?.ended.aborted) return;
+  throw new HistoryLostError(
+    "The store may have lost the value in a failover or restore. Complete the callback again.",
+    0,
+  );
 }

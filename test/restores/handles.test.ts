@@ -13,9 +13,9 @@ const ALL_WAYS: readonly (readonly [string, Restore])[] = [
 const WAYS = ALL_WAYS.slice(extent(1, 0));
 const echo = defineTask({ name: "echo", run: (input: number) => input });
 
-async function start(world: World) {
+async function start(world: World, task: object = echo) {
   const { decorate, mark, back } = restorable(world);
-  const app = await world.app([echo], { decorate });
+  const app = await world.app([task as never], { decorate });
   /** Puts the lost history far ahead of the one that follows. */
   const advanceRevision = async () => {
     for (let count = 0; count < 100; count += 1) await app.tasks.enqueue("unknown", count);
@@ -103,6 +103,33 @@ describe.each(WAYS)("after %s", (_, way) => {
     await world.clock.advance(10);
     await back(way);
     expect(await world.drive(asked)).toBe("HISTORY_LOST");
+  });
+
+  test("a caller is told that the value for a callback may be lost", async () => {
+    await using world = createWorld();
+    let token = "";
+    const approve = defineTask({
+      name: "approve",
+      async run(_: undefined, ctx) {
+        const approval = await ctx.callback("approval", { timeout: "1d" });
+        ({ token } = approval);
+        return approval.result();
+      },
+    });
+    const { app, mark, back } = await start(world, approve);
+    const worker = app.createWorker({ awake: 0 });
+    await world.drive(worker.start());
+    const handle = await world.drive(approve.delay());
+    await world.until(() => token !== "");
+    await world.drive(worker.stop());
+    mark();
+    const completed = codeOf(app.callbacks.complete(token, "yes"));
+    await world.clock.advance(10);
+    await back(way);
+    expect(await world.drive(completed)).toBe("HISTORY_LOST");
+    await world.drive(app.createWorker().start());
+    await world.drive(app.callbacks.complete(token, "yes"));
+    expect(await world.drive(handle.result())).toBe("yes");
   });
 
   test("a log goes on with the lines that replace the lost ones", async () => {
