@@ -156,12 +156,14 @@ async function hear(ctx: TaskContext, { ms, answers }: SagaPart & { kind: "signa
 }
 
 /** Whoever completes a callback sends its token as the value. */
-async function callBack({ ctx, ledger: { diary } }: Scene, timeout: number, step: string) {
+async function callBack({ ctx, ledger }: Scene, timeout: number, step: string) {
   const { id, fence } = ctx;
+  const { diary } = ledger;
   const { token, result } = await ctx.callback<string>(step, { timeout });
   const [root = id] = id.split("/");
   await ctx.step(`${step}-link`, () => {
-    diary.onWork({ id, fence, step, kind: "token", key: token });
+    // A token is random, so a restore that loses it leads to another.
+    if (ledger.isKept(id, fence)) diary.onWork({ id, fence, step, kind: "token", key: token });
     diary.tokens.set(root, [...new Set(diary.tokens.get(root)).add(token)]);
   });
   const value = await result();

@@ -132,6 +132,11 @@ export class Ledger {
     return this.linkOf(process)?.span() ?? (() => true);
   }
 
+  /** Whether all that an attempt has learnt so far is kept. */
+  isKept(id: string, fence: Revision): boolean {
+    return this.#spans.get(`${id}@${fence}`)?.() !== false;
+  }
+
   /** Records a call of a handler, unless its take is lost in a restore. */
   begin(run: Omit<Run, "over" | "result">): Run {
     const begun: Run = { ...run, over: false, result: undefined };
