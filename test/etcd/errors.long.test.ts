@@ -123,17 +123,28 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
     await expect(once.get("x")).rejects.toMatchObject(NOT_APPLIED);
   });
 
-  test("thousands of reads at once are answered, and a commit does not wait for them", async () => {
+  test("thousands of reads at once are answered", async () => {
     await direct.commit([putPart("read-often")]);
-    let answered = 0;
-    const reads = Array.from({ length: 5_000 }, async () => {
-      const entry = await direct.get("read-often");
-      answered += 1;
-      return entry?.key;
+    const entries = await Promise.all(
+      Array.from({ length: 5_000 }, () => direct.get("read-often")),
+    );
+    expect(new Set(entries.map((entry) => entry?.key))).toEqual(new Set(["read-often"]));
+  });
+
+  test("a commit does not wait for thousands of reads", async () => {
+    await using patient = await openEtcdStore({
+      endpoints: [proxy.endpoint],
+      discover: false,
+      operationMs: 60_000,
+      tryMs: 60_000,
     });
-    await direct.commit([putPart("meanwhile")]);
-    expect(answered).toBeLessThan(5_000);
-    expect(new Set(await Promise.all(reads))).toEqual(new Set(["read-often"]));
+    proxy.mode = "drop-replies";
+    const reads = Array.from({ length: 5_000 }, () => patient.get("a"));
+    const calls = Promise.allSettled([...reads, patient.commit([putPart("meanwhile")])]);
+    await expect.poll(() => direct.get("meanwhile")).toBeDefined();
+    proxy.mode = "pass";
+    proxy.reset();
+    await calls;
   });
 
   test("reads that wait behind others give up within their time, too", async () => {
