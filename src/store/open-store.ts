@@ -1,3 +1,4 @@
+import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { Events } from "../base/events/event-payloads.ts";
 import { hasListeners, publish } from "../base/events/events.ts";
@@ -8,6 +9,8 @@ import { type Random, systemRandom } from "../base/values/random.ts";
 import { createGroupCommitStore } from "./group-commit-store.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
+import type { CopyTarget } from "./postgres/copy-target.ts";
+import type { PostgresLocation } from "./postgres/url.ts";
 import type { KeyRange } from "./range.ts";
 import { createResolvingStore } from "./resolving-store.ts";
 import type { Entry, PartResult, RangeOptions, RangePage, Store } from "./store.ts";
@@ -98,6 +101,15 @@ async function openDriver(
       return openPostgresStore(location, { ...runtime, url, tend, isLeaseThread: inline && !tend });
     }
   }
+}
+
+/** A PostgreSQL schema as the target of a copy. Unlike a store, it creates no tables by itself. */
+export async function openCopyTarget(
+  location: PostgresLocation,
+  runtime: Runtime,
+): Promise<CopyTarget> {
+  const { CopyTarget } = await import("./postgres/postgres-store.ts").catch(refuseOwn);
+  return new CopyTarget(location, runtime);
 }
 
 function refuse(error: unknown): never {

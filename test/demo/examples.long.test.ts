@@ -103,8 +103,8 @@ test(
 test("examples: every file at the top of examples/ is run here, and README.md names it", () => {
   const files = filesIn("examples", /\.ts$/).map((path) => path.slice("examples/".length));
   const small = files.filter((path) => !path.includes("/"));
-  // These two run in model.test.ts and in test/postgres.
-  expect([...Object.keys(SAYS), "model.ts", "transaction.ts"].sort()).toEqual(small);
+  // The others run in model.test.ts, test/copy and test/postgres.
+  expect([...Object.keys(SAYS), "model.ts", "move.ts", "transaction.ts"].sort()).toEqual(small);
   const readme = textOf("examples/README.md");
   expect(small.filter((name) => !readme.includes(`(${name})`))).toEqual([]);
 });

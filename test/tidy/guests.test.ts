@@ -22,7 +22,6 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "open-store",
     "part",
     "passing-store",
-    "postgres/copy-target",
     "postgres/sql/install",
     "postgres/url",
     "range",

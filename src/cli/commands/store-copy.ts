@@ -3,7 +3,7 @@ import type { Copy, CopyProgress } from "../../app/copy/copy-store.ts";
 import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
 import { counted } from "../../base/text/counted.ts";
 import { shownBytes } from "../../base/values/byte-size.ts";
-import { openStore } from "../../store/open-store.ts";
+import { openCopyTarget, openStore } from "../../store/open-store.ts";
 import type { PostgresLocation } from "../../store/postgres/url.ts";
 import { parseStoreUrl, redactStoreUrl, type StoreLocation } from "../../store/store-url.ts";
 import { type Cli, type GlobalOptions, isMissing } from "../cli.ts";
@@ -65,9 +65,8 @@ export function addStoreCopy(group: Command, cli: Cli): void {
         throw new InvalidOptionsError("--force applies only to --abort. Remove it.");
       }
       const location = requirePair(from, to);
-      const { CopyTarget } = await import("../../store/postgres/copy-target.ts");
       const runtime = { clock: cli.clock, random: cli.random };
-      await using target = new CopyTarget(location, runtime);
+      await using target = await openCopyTarget(location, runtime);
       await using source = await openStore(from, { inline: true });
       const copy = { source, target, runtime, dryRun: options.dryRun };
       await (options.abort ? abort(cli.output, copy, options) : move(cli.output, copy));

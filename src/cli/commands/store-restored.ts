@@ -1,4 +1,5 @@
 /** The commands for a store that has gone back in time: `restored`, `review` and `resume`. */
+
 import type { Command } from "commander";
 import { type Paused, RestoredStore } from "../../app/restore/restored.ts";
 import { type Repeatable, reviewLoss } from "../../app/restore/review.ts";
@@ -6,6 +7,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { counted } from "../../base/text/counted.ts";
 import { lostWritesText } from "../../base/text/lost-writes.ts";
 import type { Store } from "../../index.ts";
+import { openCopyTarget } from "../../store/open-store.ts";
 import { parseStoreUrl, redactStoreUrl } from "../../store/store-url.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
 import { type Cli, type GlobalOptions, storeAlone, storeUrlOf, withStore } from "../cli.ts";
@@ -92,8 +94,7 @@ export function addRestoreCommands(group: Command, cli: Cli): void {
 async function isEmptySchema({ clock, random }: Cli, url: string): Promise<boolean> {
   const location = parseStoreUrl(url);
   if (location.driver !== "postgres") return false;
-  const { CopyTarget } = await import("../../store/postgres/copy-target.ts");
-  await using schema = new CopyTarget(location, { clock, random });
+  await using schema = await openCopyTarget(location, { clock, random });
   return (await schema.state(META_KEY)).is === "empty";
 }
 

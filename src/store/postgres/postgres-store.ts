@@ -288,3 +288,6 @@ export class PostgresStore implements Store, StoreUpkeep {
 function unsure(error: unknown): never {
   throw asUnknown(error);
 }
+
+// Loaded with the driver: an import of its own would split the driver into more files.
+export { CopyTarget } from "./copy-target.ts";
