@@ -43,7 +43,7 @@ test("every transfer is booked once, whatever is killed, frozen or restarted", a
     } else if (signal === "SIGSTOP") {
       // Two attempts overlap: the second waits for the row of the first.
       await until(`select from pg_stat_activity
-        where wait_event_type = 'Lock' and query like 'select etask_transactions.put%'`);
+        where wait_event_type = 'Lock' and query like 'select %etask_transactions.put(%'`);
       victim.kill("SIGCONT");
     }
     results.push(...(await Promise.all(tasks.map((task) => task.result()))));
