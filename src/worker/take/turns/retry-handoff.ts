@@ -27,6 +27,8 @@ import type { Turns } from "./turns.ts";
 const WAIT_MS = { shard: 1_500, head: 500 };
 /** It is also left this long to workers that are full, and may have room in a moment. */
 const FULL_PEERS_MS = 150;
+/** After that, it asks this often whether a worker with room has become full. */
+const ASK_AGAIN_MS = 50;
 /** The others watch for further retries for longer than this after an announcement. */
 const ANNOUNCED_MS = 3_500;
 /** If nobody took the head, the others count as full for this long, so that waits do not add up. */
@@ -102,7 +104,8 @@ export class RetryHandoff {
     const hasRoom = turns.hasPeerWithRoom(entry);
     const leftMs = failure.wait.since + (hasRoom ? WAIT_MS[place] : FULL_PEERS_MS) - now;
     if (leftMs > 0) {
-      const ms = Math.min(Math.ceil(leftMs), FULL_PEERS_MS);
+      const isLate = now >= failure.wait.since + FULL_PEERS_MS;
+      const ms = Math.min(Math.ceil(leftMs), isLate ? ASK_AGAIN_MS : FULL_PEERS_MS);
       if (place === "head") turns.wakeAt(now + ms);
       return ms;
     }
