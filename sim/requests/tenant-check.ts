@@ -12,6 +12,10 @@ export function checkTenants(journal: Journal): void {
   };
   const joins = (call: Call, id: string) => {
     if (call.effects.size > 0) return;
+    // It may have joined a deposit of its own tenant, which is no task yet.
+    const isOwn = (each: Call) => each.id === id && each.tenant === call.tenant;
+    const waits = (each: Call) => each.isDeposit === true && each.effects.size === 0;
+    if (call.tx && journal.calls.some((each) => isOwn(each) && waits(each))) return;
     const specs = journal.versionsFor(call, id).map(({ spec }) => spec);
     reaches(call, specs);
   };
