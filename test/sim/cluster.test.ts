@@ -4,10 +4,10 @@ import { findingText } from "../../sim/oracle/finding.ts";
 import { extent } from "../support/extent.ts";
 
 /** The quick ones have plain tasks, child tasks and a lasting backlog. */
-const SEEDS = extent(
-  [5, 6, 20],
-  Array.from({ length: 100 }, (_, index) => index + 1),
-);
+const QUICK = [5, 6, 20];
+/** A worker joins, and is full at once, while a retry is left to the others. */
+const JOINING = 8_703_294;
+const SEEDS = extent(QUICK, [...Array.from({ length: 100 }, (_, index) => index + 1), JOINING]);
 
 // `npm run sim -- --cluster --seed N` shows all of a failure.
 test(`cluster: tasks start in time and in order in ${SEEDS.length} worlds`, async () => {

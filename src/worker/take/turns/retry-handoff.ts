@@ -104,8 +104,8 @@ export class RetryHandoff {
     const hasRoom = turns.hasPeerWithRoom(entry);
     const leftMs = failure.wait.since + (hasRoom ? WAIT_MS[place] : FULL_PEERS_MS) - now;
     if (leftMs > 0) {
-      const isLate = now >= failure.wait.since + FULL_PEERS_MS;
-      const ms = Math.min(Math.ceil(leftMs), isLate ? ASK_AGAIN_MS : FULL_PEERS_MS);
+      const askMs = Math.max(failure.wait.since + FULL_PEERS_MS - now, ASK_AGAIN_MS);
+      const ms = Math.ceil(Math.min(leftMs, askMs));
       if (place === "head") turns.wakeAt(now + ms);
       return ms;
     }
