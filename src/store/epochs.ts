@@ -21,7 +21,7 @@
  */
 import { sharedAbort } from "../base/async/shared-abort.ts";
 import type { Revision } from "./entry.ts";
-import type { Part } from "./part.ts";
+import { keyAbsent, keyPresent, type Part } from "./part.ts";
 import { HistoryLostError, StoreUnavailableError } from "./store-errors.ts";
 
 /** The result of a proof. */
@@ -124,4 +124,24 @@ export class DriverEpochs implements Epochs {
 export function requireEpoch({ ended }: Epoch): void {
   if (!ended.aborted) return;
   throw new StoreUnavailableError(`Not sent: ${(ended.reason as Error).message}`, "no");
+}
+
+/** A symbol, so that the copies which the layers of a store make of a part keep it. */
+const ENDS_WITH = Symbol("epoch");
+
+type TiedPart = Part & { readonly [ENDS_WITH]?: Epoch };
+
+/**
+ * Ties a part to an epoch, although it is committed through a store that outlasts it. Once the
+ * epoch has ended, the part is refused as if a guard had failed. Its witness still shows whether an
+ * earlier copy was applied.
+ */
+export function tiedTo(epoch: Epoch | undefined, part: Part): Part {
+  return epoch ? ({ ...part, [ENDS_WITH]: epoch } as TiedPart) : part;
+}
+
+/** The part as it may be sent now; see {@link tiedTo}. */
+export function asSendable(part: TiedPart): Part {
+  const key = part[ENDS_WITH]?.ended.aborted ? part.writes[0]?.key : undefined;
+  return key === undefined ? part : { ...part, guards: [keyPresent(key), keyAbsent(key)] };
 }

@@ -5,6 +5,7 @@ import { backoffMs } from "../base/time/backoff.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireInteger } from "../base/values/options.ts";
 import type { Random } from "../base/values/random.ts";
+import { asSendable } from "./epochs.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
 import type { Entry, LeaseId, PartResult, Store } from "./store.ts";
@@ -123,8 +124,10 @@ class ResolvingStore extends PassingStore {
     await this.below.close();
   }
 
-  async #try(parts: readonly Part[], unknown: boolean): Promise<PartResult[]> {
-    this.epochs?.refuseVoided(parts);
+  async #try(given: readonly Part[], unknown: boolean): Promise<PartResult[]> {
+    const { epochs } = this;
+    epochs?.refuseVoided(given);
+    const parts = epochs?.current.since ? given.map(asSendable) : given;
     if (!unknown) return this.below.commit(parts);
     const results = await this.below.commit(parts.map(withWitnessRead));
     return results.map((result, index) => ({

@@ -27,6 +27,7 @@ import type { ReadyEntry, TakerFacts } from "../../broker/moves/take.ts";
 import { type EndWithNext, endWithNext, readiedBy } from "../../broker/moves/take-next.ts";
 import type { Session } from "../../coordination/session.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
+import { tiedTo } from "../../store/epochs.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
@@ -110,7 +111,10 @@ export class NextTaker {
     if (!take) return undefined;
     const beginLater = (attempt: Attempt) =>
       this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#begin(attempt)));
-    const committed = this.#commitWith(take, part, commit, beginLater);
+    // The producer's store goes on after a restore, but this life's take must not.
+    const epoch = this.#deps.store.epochs?.current;
+    const commitTied: Commit = (each) => commit(each === part ? each : tiedTo(epoch, each));
+    const committed = this.#commitWith(take, part, commitTied, beginLater);
     this.#track(committed);
     return committed;
   }
