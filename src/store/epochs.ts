@@ -127,7 +127,7 @@ export function requireEpoch({ ended }: Epoch): void {
 }
 
 /** A symbol, so that the copies which the layers of a store make of a part keep it. */
-const ENDS_WITH = Symbol("epoch");
+const ENDS_WITH: unique symbol = Symbol("epoch");
 
 type TiedPart = Part & { readonly [ENDS_WITH]?: Epoch };
 

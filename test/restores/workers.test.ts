@@ -231,7 +231,7 @@ test("an enqueue that waits out the failover is accepted beside a refused outcom
 
 test("an enqueue that waits out the failover is not taken by the old life", async () => {
   await using world = createWorld();
-  const job = defineTask({ name: "job", atMostOnce: true, run: (_: number, ctx) => ctx.attempt });
+  const job = defineTask({ name: "job", run: (_: number, ctx) => ctx.attempt });
   const { worker, mark, back } = await start(world, [job]);
   await world.drive(worker.start());
   await world.clock.advance(1_000);
