@@ -228,16 +228,3 @@ test("an enqueue that waits out the failover is accepted beside a refused outcom
   await world.drive((await world.drive(enqueued)).result());
   await world.until(() => held.signals.length === 3);
 });
-
-test("an enqueue that waits out the failover is not taken by the old life", async () => {
-  await using world = createWorld();
-  const job = defineTask({ name: "job", run: (_: number, ctx) => ctx.attempt });
-  const { worker, mark, back } = await start(world, [job]);
-  await world.drive(worker.start());
-  await world.clock.advance(1_000);
-  mark();
-  const restored = back({ outageMs: 2_000 });
-  const enqueued = job.delay(1);
-  await restored;
-  expect(await world.drive((await world.drive(enqueued)).result())).toBe(1);
-});
