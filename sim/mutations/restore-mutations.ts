@@ -42,7 +42,7 @@ export const RESTORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/store/resolving-store.ts",
-        find: "    this.epochs?.refuseVoided(parts);\n",
+        find: "    epochs?.refuseVoided(given);\n",
         replace: "",
       },
     ],

@@ -119,7 +119,7 @@ describe.each(WAYS)("after %s", (_, way) => {
     const { app, mark, back } = await start(world, approve);
     const worker = app.createWorker({ awake: 0 });
     await world.drive(worker.start());
-    const handle = await world.drive(approve.delay());
+    const handle = await world.drive(approve.delay(undefined));
     await world.until(() => token !== "");
     await world.drive(worker.stop());
     mark();
