@@ -52,8 +52,10 @@ describe("a store whose folder was deleted while a process has it open", () => {
     await worker.start();
     const ended = worker.run();
     const result = (await never.delay()).result();
-    await rm(join(folder, "store"), { recursive: true });
-    await expect(result).rejects.toMatchObject(REFUSED);
-    await expect(ended).rejects.toMatchObject(REFUSED);
+    await Promise.all([
+      expect(result).rejects.toMatchObject(REFUSED),
+      expect(ended).rejects.toMatchObject(REFUSED),
+      rm(join(folder, "store"), { recursive: true }),
+    ]);
   });
 });
