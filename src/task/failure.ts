@@ -13,6 +13,14 @@ export interface TaskFailure {
   /** The error's `code`, if it had one; a number becomes text. */
   readonly code?: string;
   readonly stack?: string;
+  /** The node on which the call failed, or that could not be called. */
+  readonly node?: string;
+  /** The step whose failure this error passes on. */
+  readonly step?: string;
+  /** The exit code of the program. */
+  readonly exitCode?: number;
+  /** The signal that ended the program, such as `SIGKILL`. */
+  readonly signal?: string;
   /** For the error of a step: its own JSON fields, such as `status`, up to 4 KiB. */
   readonly fields?: Readonly<Record<string, unknown>>;
   readonly cause?: TaskFailure;
