@@ -215,9 +215,9 @@ test("watch: ends quietly by its signal and with an error when the task is remov
   expect((await next).done).toBe(true);
   const others = handle.watch()[Symbol.asyncIterator]();
   await others.next();
-  const gone = others.next();
+  const gone = expect(others.next()).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
   await app.broker.remove(handle.id);
-  await expect(gone).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  await gone;
 });
 
 test("handle: a damaged task is as good as none, and its neighbours are well", async () => {

@@ -79,14 +79,13 @@ test("dashboard: once nobody waits for an answer, nothing more is read for it", 
   };
   const look = { name: "endless", view: endless, query: new URLSearchParams(), visitor: VISITOR };
   const [one, other] = [new AbortController(), new AbortController()];
-  const looked = viewer.look(look, one.signal);
-  const glanced = viewer.follow(look, other.signal);
+  const looked = expect(viewer.look(look, one.signal)).rejects.toThrow("aborted");
+  const glanced = expect(viewer.follow(look, other.signal)).rejects.toThrow("aborted");
   one.abort();
   const soFar = reads;
   await expect.poll(() => reads).toBeGreaterThan(soFar + 10);
   other.abort();
-  await expect(looked).rejects.toThrow("aborted");
-  await expect(glanced).rejects.toThrow("aborted");
+  await Promise.all([looked, glanced]);
 });
 
 test("dashboard: a followed list is read again after a second, whatever else is open", async () => {
