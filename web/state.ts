@@ -179,3 +179,8 @@ export const past: ReadonlySignal<string | undefined> = computed(
 export const lost = signal<
   { readonly since: Date; readonly store: string | undefined } | undefined
 >(undefined);
+
+/** The page of a task, with the current way of displaying steps. */
+export function linkToTask(id: string): string {
+  return linkTo("task", id, { steps: route.value.query.get("steps") ?? undefined });
+}

@@ -1,7 +1,8 @@
 /** The steps of a task as displayed: name, state, start and end. */
 import { signal } from "@preact/signals";
 import type { TaskState, TreeBranch, TreeStep, TreeTry } from "../src/client/index.ts";
-import { linkTo, route } from "./state.ts";
+import { lookOf, shownStateOf } from "./shown-state.ts";
+import { route } from "./state.ts";
 
 /** A step, or one of several tasks that form a step. */
 export interface Part {
@@ -11,6 +12,8 @@ export interface Part {
   readonly id: string | undefined;
   /** The nodes of its task and of that task's steps. */
   readonly nodes?: string | undefined;
+  /** Of one of many tasks that has no node: the beginning of its input. */
+  readonly input?: string | undefined;
   /** Determines its shape and colour; the word is always shown, too. */
   readonly state: TaskState;
   readonly word: string;
@@ -28,21 +31,22 @@ export interface Part {
   /** Its error or another remark. */
   readonly error: string | undefined;
   /** If it consists of many tasks: their number by state, and the common prefix of their ids. */
-  readonly many: { readonly counts: TreeStep["counts"]; readonly prefix: string } | undefined;
+  readonly many: { readonly counts: TreeStep["shownCounts"]; readonly prefix: string } | undefined;
   readonly parts: readonly Part[];
   /** The names of signals that it has not read yet. */
   readonly unread: readonly string[];
 }
 
-/** The task itself as a part, with its steps. */
-export function partOf({ task, steps, unread }: TreeBranch, name = task.id): Part {
-  const { id, state, asleep, tries = [], createdAt, startedAt, finishedAt, error } = task;
-  const waits = state === "pending" || task.waitsForNode;
-  const word = asleep ? "in progress" : waits ? "waiting" : state;
+/** The task itself as a part, with its steps. `isItem`: it is counted as one of many. */
+export function partOf({ task, steps, unread }: TreeBranch, name = task.id, isItem = false): Part {
+  const { id, state, tries = [], createdAt, startedAt, finishedAt, error } = task;
+  const look = lookOf(shownStateOf(task));
+  const word = task.waitsForNode && !isItem ? "waiting" : look.word;
   return {
     ...{ id, name, kind: "task", many: undefined, unread, tries, ref: id },
     nodes: task.nodes ?? task.waitsForNode,
-    state: asleep ? "running" : state,
+    input: task.waitsForNode ? undefined : task.input,
+    state: look.state,
     word: task.hasLateResult ? `${word}, has a late result` : word,
     from: Date.parse(createdAt),
     queued: Date.parse(task.queuedAt ?? createdAt),
@@ -72,23 +76,24 @@ function ownPartOf(step: TreeStep, parent: TreeBranch["task"]): Part {
     ...{ name, kind, error, id: undefined, queued: undefined, unread: [], tries },
     ref: `${parent.id}#${name}#${at}`,
     started: Date.parse(at),
-    ...howIs(step, parent.finishedAt !== undefined),
+    ...howIs(step, parent),
     from: Date.parse(at),
     to: end ? Date.parse(end) : undefined,
-    many: kind === "tasks" ? { counts, prefix } : undefined,
-    parts: tasks.map((each) => partOf(each, each.task.id.slice(parent.id.length + 1))),
+    many: kind === "tasks" ? { counts: step.shownCounts ?? counts, prefix } : undefined,
+    parts: tasks.map((each) => partOf(each, each.task.id.slice(parent.id.length + 1), true)),
   };
 }
 
 function howIs(
   { kind, state, lost, counts = {} }: TreeStep,
-  isLeft: boolean,
+  parent: TreeBranch["task"],
 ): Pick<Part, "state" | "word"> {
   if (state === "done") return { state: "succeeded", word: "done" };
   if (state === "failed") return { state: "failed", word: "failed" };
   if (lost) return { state: "cancelled", word: "lost its race" };
-  if (isLeft) return { state: "cancelled", word: "dropped" };
+  if (parent.finishedAt) return { state: "cancelled", word: "dropped" };
   if (kind !== "tasks") return { state: "scheduled", word: "waiting" };
+  if (parent.stopping) return lookOf("stopping");
   return counts.running || !counts.pending
     ? { state: "running", word: "running" }
     : { state: "pending", word: "waiting" };
@@ -133,11 +138,6 @@ export function stagesOf(parts: readonly Part[]): readonly (readonly (readonly P
 /** A key among siblings; an open wait for a signal may follow earlier ones with the same name. */
 export function keyOf({ name, kind, to }: Part): string {
   return kind === "signal" && to === undefined ? `${name}?` : name;
-}
-
-/** The page of a task, with the current way of displaying steps. */
-export function linkToTask(id: string): string {
-  return linkTo("task", id, { steps: route.value.query.get("steps") ?? undefined });
 }
 
 /** Whether this part is the task that is shown, or contains it among many. */

@@ -7,6 +7,7 @@
  * of the others are dropped, because there may be a thousand large ones.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { inLanes } from "../base/async/lanes.ts";
 import { shownPayload } from "../base/values/envelope.ts";
 import { PastStore } from "../store/past-store.ts";
@@ -18,6 +19,7 @@ import { shownFailure } from "../task/failure.ts";
 import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
+import { type ShownState, shownStateOf } from "../task/read/summary.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
 import { currentState } from "../task/records/current.ts";
@@ -99,6 +101,8 @@ export interface StepView {
   readonly instead: string | undefined;
   /** Number of its tasks by state, if the step is one task or several. */
   readonly counts: Readonly<Partial<Record<TaskState, number>>> | undefined;
+  /** The same as the dashboard names the states; absent if that makes no difference. */
+  readonly shownCounts?: Readonly<Partial<Record<ShownState, number>>>;
   /** The task, or some of many: failed ones first, then active ones, then others. */
   readonly tasks: readonly TaskTree[];
 }
@@ -297,11 +301,8 @@ function stepOf(
   const record: Partial<StepRecord> = storedSteps?.record ?? {};
   const { kind = nodes.length > 1 ? "tasks" : "task", at, since = at, done } = record;
   const { error, failure, until } = record;
-  const counts: Partial<Record<TaskState, number>> = {};
-  for (const node of nodes) {
-    const state = stateOf(node);
-    counts[state] = (counts[state] ?? 0) + 1;
-  }
+  const counts = countsOf(nodes.map(stateOf));
+  const shownCounts = countsOf(nodes.map(({ stored }) => shownStateOf(stored)));
   const [first] = nodes;
   const tries = kind === "function" ? tryViews(record) : [];
   const own = kind === "task" && first ? currentState(first.stored.spec, first.stored.state) : null;
@@ -320,11 +321,18 @@ function stepOf(
     ...(tries.length > 0 && { tries }),
     ...resolvedOf(own ?? record),
     counts: nodes.length === 0 ? undefined : counts,
+    ...(kind === "tasks" && !isDeepStrictEqual(counts, shownCounts) && { shownCounts }),
     tasks: nodes
       .toSorted((a, b) => interest(a) - interest(b))
       .slice(0, SHOWN_MAX)
       .map(treeOf),
   };
+}
+
+function countsOf<State extends string>(states: readonly State[]): Partial<Record<State, number>> {
+  const counts: Partial<Record<State, number>> = {};
+  for (const state of states) counts[state] = (counts[state] ?? 0) + 1;
+  return counts;
 }
 
 function stateOf({ stored: { spec, state } }: Node): TaskState {

@@ -54,11 +54,14 @@ function nodeText(task: TaskView): string {
   return node ? `${isThere ? "at" : "for"} ${node}` : "";
 }
 
+/** Takes the place of the progress of a workflow whose map has stopped. */
+export const STOPPING = "stopping after a failure";
+
 /** The most useful detail for a task's state: why it failed, its progress, or when it runs. */
 function detailOf(task: TaskView, now: number): string {
   const { state, progress, dueAt, error, waitsFor, cancel } = task;
   const why = waitsFor ?? (error && failureText(error));
-  const done = progress && `${Math.floor(progress.percent)}%`;
+  const done = task.stopping ? STOPPING : progress && `${Math.floor(progress.percent)}%`;
   switch (state) {
     case "running":
     case "succeeded":
@@ -121,7 +124,7 @@ function fateOf({ progress, error, cancel, ...task }: TaskView): Facts {
     error: error && failureLines(error),
     cancel: cancel && cancelText(cancel),
     "waits for": task.waitsFor,
-    progress: progress && `${progress.percent}%`,
+    progress: task.stopping ? STOPPING : progress && `${progress.percent}%`,
     detail: jsonText(progress?.detail),
     result: jsonText(task.result),
     resolved: task.resolved && `at ${task.resolved.at.toISOString()}${byWhom(task.resolved)}`,

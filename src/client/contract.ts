@@ -62,6 +62,8 @@ export interface TaskRow {
   /** A workflow in progress, which waits for this; for `workflows` with the reason. */
   readonly asleep?: true | undefined;
   readonly waitsFor?: string | undefined;
+  /** A failure has stopped its `ctx.map`, and it waits only for the tasks that had started. */
+  readonly stopping?: true | undefined;
   readonly worker: string | undefined;
   readonly createdAt: string;
   readonly startedAt: string | undefined;
@@ -179,6 +181,8 @@ export interface HistoryAnswer extends ShownMoment {
 export interface LogAnswer {
   readonly lines: readonly Arrived<LogLine>[];
   readonly dropped: number;
+  /** The log no longer has the line of `after` and `afterAt`, so these lines replace all others. */
+  readonly reset?: true;
 }
 
 /** All limits. */
@@ -229,6 +233,8 @@ export interface NodeAnswer extends ShownMoment {
   readonly node: Arrived<NodeDetails>;
   /** Its agent, if that is live. */
   readonly agent?: AgentRow;
+  /** A task has taken it down, and it still has time to come back. */
+  readonly isRebooting?: boolean;
 }
 
 /** A group of tasks with similar failures. */
@@ -346,7 +352,10 @@ export type Act =
   | {
       /** For all matching tasks; at most 1,000 per request, continue with `cursor`. */
       readonly action: TaskAction;
-      readonly filter: Omit<TaskQuery, "group" | "text" | "cursor" | "limit" | "at">;
+      readonly filter: Omit<TaskQuery, "group" | "text" | "cursor" | "limit" | "at"> & {
+        /** For a retry: only tasks that have failed for this reason. */
+        readonly reason?: string | undefined;
+      };
       /** For a retry: leaves out the tasks whose plans have warnings. */
       readonly skipWarnings?: boolean | undefined;
       readonly reason?: string | undefined;

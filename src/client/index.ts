@@ -39,6 +39,7 @@ import {
   type StreamFrame,
   startingOver,
 } from "./followed-stream.ts";
+import { logCursorOf } from "./log-cursor.ts";
 import type { NodeList, NodeQuery } from "./node-answer.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
 import type { TreeAnswer } from "./tree-answer.ts";
@@ -62,7 +63,7 @@ export interface DashboardAnswers {
   readonly task: readonly [query: AtQuery & { readonly id: string }, answer: TaskAnswer];
   readonly tree: readonly [query: AtQuery & { readonly id: string }, answer: TreeAnswer];
   readonly log: readonly [
-    query: { readonly id: string; readonly after?: number },
+    query: { readonly id: string; readonly after?: number; readonly afterAt?: string },
     answer: LogAnswer,
   ];
   readonly streams: readonly [
@@ -211,8 +212,8 @@ export class DashboardClient {
       const content = JSON.stringify([refused, { ...Object(answer), revision: 0, now: 0 }]);
       if (known.get(look) === content) continue;
       known.set(look, content);
-      const last = looks[look]?.[0] === "log" && (answer as LogAnswer | undefined)?.lines.at(-1);
-      if (last) queries[look] = { ...queries[look], after: last.line };
+      const cursor = looks[look]?.[0] === "log" && answer && logCursorOf(answer as LogAnswer);
+      if (cursor) queries[look] = { ...queries[look], ...cursor };
       yield { ...event, ...(refused && { refused: new DashboardError(refused.status, refused) }) };
     }
   }

@@ -25,6 +25,8 @@ export interface NodeQuery {
 /** A node with what it is doing. */
 export interface NodeRow extends Arrived<NodeView> {
   readonly status: NodeStatus;
+  /** Its labels as messages show them: `rack=a, role=storage`. */
+  readonly labelsText?: string;
   /** The number of its calls. */
   readonly running: number;
   /** The task of its oldest call, if the user may see on which node that runs. */

@@ -1,7 +1,9 @@
 /** The answers of `GET api/overview`, `api/failed`, `api/queues` and `api/names`. */
+
 import type { Arrived } from "../base/async/arrived.ts";
 import type { QueueLoad, QueueView } from "../broker/queues/queue-view.ts";
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
+import type { Remedy } from "../diagnosis/remedy.ts";
 import type { ShownMoment } from "./contract.ts";
 
 /** Something that needs attention, with advice. */
@@ -13,10 +15,14 @@ export interface Concern {
   readonly check?: string;
   /** The first sentence says what is wrong and since when; further ones say why. */
   readonly text: string;
+  /** The text with its error named only once; absent if that is the same. */
+  readonly brief?: string | undefined;
   readonly since?: string | undefined;
   readonly advice: string | undefined;
   /** The command of the advice, complete and quoted for a POSIX shell; absent if there is none. */
   readonly command?: string | undefined;
+  /** What that command does, if the page can do the same. */
+  readonly remedy?: Remedy | undefined;
   /** The part of the page with the details. */
   readonly link: string | undefined;
   /** If it is about tasks: what `why` says of one of them, and its queue. */

@@ -14,6 +14,7 @@ export type TreeTask = Pick<
   | "attempt"
   | "progress"
   | "asleep"
+  | "stopping"
   | "createdAt"
   | "startedAt"
   | "finishedAt"
@@ -22,6 +23,8 @@ export type TreeTask = Pick<
 > & {
   /** The first nodes of the task and of its steps, as text. */
   readonly nodes?: string | undefined;
+  /** Of one of many tasks that has no node: the beginning of its input as JSON. */
+  readonly input?: string | undefined;
   /** A result arrived after the task had ended. */
   readonly hasLateResult?: true;
   /** When it entered its queue. `startedAt` is its first start. */

@@ -103,7 +103,7 @@ export class Responder {
         if (past) return past;
         const viewed = await this.#viewer.follow(queryOf(name, given, visitor), signal);
         if (given.has("at")) past = viewed;
-        if (viewed.after !== undefined) given.set("after", String(viewed.after));
+        for (const [key, value] of Object.entries(viewed.after ?? {})) given.set(key, `${value}`);
         return viewed;
       };
     });

@@ -38,8 +38,8 @@ export interface ViewRequest {
 export interface Viewed {
   /** As JSON. */
   readonly text: string;
-  /** Pass it to get only what is new. */
-  readonly after: number | undefined;
+  /** Add it to the query to get only what is new. */
+  readonly after: object | undefined;
 }
 
 interface Kept {

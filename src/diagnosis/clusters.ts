@@ -193,7 +193,8 @@ function factsOf(
   if (kind === "release")
     explains.push(...rows.map(({ worker }) => ["code replay-failed", `worker ${worker.id}`]));
   const traits = kind === "node" && isUnreached(error) ? [place, "unreached"] : [];
-  return { explains, traits };
+  const remedies = kind === "node" ? [{ action: "drainAgent", agent: subject } as const] : [];
+  return { explains, traits, remedies };
 }
 
 /** The last error of a task in the cluster's place. A later attempt may have run elsewhere. */

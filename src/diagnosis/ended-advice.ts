@@ -1,8 +1,8 @@
 /** The advice about a group of tasks that have failed or expired alike. */
-import { shellWord } from "../base/text/shell-word.ts";
 import type { WhyReason } from "../broker/why/reason.ts";
 import type { FailReason } from "../task/records/entry-records.ts";
 import { type Advice, advise } from "./finding.ts";
+import { type EndedSelection, selectionText } from "./remedy.ts";
 
 /** The end of one task, as its index has it. */
 export interface End {
@@ -23,15 +23,8 @@ export interface End {
 export function endedAdvice(ends: readonly End[], why: WhyReason): Advice | undefined {
   const [oldest, newest] = [ends[0], ends.at(-1)];
   if (!oldest || !newest || oldest === newest) return undefined;
-  const { name, queue, reason, isUnknown } = newest;
-  const kind = reason ? `--reason ${reason}` : "--state expired";
-  const filter = [
-    `--name ${shellWord(name)}`,
-    ...(queue && ends.every((end) => end.queue === queue) ? [`--queue ${queue}`] : []),
-    isUnknown ? "--error OUTCOME_UNKNOWN" : kind,
-    `--since ${new Date(oldest.at).toISOString()}`,
-    ...(ends.some(({ more }) => more) ? [] : [`--until ${new Date(newest.at).toISOString()}`]),
-  ].join(" ");
+  const { reason, isUnknown } = newest;
+  const filter = selectionText(selectionOf(ends, oldest, newest));
   const list = `etask tasks failed ${filter}`;
   if (isUnknown) return advise("Retry only those that had no effect. Check each of these:", list);
   // Without a remedy, only the newest task is gone, or has lost its unique key.
@@ -40,4 +33,17 @@ export function endedAdvice(ends: readonly End[], why: WhyReason): Advice | unde
   if (!mayRetry) return advise("A plain retry does not help. Ask why about each of these:", list);
   const fix = reason ? "Fix the cause, then" : "Free or add slots, or raise expiresIn. Then";
   return advise(`${fix} retry them:`, `etask tasks retry ${filter} --skip-warnings`);
+}
+
+/** Selects exactly these ends. */
+export function selectionOf(ends: readonly End[], oldest: End, newest: End): EndedSelection {
+  const { name, queue, reason, isUnknown } = newest;
+  const kind = reason ? { reason } : { state: "expired" as const };
+  return {
+    name,
+    ...(queue && ends.every((end) => end.queue === queue) && { queue }),
+    ...(isUnknown ? { error: "OUTCOME_UNKNOWN" } : kind),
+    since: new Date(oldest.at).toISOString(),
+    ...(!ends.some(({ more }) => more) && { until: new Date(newest.at).toISOString() }),
+  };
 }

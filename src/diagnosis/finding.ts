@@ -1,7 +1,9 @@
 import { counted } from "../base/text/counted.ts";
 import type { See, WhyReason } from "../broker/why/reason.ts";
 import type { Store } from "../store/store.ts";
+import type { TaskFailure } from "../task/failure.ts";
 import { CHECK_OF, type FindingCode } from "./codes.ts";
+import type { Remedy } from "./remedy.ts";
 
 /** The key of a finding's facts. JSON omits them, because they name what `redact` may hide. */
 export const FACTS: unique symbol = Symbol("facts");
@@ -16,6 +18,10 @@ export interface FindingFacts {
   readonly stopsWrites?: true;
   /** Replaces the message while the store accepts no writes. */
   readonly ifUnwritten?: string;
+  /** What its command may do, besides a retry or a cancel of its `task`; see `remedy.ts`. */
+  readonly remedies?: readonly Remedy[];
+  /** The start of the message that names an error, and the error that the message quotes later. */
+  readonly quotes?: { readonly lead: string; readonly error: TaskFailure };
 }
 
 /** The result of one check. */

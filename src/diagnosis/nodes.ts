@@ -75,8 +75,10 @@ export async function checkNodes(
       `waits for node ${name}`,
     ]),
   };
+  const remedies = drained ? [{ action: "resumeAgent", agent: drained.name } as const] : [];
+  const factsOf = ({ code }: Finding) => ({ explains: explains[`${code}`] ?? [], remedies });
   return findings.length > 0
-    ? findings.map((each) => ({ ...each, [FACTS]: { explains: explains[`${each.code}`] ?? [] } }))
+    ? findings.map((each) => ({ ...each, [FACTS]: factsOf(each) }))
     : [ok("agents", `${counted(live.length, "live agent")}${off}`)];
 }
 

@@ -39,7 +39,8 @@ export async function checkRestarts({ store, now }: Scene): Promise<Finding[]> {
     );
     const finding = warning("agent-restarting", message, advice);
     const lost = LOSSES.map((code) => [`node ${name}`, `error code ${code}`]);
-    const facts = { [FACTS]: { explains: [...nodesAway([name]), ...lost] } };
+    const remedies = [{ action: "drainAgent", agent: name } as const];
+    const facts = { [FACTS]: { explains: [...nodesAway([name]), ...lost], remedies } };
     return { ...finding, ...facts, key: `restarting ${name}`, since: new Date(first) };
   });
   return firstFindings(findings, "restarting agent");

@@ -44,7 +44,9 @@ export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> 
     const run = last && (await readOutline(store, last.id));
     const traits = run ? placeTraits(viewOf(run)) : [];
     if (kind === "late" && !record.paused) traits.push("due");
-    return [{ ...finding, key: `schedule ${name}`, since: new Date(since), [FACTS]: { traits } }];
+    const action = kind === "dropped" ? "removeSchedule" : "resumeSchedule";
+    const facts = { traits, remedies: [{ action, schedule: name } as const] };
+    return [{ ...finding, key: `schedule ${name}`, since: new Date(since), [FACTS]: facts }];
   });
   return found.flat();
 }

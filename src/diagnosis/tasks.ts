@@ -37,7 +37,7 @@ import { type TaskView, viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { tasksAbove } from "../task/steps/above.ts";
 import { checkDurations } from "./durations.ts";
-import { endedAdvice } from "./ended-advice.ts";
+import { endedAdvice, selectionOf } from "./ended-advice.ts";
 import {
   type Advice,
   adviceFields,
@@ -50,6 +50,7 @@ import {
 } from "./finding.ts";
 import { withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, sampleOf, waitingFacts } from "./group-facts.ts";
+import type { Remedy } from "./remedy.ts";
 import { type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
 
 /** Most agents, queues with failed tasks, and groups of ended tasks that are examined. */
@@ -76,6 +77,7 @@ interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
   /** Replaces the words of the rule. */
   readonly waitFor?: string;
   readonly advice?: Advice | undefined;
+  readonly remedies?: readonly Remedy[];
   readonly idle?: boolean;
   readonly isError?: boolean;
   /** Replaces the words of the rule in the message alone, because it depends on the reader. */
@@ -123,7 +125,11 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
       check: rule.check,
       code: reason.code,
       message: `${lead}${groupText(group, shownWait, now)}${late}. ${why}`,
-      [FACTS]: failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow),
+      [FACTS]: {
+        ...(failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow)),
+        remedies: group.remedies ?? [],
+        ...(error && { quotes: { lead, error } }),
+      },
       ...adviceFields(group.advice ?? ofRule),
       // With the key of a paused limit, because that is what "Resume" acts on.
       key: JSON.stringify([
@@ -327,13 +333,15 @@ async function ended(scene: Scene): Promise<Group[]> {
     const { id: first, name, subject, isUnknown } = newest;
     const counts = { count: own.length, atLeast: own.some(({ more }) => more) };
     const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at) };
+    const filter = selectionOf(inOrder, oldest, newest);
+    const remedies = [{ action: "retryMany", filter } as const];
     const ifRemoved = because(newest.code, "It has been removed since");
     const failing = newest.code === "failed" && { failing: await sampleOf(scene.store, inOrder) };
     return (await explained(scene, "failures", { ...group, ...failing }, ifRemoved)).map(
       (found) => {
         const check = "Retry only those that had no effect. Check each, as in:";
         const ofOne = isUnknown ? adviseAs(check, found.reason) : undefined;
-        return { ...found, advice: endedAdvice(inOrder, found.reason) ?? ofOne };
+        return { ...found, remedies, advice: endedAdvice(inOrder, found.reason) ?? ofOne };
       },
     );
   });

@@ -15,9 +15,9 @@ export function NodePage({ name }: { readonly name: string }) {
     <>
       <Heading>Node {name}</Heading>
       <Answer of={shown}>
-        {({ node, agent }) => (
+        {({ node, agent, isRebooting = false }) => (
           <>
-            <Status of={node} agent={agent} />
+            <Status of={node} agent={agent} isRebooting={isRebooting} />
             <h2>Calls</h2>
             <Calls calls={node.calls} />
             <h2>Waiting tasks</h2>
@@ -35,9 +35,16 @@ export function NodePage({ name }: { readonly name: string }) {
   );
 }
 
-function Status({ of: node, agent }: { readonly of: Node; readonly agent: NodeAnswer["agent"] }) {
+function Status({
+  of: node,
+  agent,
+  isRebooting,
+}: {
+  readonly of: Node;
+  readonly agent: NodeAnswer["agent"];
+  readonly isRebooting: boolean;
+}) {
   const { name, state, host, drain, unreachable, reboot } = node;
-  const isRebooting = reboot?.overdue === false;
   const labels = Object.entries(node.labels).map(([label, value]) => `${label}=${value}`);
   return (
     <>

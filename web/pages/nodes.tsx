@@ -176,7 +176,7 @@ function Node({ of: node }: { readonly of: NodeRow }) {
   const verb = drain ? "Resume" : "Drain";
   return (
     <li class={`is-${status}`}>
-      <strong title={labelsText(node)}>
+      <strong title={node.labelsText}>
         {may("payloads") ? <a href={linkTo("node", name)}>{name}</a> : name}
       </strong>{" "}
       <span class={LOOKS[status]}>
@@ -184,7 +184,11 @@ function Node({ of: node }: { readonly of: NodeRow }) {
         {drain && status !== "drained" && ", drained"}
       </span>{" "}
       {may("pause") && recordsCalls && past.value === undefined && (
-        <button type="button" aria-label={`${verb} ${name}`} onClick={() => confirmDrain(node)}>
+        <button
+          type="button"
+          aria-label={`${verb} ${name}`}
+          onClick={() => confirmDrain(name, !!drain)}
+        >
           {verb}
         </button>
       )}
@@ -193,12 +197,6 @@ function Node({ of: node }: { readonly of: NodeRow }) {
       </p>
     </li>
   );
-}
-
-function labelsText({ labels }: NodeRow): string {
-  return Object.entries(labels)
-    .map((pair) => pair.join("="))
-    .join(", ");
 }
 
 function Doing({ of }: { readonly of: NodeRow }) {
@@ -236,19 +234,19 @@ function Doing({ of }: { readonly of: NodeRow }) {
   if (running > 0) return <>{running === 1 ? "1 call" : `${running} calls`}</>;
   if (state === "leaving") return <>Its agent is stopping</>;
   const why = [drain?.by && `By ${drain.by}`, drain?.reason].filter(Boolean).join(": ");
-  return why || <span class="labels">{labelsText(of)}</span>;
+  return why || <span class="labels">{of.labelsText}</span>;
 }
 
 /** It asks first, because another node may have moved under the pointer. */
-async function confirmDrain({ name: agent, drain }: NodeRow): Promise<void> {
-  const yes = drain ? "Resume" : "Drain";
-  const text = drain
+export async function confirmDrain(agent: string, isDrained: boolean): Promise<void> {
+  const yes = isDrained ? "Resume" : "Drain";
+  const text = isDrained
     ? "The node accepts calls again, and its waiting tasks start."
     : "The node finishes its calls, and accepts no new ones until you resume it.";
-  const fields = drain ? [] : [REASON];
+  const fields = isDrained ? [] : [REASON];
   const given = await confirmWith({ title: `${yes} ${agent}`, text, yes, fields });
   if (!given) return;
   const reason = given.reason ? String(given.reason) : undefined;
-  if (drain) act({ action: "resumeAgent", agent }, "resumed");
+  if (isDrained) act({ action: "resumeAgent", agent }, "resumed");
   else act({ action: "drainAgent", agent, reason }, "drained");
 }

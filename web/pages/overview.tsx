@@ -6,11 +6,15 @@ import { useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { Answer, Command, CommandTemplate, Heading, Tile } from "../parts/basics.tsx";
 import { confirmWith } from "../parts/confirm.tsx";
-import { Help } from "../parts/help.tsx";
+import { buttonOf, Help } from "../parts/help.tsx";
+import { allowedRemedy, FoldedCommand, RemedyButton } from "../parts/remedy-button.tsx";
 import { Renew, type Standing, useStill } from "../parts/still.tsx";
 import { linkTo, may, past } from "../state.ts";
 import { secondary } from "./loaded.ts";
 import { QueueTable } from "./queues.tsx";
+
+/** The end of advice that a command follows. */
+const LEADS_TO_COMMAND = /(, (run|as in))?: $/;
 
 /** The state of the system, starting with what needs attention. */
 export function OverviewPage() {
@@ -20,7 +24,7 @@ export function OverviewPage() {
       <Heading>Overview</Heading>
       <Answer of={overview}>
         {({ concerns, waiting, running, slots, scheduled, failed, workers, nodes }) => (
-          <>
+          <div class="glance">
             <Concerns of={concerns} />
             <div class="tiles">
               <Tile
@@ -43,7 +47,7 @@ export function OverviewPage() {
               <Tile name="Workers" value={workers} link={linkTo("workers")} />
               {nodes && <NodesTile of={nodes} />}
             </div>
-          </>
+          </div>
         )}
       </Answer>
       {typeof secondary.value === "object" && <secondary.value.Work />}
@@ -75,7 +79,7 @@ function NodesTile({
 /** The worst first, as they were when the page was opened: each keeps its place and its button. */
 function Concerns({ of }: { readonly of: readonly Concern[] }) {
   // Without any buttons, the list may follow every change.
-  const subject = of.some(({ reason, dismiss }) => reason ?? dismiss)
+  const subject = of.some(({ reason, dismiss, remedy }) => reason ?? dismiss ?? remedy)
     ? "held"
     : of.map(keyOf).join();
   const groups = byCause(of, keyOf);
@@ -123,20 +127,23 @@ function ConcernRow({
   readonly of: Standing<CauseGroup<Concern>>;
 }) {
   const [item, level] = [group.cause, levelOf(group)];
-  const { text, advice, link, reason, queue = "", dismiss } = item;
-  const [what, why] = shortId(text).split(/(?<=\.) (.*)/s);
-  const { command } = item;
+  const { text, brief = text, advice, command, link, reason, queue = "", dismiss } = item;
+  const [what, why] = shortId(brief).split(/(?<=\.) (.*)/s);
   const words = command && advice?.endsWith(command) ? advice.slice(0, -command.length) : advice;
+  const remedy = allowedRemedy(item);
+  const help = !remedy && reason && advice === reason.remedy ? reason : undefined;
+  const isFolded = Boolean(remedy ?? (help && buttonOf(help)));
   return (
     <li class={isGone ? "outdated" : level}>
       <div>
         <strong>{link ? <a href={`#/${link}`}>{what}</a> : what}</strong>
         {why && <p class="cause">{why}</p>}
+        {remedy && words && <p class="cause">{words.replace(LEADS_TO_COMMAND, ".")}</p>}
       </div>
       <span class="remedy">
-        {reason && advice === reason.remedy ? (
-          <Help of={reason} queue={queue} staysInPlace />
-        ) : (
+        {remedy && <RemedyButton of={remedy} />}
+        {help && <Help of={help} queue={queue} staysInPlace />}
+        {!remedy && !help && (
           <>
             {words}
             {command && <Command text={command} />}
@@ -148,6 +155,7 @@ function ConcernRow({
           </button>
         )}
       </span>
+      {isFolded && command && <FoldedCommand text={command} />}
       {group.consequences.length > 0 && <Consequences of={group} />}
       {isGone && <span class="outcome">Outdated</span>}
     </li>
@@ -167,17 +175,25 @@ function Consequences({ of: { cause, consequences } }: { readonly of: CauseGroup
     <div class="consequences">
       <h3>As a result</h3>
       {consequences.map((each) => (
-        <p key={keyOf(each)}>
+        <div key={keyOf(each)}>
           <a href={`#/${each.link}`}>{lineOf(each)}</a>
           {each.command && (each.code === "failed" || each.code === "expired") && (
-            <span>
-              {" "}
-              After the fix: <Command text={each.command} />
-            </span>
+            <AfterFix of={each} command={each.command} />
           )}
-        </p>
+        </div>
       ))}
     </div>
+  );
+}
+
+function AfterFix({ of, command }: { readonly of: Concern; readonly command: string }) {
+  const remedy = allowedRemedy(of);
+  return (
+    <>
+      {" "}
+      After the fix: {remedy ? <RemedyButton of={remedy} /> : <Command text={command} />}
+      {remedy && <FoldedCommand text={command} />}
+    </>
   );
 }
 

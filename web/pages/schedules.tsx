@@ -159,6 +159,14 @@ export function SchedulePage({ name }: { readonly name: string }) {
   );
 }
 
+/** Removes a schedule once the user has typed its name. */
+export async function removeSchedule(schedule: string): Promise<void> {
+  const title = `Remove ${schedule}?`;
+  const text = "Tasks it has already created continue.";
+  const sure = await confirm({ title, text, yes: "Remove", typed: schedule });
+  if (sure !== undefined) act({ action: "removeSchedule", schedule }, "removed");
+}
+
 function ScheduleActions({
   of: { name: schedule, task, queue, paused, revision, declared },
 }: {
@@ -177,16 +185,6 @@ function ScheduleActions({
     if (reason !== undefined)
       act({ action: "pauseSchedule", schedule, reason, revision }, "paused");
   };
-  const remove = async () => {
-    const text = "Tasks it has already created continue.";
-    const sure = await confirm({
-      title: `Remove ${schedule}?`,
-      text,
-      yes: "Remove",
-      typed: schedule,
-    });
-    if (sure !== undefined) act({ action: "removeSchedule", schedule }, "removed");
-  };
   return (
     <div class="actions">
       <button type="button" onClick={trigger}>
@@ -198,7 +196,7 @@ function ScheduleActions({
         resume={() => act({ action: "resumeSchedule", schedule, revision }, "resumed")}
       />
       {!declared && (
-        <button type="button" onClick={remove}>
+        <button type="button" onClick={() => removeSchedule(schedule)}>
           Remove
         </button>
       )}

@@ -10,6 +10,7 @@ export { LimitPage, LimitsPage } from "./limits.tsx";
 export { NodePage } from "./node.tsx";
 export { NodesPage } from "./nodes.tsx";
 export { QueueSettings, SettingsFacts } from "./queue-settings.tsx";
+export { confirmRemedy } from "./remedy.ts";
 export { Resolve } from "./resolve.tsx";
 export { RetryFrom } from "./retry-from.tsx";
 export { SchedulePage, SchedulesPage } from "./schedules.tsx";

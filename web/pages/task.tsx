@@ -5,15 +5,15 @@ import { act, notice } from "../acting.ts";
 import { ask, useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { Answer, Bar, Copy, Heading, State } from "../parts/basics.tsx";
-import { confirm, REASON } from "../parts/confirm.tsx";
+import { cancelTask } from "../parts/cancel-task.ts";
+import { confirm } from "../parts/confirm.tsx";
 import { download } from "../parts/download.ts";
 import { Help, ReasonText } from "../parts/help.tsx";
 import { Json } from "../parts/json.tsx";
 import { retryTask } from "../parts/retry-plan.tsx";
 import { Tags } from "../parts/tags.tsx";
 import { Ago, Clock, durationText, Since } from "../parts/time.tsx";
-import { linkTo, may, past } from "../state.ts";
-import { linkToTask } from "../steps.ts";
+import { linkToTask, linkTo, may, past } from "../state.ts";
 import { Edit } from "./edit.tsx";
 import { secondary } from "./loaded.ts";
 
@@ -73,7 +73,7 @@ export function TaskPage({
       <Answer of={answer}>
         {({ task: found, cut, inputRedacted = false, why, actionLog }) => (
           <>
-            {(found.state === "running" || (!found.finishedAt && found.progress)) && (
+            {showsProgress(found) && (
               <p class="running">
                 <Bar percent={found.progress?.percent ?? 0} label="Progress" />
                 {found.progress?.detail === undefined ? null : (
@@ -154,8 +154,12 @@ function counted(times: number): string {
   return times === 1 ? "once" : `${times} times`;
 }
 
-function stateOf({ state, asleep }: Pick<TaskRow, "state" | "asleep">) {
-  return { of: state, asleep };
+function stateOf({ state, asleep, stopping }: Pick<TaskRow, "state" | "asleep" | "stopping">) {
+  return { of: state, asleep, stopping };
+}
+
+function showsProgress({ state, stopping, finishedAt, progress }: Task): boolean {
+  return !stopping && !finishedAt && (state === "running" || progress !== undefined);
 }
 
 function Why({
@@ -406,21 +410,6 @@ function TaskActions({
     const sure = await confirm({ title: `Remove ${name} ${shortId(id)}?`, text, yes: "Remove" });
     if (sure !== undefined) act({ action: "remove", tasks }, "removed");
   };
-  const cancel = async () => {
-    const title = `Cancel ${name} ${shortId(id)}?`;
-    const own = state === "running" ? "Its handler is asked to stop." : "It will not run.";
-    const text = hasSteps ? `${own} All its steps are stopped, and their undos run.` : own;
-    const reason = await confirm({
-      ...{ title, text, field: REASON },
-      ...{ yes: "Cancel task", no: "Don’t cancel" },
-    });
-    // A running task changes all the time, so the cancel does not depend on its revision.
-    if (reason !== undefined)
-      act(
-        { action: "cancel", tasks: [{ id }], reason },
-        state === "running" ? "asked to stop" : "cancelled",
-      );
-  };
   const canRunNow = state === "scheduled" && !asleep && may("edit");
   return (
     <div class="actions">
@@ -444,7 +433,11 @@ function TaskActions({
         </button>
       )}
       {may("cancel") && (
-        <button type="button" disabled={!open} onClick={cancel}>
+        <button
+          type="button"
+          disabled={!open}
+          onClick={() => cancelTask({ id, name, state }, hasSteps)}
+        >
           Cancel
         </button>
       )}

@@ -2,19 +2,23 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import type { TaskState } from "../../src/client/index.ts";
 import type { Shown } from "../answers.ts";
+import { lookOf, shownStateOf } from "../shown-state.ts";
 import { lost } from "../state.ts";
 
 /** A state as a word with a shape; the colour is only an addition. */
 export function State({
   of,
   asleep,
+  stopping,
 }: {
   readonly of: TaskState | "removed";
   /** It is a workflow that waits for a step. */
-  readonly asleep?: boolean | undefined;
+  readonly asleep?: true | undefined;
+  readonly stopping?: true | undefined;
 }) {
-  if (asleep && of === "scheduled") return <span class="state running">in progress</span>;
-  return <span class={`state ${of}`}>{of === "pending" ? "waiting" : of}</span>;
+  if (of === "removed") return <span class="state removed">removed</span>;
+  const { state, word } = lookOf(shownStateOf({ state: of, asleep, stopping }));
+  return <span class={`state ${state}`}>{word}</span>;
 }
 
 /** A progress bar. */

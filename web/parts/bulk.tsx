@@ -65,6 +65,11 @@ export async function retryTasks(picked: readonly TaskRow[]): Promise<void> {
   if (may("retry") && picked.length > 0) await actOn(picked, RETRY);
 }
 
+/** Retries all matching tasks as the button does. */
+export function retryMatching(filter: object): Promise<void> {
+  return actOnMatching(filter, RETRY);
+}
+
 async function actOnMatching(filter: { readonly tag?: string }, request: Deed): Promise<void> {
   const { action, label, done } = request;
   const asked: Act = { action, filter, ...request.options };

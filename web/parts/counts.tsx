@@ -1,10 +1,12 @@
-import type { TaskState } from "../../src/client/index.ts";
-import { linkTo } from "../state.ts";
-import { linkToTask, type Part } from "../steps.ts";
+import type { ShownState } from "../../src/task/read/summary.ts";
+import { lookOf } from "../shown-state.ts";
+import { linkToTask, linkTo } from "../state.ts";
+import { type Part } from "../steps.ts";
 
 /** Failures first, then active tasks. */
-const ORDER: readonly TaskState[] = [
-  ...(["failed", "expired", "cancelled", "running", "pending", "scheduled", "succeeded"] as const),
+const ORDER: readonly ShownState[] = [
+  ...(["failed", "expired", "stopping", "cancelled", "running", "in progress"] as const),
+  ...(["pending", "scheduled", "succeeded"] as const),
 ];
 
 type Many = NonNullable<Part["many"]>;
@@ -19,9 +21,18 @@ export function AllOfMany({ of: { counts = {}, prefix } }: { readonly of: Many }
   );
 }
 
-/** The nodes of a part, after its name. */
-export function NodesOf({ of: { nodes } }: { readonly of: Part }) {
-  return nodes ? <span class="on-nodes"> {nodes}</span> : null;
+/** The nodes of a part, after its name; or else the input that tells it from its siblings. */
+export function NodesOf({ of: { nodes, input } }: { readonly of: Part }) {
+  if (nodes) return <span class="on-nodes"> {nodes}</span>;
+  if (!input) return null;
+  return (
+    <>
+      {" "}
+      <code class="item-input" title={input}>
+        {input}
+      </code>
+    </>
+  );
 }
 
 /** Many tasks: their number by state, some examples, and a link to all. */
@@ -34,23 +45,23 @@ export function Counts({
 }) {
   const found = ORDER.flatMap((state) => {
     const count = many.counts?.[state] ?? 0;
-    return count > 0 ? [{ state, count }] : [];
+    return count > 0 ? [{ ...lookOf(state), count }] : [];
   });
   return (
     <>
       <span class="shares" aria-hidden="true">
-        {found.map(({ state, count }) => (
-          <i key={state} class={state} style={{ flexGrow: count }} />
+        {found.map(({ state, word, count }) => (
+          <i key={word} class={state} style={{ flexGrow: count }} />
         ))}
       </span>
       <ul class="counts">
-        {found.map(({ state, count }) => (
-          <li key={state} class={`state ${state}`}>
-            {count.toLocaleString("en")} {state === "pending" ? "waiting" : state}
+        {found.map(({ state, word, count }) => (
+          <li key={word} class={`state ${state}`}>
+            {count.toLocaleString("en")} {word}
           </li>
         ))}
       </ul>
-      <details open={examples.some(({ nodes }) => nodes)}>
+      <details open={examples.some(({ nodes, state }) => nodes || state === "failed")}>
         <summary>Show tasks</summary>
         <ul class="plain">
           {examples.map((part) => (

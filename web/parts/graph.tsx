@@ -1,17 +1,8 @@
 /**
  * Steps in the order in which they started, from top to bottom; concurrent ones are side by side.
  */
-import {
-  choosing,
-  chosenStep,
-  isHere,
-  KIND_NAMES,
-  keyOf,
-  linkToTask,
-  type Part,
-  stagesOf,
-  triesOf,
-} from "../steps.ts";
+import { linkToTask } from "../state.ts";
+import { choosing, chosenStep, isHere, KIND_NAMES, keyOf, type Part, stagesOf, triesOf } from "../steps.ts";
 import { Counts, NodesOf } from "./counts.tsx";
 import { durationText, present } from "./time.tsx";
 

@@ -23,6 +23,14 @@ export function ReasonText({ of: { text, limit } }: { readonly of: Reason }) {
   );
 }
 
+/** The button that {@link Help} shows to this user, if any. */
+export function buttonOf({ code, remedy, limit }: Reason): "raise" | "resume" | undefined {
+  if (past.value !== undefined) return undefined;
+  if (limit?.more && may("configure")) return "raise";
+  const isPaused = code === "paused" || (limit !== undefined && remedy !== undefined);
+  return isPaused && may("pause") ? "resume" : undefined;
+}
+
 /** A button that does what the remedy says; where there is none, the command to copy. */
 export function Help({
   of,
@@ -34,17 +42,17 @@ export function Help({
   /** Whether no other button can take its place, so that it need not ask before it acts. */
   readonly staysInPlace?: boolean;
 }) {
-  const { code, remedy, command, limit } = of;
+  const { remedy, command, limit } = of;
+  const button = buttonOf(of);
   if (past.value !== undefined) return null;
-  if (limit?.more && may("configure")) {
+  if (button === "raise") {
     return (
       <button type="button" class="strong" onClick={() => raise(of)}>
         Raise it
       </button>
     );
   }
-  const isPaused = code === "paused" || (limit !== undefined && remedy !== undefined);
-  if (isPaused && may("pause")) {
+  if (button === "resume") {
     const paused = limit ? { limit: limit.name, key: limit.key } : { queue };
     const click = staysInPlace ? resume : confirmResume;
     return (

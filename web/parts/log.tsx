@@ -16,13 +16,13 @@ export function Log({ id }: { readonly id: string }) {
     log.value = { lines: [], dropped: 0 };
   }, [id, at]);
   useView("log", { id, at }, (answer) => {
-    const { lines, dropped } = answer as LogAnswer;
-    const known = log.peek().lines;
-    const last = known.at(-1)?.line ?? -1;
-    // A new connection repeats the log from its first line.
-    const fresh = lines.filter(({ line }) => line > last);
-    if (known.length === 0) log.value = { lines, dropped };
-    else if (fresh.length > 0) log.value = { ...log.peek(), lines: [...known, ...fresh] };
+    if (!answer) return;
+    const { lines, dropped, reset } = answer as LogAnswer;
+    // A new connection repeats the log from its first line, which may have changed since.
+    const first = lines[0]?.line ?? Number.POSITIVE_INFINITY;
+    const kept = reset ? [] : log.peek().lines.filter(({ line }) => line < first);
+    if (kept.length === 0) log.value = { lines, dropped };
+    else if (lines.length > 0) log.value = { ...log.peek(), lines: [...kept, ...lines] };
   });
   const wanted = useSignal("");
   const { lines, dropped } = log.value;

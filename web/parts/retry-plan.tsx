@@ -2,6 +2,7 @@
 import type { TaskRow } from "../../src/client/index.ts";
 import type { RetryPlan } from "../../src/task/define/control.ts";
 import { act, notice } from "../acting.ts";
+import { shortId } from "../ids.ts";
 import { client } from "../state.ts";
 import { confirm } from "./confirm.tsx";
 import { repeatText } from "./repeat.ts";
@@ -52,23 +53,31 @@ export async function confirmPlan(
 }
 
 /** Asks before the retry of a task that has steps, has a warning or has succeeded. */
-export async function mayRetry({ id, name, state }: Task, change: object = {}): Promise<boolean> {
+export async function mayRetry(
+  { id, name, state }: Task,
+  change: object = {},
+  alwaysAsks = false,
+): Promise<boolean> {
   const plan = await readPlan("tasks.retry", { id, ...change });
   const text = repeatText([state]);
   if (text !== "")
     return confirmPlan(plan, { title: `Run ${name} again?`, text, yes: "Run again" });
   const isEmpty = plan.reruns.length + plan.keeps.length + plan.warnings.length === 0;
   return (
-    (isEmpty && !plan.lateResults) ||
-    confirmPlan(plan, { title: `Retry ${name}?`, text, yes: "Retry" })
+    (isEmpty && !plan.lateResults && !alwaysAsks) ||
+    confirmPlan(plan, {
+      title: `Retry ${name}?`,
+      text: alwaysAsks ? `Task ${shortId(id)} runs again.` : "",
+      yes: "Retry",
+    })
   );
 }
 
 /** Retries one task, unless it has changed since the user saw it. */
-export async function retryTask(task: Task): Promise<void> {
+export async function retryTask(task: Task, alwaysAsks = false): Promise<void> {
   const tasks = [{ id: task.id, revision: task.revision }];
   try {
-    if (justRetried.has(task.id) || !(await mayRetry(task))) return;
+    if (justRetried.has(task.id) || !(await mayRetry(task, {}, alwaysAsks))) return;
     justRetried.add(task.id);
     setTimeout(() => justRetried.delete(task.id), DOUBLE_CLICK_MS);
     await act({ action: "retry", tasks }, "retried");

@@ -140,8 +140,8 @@ function Row({
         </td>
       )}
       <td class="is">
-        <State of={state} asleep={asleep} />
-        {row.finishedAt === undefined && row.progress !== undefined && (
+        <State of={state} asleep={asleep} stopping={row.stopping} />
+        {row.finishedAt === undefined && !row.stopping && row.progress !== undefined && (
           <Bar percent={row.progress} label={`Progress of ${id}`} />
         )}
       </td>

@@ -59,7 +59,7 @@ export function asleep(
   sleep: Sleep,
 ): { readonly state: StateRecord; readonly guards: readonly Guard[]; readonly also: Write[] } {
   const { on, failures, signals, until, next, share, failing, waitsFor, starts } = sleep;
-  const { warnAt, warnMs } = sleep;
+  const { warnAt, warnMs, stopping } = sleep;
   const { at } = waiting;
   const state: StateRecord = {
     ...waiting,
@@ -76,6 +76,7 @@ export function asleep(
       ...(until === undefined ? undefined : { until }),
       ...(next === undefined ? undefined : { next }),
       ...(share === undefined ? undefined : { share }),
+      ...(stopping === undefined ? undefined : { stopping }),
       ...(failing && { failing }),
       ...(warnAt && warnMs ? { warnAt, warnMs } : undefined),
       task: briefTask(spec),

@@ -129,6 +129,7 @@ async function whyDeferred(
 
 const OPEN_STEPS_READ = 100;
 const IN_PROGRESS = "It is in progress and ";
+const STOPPING = "It is stopping after a failure: no further task starts. It ";
 
 /** What a workflow waits for between two of its steps, asleep or awake. */
 export async function whySteps(
@@ -159,7 +160,8 @@ export async function whySteps(
     signal === undefined
       ? tree
       : template(`etask tasks signal ${id} ${shellWord(signal)} --value JSON`, tree);
-  const waits = `${IN_PROGRESS}is waiting for step ${waitsFor}`;
+  const waits = `${steps?.stopping ? STOPPING : IN_PROGRESS}is waiting for step ${waitsFor}`;
+  if (wakes.length === 0 && steps?.stopping) return because("steps", waits, remedy);
   const isOpen = task && !isFinal(currentState(task.spec, task.state).state);
   const why = isOpen && wakes.length === 1 ? await whyStep?.(task) : undefined;
   if (!why) return because("steps", `${waits}; it resumes on ${wakes.join(", or ")}`, remedy);

@@ -9,6 +9,7 @@ import { isFinal, TASK_STATES } from "../../task/records/state.ts";
 import type { Cli } from "../cli.ts";
 import type { Presentation } from "../operation-commands.ts";
 import type { Colour, Output } from "../output.ts";
+import { STOPPING } from "../task-text.ts";
 
 const NOTES = `
 Steps are listed in the order they started. For a step with many tasks, failed tasks come first,
@@ -126,6 +127,7 @@ function taskText(output: Output, { task, queuedAt, startedAt }: TaskTree, now: 
       : state === "running"
         ? `for ${took} on ${worker}${more}`
         : "",
+    task.stopping ? STOPPING : "",
     state === "scheduled" && waitsFor ? `waits for ${waitsFor}` : "",
     state !== "succeeded" && error ? failureText(error) : "",
     resolvedText(task),

@@ -16,6 +16,7 @@ import {
 import { addFlags } from "../flags.ts";
 import { operationOf } from "../operation-commands.ts";
 import { catchStopSignals } from "../stop-signal.ts";
+import { STOPPING } from "../task-text.ts";
 
 interface WatchArguments extends GlobalOptions {
   readonly after?: string;
@@ -78,7 +79,8 @@ async function untilThere(cli: Cli, global: GlobalOptions, stop: AbortSignal): P
 }
 
 function changeText({ revision, id, kind, task }: TaskChange): string {
-  const progress = task?.progress ? ` ${task.progress.percent}%` : "";
+  const percent = task?.progress ? ` ${task.progress.percent}%` : "";
+  const progress = task?.stopping ? ` ${STOPPING}` : percent;
   const what = task ? `${task.name}  ${task.state}${progress}` : "";
   return `${revision}  ${kind.padEnd(8)}  ${id}  ${what}`.trimEnd();
 }

@@ -81,10 +81,10 @@ export async function actOnTasks(
     return { ...done, ...skipped };
   }
   const { dryRun, cursor } = given;
-  const filter = selectionOf(given.filter);
-  if (action === "retry" && (filter.state ?? "failed") !== "failed") {
+  const filter = selectionOf(given.filter, action === "retry" ? [...FILTERS, "reason"] : FILTERS);
+  if (action === "retry" && !["failed", "expired"].includes(`${filter.state ?? "failed"}`)) {
     throw new InvalidOptionsError(
-      `A filter can retry only failed tasks; got state ${filter.state}.`,
+      `A filter can retry only failed or expired tasks; got state ${filter.state}.`,
     );
   }
   const isInChange = reason && action !== "cancel" && action !== "remove";
@@ -170,14 +170,17 @@ function untilOf(cursor: string): Revision {
 }
 
 /** The filter as the app takes it: a tab for a single state selects tasks in this state. */
-function selectionOf(filter: TaskQuery): Readonly<Record<string, unknown>> {
+function selectionOf(
+  filter: TaskQuery,
+  keys: readonly string[],
+): Readonly<Record<string, unknown>> {
   if (filter?.group) {
     throw new InvalidOptionsError("filter cannot select a group of errors: use retryGroup.");
   }
   if (filter?.tab === "workflows") {
     throw new InvalidOptionsError("filter cannot select workflows in progress: pass their ids.");
   }
-  requireKnownKeys("filter", filter, FILTERS);
+  requireKnownKeys("filter", filter, keys);
   const { tab, state, ...others } = filter;
   const ofTab = STATE_OF_TAB[requireOneOf("filter.tab", tab || "all", Object.keys(STATE_OF_TAB))];
   if (ofTab && state && state !== ofTab) {

@@ -43,7 +43,7 @@ export function followedTask(stored: StoredTask, grant: Grant, fit?: BudgetFit):
   return {
     state,
     status,
-    statusText: TEXTS[status],
+    statusText: status === "working" && task.stopping ? "Stopping" : TEXTS[status],
     dueAt: isTimed ? task.dueAt?.toISOString() : undefined,
     ended: isFinal(state),
     percent: progress?.percent ?? 0,

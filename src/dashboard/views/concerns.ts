@@ -3,9 +3,11 @@
 import type { HeldWork } from "../../broker/why/why-queue.ts";
 import type { Concern } from "../../client/overview-answer.ts";
 import { checkWork, problemsIn } from "../../diagnosis/diagnose.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
+import { FACTS, type Finding } from "../../diagnosis/finding.ts";
+import { advisedRemedy } from "../../diagnosis/remedy.ts";
 import { checkServers } from "../../diagnosis/servers.ts";
 import { checkSpace } from "../../diagnosis/space.ts";
+import { withErrorOnce } from "./error-once.ts";
 import type { ViewDeps } from "./view.ts";
 
 /** The pages with the details of each check. */
@@ -31,11 +33,17 @@ export async function concernsOf(deps: ViewDeps, work: HeldWork): Promise<readon
   ]).map(concernOf);
 }
 
+function sentenceOf(message: string, { code }: Finding): string {
+  // The name of a task type keeps its case.
+  const start = code === "slowdown" ? message.charAt(0) : message.charAt(0).toUpperCase();
+  return `${start}${message.slice(1).replace(/\.$/, "")}.`;
+}
+
 function concernOf(finding: Finding): Concern {
   const { key = "", level, check, message, advice, since, reason, queue, task, dismiss } = finding;
-  // The name of a task type keeps its case.
-  const start = finding.code === "slowdown" ? message.charAt(0) : message.charAt(0).toUpperCase();
-  const text = `${start}${message.slice(1).replace(/\.$/, "")}.`;
+  const text = sentenceOf(message, finding);
+  const brief = sentenceOf(withErrorOnce(message, finding[FACTS]?.quotes), finding);
+  const remedy = advisedRemedy(finding.command, task, finding[FACTS]?.remedies);
   const subject = reason?.limit ? ["limit", reason.limit.name] : queue && ["queue", queue];
   const page = reason?.code === "expired" ? "tasks?tab=all&state=expired" : PAGES[check];
   const example = !reason && task !== undefined ? `task/${encodeURIComponent(task)}` : undefined;
@@ -43,6 +51,8 @@ function concernOf(finding: Finding): Concern {
   return {
     ...{ key, level: level === "error" ? "error" : "warning", check, text, advice, link },
     ...(finding.command && { command: finding.command }),
+    ...(brief !== text && { brief }),
+    ...(remedy && { remedy }),
     ...{ since: since?.toISOString(), reason, queue, dismiss },
     ...{ code: finding.code, causedBy: finding.causedBy },
   };

@@ -11,6 +11,7 @@ import type { NodeCounts, NodeList, NodeRow, NodeStatus } from "../../client/nod
 import type { Overview } from "../../client/overview-answer.ts";
 import { readAgents } from "../../kinds/rpc/list-agents.ts";
 import type { Store } from "../../store/store.ts";
+import { labelsText } from "../../task/nodes/node-selector.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
@@ -68,7 +69,7 @@ export const NODE_VIEW: View = {
     const node = await readNodeDetails(deps.store, deps.query.get("name") ?? "");
     const agent = (await readAgents(deps.store)).find(({ name }) => name === node.name);
     const arrived = { node, agent } as unknown as Pick<NodeAnswer, "node" | "agent">;
-    return { ...arrived, ...momentOf(deps) } satisfies NodeAnswer;
+    return { ...arrived, isRebooting: isRebooting(node), ...momentOf(deps) } satisfies NodeAnswer;
   },
 };
 
@@ -167,7 +168,8 @@ function urgent(nodes: readonly Seen[], groups: number): Seen[] {
 }
 
 async function rowOf({ store, redact }: ViewDeps, { node, status, calls }: Seen): Promise<NodeRow> {
-  const row = { ...node, status, running: calls.length } as unknown as NodeRow;
+  const facts = { status, running: calls.length, labelsText: labelsText(node.labels) };
+  const row = { ...node, ...facts } as unknown as NodeRow;
   const [call] = calls;
   const stored = call && (await readTask(store, call.id));
   // The task is shown only to users who may see its node.

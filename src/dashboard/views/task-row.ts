@@ -21,6 +21,7 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
     idle: task.when === "idle",
     progress: task.progress?.percent,
     ...(task.asleep && { asleep: task.asleep, waitsFor: task.waitsFor }),
+    ...(task.stopping && { stopping: task.stopping }),
     // A custom `redact` may copy the task through JSON, which has no dates.
     createdAt: view.createdAt.toISOString(),
     startedAt: view.startedAt?.toISOString(),

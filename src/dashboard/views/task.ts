@@ -1,8 +1,9 @@
 import { readStepResult } from "../../backend/task-tree.ts";
 import { findWhy } from "../../broker/why/why.ts";
 import type { LogAnswer, TaskAnswer } from "../../client/contract.ts";
+import { logCursorOf } from "../../client/log-cursor.ts";
 import type { PlainStore } from "../../store/views.ts";
-import { readLog } from "../../task/attempts/log.ts";
+import { type LogPage, readLog } from "../../task/attempts/log.ts";
 import { readActions } from "../../task/changes/actions.ts";
 import { type Located, locateTask } from "../../task/read/locate-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
@@ -102,16 +103,30 @@ export const STREAM_NAMES: View = {
   read: async ({ app, query }) => ({ names: await app.tasks.streams(query.get("id") ?? "") }),
 };
 
-/** `GET api/log?id=&after=` */
+/** `GET api/log?id=&after=&afterAt=` */
 export const LOG: View = {
   right: "payloads",
   pace: 500,
-  after: (answer) => (answer as LogAnswer).lines.at(-1)?.line,
+  after: (answer) => logCursorOf(answer as LogAnswer),
   read: async (deps) => {
-    const after = deps.query.get("after");
-    const options = after === null ? {} : { after: Number(after) };
-    const read = (store: PlainStore, id: string) => readLog(store, id, options);
-    const { lines, dropped } = (await findAsked(deps, read)).value;
-    return { lines: lines as unknown as LogAnswer["lines"], dropped } satisfies LogAnswer;
+    const after = Number(deps.query.get("after") ?? -1);
+    const afterAt = deps.query.get("afterAt");
+    const read = (store: PlainStore, id: string) => readLogAfter(store, id, after, afterAt);
+    return (await findAsked(deps, read)).value;
   },
 };
+
+/** A restored store numbers new lines like those that it has lost. Then all lines are returned. */
+async function readLogAfter(
+  store: PlainStore,
+  id: string,
+  after: number,
+  afterAt: string | null,
+): Promise<LogPage & Pick<LogAnswer, "reset">> {
+  if (!afterAt || !(after >= 0)) return readLog(store, id, { after });
+  const { lines, dropped } = await readLog(store, id, { after: after - 1 });
+  if (dropped > 0) return { lines, dropped: dropped - 1 };
+  const [known, ...fresh] = lines;
+  if (known?.at.getTime() === Date.parse(afterAt)) return { lines: fresh, dropped };
+  return { ...(await readLog(store, id)), reset: true };
+}

@@ -53,17 +53,23 @@ function nearest(root: TaskTree): { whole: ReadonlySet<TaskTree>; isAll: boolean
   return { whole, isAll: true };
 }
 
-function branchOf(tree: TaskTree, whole: ReadonlySet<TaskTree>, deps: ViewDeps): TreeBranch {
+function branchOf(
+  tree: TaskTree,
+  whole: ReadonlySet<TaskTree>,
+  deps: ViewDeps,
+  isItem = false,
+): TreeBranch {
   const steps = whole.has(tree) ? tree.steps : [];
   return {
-    task: taskOf(tree, deps),
+    task: taskOf(tree, deps, isItem),
     steps: steps.map((step) => stepOf(step, tree, whole, deps)),
     unread: tree.unread,
     ...(tree.loserContinues && { loserContinues: true }),
   };
 }
 
-function taskOf(tree: TaskTree, deps: ViewDeps): TreeTask {
+/** `isItem`: it is one of many, which only a node or an input tells apart. */
+function taskOf(tree: TaskTree, deps: ViewDeps, isItem: boolean): TreeTask {
   const { task, queuedAt, startedAt } = tree;
   const { id, name, state, asleep, attempt, progress, error, ...row } = rowOf(task, deps);
   const { createdAt, finishedAt } = row;
@@ -84,10 +90,12 @@ function taskOf(tree: TaskTree, deps: ViewDeps): TreeTask {
     name,
     state,
     asleep,
+    stopping: row.stopping,
     attempt,
     progress,
     error,
     ...where,
+    ...(isItem && !where.nodes && { input: row.input }),
     ...times,
     ...late,
     ...tries,
@@ -124,6 +132,8 @@ function stepOf(
     ...(resolved && { resolved: { ...resolved, at: resolved.at.toISOString() } }),
     error: shown && shortError(shown),
     ...(tries && { tries: tries.map((each) => tryOf(each, task, deps)) }),
-    tasks: tasks.slice(0, EXAMPLES_MAX).map((each) => branchOf(each, whole, deps)),
+    tasks: tasks
+      .slice(0, EXAMPLES_MAX)
+      .map((each) => branchOf(each, whole, deps, step.kind === "tasks")),
   };
 }

@@ -58,7 +58,7 @@ export interface View {
   readonly pace?: number;
   /** Whether followers watch progress in it, so that other views must not slow it down. */
   showsProgress?(query: URLSearchParams): boolean;
-  /** The value of `after` that returns only what is new since this answer. */
-  readonly after?: (answer: object) => number | undefined;
+  /** The part of a query that returns only what is new since this answer. */
+  readonly after?: (answer: object) => object | undefined;
   readonly read: (deps: ViewDeps) => Promise<object>;
 }

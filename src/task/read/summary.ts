@@ -11,7 +11,7 @@ import type {
   SpecRecord,
   StateRecord,
 } from "../records/records.ts";
-import { isFinal, type TaskStatus } from "../records/state.ts";
+import { isFinal, type TaskState, type TaskStatus } from "../records/state.ts";
 
 /** The records of one task, where they exist. */
 export interface SummedRecords {
@@ -22,7 +22,7 @@ export interface SummedRecords {
 }
 
 /** The events that end a workflow's wait, whether it sleeps or is awake. */
-export type StepWait = Pick<AsleepRecord, "on" | "signals" | "next"> & {
+export type StepWait = Pick<AsleepRecord, "on" | "signals" | "next" | "stopping"> & {
   readonly failing?: unknown;
 };
 
@@ -48,6 +48,16 @@ export function summaryOf(task: SummedRecords): TaskSummary {
   return { status: statusOf(task, state, steps, until), waitsFor, until, steps };
 }
 
+/** A state as the dashboard names it. A workflow that sleeps is not merely `scheduled`. */
+export type ShownState = TaskState | "in progress" | "stopping";
+
+/** The state of a task as the dashboard names it. */
+export function shownStateOf(task: SummedRecords): ShownState {
+  const { state, asleep } = currentState(task.spec, task.state);
+  if (summaryOf(task).steps?.stopping) return "stopping";
+  return state === "scheduled" && asleep ? "in progress" : state;
+}
+
 /** The note outlasts the take that wrote it, and counts only for that one. */
 function awakeIn(
   progress: ProgressRecord | undefined,
@@ -69,7 +79,7 @@ function statusOf(
   if (current.cancel ?? cancel ?? spec.ending?.cancel) return "cancelling";
   if (isUndoing(current)) return "undoing";
   if (steps) {
-    if (steps.on.length > 0) return "working";
+    if (steps.on.length > 0 || steps.stopping) return "working";
     if (steps.failing) return "retrying";
     return steps.signals?.length ? "waiting" : "sleeping";
   }

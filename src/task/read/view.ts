@@ -69,6 +69,8 @@ export interface TaskView<Progress = unknown> extends SettingsView {
   readonly waitsFor: string | undefined;
   /** It is in progress, and waits for the step in `waitsFor`. */
   readonly asleep?: true;
+  /** A failure has stopped its `ctx.map`, and it waits only for the tasks that had started. */
+  readonly stopping?: true;
   /** The last attempts, at most 21, in order. */
   readonly attempts: readonly AttemptView[];
   readonly input: unknown;
@@ -189,7 +191,7 @@ export interface ViewedRecords extends SummedRecords {
 /** Builds the view of a task from its records. */
 export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords): TaskView {
   const current = currentState(spec, state);
-  const { waitsFor, until } = summaryOf({ spec, state, progress, cancel });
+  const { waitsFor, until, steps } = summaryOf({ spec, state, progress, cancel });
   const error = current.asleep?.failing?.error ?? current.error;
   const firstAt = Math.min(current.firstAt ?? Infinity, rest.attempts?.[0]?.startedAt ?? Infinity);
   const hook = hookOfEnd(current);
@@ -208,6 +210,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     snoozed: (current.snoozed ?? 0) - (current.slept ?? 0),
     waitsFor,
     ...(current.state === "scheduled" && current.asleep && { asleep: true as const }),
+    ...(steps?.stopping && { stopping: true as const }),
     attempts: attemptViews(rest.attempts ?? [], current),
     input: shownPayload(spec.input),
     ...(payloads.some(isEnvelope) && { encrypted: true as const }),

@@ -131,6 +131,8 @@ export interface AwakeRecord {
   readonly until?: number;
   /** A step waits for another try. */
   readonly failing?: 1;
+  /** As in the record of a sleep. */
+  readonly stopping?: 1;
 }
 
 /** Whether a stored value is an {@link AwakeRecord}. */

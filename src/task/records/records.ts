@@ -491,6 +491,8 @@ export const ASLEEP = {
   warnMs: "number?",
   /** Progress in percent that the end of each step adds; see `step-progress.ts`. */
   share: "number?",
+  /** It waits only for the last tasks of maps that a failure has stopped. */
+  stopping: "number?",
   /** The fields of the task that are needed to wake it. */
   task: "task",
 } as const;

@@ -235,7 +235,7 @@ export class OutcomeRecorder {
 
   /** Reports the end of a step to its parent, which may be asleep or awake in this worker. */
   #noteParent({ attempt: { id, ready } }: AttemptRun, { kind }: Outcome, parent: ParentSeen): void {
-    this.#stepsEnded.note(id, parent);
+    this.#stepsEnded.note(id, parent, kind === "succeeded");
     if (isDeferred(parent.state)) this.#deps.deferredRuns.note(parent.id);
     this.#deps.news.wrote(taskKey(id, "state"));
     if (kind !== "succeeded" || ready.parent?.wakes) this.#deps.news.wrote(bellKey(parent.id));

@@ -42,9 +42,11 @@ export class StepsEnded {
   }
 
   /** Takes note that task `id`, a step of `parent`, has ended. */
-  note(id: string, { id: parent, state, revision }: ParentSeen): void {
-    const { share, on = [] } = state?.asleep ?? {};
+  note(id: string, { id: parent, state, revision }: ParentSeen, hasSucceeded: boolean): void {
+    const { share, on = [], failures, stopping } = state?.asleep ?? {};
     if (share === undefined) return;
+    // Only the parent knows whether this failure stops it.
+    if (!hasSucceeded && (failures || stopping)) return;
     // This end wakes the parent.
     if (on.includes(id)) this.#counted.delete(parent);
     else this.#add(parent, { revision, share, ended: standsFor(id, share) });

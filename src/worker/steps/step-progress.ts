@@ -4,6 +4,7 @@
  * It is the share of steps that have ended, where each task of `ctx.map` counts as one. Except for
  * a canvas, it is unknown what the handler will still ask for. So when more steps appear, the
  * figure stays until the share has caught up: it never goes back, and it never reaches 100 percent.
+ * Unless a map collects its failures, only its tasks that have succeeded count.
  *
  * While the handler is awake, a higher figure is written at most once in {@link PERIOD_MS}. When
  * the task goes to sleep, the figure is saved with its state, along with the percentage that each

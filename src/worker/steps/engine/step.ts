@@ -105,7 +105,7 @@ export interface StepWork {
   stop?(): void;
   /** Adds what it waits for; `wakes`: its end must wake the handler. */
   waitsOn?(waits: Waits, wakes: boolean): void;
-  /** For a map: the number of its tasks, and of those that have ended. */
+  /** For a map: the number of its tasks, and of those that count as progress. */
   tally?(): { readonly known: number; readonly ended: number };
 }
 

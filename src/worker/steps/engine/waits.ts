@@ -43,6 +43,8 @@ export class Waits {
   readonly signals: Set<string> = new Set();
   /** What the handler waits for, as shown to users. */
   readonly names: Set<string> = new Set();
+  /** Those of the names that are maps which a failure has stopped. */
+  readonly stopped: Set<string> = new Set();
   /** Tasks that start when this one falls asleep. */
   readonly starts: Set<StepStart> = new Set();
   /** Any step that does not succeed wakes it, too. */
@@ -125,8 +127,14 @@ export class Waits {
     if (warnAt < (this.#warning?.warnAt ?? Infinity)) this.#warning = { warnAt, warnMs };
   }
 
-  /** `undefined` if it waits for a task: then work goes on, as for any running workflow. */
+  /** It waits only for the last tasks of maps that a failure has stopped. */
+  get #isStopping(): boolean {
+    return this.stopped.size > 0 && this.stopped.size === this.names.size;
+  }
+
+  /** `undefined` if it waits for a task and work goes on, as for any running workflow. */
   get awake(): AwakeWait | undefined {
+    if (this.#isStopping) return { waitsFor: firstFew([...this.names], 5), stopping: 1 };
     if (this.tasks.size > 0 || this.names.size === 0) return undefined;
     return {
       waitsFor: firstFew([...this.names], 5),
@@ -148,6 +156,7 @@ export class Waits {
       waitsFor: firstFew([...this.names], 5),
       on: on.map(([id]) => id),
       ...(this.failures && { failures: 1 }),
+      ...(this.#isStopping && { stopping: 1 }),
       ...(this.signals.size > 0 && { signals: [...this.signals] }),
       ...(Number.isFinite(until) && { until }),
       ...(this.#next.size > 0 && { next: [...this.#next.values()] }),

@@ -18,7 +18,7 @@ import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { type AbortReason, failureOf, type TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
+import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Reading, Step, StepWork } from "../engine/step.ts";
 import { UNREAD } from "../engine/step-state.ts";
@@ -73,6 +73,8 @@ export class MapWork implements StepWork {
   #next: () => Promise<unknown> = () => this.#startTasks();
   /** It has lost a race. */
   #isStopped = false;
+  /** Its record, if it has ended with an error. */
+  #failedRecord: StepRecord | undefined;
   /** The async context in which the handler requested it, so that traces work. */
   readonly #around = new AsyncResource("etask.step");
 
@@ -119,9 +121,14 @@ export class MapWork implements StepWork {
   }
 
   tally(): { readonly known: number; readonly ended: number } {
+    if (this.#failedRecord && !this.#isStopped) {
+      const ended = this.#begun * successRate(this.#failedRecord);
+      return { known: this.#total ?? this.#begun, ended };
+    }
     if (this.step.hasEnded) return { known: this.#begun, ended: this.#begun };
     const known = this.#total ?? this.#count ?? Number.POSITIVE_INFINITY;
-    return { known, ended: this.#tasks.ended };
+    // A failure that stops the map is no progress, nor are the tasks that it cancels.
+    return { known, ended: this.#tasks.ended * (this.#collects ? 1 : successRate(this.#tasks)) };
   }
 
   /** A list that is wrong fails in the same way in every call, so that needs no record. */
@@ -191,7 +198,10 @@ export class MapWork implements StepWork {
     const tasks = this.#hasMore ? this.#open.slice(0, TASKS_MAX) : last ? [last] : [];
     for (const { id, revision } of tasks) waits.tasks.set(id, revision);
     const count = this.#begun === 1 ? "1 task" : `${this.#begun} tasks`;
-    if (tasks.length > 0) waits.names.add(`${this.step.name} (${count})`);
+    if (tasks.length === 0) return;
+    const name = `${this.step.name} (${count})`;
+    waits.names.add(name);
+    if (this.#isFailing) waits.stopped.add(name);
   }
 
   /** A task has failed, so no further one starts. */
@@ -357,8 +367,14 @@ export class MapWork implements StepWork {
 
   #end(stored: StoredStep): void {
     const { engine, key } = this.step;
+    if (stored.record.error) this.#failedRecord = stored.record;
     this.step.end(stored, { value: new MapResults(engine.host, key, stored) });
   }
+}
+
+/** The share of the ended inputs that have succeeded. */
+function successRate({ inputs = 0, failed = 0 }: Pick<StepRecord, "inputs" | "failed">): number {
+  return inputs > failed ? (inputs - failed) / inputs : 0;
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */

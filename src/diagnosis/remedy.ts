@@ -1,0 +1,62 @@
+/** The operations that findings advise, as data from which the dashboard makes its buttons. */
+import { shellWord } from "../base/text/shell-word.ts";
+import type { FailReason } from "../task/records/entry-records.ts";
+
+/** Selects ended tasks, as `tasks.retryMany` does. */
+export interface EndedSelection {
+  readonly name: string;
+  readonly queue?: string;
+  readonly reason?: FailReason;
+  readonly state?: "expired";
+  readonly error?: string;
+  readonly since: string;
+  readonly until?: string;
+}
+
+/** What the command of a finding does. */
+export type Remedy =
+  | { readonly action: "retry" | "cancel"; readonly task: string }
+  | { readonly action: "retryMany"; readonly filter: EndedSelection }
+  | { readonly action: "drainAgent" | "resumeAgent"; readonly agent: string }
+  | { readonly action: "resumeSchedule" | "removeSchedule"; readonly schedule: string };
+
+/** A selection as the options of a command. */
+export function selectionText(filter: EndedSelection): string {
+  return Object.entries(filter)
+    .map(([name, value]) => `--${name} ${shellWord(value)}`)
+    .join(" ");
+}
+
+/**
+ * Of the remedies that a finding's subjects allow, the one that it advises. Advice is withdrawn or
+ * replaced where it would do harm, and a button must never offer more than the command.
+ */
+export function advisedRemedy(
+  command: string | undefined,
+  task: string | undefined,
+  others: readonly Remedy[] = [],
+): Remedy | undefined {
+  const actions = ["retry", "cancel"] as const;
+  const ofTask = task === undefined ? [] : actions.map((action) => ({ action, task }));
+  return [...others, ...ofTask].find((each) => commandsOf(each).some((own) => own === command));
+}
+
+function commandsOf(remedy: Remedy): readonly string[] {
+  switch (remedy.action) {
+    case "retry":
+      // The button shows the plan first, as a dry run does.
+      return [`etask tasks retry ${remedy.task}`, `etask tasks retry ${remedy.task} --dry-run`];
+    case "cancel":
+      return [`etask tasks cancel ${remedy.task}`];
+    case "retryMany":
+      return [`etask tasks retry ${selectionText(remedy.filter)} --skip-warnings`];
+    case "drainAgent":
+      return [`etask agents drain ${shellWord(remedy.agent)}`];
+    case "resumeAgent":
+      return [`etask agents resume ${remedy.agent}`];
+    case "resumeSchedule":
+      return [`etask schedules resume ${remedy.schedule}`];
+    case "removeSchedule":
+      return [`etask schedules remove ${remedy.schedule}`];
+  }
+}

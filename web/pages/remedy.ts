@@ -1,0 +1,35 @@
+/** Carries out the remedy of a finding, with the question that its own page would ask. */
+import type { Concern } from "../../src/client/index.ts";
+import { act } from "../acting.ts";
+import { ask } from "../answers.ts";
+import { retryMatching } from "../parts/bulk.tsx";
+import { cancelTask } from "../parts/cancel-task.ts";
+import { confirm } from "../parts/confirm.tsx";
+import { retryTask } from "../parts/retry-plan.tsx";
+import { confirmDrain } from "./nodes.tsx";
+import { removeSchedule } from "./schedules.tsx";
+
+/** It always asks first, because a card can change under the pointer. */
+export async function confirmRemedy(remedy: NonNullable<Concern["remedy"]>): Promise<void> {
+  switch (remedy.action) {
+    case "retry":
+      return retryTask((await ask("task", { id: remedy.task })).task, true);
+    case "cancel": {
+      const { task, hasSteps = false } = await ask("task", { id: remedy.task });
+      return cancelTask(task, hasSteps);
+    }
+    case "retryMany":
+      return retryMatching(remedy.filter);
+    case "drainAgent":
+    case "resumeAgent":
+      return confirmDrain(remedy.agent, remedy.action === "resumeAgent");
+    case "removeSchedule":
+      return removeSchedule(remedy.schedule);
+    case "resumeSchedule": {
+      const { schedule } = remedy;
+      const text = "It creates tasks again.";
+      const sure = await confirm({ title: `Resume ${schedule}?`, text, yes: "Resume" });
+      if (sure !== undefined) await act({ action: "resumeSchedule", schedule }, "resumed");
+    }
+  }
+}

@@ -1,0 +1,23 @@
+import type { TaskRow } from "../../src/client/index.ts";
+import { act } from "../acting.ts";
+import { shortId } from "../ids.ts";
+import { confirm, REASON } from "./confirm.tsx";
+
+/** Cancels one task, after a question. */
+export async function cancelTask(
+  { id, name, state }: Pick<TaskRow, "id" | "name" | "state">,
+  hasSteps: boolean,
+): Promise<void> {
+  const own = state === "running" ? "Its handler is asked to stop." : "It will not run.";
+  const reason = await confirm({
+    title: `Cancel ${name} ${shortId(id)}?`,
+    text: hasSteps ? `${own} All its steps are stopped, and their undos run.` : own,
+    field: REASON,
+    yes: "Cancel task",
+    no: "Don’t cancel",
+  });
+  if (reason === undefined) return;
+  // A running task changes all the time, so the cancel does not depend on its revision.
+  const done = state === "running" ? "asked to stop" : "cancelled";
+  await act({ action: "cancel", tasks: [{ id }], reason }, done);
+}

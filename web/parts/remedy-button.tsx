@@ -1,0 +1,51 @@
+/** The button that does what the command of a finding does. */
+import type { Concern, Right } from "../../src/client/index.ts";
+import { notice } from "../acting.ts";
+import { may, past } from "../state.ts";
+import { Command } from "./basics.tsx";
+
+type Remedy = NonNullable<Concern["remedy"]>;
+
+const BUTTONS: Readonly<Record<Remedy["action"], readonly [label: string, right: Right]>> = {
+  retry: ["Retry", "retry"],
+  retryMany: ["Retry all", "retry"],
+  cancel: ["Cancel task", "cancel"],
+  drainAgent: ["Drain", "pause"],
+  resumeAgent: ["Resume", "pause"],
+  resumeSchedule: ["Resume", "schedules"],
+  removeSchedule: ["Remove", "schedules"],
+};
+
+/** The remedy of a concern, if the user may carry it out. */
+export function allowedRemedy({ remedy }: Concern): Remedy | undefined {
+  // A newer server may know more actions.
+  const right = remedy && BUTTONS[remedy.action]?.[1];
+  return right && may(right) && past.value === undefined ? remedy : undefined;
+}
+
+/** Opens the confirmation of a remedy. */
+export function RemedyButton({ of: remedy }: { readonly of: Remedy }) {
+  const open = async () => {
+    try {
+      await (await import("../pages/secondary.ts")).confirmRemedy(remedy);
+    } catch (error) {
+      notice.value = { text: (error as Error).message, bad: true };
+    }
+  };
+  return (
+    <button type="button" class="strong" onClick={open}>
+      {BUTTONS[remedy.action][0]}
+      {"agent" in remedy && ` ${remedy.agent}`}
+    </button>
+  );
+}
+
+/** The command that a button stands for. */
+export function FoldedCommand({ text }: { readonly text: string }) {
+  return (
+    <details class="folded">
+      <summary>Command</summary>
+      <Command text={text} />
+    </details>
+  );
+}

@@ -1,0 +1,20 @@
+/** The one word and look that a task's state has in lists, counts, graphs and on its page. */
+import type { TaskRow, TaskState } from "../src/client/index.ts";
+import type { ShownState } from "../src/task/read/summary.ts";
+
+/** The same as the server counts in `shownCounts`. */
+export function shownStateOf({
+  state,
+  asleep,
+  stopping,
+}: Pick<TaskRow, "state" | "asleep" | "stopping">): ShownState {
+  if (stopping) return "stopping";
+  return asleep && state === "scheduled" ? "in progress" : state;
+}
+
+/** The word for a state, and the state whose shape and colour it has. */
+export function lookOf(shown: ShownState): { readonly state: TaskState; readonly word: string } {
+  if (shown === "stopping") return { state: "failed", word: shown };
+  if (shown === "in progress") return { state: "running", word: shown };
+  return { state: shown, word: shown === "pending" ? "waiting" : shown };
+}
