@@ -13,7 +13,7 @@ import { Json } from "../parts/json.tsx";
 import { retryTask } from "../parts/retry-plan.tsx";
 import { Tags } from "../parts/tags.tsx";
 import { Ago, Clock, durationText, Since } from "../parts/time.tsx";
-import { linkToTask, linkTo, may, past } from "../state.ts";
+import { linkTo, linkToTask, may, past } from "../state.ts";
 import { Edit } from "./edit.tsx";
 import { secondary } from "./loaded.ts";
 

@@ -1,7 +1,7 @@
 import type { ShownState } from "../../src/task/read/summary.ts";
 import { lookOf } from "../shown-state.ts";
-import { linkToTask, linkTo } from "../state.ts";
-import { type Part } from "../steps.ts";
+import { linkTo, linkToTask } from "../state.ts";
+import type { Part } from "../steps.ts";
 
 /** Failures first, then active tasks. */
 const ORDER: readonly ShownState[] = [

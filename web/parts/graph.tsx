@@ -2,7 +2,16 @@
  * Steps in the order in which they started, from top to bottom; concurrent ones are side by side.
  */
 import { linkToTask } from "../state.ts";
-import { choosing, chosenStep, isHere, KIND_NAMES, keyOf, type Part, stagesOf, triesOf } from "../steps.ts";
+import {
+  choosing,
+  chosenStep,
+  isHere,
+  KIND_NAMES,
+  keyOf,
+  type Part,
+  stagesOf,
+  triesOf,
+} from "../steps.ts";
 import { Counts, NodesOf } from "./counts.tsx";
 import { durationText, present } from "./time.tsx";
 

@@ -1,9 +1,10 @@
 /** Steps on a time axis: one row each, with a bar for each try, pause and time in the queue. */
-import { linkToTask } from "../state.ts";
+
 import { computed } from "@preact/signals";
 import { useMemo } from "preact/hooks";
 import { shortId } from "../ids.ts";
 import { type Phase, phasesOf } from "../phases.ts";
+import { linkToTask } from "../state.ts";
 import { choosing, isHere, KIND_NAMES, keyOf, type Part, triesOf } from "../steps.ts";
 import { AllOfMany, NodesOf } from "./counts.tsx";
 import { Took } from "./graph.tsx";

@@ -3,7 +3,7 @@ import type { TaskAnswer, TreeAnswer } from "../../src/client/index.ts";
 import type { Shown } from "../answers.ts";
 import { shortId } from "../ids.ts";
 import { StepDetails } from "../pages/step.tsx";
-import { linkToTask, linkHere, route } from "../state.ts";
+import { linkHere, linkToTask, route } from "../state.ts";
 import { partOf } from "../steps.ts";
 import { Answer } from "./basics.tsx";
 import { Graph } from "./graph.tsx";
