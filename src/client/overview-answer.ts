@@ -3,7 +3,7 @@
 import type { Arrived } from "../base/async/arrived.ts";
 import type { QueueLoad, QueueView } from "../broker/queues/queue-view.ts";
 import type { HeldTasks, WhyReason } from "../broker/why/reason.ts";
-import type { Remedy } from "../diagnosis/remedy.ts";
+import type { FindingRemedy } from "../diagnosis/remedy.ts";
 import type { ShownMoment } from "./contract.ts";
 
 /** Something that needs attention, with advice. */
@@ -22,7 +22,7 @@ export interface Concern {
   /** The command of the advice, complete and quoted for a POSIX shell; absent if there is none. */
   readonly command?: string | undefined;
   /** What that command does, if the page can do the same. */
-  readonly remedy?: Remedy | undefined;
+  readonly remedy?: FindingRemedy | undefined;
   /** The part of the page with the details. */
   readonly link: string | undefined;
   /** If it is about tasks: what `why` says of one of them, and its queue. */

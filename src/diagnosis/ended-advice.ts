@@ -24,7 +24,7 @@ export function endedAdvice(ends: readonly End[], why: WhyReason): Advice | unde
   const [oldest, newest] = [ends[0], ends.at(-1)];
   if (!oldest || !newest || oldest === newest) return undefined;
   const { reason, isUnknown } = newest;
-  const filter = selectionText(selectionOf(ends, oldest, newest));
+  const filter = selectionText(selectionOfEnds(ends, oldest, newest));
   const list = `etask tasks failed ${filter}`;
   if (isUnknown) return advise("Retry only those that had no effect. Check each of these:", list);
   // Without a remedy, only the newest task is gone, or has lost its unique key.
@@ -36,7 +36,7 @@ export function endedAdvice(ends: readonly End[], why: WhyReason): Advice | unde
 }
 
 /** Selects exactly these ends. */
-export function selectionOf(ends: readonly End[], oldest: End, newest: End): EndedSelection {
+export function selectionOfEnds(ends: readonly End[], oldest: End, newest: End): EndedSelection {
   const { name, queue, reason, isUnknown } = newest;
   const kind = reason ? { reason } : { state: "expired" as const };
   return {

@@ -3,7 +3,7 @@ import type { See, WhyReason } from "../broker/why/reason.ts";
 import type { Store } from "../store/store.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import { CHECK_OF, type FindingCode } from "./codes.ts";
-import type { Remedy } from "./remedy.ts";
+import type { FindingRemedy } from "./remedy.ts";
 
 /** The key of a finding's facts. JSON omits them, because they name what `redact` may hide. */
 export const FACTS: unique symbol = Symbol("facts");
@@ -19,7 +19,7 @@ export interface FindingFacts {
   /** Replaces the message while the store accepts no writes. */
   readonly ifUnwritten?: string;
   /** What its command may do, besides a retry or a cancel of its `task`; see `remedy.ts`. */
-  readonly remedies?: readonly Remedy[];
+  readonly remedies?: readonly FindingRemedy[];
   /** The start of the message that names an error, and the error that the message quotes later. */
   readonly quotes?: { readonly lead: string; readonly error: TaskFailure };
 }

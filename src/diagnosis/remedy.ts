@@ -14,7 +14,7 @@ export interface EndedSelection {
 }
 
 /** What the command of a finding does. */
-export type Remedy =
+export type FindingRemedy =
   | { readonly action: "retry" | "cancel"; readonly task: string }
   | { readonly action: "retryMany"; readonly filter: EndedSelection }
   | { readonly action: "drainAgent" | "resumeAgent"; readonly agent: string }
@@ -34,14 +34,14 @@ export function selectionText(filter: EndedSelection): string {
 export function advisedRemedy(
   command: string | undefined,
   task: string | undefined,
-  others: readonly Remedy[] = [],
-): Remedy | undefined {
+  others: readonly FindingRemedy[] = [],
+): FindingRemedy | undefined {
   const actions = ["retry", "cancel"] as const;
   const ofTask = task === undefined ? [] : actions.map((action) => ({ action, task }));
   return [...others, ...ofTask].find((each) => commandsOf(each).some((own) => own === command));
 }
 
-function commandsOf(remedy: Remedy): readonly string[] {
+function commandsOf(remedy: FindingRemedy): readonly string[] {
   switch (remedy.action) {
     case "retry":
       // The button shows the plan first, as a dry run does.

@@ -37,7 +37,7 @@ import { type TaskView, viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { tasksAbove } from "../task/steps/above.ts";
 import { checkDurations } from "./durations.ts";
-import { endedAdvice, selectionOf } from "./ended-advice.ts";
+import { endedAdvice, selectionOfEnds } from "./ended-advice.ts";
 import {
   type Advice,
   adviceFields,
@@ -50,7 +50,7 @@ import {
 } from "./finding.ts";
 import { withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, sampleOf, waitingFacts } from "./group-facts.ts";
-import type { Remedy } from "./remedy.ts";
+import type { FindingRemedy } from "./remedy.ts";
 import { type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
 
 /** Most agents, queues with failed tasks, and groups of ended tasks that are examined. */
@@ -77,7 +77,7 @@ interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
   /** Replaces the words of the rule. */
   readonly waitFor?: string;
   readonly advice?: Advice | undefined;
-  readonly remedies?: readonly Remedy[];
+  readonly remedies?: readonly FindingRemedy[];
   readonly idle?: boolean;
   readonly isError?: boolean;
   /** Replaces the words of the rule in the message alone, because it depends on the reader. */
@@ -333,7 +333,7 @@ async function ended(scene: Scene): Promise<Group[]> {
     const { id: first, name, subject, isUnknown } = newest;
     const counts = { count: own.length, atLeast: own.some(({ more }) => more) };
     const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at) };
-    const filter = selectionOf(inOrder, oldest, newest);
+    const filter = selectionOfEnds(inOrder, oldest, newest);
     const remedies = [{ action: "retryMany", filter } as const];
     const ifRemoved = because(newest.code, "It has been removed since");
     const failing = newest.code === "failed" && { failing: await sampleOf(scene.store, inOrder) };
