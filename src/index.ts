@@ -95,6 +95,7 @@ export type {
   RetryManyReport,
 } from "./broker/retry/retry-many.ts";
 export type { TaskWhy, WhyCode, WhyReason } from "./broker/why/reason.ts";
+export type { EndedSelection, FindingRemedy } from "./diagnosis/remedy.ts";
 export type { IdleOptions } from "./host/room/idle-options.ts";
 export {
   type DeclaredSchedule,

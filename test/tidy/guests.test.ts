@@ -126,6 +126,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   ],
   beat: ["beat-view", "orphaned-tasks", "stranded-tasks"],
   diagnosis: [
+    "remedy",
     "availability",
     "codes",
     "etcd",

@@ -303,6 +303,10 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "message": {"type":"string"},
       "code": {"type":"string"},
       "stack": {"type":"string"},
+      "node": {"type":"string"},
+      "step": {"type":"string"},
+      "exitCode": {"type":"number","format":"double"},
+      "signal": {"type":"string"},
       "fields": {"type":"object","additionalProperties":{}},
       "cause": {"$ref":"#/components/schemas/TaskFailure"},
       "errors": {"type":"array","items":{"$ref":"#/components/schemas/TaskFailure"}},
@@ -374,6 +378,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "snoozed": {"type":"number","format":"double"},
       "waitsFor": {"type":"string"},
       "asleep": {"type":"boolean"},
+      "stopping": {"type":"boolean"},
       "attempts": {"type":"array","items":{"$ref":"#/components/schemas/AttemptView"}},
       "input": {},
       "encrypted": {"type":"boolean"},
@@ -620,6 +625,20 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "failed": {"type":"number","format":"double"},
           "cancelled": {"type":"number","format":"double"},
           "expired": {"type":"number","format":"double"}
+        }
+      },
+      "shownCounts": {
+        "type": "object",
+        "properties": {
+          "succeeded": {"type":"number","format":"double"},
+          "scheduled": {"type":"number","format":"double"},
+          "pending": {"type":"number","format":"double"},
+          "running": {"type":"number","format":"double"},
+          "failed": {"type":"number","format":"double"},
+          "cancelled": {"type":"number","format":"double"},
+          "expired": {"type":"number","format":"double"},
+          "in progress": {"type":"number","format":"double"},
+          "stopping": {"type":"number","format":"double"}
         }
       },
       "tasks": {"type":"array","items":{"$ref":"#/components/schemas/TaskTree"}}
