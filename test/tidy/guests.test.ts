@@ -126,7 +126,6 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   ],
   beat: ["beat-view", "orphaned-tasks", "stranded-tasks"],
   diagnosis: [
-    "remedy",
     "availability",
     "codes",
     "etcd",
@@ -136,6 +135,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "examine",
     "store-latency",
     "finding",
+    "remedy",
     "retries",
     "space",
   ],
