@@ -8,6 +8,7 @@ import { Actor, type ActorWorld, type Role } from "../world/actor.ts";
 import { Ledger } from "../world/ledger.ts";
 import { CallCheck } from "./call-check.ts";
 import { CommandCheck } from "./command-check.ts";
+import { EndCheck } from "./end-check.ts";
 import { Journal } from "./journal.ts";
 import { FleetLimitCheck } from "./limit-check.ts";
 import { type NodeWorld, SimNode } from "./node.ts";
@@ -27,6 +28,7 @@ export interface Fleet extends NodeWorld {
     readonly calls: CallCheck;
     readonly limits: FleetLimitCheck;
     readonly commands: CommandCheck;
+    readonly ends: EndCheck;
   };
 }
 
@@ -54,6 +56,7 @@ export function createFleet(seed: number, callsMax: readonly number[]): Fleet {
       calls: new CallCheck(journal, network.storage),
       limits: new FleetLimitCheck(journal),
       commands: new CommandCheck(journal, network.storage),
+      ends: new EndCheck(journal, network),
     },
   };
 }

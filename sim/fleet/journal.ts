@@ -65,6 +65,8 @@ interface Events {
   /** Emitted before the node is listed as down. */
   reboot: [MethodRun];
   accept: [Acceptance];
+  /** The end of a call was recorded. */
+  end: [Acceptance];
   change: [TaskStep];
 }
 
@@ -196,9 +198,7 @@ export class Journal {
 
   /** Whether a method is running on a node that is not presumed dead. */
   isActive(run: MethodRun): boolean {
-    // An agent that stops abandons the methods that ignore it, and its process ends.
-    if (run.isUnrecorded) return false;
-    if (run.end || run.life.dead || run.signal.reason?.reason === "stopping") return false;
+    if (run.isUnrecorded || run.end || run.life.dead) return false;
     return !run.call.isLost && !this.isForgotten(run);
   }
 
@@ -216,6 +216,7 @@ export class Journal {
     if (record.end) {
       if (call && record.end.is === "lost") call.isLost = true;
       if (call && record.end.is === "result") call.resultAt ??= acceptance.revision;
+      this.events.emit("end", acceptance);
     } else if (call?.fence !== record.fence) {
       this.#calls.set(key, { acceptedAt: this.now, fence: record.fence });
       this.events.emit("accept", acceptance);

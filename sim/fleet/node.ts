@@ -73,15 +73,25 @@ export class SimNode implements Victim {
     for (const watch of [...process.watches]) watch.forget();
   }
 
-  async stop(): Promise<void> {
+  /** Stops the agent. Every other process `livesOn` until its methods have ended. */
+  async stop({ livesOn = this.#lives % 2 === 1 } = {}): Promise<void> {
     const { process } = this;
     await this.#agent?.stop();
+    if (livesOn) await this.#outliveMethods(process);
     if (process === this.process) this.kill();
   }
 
   setSkew(ms: number): void {
     this.#skewMs = ms;
     if (this.process) this.process.skewMs = ms;
+  }
+
+  async #outliveMethods(process: Process | undefined): Promise<void> {
+    const { journal, network } = this.#with;
+    const isBusy = () => journal.runs.some(({ life, end }) => life === process && !end);
+    while (!process?.dead && isBusy()) {
+      await new Promise<void>((resolve) => network.scheduler.after(1_000, resolve));
+    }
   }
 
   #methods({ process: life, clock }: SimLife) {
@@ -113,7 +123,7 @@ export class SimNode implements Victim {
     clock.after(10, async () => {
       if (isRough) wires.silence(this.address, ms);
       if (isRough) this.kill();
-      else await this.stop();
+      else await this.stop({ livesOn: false });
       network.scheduler.after(ms, () => this.start());
     });
     return serial;

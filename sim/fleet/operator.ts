@@ -57,6 +57,11 @@ export class Operator {
     }
   }
 
+  /** Enqueues a task that any node may run, whose method ignores its signal for `ms`. */
+  enqueueStubborn(ms: number): Promise<void> {
+    return this.#enqueue("work", { ...this.#job(), labels: {}, ms, isRough: true, fails: false });
+  }
+
   /** Lists all tasks, with their steps. */
   async list(app: App): Promise<readonly TaskView[]> {
     const { items } = await app.tasks.list({ limit: 1_000 });

@@ -13,12 +13,21 @@ import { createFleet, type Fleet, runUntil } from "./fleet.ts";
 import { Operator } from "./operator.ts";
 import { checkOrder } from "./order-check.ts";
 import { recover } from "./recovery.ts";
+import { planScene, SCENE_NAMES, type SceneName } from "./scenes.ts";
 
 /** The times at which the phases end. Late requests and long incidents last until the last one. */
 const TASKS_MS = 25_000;
 const FAULTS_MS = 30_000;
 const COMMANDS_MS = 40_000;
 const SETTLED_MS = 60_000;
+/** The share of the seeds with faults that also have a scene. */
+const SCENE_SHARE = 0.2;
+
+/** A fleet in which nothing happens but one scene. */
+export interface FleetPlan {
+  readonly seed: number;
+  readonly scene: SceneName;
+}
 
 /** Runs the fleet of a seed and returns its report. */
 export async function runFleet(
@@ -33,7 +42,11 @@ export async function runFleet(
   if (options.restores) planRestores(fleet);
   start(fleet);
   if (checksOrder) checkOrder(journal);
-  if (seed % 4 !== 0) planFaults(fleet, TASKS_MS);
+  if (seed % 4 !== 0) {
+    planFaults(fleet, TASKS_MS);
+    const chance = chanceFor(seed, "scene");
+    if (chance.happens(SCENE_SHARE)) planScene(fleet, operator, chance.pick(SCENE_NAMES));
+  }
   if (checksOrder) scheduler.after(500, () => void operator.enqueueInOrder());
   else operator.plan(TASKS_MS, COMMANDS_MS);
   await runUntil(fleet, FAULTS_MS);
@@ -45,6 +58,18 @@ export async function runFleet(
   await runUntil(fleet, SETTLED_MS, () => fleet.producer.app !== undefined);
   await recover(fleet, operator);
   await network.restores?.expectRescued(() => journal.findings.length > 0);
+  return reportOf(fleet, operator);
+}
+
+/** Runs a plan and returns its report. */
+export async function runFleetPlan({ seed, scene }: FleetPlan): Promise<Omit<Report, "plan">> {
+  const fleet = createFleet(seed, [1, 2, 1_000]);
+  using _errors = noteErrors(fleet.journal);
+  const operator = new Operator(fleet);
+  start(fleet);
+  planScene(fleet, operator, scene);
+  await runUntil(fleet, FAULTS_MS);
+  await recover(fleet, operator);
   return reportOf(fleet, operator);
 }
 

@@ -4,6 +4,7 @@
  * the checks have become blind.
  */
 import type { ClusterPlan } from "../cluster/plan.ts";
+import type { FleetPlan } from "../fleet/run-fleet.ts";
 import type { Invariant } from "../oracle/finding.ts";
 import type { Plan } from "../world/plan.ts";
 import { ATTEMPT_MUTATIONS } from "./attempt-mutations.ts";
@@ -12,6 +13,7 @@ import { BUDGET_MUTATIONS } from "./budget-mutations.ts";
 import { CARRY_MUTATIONS } from "./carry-mutations.ts";
 import { CLOCK_MUTATIONS } from "./clock-mutations.ts";
 import { CLUSTER_MUTATIONS } from "./cluster-mutations.ts";
+import { FLEET_MUTATIONS } from "./fleet-mutations.ts";
 import { FLOW_MUTATIONS } from "./flow-mutations.ts";
 import { IDLE_MUTATIONS } from "./idle-mutations.ts";
 import { LIMIT_MUTATIONS } from "./limit-mutations.ts";
@@ -37,7 +39,7 @@ export interface Mutation {
   /** What happens in its plan, in one sentence. */
   readonly when: string;
   /** A plan that finds the bug with any seed, and finds nothing in the unchanged sources. */
-  readonly plan: Plan | ClusterPlan;
+  readonly plan: Plan | ClusterPlan | FleetPlan;
 }
 
 /** A change of one file, in which `find` must occur exactly once. */
@@ -66,4 +68,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...START_MUTATIONS,
   ...CLUSTER_MUTATIONS,
   ...RESTORE_MUTATIONS,
+  ...FLEET_MUTATIONS,
 ];

@@ -53,6 +53,8 @@ export type Invariant =
   | "A15"
   | "A16"
   | "A17"
+  | "A18"
+  | "A19"
   | RequestInvariant
   | HookInvariant
   | ReplaceInvariant

@@ -2,9 +2,14 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import type { Store } from "../../store/store.ts";
-import { taskKey } from "../../task/keys/keyspace.ts";
-import { type Acceptance, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
-import { readRestart } from "../../task/read/live-agents.ts";
+import { agentKey, taskKey } from "../../task/keys/keyspace.ts";
+import {
+  type Acceptance,
+  isUnderWay,
+  listAcceptances,
+  readAcceptance,
+} from "../../task/nodes/acceptances.ts";
+import { agentIn, listLiveAgents, readRestart } from "../../task/read/live-agents.ts";
 import { listHeld, RUNNING_READS_MAX } from "../../task/read/running-view.ts";
 import { agentRunning } from "../../task/read/task-agent.ts";
 import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
@@ -21,7 +26,7 @@ export interface NodeCall {
   readonly state: TaskState | undefined;
   /**
    * `rebooting`: the method has announced that it ends the agent. `abandoned`: its attempt has
-   * timed out or was cancelled, but the method has not stopped.
+   * timed out, was cancelled or was lost, but the method has not stopped.
    */
   readonly status: "running" | "rebooting" | "abandoned";
   readonly startedAt: Date;
@@ -67,6 +72,24 @@ export async function readNodeCalls(store: Store, agent: string): Promise<NodeCa
   return [...recorded, ...others.flat()];
 }
 
+/** Adds the lost calls whose methods the agent still runs. They hold no permits. */
+export async function withStrayCalls(
+  store: Store,
+  agent: string,
+  calls: readonly NodeCall[],
+): Promise<NodeCall[]> {
+  const entry = await store.get(agentKey(agent));
+  const { strays = [], startedAt = 0 } = (entry && agentIn(entry)) ?? {};
+  const ids = strays.filter((id) => !calls.some((call) => call.id === id));
+  const others = await inLanes(ids, async (id): Promise<NodeCall> => {
+    const task = await readTask(store, id);
+    const state = task && currentState(task.spec, task.state).state;
+    const at = (await readAcceptance(store, { agent, id }, 0))?.record.at ?? startedAt;
+    return { id, name: task?.spec.name, state, status: "abandoned", startedAt: new Date(at) };
+  });
+  return [...others, ...calls];
+}
+
 /** A call in brief: its node, its task, and when it began. */
 export interface CallOfNode {
   readonly agent: string;
@@ -91,6 +114,19 @@ export async function readCallsOfNodes(
     const agent = task && agentRunning(task);
     return agent && task.state ? [{ agent, id, at: task.state.takenAt ?? task.state.at }] : [];
   });
-  const all = [...recorded, ...others.flat()].sort((a, b) => a.at - b.at);
+  const strays = await readStraysOfNodes(store, accepted);
+  const all = [...recorded, ...others.flat(), ...strays].sort((a, b) => a.at - b.at);
   return { calls: groupBy(all, ({ agent }) => agent), complete: running.size <= RUNNING_READS_MAX };
+}
+
+async function readStraysOfNodes(
+  store: Store,
+  accepted: readonly Acceptance[],
+): Promise<CallOfNode[]> {
+  return [...(await listLiveAgents(store))].flatMap(([agent, { strays = [], startedAt }]) =>
+    strays.flatMap((id) => {
+      const call = accepted.find((each) => each.agent === agent && each.id === id);
+      return call && isUnderWay(call) ? [] : [{ agent, id, at: call?.record.at ?? startedAt }];
+    }),
+  );
 }

@@ -7,7 +7,7 @@ import { permitRange } from "../../task/keys/limit-keys.ts";
 import { listNodePermits } from "../../task/nodes/node-permits.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
-import { type NodeCall, readNodeCalls } from "./calls.ts";
+import { type NodeCall, readNodeCalls, withStrayCalls } from "./calls.ts";
 import { type NodeView, requireNode } from "./list.ts";
 import { type NodeWaiters, readNodeWaiters } from "./waiting.ts";
 
@@ -46,7 +46,8 @@ export async function readNodeDetails(store: Store, name: string): Promise<NodeD
   const permits = new Map(
     [...ofCalls.flat(), ...held].map((each) => [`${each.limit} ${each.task}`, each]),
   );
-  return { ...node, calls, ...waiters, permits: [...permits.values()] };
+  const all = await withStrayCalls(store, name, calls);
+  return { ...node, calls: all, ...waiters, permits: [...permits.values()] };
 }
 
 async function permitsOfCall(store: Store, { id, state }: NodeCall): Promise<NodePermitView[]> {

@@ -13,7 +13,7 @@ import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { type AgentRecord, agentIn } from "../../task/read/live-agents.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { whoAndWhy } from "../moves/cancel.ts";
-import { readNodeCalls } from "./calls.ts";
+import { readNodeCalls, withStrayCalls } from "./calls.ts";
 import { requireNode } from "./list.ts";
 
 /** How long a drain waits for the agent to confirm that it accepts no more calls. */
@@ -58,7 +58,8 @@ export async function drainNode(
   if (waitMs === undefined || (await pollUntil(clock, waitMs, isDone))) {
     return result?.applied === true;
   }
-  const ids = (await readNodeCalls(store, name)).map(({ id }) => id);
+  const calls = await withStrayCalls(store, name, await readNodeCalls(store, name));
+  const ids = calls.map(({ id }) => id);
   const which = ids.length > 0 ? ` (${firstFew(ids)})` : "";
   throw new WaitTimeoutError(
     `Node ${name} still has running calls after ${waitMs} ms${which}; it stays drained. ` +

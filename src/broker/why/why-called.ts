@@ -25,7 +25,7 @@ import {
   decodeUnreachable,
 } from "../../task/records/decode-members.ts";
 import type { AgentRecord } from "../../task/records/member-records.ts";
-import { type NodeCall, readRecordedCalls } from "../nodes/calls.ts";
+import { type NodeCall, readRecordedCalls, withStrayCalls } from "../nodes/calls.ts";
 import { listNodes, type NodeState, type NodeView } from "../nodes/list.ts";
 import { isRebooting, readReboots } from "../nodes/reboots.ts";
 import { because, stalled, template, type WhyReason, type WhyRemedy } from "./reason.ts";
@@ -141,7 +141,7 @@ async function whyAtAgent(
   if (agent) {
     const free = drain && seen.whileDrained ? (agent.freeWhileDrained ?? 0) : agent.free;
     const text = `It is waiting for ${name}, which ${busyText(agent, free, seen)}`;
-    const occupants = await readRecordedCalls(store, calls);
+    const occupants = await withStrayCalls(store, calls, await readRecordedCalls(store, calls));
     const inTheWay = occupants.filter(({ id }) => free === 0 || id === seen.id);
     return whyBusy(text, inTheWay, atAgent("get", calls, seen), now);
   }

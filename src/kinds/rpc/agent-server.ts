@@ -1,5 +1,6 @@
 /** The gRPC server of an agent. */
 
+import type { Http2Server, ServerHttp2Session } from "node:http2";
 import type { SecureContextOptions } from "node:tls";
 import {
   Server,
@@ -39,6 +40,8 @@ export interface AgentHandlers {
 export interface AgentServer {
   /** The address for callers. */
   readonly address: string;
+  /** From now on, neither the server nor its connections keep the process alive. */
+  unref?(): void;
   close(): Promise<void>;
 }
 
@@ -75,12 +78,26 @@ export const listenByGrpc: Listen = async (handlers, options, stop) => {
   const port = await bound.promise;
   return {
     address: addressText({ host: advertise.host, port: advertise.port ?? port }),
+    unref: () => unref(server),
     close: async () => {
       await within(new Promise((closed) => server.tryShutdown(closed)), { ms: CLOSE_MS, clock });
       server.forceShutdown();
     },
   };
 };
+
+/** grpc-js has no public way to its sockets. */
+interface Listening {
+  readonly http2Servers?: ReadonlyMap<Http2Server, { sessions: Iterable<ServerHttp2Session> }>;
+}
+
+function unref(server: Server): void {
+  for (const [listener, { sessions }] of (server as unknown as Listening).http2Servers ?? []) {
+    listener.unref();
+    listener.on("session", (session) => session.unref());
+    for (const session of sessions) session.unref();
+  }
+}
 
 /** How soon an agent uses a renewed certificate. */
 const POLL_MS = 5_000;

@@ -10,17 +10,22 @@
  * If the store goes back in time, the agent continues too (`call-recovery.ts`).
  *
  * After `stop`: no new call is accepted, and the presence says so; calls continue up to `drain`;
- * the rest is told to stop, and abandoned after {@link OBEY_MS}; the results that no worker has
- * confirmed are stored; the presence is removed; the server closes. If the process dies at any
- * step, its lease expires.
+ * the rest is told to stop, and gets {@link OBEY_MS}; the results that no worker has confirmed are
+ * stored; the presence is removed; the server closes. If the process dies at any step, its lease
+ * expires.
+ *
+ * A method that still runs then keeps its call, and so its permits. `stop` resolves, but the
+ * presence and the server stay until the last such method ends. They do not keep the process alive,
+ * and if it exits first, the calls are lost.
  */
 import { hostname } from "node:os";
 import { aborted, onAbort } from "../../base/async/aborted.ts";
 import { runLoop } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
-import { leaveAtSignals } from "../../base/process/leave-at-signals.ts";
+import { beforeProcessEnds, leaveAtSignals } from "../../base/process/leave-at-signals.ts";
 import { stoppedBySignals } from "../../base/process/stop-signals.ts";
+import { isSystemClock } from "../../base/time/clock.ts";
 import type { Duration } from "../../base/time/duration.ts";
 import { Standstill } from "../../base/time/standstill.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
@@ -53,12 +58,15 @@ import { type AgentPresence, certificateOf, newIncarnation, register } from "./p
 import { PROTOCOL } from "./protocol.ts";
 import { Restarts } from "./restarts.ts";
 import { AgentNameTakenError } from "./rpc-errors.ts";
+import { StrayCalls } from "./stray-calls.ts";
 import { isCallWanted } from "./task-wanted.ts";
 
 /** How long to wait for handlers that were told to stop. */
 const OBEY_MS = 5_000;
 /** A store that is away must not keep an agent from stopping. */
 const LEAVE_MS = 2_000;
+/** Longest delay of the end of the process, for deleting the agent's key. */
+const LAST_WRITE_MS = 500;
 /** How often the watch of the drain begins anew, because it may have fallen silent. */
 const POLL_MS = 30_000;
 
@@ -73,6 +81,7 @@ export class Agent implements AsyncDisposable {
   readonly #line: CallLine;
   readonly #book: CallBook;
   readonly #recovery: CallRecovery;
+  readonly #strays: StrayCalls;
   #stopLossReports: ReturnType<typeof reportLosses> | undefined;
   readonly #drain: AgentDrain;
   readonly #idleRoom: IdleRoom;
@@ -129,6 +138,13 @@ export class Agent implements AsyncDisposable {
       records: () => this.#records,
       report: async () => this.#presence?.report({ recalls: this.#recovery.recalls }) ?? false,
     });
+    this.#strays = new StrayCalls({
+      store,
+      agent: name,
+      clock,
+      random,
+      report: async (strays) => this.#presence?.report({ strays }) ?? false,
+    });
   }
 
   /** @internal Listens and registers. If that fails, the agent has stopped. */
@@ -162,6 +178,7 @@ export class Agent implements AsyncDisposable {
     ]);
     // Also while the agent stops, because its methods may go on for long.
     void this.#recovery.run(this.#giveUp.signal);
+    void this.#strays.run(this.#giveUp.signal);
     this.#forgetSignals = leaveAtSignals(options.clock, () => this.stop());
     const stopWatching = this.#layout.onNewer(() => void this.stop().catch(() => {}));
     onAbort(stop, stopWatching);
@@ -187,6 +204,9 @@ export class Agent implements AsyncDisposable {
    * Stops: accepts no more calls, waits for those under way up to `drain` (default: the agent's
    * option, else 30 s), tells the rest to stop, and leaves. Idempotent: the first call's `drain`
    * counts.
+   *
+   * It waits at most 5 s for a method that ignores its signal. That method keeps its call, its
+   * permits and the agent's name until it returns. If the process exits first, the call is lost.
    */
   stop(options: { readonly drain?: Duration } = {}): Promise<void> {
     requireKnownKeys("agent.stop", options, ["drain"]);
@@ -231,6 +251,8 @@ export class Agent implements AsyncDisposable {
           throw error;
         }),
       );
+      const { session } = this.#presence as AgentPresence;
+      this.#strays.noteReturn(this.#dispatcher.begun, session.createRevision);
     }
   }
 
@@ -328,17 +350,40 @@ export class Agent implements AsyncDisposable {
     const abortedCalls = this.running;
     this.#dispatcher.abortAll("stopping");
     await within(this.#dispatcher.idle(), { ms: OBEY_MS, clock });
-    this.#dispatcher.refuseAll();
+    this.#dispatcher.refuseRest();
+    const outlasts = this.#dispatcher.begun.length > 0;
+    await this.#storeEnds(Math.max(OBEY_MS, until - clock.monotonic()));
+    // A method may have ended meanwhile, and its end must be stored too.
+    if (outlasts) void this.#outliveMethods().catch(reportFailure);
+    else await this.#leave();
+    this.#standstill.stop();
+    this.#forgetSignals();
+    if (this.#presence) publish("etask:agent:stopped", { agent: this.name, aborted: abortedCalls });
+  }
+
+  async #storeEnds(ms: number): Promise<void> {
     const stored = Promise.all([this.#book.flush(), this.#recovery.compare().catch(() => {})]);
-    await within(stored, { ms: Math.max(OBEY_MS, until - clock.monotonic()), clock });
+    await within(stored, { ms, clock: this.#options.clock });
+  }
+
+  async #outliveMethods(): Promise<void> {
+    const tasks = this.#dispatcher.begun.map(({ request }) => request.task);
+    if (tasks.length > 0) publish("etask:agent:still-running", { agent: this.name, tasks });
+    this.#server?.unref?.();
+    const endNow = () => this.#presence?.session.endNow(LAST_WRITE_MS);
+    const forget = isSystemClock(this.#options.clock) ? beforeProcessEnds(endNow) : undefined;
+    await this.#dispatcher.untilBegunEnd();
+    await this.#storeEnds(OBEY_MS);
+    forget?.();
+    await this.#leave();
+  }
+
+  async #leave(): Promise<void> {
     this.#giveUp.abort();
     await this.#presence?.session.close();
     await this.#server?.close();
     await this.#stopLossReports?.();
     if (!isOpenStore(this.#options.store)) await this.#store.close();
-    this.#standstill.stop();
-    this.#forgetSignals();
-    if (this.#presence) publish("etask:agent:stopped", { agent: this.name, aborted: abortedCalls });
   }
 }
 
@@ -366,6 +411,10 @@ export async function serveAgent(given: AgentOptions): Promise<Agent> {
   const { store: named, clock, random } = options;
   const store = isOpenStore(named) ? named : await openStore(named, { clock, random });
   return new Agent(options, store, dialByGrpc).start(listenByGrpc);
+}
+
+function reportFailure(error: unknown): void {
+  publish("etask:loop:failed", { loop: "agent", error });
 }
 
 function factsOf({ labels, methods, tls }: ResolvedAgentOptions) {

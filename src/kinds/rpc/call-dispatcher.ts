@@ -266,9 +266,20 @@ export class CallDispatcher {
     for (const call of this.#calls.open) call.abort(reason);
   }
 
-  /** Tells all callers that the agent is gone, whether or not its handlers have ended. */
-  refuseAll(): void {
+  /** The calls whose methods run, except those that have announced the end of the agent. */
+  get begun(): ServedCall[] {
+    return this.#calls.open.filter(({ state }) => state === "begun");
+  }
+
+  /** Resolves when the methods that run now have ended, and their ends are being stored. */
+  async untilBegunEnd(): Promise<void> {
+    await Promise.all(this.begun.map((call) => this.#calls.untilRemoved(call)));
+  }
+
+  /** Tells the callers of all calls but the {@link begun} ones that the agent is gone. */
+  refuseRest(): void {
     for (const call of this.#calls.open) {
+      if (call.state === "begun") continue;
       call.refuse(GONE);
       if (call.state !== "rebooting") this.#deps.book.ended(call.request.task, STOPPED, false);
     }

@@ -32,6 +32,16 @@ import { AgentNameTakenError } from "./rpc-errors.ts";
 const EXPIRY_LATE_MS = 3_000;
 const INCARNATION_BYTES = 8;
 
+type ChangingField =
+  | "leaving"
+  | "free"
+  | "room"
+  | "drained"
+  | "freeWhileDrained"
+  | "certifiedUntil"
+  | "recalls"
+  | "strays";
+
 /** The registration of an agent in the store. */
 export interface AgentPresence {
   readonly incarnation: string;
@@ -42,12 +52,7 @@ export interface AgentPresence {
    *
    * @throws what the store throws.
    */
-  report(
-    changes: Pick<
-      AgentRecord,
-      "leaving" | "free" | "room" | "drained" | "freeWhileDrained" | "certifiedUntil" | "recalls"
-    >,
-  ): Promise<boolean>;
+  report(changes: Pick<AgentRecord, ChangingField>): Promise<boolean>;
 }
 
 /** When the certificate of an agent expires, if it has one. */

@@ -341,6 +341,8 @@ export const AGENT = {
   room: "room?",
   /** After a restore: digests of the ids of tasks whose calls it has, which the store may lack. */
   recalls: "texts?",
+  /** The ids of tasks whose calls were recorded as lost, although their methods still run. */
+  strays: "texts?",
 } as const;
 
 /** `agent/{name}` */

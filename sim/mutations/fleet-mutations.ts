@@ -1,0 +1,52 @@
+import type { Mutation } from "./mutations.ts";
+
+const RETURN = "A node is cut off until its task has begun on another one, and then returns.";
+
+/** Bugs by which a method runs where nobody expects it. */
+export const FLEET_MUTATIONS: readonly Mutation[] = [
+  {
+    name: "stopped, and still running",
+    bug: "A stopping agent gives up a method that still runs, and the task begins on another node.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/kinds/rpc/call-dispatcher.ts",
+        find: '      if (call.state === "begun") continue;\n',
+        replace: "",
+      },
+    ],
+    caughtBy: ["A18"],
+    when: "An agent stops while its method ignores the signal, and its process lives on.",
+    plan: { seed: 1, scene: "an agent stops" },
+  },
+  {
+    name: "back, and working on",
+    bug: "An agent that was presumed dead goes on with a task that another node runs.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/kinds/rpc/stray-calls.ts",
+        find: 'call.abort("superseded");',
+        replace: ";",
+      },
+    ],
+    caughtBy: ["A19"],
+    when: RETURN,
+    plan: { seed: 1, scene: "an agent returns" },
+  },
+  {
+    name: "back, and seemingly idle",
+    bug: "A node shows no call, although the method of a lost one still runs there.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/kinds/rpc/stray-calls.ts",
+        find: "tasks.length > 0 ? tasks : undefined",
+        replace: "undefined",
+      },
+    ],
+    caughtBy: ["A19"],
+    when: RETURN,
+    plan: { seed: 1, scene: "an agent returns" },
+  },
+];

@@ -1,0 +1,105 @@
+/**
+ * What an agent does about calls that were recorded as lost while it was cut off.
+ *
+ * Their methods go on, because the next attempt may take them over, and a result still counts. But
+ * a method is told to stop once another node has accepted its task. The agent's role may not read
+ * the records of other nodes, so it learns that from the task.
+ *
+ * The store no longer shows these calls as open. So the agent's key lists them as `strays` until
+ * they end, or an attempt takes them over.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { type Runtime, runLoop } from "../../base/async/loop.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { isUnderWay, readAcceptance } from "../../task/nodes/acceptances.ts";
+import { agentRunning } from "../../task/read/task-agent.ts";
+import { readRecords } from "../../task/read/task-reader.ts";
+import type { ServedCall } from "./served-call.ts";
+
+const POLL_MS = 1_000;
+/** How long after the agent's return a worker may still act on its absence. */
+const DOUBT_MS = 30_000;
+/** Most tasks that the agent's key lists. */
+const STRAYS_MAX = 100;
+
+/** Dependencies of {@link StrayCalls}. */
+interface StrayCallsDeps extends Runtime {
+  readonly store: Store;
+  readonly agent: string;
+  /** Writes the field `strays` of the agent's key. False if it is not registered. */
+  report(strays: readonly string[] | undefined): Promise<boolean>;
+}
+
+/** Watches the calls that one agent had while it was without a lease. */
+export class StrayCalls {
+  readonly #deps: StrayCallsDeps;
+  readonly #wakeup = new Wakeup();
+  /** The calls that are lost, or may be. */
+  #suspects: readonly ServedCall[] = [];
+  /** When the agent last registered again, by the monotonic clock and in the store. */
+  #returnedAt = 0;
+  #revision: Revision = 0;
+  /** The tasks that the agent's key lists; `undefined` after a write that may have failed. */
+  #reported: string | undefined = "";
+
+  constructor(deps: StrayCallsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Call this when the agent has registered again, with the calls whose methods run. */
+  noteReturn(calls: readonly ServedCall[], revision: Revision): void {
+    this.#revision = revision;
+    this.#suspects = calls.filter(({ isRecorded }) => isRecorded);
+    this.#returnedAt = this.#deps.clock.monotonic();
+    if (this.#reported !== "") this.#reported = undefined;
+    this.#wakeup.wake();
+  }
+
+  /** Checks the calls after each return, until `signal` aborts. Never rejects. */
+  run(signal: AbortSignal): Promise<void> {
+    return runLoop("lost calls", this.#deps, signal, async () => {
+      while (!signal.aborted) {
+        await this.#check();
+        const ms = this.#suspects.length > 0 ? POLL_MS : Number.POSITIVE_INFINITY;
+        await this.#wakeup.waitFor(ms, this.#deps.clock, signal);
+      }
+    });
+  }
+
+  async #check(): Promise<void> {
+    const suspects = this.#suspects;
+    const isInDoubt = this.#deps.clock.monotonic() < this.#returnedAt + DOUBT_MS;
+    const running = suspects.filter(({ state }) => state === "begun");
+    const lost = await inLanes(running, (call) => this.#isLost(call));
+    const strays = running.filter((_, index) => lost[index]);
+    if (suspects === this.#suspects) this.#suspects = isInDoubt ? running : strays;
+    await inLanes(strays, async (call) => {
+      if (!call.signal.aborted && (await this.#hasMoved(call))) call.abort("superseded");
+    });
+    await this.#report(strays.slice(0, STRAYS_MAX).map(({ request }) => request.task));
+  }
+
+  /** The record of a lost call is deleted when its task is removed, or after a day. */
+  async #isLost({ request }: ServedCall): Promise<boolean> {
+    const { store, agent } = this.#deps;
+    const found = await readAcceptance(store, { agent, id: request.task }, this.#revision);
+    return !found || !isUnderWay(found);
+  }
+
+  /** Whether another node has accepted the task after this one. */
+  async #hasMoved({ request }: ServedCall): Promise<boolean> {
+    const { task, stateRevision } = await readRecords(this.#deps.store, request.task);
+    if (!task?.state || stateRevision <= (request.revision ?? request.fence)) return false;
+    const { agent, accepted = 0 } = task.state;
+    const latest = agentRunning(task) ?? (accepted >= (request.begun ?? 1) ? agent : undefined);
+    return latest !== undefined && latest !== this.#deps.agent;
+  }
+
+  async #report(tasks: readonly string[]): Promise<void> {
+    const text = tasks.join("\n");
+    if (text === this.#reported) return;
+    this.#reported = undefined;
+    if (await this.#deps.report(tasks.length > 0 ? tasks : undefined)) this.#reported = text;
+  }
+}
