@@ -1,7 +1,8 @@
 /** Checks what agents do about methods that outlast their calls: A18 and A19. */
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
+import { acceptanceKey } from "../../src/task/keys/call-keys.ts";
 import { agentKey } from "../../src/task/keys/keyspace.ts";
-import type { Acceptance } from "../../src/task/nodes/acceptances.ts";
+import { type Acceptance, acceptanceIn, isUnderWay } from "../../src/task/nodes/acceptances.ts";
 import { agentIn } from "../../src/task/read/live-agents.ts";
 import { NO_FAULTS } from "../network/faults.ts";
 import type { Network } from "../network/network.ts";
@@ -37,7 +38,9 @@ export class EndCheck {
   #watch(run: MethodRun, calmSince: number): void {
     const journal = this.#journal;
     const { scheduler, storage } = this.#network;
-    if (!isRunning(run)) return;
+    const call = acceptanceIn(storage.get(acceptanceKey(run.node, run.id)));
+    // If the task has left the other node again, an attempt may have taken the call over.
+    if (!isRunning(run) || (call && isUnderWay(call))) return;
     const record = recordOf(storage, run.node);
     // An agent that is stopping has aborted all of its calls, or soon will.
     const isBack = record !== undefined && !record.leaving && this.#isCalm(run);

@@ -15,6 +15,7 @@ import type { Revision, Store } from "../../store/store.ts";
 import { isUnderWay, readAcceptance } from "../../task/nodes/acceptances.ts";
 import { agentRunning } from "../../task/read/task-agent.ts";
 import { readRecords } from "../../task/read/task-reader.ts";
+import type { CallRequest } from "./protocol.ts";
 import type { ServedCall } from "./served-call.ts";
 
 const POLL_MS = 1_000;
@@ -71,28 +72,34 @@ export class StrayCalls {
     const suspects = this.#suspects;
     const isInDoubt = this.#deps.clock.monotonic() < this.#returnedAt + DOUBT_MS;
     const running = suspects.filter(({ state }) => state === "begun");
-    const lost = await inLanes(running, (call) => this.#isLost(call));
-    const strays = running.filter((_, index) => lost[index]);
+    const isStray = await inLanes(running, (call) => this.#checkCall(call));
+    const strays = running.filter((_, index) => isStray[index]);
     if (suspects === this.#suspects) this.#suspects = isInDoubt ? running : strays;
-    await inLanes(strays, async (call) => {
-      if (!call.signal.aborted && (await this.#hasMoved(call))) call.abort("superseded");
-    });
     await this.#report(strays.slice(0, STRAYS_MAX).map(({ request }) => request.task));
   }
 
-  /** The record of a lost call is deleted when its task is removed, or after a day. */
-  async #isLost({ request }: ServedCall): Promise<boolean> {
+  /** Aborts a call that is lost and whose task has moved. Resolves to whether it is lost. */
+  async #checkCall(call: ServedCall): Promise<boolean> {
     const { store, agent } = this.#deps;
+    const { request } = call;
+    // The record of a lost call is deleted when its task is removed, or after a day.
     const found = await readAcceptance(store, { agent, id: request.task }, this.#revision);
-    return !found || !isUnderWay(found);
+    if (found && isUnderWay(found)) return false;
+    if (call.signal.aborted) return true;
+    const hasMoved = await this.#hasMoved(request, found?.record.begun ?? request.begun ?? 1);
+    // An attempt may have taken the call over meanwhile.
+    if (hasMoved && call.request === request) call.abort("superseded");
+    return true;
   }
 
-  /** Whether another node has accepted the task after this one. */
-  async #hasMoved({ request }: ServedCall): Promise<boolean> {
+  /** Whether another node has accepted the task since its start number `begun`, which was here. */
+  async #hasMoved(request: CallRequest, begun: number): Promise<boolean> {
     const { task, stateRevision } = await readRecords(this.#deps.store, request.task);
     if (!task?.state || stateRevision <= (request.revision ?? request.fence)) return false;
     const { agent, accepted = 0 } = task.state;
-    const latest = agentRunning(task) ?? (accepted >= (request.begun ?? 1) ? agent : undefined);
+    if (accepted > begun) return true;
+    // A start is counted only with the outcome of its attempt.
+    const latest = agentRunning(task) ?? (accepted === begun ? agent : undefined);
     return latest !== undefined && latest !== this.#deps.agent;
   }
 
