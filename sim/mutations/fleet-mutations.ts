@@ -41,8 +41,8 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/kinds/rpc/stray-calls.ts",
-        find: "tasks.length > 0 ? tasks : undefined",
-        replace: "undefined",
+        find: "this.#deps.report(tasks)",
+        replace: "this.#deps.report([])",
       },
     ],
     caughtBy: ["A19"],

@@ -29,7 +29,7 @@ interface StrayCallsDeps extends Runtime {
   readonly store: Store;
   readonly agent: string;
   /** Writes the field `strays` of the agent's key. False if it is not registered. */
-  report(strays: readonly string[] | undefined): Promise<boolean>;
+  report(strays: readonly string[]): Promise<boolean>;
 }
 
 /** Watches the calls that one agent had while it was without a lease. */
@@ -107,6 +107,6 @@ export class StrayCalls {
     const text = tasks.join("\n");
     if (text === this.#reported) return;
     this.#reported = undefined;
-    if (await this.#deps.report(tasks.length > 0 ? tasks : undefined)) this.#reported = text;
+    if (await this.#deps.report(tasks)) this.#reported = text;
   }
 }
