@@ -1,6 +1,6 @@
 /** A simulated machine: an `etask agent`, and the folder that `methods.py` works on. */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Program } from "./processes.ts";
 
@@ -36,13 +36,21 @@ export class Machine {
     this.#folder = join(site.folder, name);
     mkdirSync(this.#folder);
     this.write("journal");
+    this.install();
+  }
+
+  /** Installs the one program of which each machine has its own copy. */
+  install(): void {
+    const script = '#!/bin/sh\necho "verified on $ETASK_AGENT"\n';
+    writeFileSync(join(this.#folder, "verify-backup"), script, { mode: 0o755 });
   }
 
   /** Turns it on, and waits until its agent serves. */
   async on(): Promise<void> {
     this.boots = true;
     const flags = ["--name", this.name, "--label", `rack=${this.rack}`, "--port", this.#port];
-    const env = { ETASK_STORE: this.#site.store, TMPDIR: this.#site.folder };
+    const PATH = `${this.#folder}${delimiter}${process.env.PATH}`;
+    const env = { ETASK_STORE: this.#site.store, TMPDIR: this.#site.folder, PATH };
     const agent = new Program(ETASK, ["agent", "--config", CONFIG, ...flags], env);
     this.#agent = agent;
     this.write("agent.pid", String(agent.pid));

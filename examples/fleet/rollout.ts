@@ -6,11 +6,14 @@ type Target = { node: string };
 type Renewal = Target & { rack: string; until: string };
 const agent = ({ node }: Target) => node;
 
+/** The limit of every task that a reboot must not interrupt, such as a format. */
+export const nodeWork = { across: "node-work", key: agent, running: 1 };
+
 /** Options for every task that takes its node down. */
 export const takesNodeDown = {
   agent,
   atMostOnce: true,
-  limit: { across: "node-down", key: agent, running: 1 }, // held until the node is back
+  limit: [{ across: "node-down", key: agent, running: 1 }, nodeWork], // held until it is back
   beforeCall: async ({ node }: Target, { app }: TaskContext) => {
     const { perKey, moreKeys } = await app.limits.get("node-down");
     const claimed = perKey.filter(({ used }) => used > 0).map(({ key }) => key);

@@ -5,7 +5,7 @@
 import { defineSchedule, defineTask } from "etask";
 import { rpcTask } from "etask/tasks/rpc";
 import { z } from "zod";
-import { tasks as rolloutTasks, takesNodeDown } from "./rollout.ts";
+import { nodeWork, tasks as rolloutTasks, takesNodeDown } from "./rollout.ts";
 
 /** The prefix of all task ids of this cluster. */
 export const CLUSTER = process.env.CLUSTER ?? "cluster-1";
@@ -24,6 +24,15 @@ export const formatDisk = rpcTask({
   agent: byNode,
   method: "disk.format",
   retry: { attempts: 5, backoff: "exponential", delay: "1s" },
+  limit: nodeWork,
+});
+
+/** Verifies a backup on any node of rack a. If that node is broken, the retry goes to another. */
+export const verifyBackup = rpcTask({
+  name: "backup.verify",
+  agent: { labels: { rack: "a" } },
+  method: "backup.verify",
+  retry: { attempts: 3, backoff: "immediate" },
 });
 
 /** Reads a whole disk while its node is idle. */
@@ -83,6 +92,12 @@ export const nightly = defineSchedule({
 });
 
 export const tasks = [
-  ...[formatDisk, scrubDisk, checkDisk, upgradeNode, sendMessage, checkDisks],
+  formatDisk,
+  verifyBackup,
+  scrubDisk,
+  checkDisk,
+  upgradeNode,
+  sendMessage,
+  checkDisks,
   ...rolloutTasks,
 ];

@@ -91,14 +91,15 @@ async function cancel(stage: Stage): Promise<void> {
 
 /** A reboot is enqueued while the node formats a disk. */
 async function reboot(stage: Stage): Promise<void> {
-  const { report, nodes } = stage;
+  const { app, report, nodes } = stage;
   const format = await stall(stage, nodes[1], "disk.format", "sdb");
   const reboot = await ask(stage, "node-2/node.reboot");
-  await until(reboot, ({ waitsFor = "" }) => waitsFor.includes("room"));
+  const why = async () => (await app.tasks.why(reboot.id)).reasons.map(({ text }) => text).join();
+  while (!(await why()).includes("node-work")) await sleep(50);
   nodes[1].remove("sdb.stalled");
   await reboot.result(WAIT);
   const { state, attempt } = await format.state();
-  report.check("a reboot waited for the disk", state === "succeeded" && attempt === 1);
+  report.check("a reboot waited for the format", state === "succeeded" && attempt === 1);
   report.check("node-2 was rebooted once, and is back", nodes[1].count("reboots") === 1);
 }
 
@@ -121,6 +122,24 @@ async function scrub(stage: Stage): Promise<void> {
   nodes[2].remove("sda.stalled");
   await scrub.result(WAIT);
   report.check("and ran later", (await scrub.state()).attempt === 1);
+}
+
+/** node-1 loses a program, and gets a task for its rack because node-3 is busy. */
+async function breakNode(stage: Stage): Promise<void> {
+  const { app, cluster, report, nodes } = stage;
+  report.say("node-1 is broken: it has lost a program");
+  nodes[0].remove("verify-backup");
+  const format = await stall(stage, nodes[2], "disk.format", "sdc");
+  const { id } = await app.tasks.enqueue("backup.verify", undefined, { id: `${cluster}/backup` });
+  const verify = app.tasks.handle(id);
+  await until(verify, ({ attempts }) => attempts.some(({ error }) => error !== undefined));
+  nodes[2].remove("sdc.stalled");
+  const [result] = await Promise.all([verify.result(WAIT), format.result(WAIT)]);
+  const { attempt, attempts } = await verify.state();
+  const code = attempts[0]?.error?.code;
+  report.check(`node-1 failed one attempt (${code})`, code === "COMMAND_NOT_FOUND");
+  report.check(`the backup was ${result}`, result === "verified on node-3" && attempt === 2);
+  nodes[0].install();
 }
 
 /** A disk is formatted, replaced, and formatted again. */
@@ -229,8 +248,9 @@ export async function playWeek(stage: Stage): Promise<void> {
   stage.report.say("Monday: disks are formatted");
   await deploy(stage);
   await Promise.all([turnOn(stage), losePower(stage), cancel(stage)]);
-  stage.report.say("Tuesday: a reboot, an upgrade and a scrub");
+  stage.report.say("Tuesday: a reboot, an upgrade, a scrub and a broken node");
   await Promise.all([reboot(stage), upgrade(stage), scrub(stage)]);
+  await breakNode(stage);
   stage.report.say("Wednesday: a disk is replaced");
   await replaceDisk(stage);
   await Promise.all([checkDisks(stage), sendMessages(stage)]);

@@ -45,14 +45,14 @@ export class CallCheck {
   checkLog({ id, state, resolved }: TaskView, lines: readonly string[]): void {
     const journal = this.#journal;
     if (journal.runs.some((run) => run.id === id && run.isUnrecorded)) return;
-    const own = lines.filter((line) => !line.startsWith("…"));
+    const own = lines.filter((line) => !line.startsWith("…") && !line.startsWith("etask:"));
     if (new Set(own).size < own.length) journal.fail("A17", id, `its log repeats lines: ${lines}`);
     const runs = journal.runs.filter((run) => run.id === id && run.end === "returned");
     const logged = runs.filter(({ kind, hasRebooted }) => callsAgent(kind) && !hasRebooted);
     if (state !== "succeeded" || resolved || logged.length === 0) return;
     const hasEnd = logged.some(({ number }) => own.includes(`ends ${number}`));
     // Only a late result, which a manual retry takes, is stored without its log.
-    const isMarked = journal.generationOf(id) > 1 && own.length < lines.length;
+    const isMarked = journal.generationOf(id) > 1 && lines.some((line) => line.startsWith("…"));
     if (!hasEnd && !isMarked) journal.fail("A17", id, `its log lacks its end: ${lines}`);
   }
 

@@ -22,6 +22,8 @@ export class SimNode implements Victim {
   process: Process | undefined;
   /** It does not start again until it is repaired. */
   isBroken = false;
+  /** Set while it cannot start the program of its work. */
+  startError: (() => Error) | undefined;
   readonly #with: NodeWorld;
   readonly #callsMax: number;
   #lives = 0;
@@ -96,9 +98,11 @@ export class SimNode implements Victim {
         call.log(`ends ${run.number}`);
         return result;
       });
+    const starts = (job: Job, call: AgentCall) =>
+      this.startError ? Promise.reject(this.startError()) : works(job, call);
     return {
-      work: works,
-      ...(this.name !== LACKS_SCRUB && { scrub: works }),
+      work: starts,
+      ...(this.name !== LACKS_SCRUB && { scrub: starts }),
       reboot: (job: Job, call: AgentCall) =>
         journal.during(startOf(job, call), (run) => this.#reboot(run, call, clock)),
     };

@@ -1,7 +1,7 @@
 /**
  * Runs a fleet: workers, agents and an operator with faults of every kind, then a time without
  * faults in which every task must end. Every fourth seed has no faults; half of these have only
- * plain tasks, and check the order of calls.
+ * plain tasks, and check the order of calls. In every fifth, nodes lose a program.
  */
 import { chanceFor } from "../engine/chance.ts";
 import { NO_FAULTS } from "../network/faults.ts";
@@ -10,6 +10,7 @@ import { Restores } from "../restores/restores.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { planFaults } from "./faults.ts";
 import { createFleet, type Fleet, runUntil } from "./fleet.ts";
+import { planMissingProgram } from "./missing-program.ts";
 import { Operator } from "./operator.ts";
 import { checkOrder } from "./order-check.ts";
 import { recover } from "./recovery.ts";
@@ -33,6 +34,7 @@ export async function runFleet(
   if (options.restores) planRestores(fleet);
   start(fleet);
   if (checksOrder) checkOrder(journal);
+  else if (seed % 5 === 3) planMissingProgram(fleet, FAULTS_MS);
   if (seed % 4 !== 0) planFaults(fleet, TASKS_MS);
   if (checksOrder) scheduler.after(500, () => void operator.enqueueInOrder());
   else operator.plan(TASKS_MS, COMMANDS_MS);

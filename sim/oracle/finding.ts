@@ -53,6 +53,7 @@ export type Invariant =
   | "A15"
   | "A16"
   | "A17"
+  | "A20"
   | RequestInvariant
   | HookInvariant
   | ReplaceInvariant

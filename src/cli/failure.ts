@@ -111,7 +111,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   ),
   HTTP_BAD_RESPONSE: failed("Fix the server, or the task's output schema."),
   COMMAND_FAILED: failed("Run etask tasks log ID to see the program's output."),
-  COMMAND_NOT_FOUND: failed("Install the program on the workers' hosts, or use its full path."),
+  COMMAND_NOT_FOUND: failed("Install the program on the worker or node, or use its full path."),
   COMMAND_NOT_EXECUTABLE: failed(
     "The program cannot be started: fix the cause named in the error.",
   ),

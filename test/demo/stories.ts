@@ -35,10 +35,12 @@ export async function expectFleet(run: Program): Promise<void> {
   }
   expect(await run.ended, run.text).toBe(0);
   expect(run.lines.at(-1)).toMatch(/all checks passed$/);
-  expect(run.lines.filter((line) => line.includes("✓")).length, run.text).toBe(22);
+  expect(run.lines.filter((line) => line.includes("✓")).length, run.text).toBe(24);
   const count = (text: string) => run.lines.filter((line) => line.endsWith(text)).length;
   const boots = [1, 2, 3, 4].map((node) => count(`node-${node} is up`));
   expect(boots, run.text).toEqual([3, 4, 3, 3]);
   expect(run.text.match(/\w+day:/g)).toHaveLength(7);
+  expect(run.text).toContain("a reboot waited for the format");
+  expect(run.text).toContain("the backup was verified on node-3");
   expect(run.text).toContain("500 messages are sent");
 }

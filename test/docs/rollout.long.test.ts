@@ -11,11 +11,13 @@ import { textOf } from "../tidy/files.ts";
 vi.setConfig({ maxConcurrency: 10 });
 
 const [CODE = ""] = /^\/\/ rollout\.ts\n.+?(?=^```)/ms.exec(textOf("docs/guides/fleet.md")) ?? [];
+const [FORMAT = ""] = /^\/\/ tasks\.ts\n.+?(?=^```)/ms.exec(textOf("docs/guides/fleet.md")) ?? [];
 const NODES = ["a1", "a2", "b1", "b2", "c1", "d1"];
 
 /** New definitions for each test, so that tests can overlap. */
 function tasksOfGuide(): RegisteredTask[] {
-  const { code } = transformSync(CODE, { loader: "ts", format: "cjs" });
+  const all = `${CODE}\n${FORMAT.replace(/^import .*/m, "")}\ntasks.push(formatDisk);`;
+  const { code } = transformSync(all, { loader: "ts", format: "cjs" });
   const module = { exports: { tasks: [] } };
   new Function("module", "require", code)(module, (name: string) =>
     name === "etask" ? etask : rpc,
@@ -31,6 +33,8 @@ async function openRacks(within: "1s" | "1h" = "1h") {
   const [down, announced] = [new Set<string>(), new Set<string>()];
   const reboots: string[] = [];
   const unsafe: string[] = [];
+  const formats: (() => void)[] = [];
+  const format = () => new Promise<void>((resolve) => formats.push(resolve));
   const off = async (node: string) => {
     down.add(node);
     await agents.get(node)?.stop();
@@ -48,14 +52,14 @@ async function openRacks(within: "1s" | "1h" = "1h") {
     await off(node);
     down.delete(node);
     announced.delete(node);
-    const methods = { "node.reboot": reboot, "node.check": () => "healthy" };
+    const methods = { "node.reboot": reboot, "node.check": () => "healthy", "disk.format": format };
     const labels = { rack: node.charAt(0) };
     agents.set(node, await cluster.startAgent(node, { methods, labels, drain: "20s" }));
   };
   await Promise.all([...NODES.map(boot), cluster.startWorker(), cluster.startWorker()]);
   const is = async (id: string, state: string) => (await app.tasks.get(id))?.state === state;
   return {
-    ...{ ...cluster, reboots, announced, off, boot, is },
+    ...{ ...cluster, reboots, announced, formats, off, boot, is },
     start: (id: string, nodes: readonly string[]) => {
       const until = new Date(Date.now() + 3_600_000).toISOString();
       const renewals = nodes.map((node) => ({ node, rack: node[0], until }));
@@ -87,6 +91,18 @@ async function openRacks(within: "1s" | "1h" = "1h") {
 
 test("rollout: the example has the code of the guide", () => {
   expect(textOf("examples/fleet/rollout.ts")).toBe(CODE);
+});
+
+test.concurrent("rollout: a reboot waits for a format, although the node has room", async () => {
+  await using racks = await openRacks();
+  await racks.app.tasks.enqueue("disk.format", { node: "a1", device: "sda" });
+  await until(() => racks.formats.length === 1);
+  await racks.start("one", ["a1", "b1"]);
+  await racks.finish("one/node.renew.00001");
+  const { reasons } = await racks.app.tasks.why("one/node.renew.00000/node.reboot");
+  expect([racks.reboots, reasons[0]?.text]).toEqual([["b1"], expect.stringContaining("node-work")]);
+  racks.formats[0]?.();
+  await racks.finish("one");
 });
 
 test.concurrent("rollout: two at once share the two places", async () => {

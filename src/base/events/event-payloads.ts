@@ -294,6 +294,8 @@ export interface Events {
    * Another agent took the name of one that had lost its lease, which now aborts its running calls.
    */
   "etask:agent:replaced": { agent: string; running: number; message: string };
+  /** The method of task `id` ends its agent, which has `running` other calls. */
+  "etask:agent:interrupting": { agent: string; id: string; running: number; message: string };
   /** An agent stopped. `aborted`: calls that it had to abort. */
   "etask:agent:stopped": { agent: string; aborted: number };
   /** Somebody acted through the dashboard; `ids` are the first 20 affected. */

@@ -13,7 +13,13 @@ import type { Clock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import type { AgentCall, AgentMethod } from "../rpc/agent-method.ts";
 import type { CallAbortedError } from "../rpc/rpc-errors.ts";
-import { CommandBadOutputError } from "./command-errors.ts";
+import { markNotStarted } from "../rpc/start-failures.ts";
+import {
+  CommandBadOutputError,
+  CommandFailedError,
+  CommandNotExecutableError,
+  CommandNotFoundError,
+} from "./command-errors.ts";
 import {
   type CommandOutput,
   type CommandResults,
@@ -78,7 +84,11 @@ export async function commandMethod(
   const { PATH, PYTHONUNBUFFERED = "1" } = commandVariables(options);
   const program = await findProgram(name.includes("/") ? resolve(folder, name) : name, cwd, PATH);
   await requireInterpreter(program, cwd, PATH);
-  return (input, call) => {
+  return async (input, call) => {
+    // Without its interpreter, it would exit with 127, as a program that has run may do, too.
+    await findProgram(program, cwd, PATH)
+      .then(() => requireInterpreter(program, cwd, PATH))
+      .catch((error: Error) => Promise.reject(markNotStarted(error)));
     const env = {
       PYTHONUNBUFFERED,
       ETASK_AGENT: agent,
@@ -104,7 +114,9 @@ async function serve(
   const run = await runCommand(options, undefined, context, clock, (socket, group) => {
     channel = new ControlChannel(call, socket, () => group.kill());
     forget = killBeforeAgentStops(group, call.signal, clock);
-  }).finally(() => forget());
+  })
+    .catch(throwMarked)
+    .finally(() => forget());
   const reported = await channel?.finish();
   if (!reported?.reboots) return commandResultOf(options, run, call.signal);
   try {
@@ -115,6 +127,15 @@ async function serve(
     call.log(`etask: the reboot has no result. ${messageOf(error)}`);
     return undefined;
   }
+}
+
+/** `runCommand` throws these errors only if the program has not started. */
+function throwMarked(error: unknown): never {
+  const isNotStarted =
+    error instanceof CommandNotFoundError ||
+    error instanceof CommandNotExecutableError ||
+    error instanceof CommandFailedError;
+  throw isNotStarted ? markNotStarted(error) : error;
 }
 
 function wasInterrupted(end: ProcessEnd | undefined): boolean {

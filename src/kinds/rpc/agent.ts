@@ -112,6 +112,7 @@ export class Agent implements AsyncDisposable {
     this.#dispatcher = new CallDispatcher({
       ...{ methods, callsMax, clock, random, graceMs, stopping: this.#stop.signal },
       ...{ line: this.#line, book: this.#book, drain: this.#drain, idleRoom: this.#idleRoom },
+      name,
       codec,
       restarts: () => this.#restarts,
       isWanted: (call) => isCallWanted(store, call),

@@ -53,6 +53,7 @@ function dispatcherOf(
   const methods = new Map([["x", x]]);
   const isWanted = async () => true;
   const dispatcher = new CallDispatcher({
+    name: "a",
     codec: { check: async (_, promised) => promised },
     ...{ methods, callsMax: 10, clock, graceMs: 60_000, isWanted },
     wasAway: () => false,

@@ -55,6 +55,7 @@ import type { CallBook } from "./call-book.ts";
 import type { CallLine, LinePlaces } from "./call-line.ts";
 import { isBegun } from "./call-state.ts";
 import { CallTable } from "./call-table.ts";
+import { warnOfInterruption } from "./interrupted-calls.ts";
 import { type CallStream, type Refusal, refuse } from "./outbox.ts";
 import { type CallRequest, type CancelRequest, PROTOCOL } from "./protocol.ts";
 import { busy, GONE, NOT_HOLDER, STALE, UNCONFIRMED, undecodable } from "./refusals.ts";
@@ -70,6 +71,8 @@ const STOPPED = { is: "stopped" } as const;
 
 /** The options of a dispatcher. */
 export interface CallDispatcherOptions extends KeepOptions {
+  /** The agent's name. */
+  readonly name: string;
   readonly methods: ReadonlyMap<string, AgentMethod>;
   readonly callsMax: number;
   /** Whether the process was frozen a moment ago. */
@@ -221,7 +224,9 @@ export class CallDispatcher {
       return;
     }
     const older = this.#before(request);
-    const call = new ServedCall(stream, this.#deps);
+    const call = new ServedCall(stream, this.#deps, (ending) =>
+      warnOfInterruption(this.#deps.name, ending, this.#calls.open),
+    );
     call.isExempt = isExempt;
     if (older) call.change("wait");
     if (older?.request.task === task) {

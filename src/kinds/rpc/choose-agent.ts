@@ -10,6 +10,7 @@ import type { KnownAgent } from "./known-agent.ts";
 import { PROTOCOL } from "./protocol.ts";
 import { recallingAgent } from "./recalled-calls.ts";
 import { AgentMethodUnknownError, AgentProtocolError, RpcDeniedError } from "./rpc-errors.ts";
+import { isStartFailure } from "./start-failures.ts";
 
 /**
  * How long a retry waits for a busy node that frees no slot, and for any busy node, rather than go
@@ -17,12 +18,14 @@ import { AgentMethodUnknownError, AgentProtocolError, RpcDeniedError } from "./r
  */
 const STILL_MS = 10_000;
 const PATIENCE_MS = 300_000;
+/** The same for a node that could not start the task's program, and may be repaired by then. */
+const REPAIR_MS = 3_600_000;
 const AVOIDED_MAX = 16;
 
 /**
  * Narrows the labels of a task to the nodes that this attempt should use: the one that has a call
  * from before a restore, or may still run one that was presumed lost, or else those on which the
- * task has not failed.
+ * task has not failed, and that can start its program.
  */
 export async function narrowChoice(
   options: CallOptions,
@@ -33,8 +36,8 @@ export async function narrowChoice(
   if (typeof choice === "string") return choice;
   const recalling = recallingAgent(options);
   if (recalling?.open) return { ...choice, only: recalling.name };
-  if (!context.calls?.isRepeat) return choice;
   const open = directory.find(choice).filter((agent) => agent.open);
+  if (!context.calls?.isRepeat) return without(choice, brokenAmong(open, [], options));
   // Its agent would have stored the end of the method, and a drained node has no calls.
   const mayRun = ({ name, record: life }: KnownAgent) =>
     records.some(({ agent, record }) => {
@@ -43,20 +46,48 @@ export async function narrowChoice(
     });
   const only = open.find(mayRun)?.name;
   if (only) return { ...choice, only };
-  const { failedAt, dueAt } = await readFailures(options);
+  const { failedAt, notStartedAt, dueAt } = await readFailures(options);
   const now = directory.runtime.clock.now();
+  const broken = brokenAmong(open, now < dueAt + REPAIR_MS ? notStartedAt : [], options);
   const willDo = open.filter((agent) => {
+    if (broken.includes(agent.name)) return false;
     const until = Math.min(Math.max(dueAt, agent.changedAt) + STILL_MS, dueAt + PATIENCE_MS);
     return rankOf(agent, options) <= (now < until ? BUSY : DRAINED_OK);
   });
   // If it has failed on all of them, the node of its oldest failure comes first.
   for (let except = failedAt; except.length > 0; except = except.slice(0, -1)) {
-    if (willDo.some(({ name }) => !except.includes(name))) return { ...choice, except };
+    if (willDo.some(({ name }) => !except.includes(name))) {
+      return without(choice, [...except, ...broken]);
+    }
   }
-  return choice;
+  return without(choice, broken);
 }
 
-/** The nodes on which the task has failed, the latest first, and when its retry was due. */
+/**
+ * The nodes that could not start the program, for this task or lately for others. They are always
+ * free, so they would get every call. None, unless another node can take the call sooner or later.
+ */
+function brokenAmong(
+  open: readonly KnownAgent[],
+  notStartedAt: readonly string[],
+  options: CallOptions,
+): string[] {
+  const failing = open.filter(({ startFailures }) => startFailures.keepsFailing(options.method));
+  const broken = [...notStartedAt, ...failing.map(({ name }) => name)];
+  const willDo = (agent: KnownAgent) =>
+    !broken.includes(agent.name) && rankOf(agent, options) <= BUSY;
+  return broken.length > 0 && open.some(willDo) ? broken : [];
+}
+
+function without(choice: NodeSelector, nodes: readonly string[]): NodeSelector {
+  if (nodes.length === 0) return choice;
+  return { ...choice, except: [...new Set(nodes)].slice(0, AVOIDED_MAX) };
+}
+
+/**
+ * The nodes on which the task has failed, the latest first; those of them that could not start its
+ * program; and when its retry was due.
+ */
 async function readFailures({ context, directory }: CallOptions) {
   const read = () => readRecords(context.store, context.id);
   const { task } = await untilAnswered(read, directory.runtime, context.signal);
@@ -65,7 +96,11 @@ async function readFailures({ context, directory }: CallOptions) {
     .reverse();
   const nodes = new Set(failures.flatMap(({ agent }) => agent ?? []));
   const { retryAt, endedAt = 0 } = failures[0] ?? {};
-  return { failedAt: [...nodes].slice(0, AVOIDED_MAX), dueAt: retryAt ?? endedAt };
+  const failedAt = [...nodes].slice(0, AVOIDED_MAX);
+  const notStartedAt = failedAt.filter((node) =>
+    isStartFailure(failures.find(({ agent }) => agent === node)?.error),
+  );
+  return { failedAt, notStartedAt, dueAt: retryAt ?? endedAt };
 }
 
 /**

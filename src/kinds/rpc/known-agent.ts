@@ -9,6 +9,7 @@ import type { AgentRecord } from "../../task/read/live-agents.ts";
 import { AgentConnection, type DialRuntime } from "./agent-connection.ts";
 import { errorTextOf, FILES_MS, unavailable } from "./grpc-client.ts";
 import { RpcDeniedError, RpcUnavailableError } from "./rpc-errors.ts";
+import { StartFailures } from "./start-failures.ts";
 
 /** How long an agent may take to answer. Long, because a method may block its event loop. */
 const PROBE_MS = 20_000;
@@ -55,6 +56,7 @@ export class KnownAgent {
   calls = 0;
   /** When its key was last seen to change, as it does when a full agent has room again. */
   changedAt = 0;
+  readonly startFailures: StartFailures;
   readonly #runtime: DialRuntime;
   #probe: AgentProbe | undefined;
   #report: { readonly at: number; readonly done: Promise<unknown> } | undefined;
@@ -70,6 +72,7 @@ export class KnownAgent {
 
   constructor(name: string, revision: Revision, record: AgentRecord, runtime: DialRuntime) {
     this.#runtime = runtime;
+    this.startFailures = new StartFailures(runtime.clock);
     this.name = name;
     this.revision = revision;
     this.record = record;

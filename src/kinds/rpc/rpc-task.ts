@@ -27,7 +27,8 @@ import { readEarlierCalls } from "./earlier-calls.ts";
 import { followRecorded } from "./follow-call.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { encodeValue } from "./protocol.ts";
-import { putOff, untilCallEnds, untilPresent } from "./put-off.ts";
+import { type Called, putOff, untilCallEnds, untilPresent } from "./put-off.ts";
+import { isNotStarted, isStartFailure } from "./start-failures.ts";
 
 /**
  * The TLS files of a task that calls agents: its own certificate and the trusted authorities. Paths
@@ -175,12 +176,21 @@ async function runAt<Input>(
   }
 }
 
+/** Handles the error of a call. A program that did not start may start on another node. */
+function afterError(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
+  if (!isStartFailure(error)) return putOff(error, call, called);
+  called?.agent.startFailures.failed(call.method);
+  if (isNotStarted(error)) call.context.calls?.notStarted();
+  if (typeof call.choice !== "string") Object.assign(error as Error, { final: false });
+  throw error;
+}
+
 async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unknown> {
   const { calls } = given.context;
   const { records, followed, awaited } = await readEarlierCalls(given);
   if (calls?.isRepeat || followed) await calls?.recallLog();
   if (followed) {
-    const stopped = (error: unknown) => putOff(error, { ...given, isRecorded: true });
+    const stopped = (error: unknown) => afterError(error, { ...given, isRecorded: true });
     return followRecorded(given, followed).catch(stopped);
   }
   const ending = ifExpired(given) ?? (await ifForgotten(given));
@@ -200,7 +210,13 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
     const pause = beforeCall && (pauseOf(await beforeCall()) ?? ifExpired(options));
     if (pause) return pause;
     const seen = records.find((record) => record.agent === agent.name)?.revision ?? 0;
-    return await callAgent(call, agent, seen).catch((error) => putOff(error, call, called));
+    return await callAgent(call, agent, seen).then(
+      (result) => {
+        agent.startFailures.succeeded(call.method);
+        return result;
+      },
+      (error) => afterError(error, call, called),
+    );
   } finally {
     agent.end();
   }

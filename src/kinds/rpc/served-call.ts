@@ -25,6 +25,7 @@ import { type CallStream, Outbox, type Refusal } from "./outbox.ts";
 import { type CallRequest, decodeValue, encodeValue } from "./protocol.ts";
 import { busy, GONE, STALE } from "./refusals.ts";
 import { CallAbortedError, type CallAbortReason, RpcUnavailableError } from "./rpc-errors.ts";
+import { isStartFailure } from "./start-failures.ts";
 import type { WantedCall } from "./task-wanted.ts";
 
 /** How often the store is asked about the task of a call without a caller. */
@@ -46,6 +47,7 @@ export class ServedCall {
   /** The store has gone back in time since its caller came, and may not know of its attempt. */
   predatesLoss = false;
   readonly #deps: KeepOptions;
+  readonly #onAnnounce: (call: ServedCall) => string | undefined;
   #request: CallRequest;
   #state: CallState = "offered";
   readonly #log: CallLog;
@@ -59,8 +61,14 @@ export class ServedCall {
   #waitsUntil = 0;
   #digest: string | undefined;
 
-  constructor(stream: CallStream, options: KeepOptions) {
+  /** `onAnnounce` is called when its method announces the agent's end, and may return a warning. */
+  constructor(
+    stream: CallStream,
+    options: KeepOptions,
+    onAnnounce: (call: ServedCall) => string | undefined,
+  ) {
     this.#deps = options;
+    this.#onAnnounce = onAnnounce;
     this.#request = stream.request;
     this.#log = new CallLog(options.random.hex(ID_BYTES));
     this.#outbox = new Outbox(this.#log);
@@ -262,7 +270,9 @@ export class ServedCall {
       return { is: "stopped" };
     }
     const isLeft = reason === "disconnected" && this.isRecorded;
-    const failure = failureMessage(isLeft ? withoutWorker(error) : error);
+    const thrown = failureMessage(isLeft ? withoutWorker(error) : error);
+    const mayMove = this.#request.byLabels && isStartFailure({ code: thrown.code });
+    const failure = mayMove ? { ...thrown, final: false } : thrown;
     this.#outbox.end({ event: "failure", failure });
     return { is: "failure", failure: failure as TaskFailure };
   }
@@ -329,7 +339,8 @@ export class ServedCall {
         const end = new AgentEnd(this.#deps, this.request, options.within ?? "10m");
         await end.promise(this.signal);
         this.#end = end;
-        this.change("announce");
+        const warning = this.change("announce") && this.#onAnnounce(this);
+        if (warning) this.#outbox.log(warning);
       },
     };
   }

@@ -78,6 +78,8 @@ export interface AgentCalls {
   beginUnrecorded(): Promise<void>;
   /** An agent has begun a method for the task, for the `begun`th time. */
   accepted(agent: string, begun: number): void;
+  /** The method that was accepted last has done nothing, so `atMostOnce` may allow a retry. */
+  notStarted(): void;
   /** Reads how many lines of earlier calls the task's log has. */
   recallLog(): Promise<void>;
   /** How many lines the log has of one run of a method. */

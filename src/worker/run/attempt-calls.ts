@@ -73,6 +73,8 @@ export class AttemptCalls implements AgentCalls {
   /** The handler gave its slot away during a reboot, and must get one back before it returns. */
   #hasRested = false;
   #isDecided = false;
+  /** Nothing but the attempt's one call can have begun the task. */
+  #isOnlyCall = false;
 
   constructor(run: CallsRun, deps: AttemptRunDeps) {
     this.#run = run;
@@ -181,8 +183,10 @@ export class AttemptCalls implements AgentCalls {
   async count(digest: string): Promise<number> {
     const before = this.#counts.get(digest) ?? 0;
     remember(this.#counts, digest, before + 1, COUNTED_MAX);
+    const isFirst = before === 0 && this.#counts.size === 1;
+    this.#isOnlyCall = isFirst && !this.#run.attempt.state.began;
     // A worker that adopted the task would repeat the earlier calls of its handler.
-    if (before > 0 || this.#counts.size > 1) await this.beginUnrecorded();
+    if (!isFirst) await this.beginUnrecorded();
     return before;
   }
 
@@ -194,6 +198,14 @@ export class AttemptCalls implements AgentCalls {
     this.facts = { agent, accepted: Math.max(begun, this.begun) };
     this.#run.hasBegun = true;
     this.#run.output.progress.calledAt(agent);
+  }
+
+  notStarted(): void {
+    const { spec, workflow } = this.#run;
+    if (!this.#isOnlyCall || !this.facts) return;
+    this.facts = { ...this.facts, accepted: this.facts.accepted - 1 };
+    // An expiry does not limit a retry, and `atMostOnce` promises that nothing begins after it.
+    if (spec && spec.expiresAt === undefined && !workflow) this.#run.hasBegun = false;
   }
 
   async recallLog(): Promise<void> {
