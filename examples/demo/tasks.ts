@@ -24,9 +24,13 @@ export function fleetPath(name: string): string {
   return join(process.env.FLEET_DIR ?? ".", name);
 }
 
+/** Formats and reboots share this limit, so that a reboot waits for the disk of its node. */
+const nodeWork = { across: "node-work", key: ({ node }: { node: string }) => node, running: 1 };
+
 /** Writes a file system to a disk. A second run writes the same blocks again. */
 export const formatDisk = defineTask({
   name: "disk.format",
+  limit: nodeWork,
   async run({ node, disk }: { node: string; disk: string }, ctx) {
     await using file = await open(fleetPath(`${node}-${disk}.img`), "w");
     for (let bytes = BLOCK_BYTES; bytes <= DISK_BYTES; bytes += BLOCK_BYTES) {
@@ -59,6 +63,7 @@ export const upgradeNode = defineTask({
 /** Restarts a node. The node gets the task's id, so that it ignores a second run. */
 export const rebootNode = defineTask({
   name: "node.reboot",
+  limit: nodeWork,
   async run({ node }: { node: string }, ctx) {
     await writeFile(fleetPath(`${node}-booted`), ctx.id);
     await sleep(BOOT_MS, undefined, { signal: ctx.signal });
