@@ -5,15 +5,22 @@ import { chanceFor } from "../engine/chance.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
 import type { Fleet } from "./fleet.ts";
 import type { Journal } from "./journal.ts";
+import type { SimNode } from "./node.ts";
 
 /** The kinds of tasks that have a retry policy, and its attempts. */
 const RETRIED = ["work", "format", "timed", "once", "scrub"];
 const ATTEMPTS = 3;
 
-/** Takes the program from one node, or from two, for the first `ms`. Starts the check. */
-export function planMissingProgram({ seed, scheduler, nodes, journal }: Fleet, ms: number): void {
-  const chance = chanceFor(seed, "missing program");
-  for (const node of new Set([chance.pick(nodes), chance.pick(nodes)])) {
+/** Takes the program from one node, or from two, for the first `ms`. */
+export function planMissingProgram(fleet: Fleet, ms: number): void {
+  const chance = chanceFor(fleet.seed, "missing program");
+  takeProgram(fleet, [chance.pick(fleet.nodes), chance.pick(fleet.nodes)], ms);
+}
+
+/** Takes the program from these nodes for `ms`, and starts the check. */
+export function takeProgram(fleet: Fleet, nodes: readonly SimNode[], ms: number): void {
+  const { scheduler, journal } = fleet;
+  for (const node of new Set(nodes)) {
     scheduler.note(`incident: ${node.name} loses its program`);
     node.startError = () => markNotStarted(new CommandNotFoundError("Program not found: work."));
     scheduler.after(ms, () => {

@@ -62,6 +62,11 @@ export class Operator {
     return this.#enqueue("work", { ...this.#job(), labels: {}, ms, isRough: true, fails: false });
   }
 
+  /** Enqueues a task that any node may run. */
+  enqueueAnywhere(kind: string): Promise<void> {
+    return this.#enqueue(kind, { ...this.#job(), labels: {} });
+  }
+
   /** Lists all tasks, with their steps. */
   async list(app: App): Promise<readonly TaskView[]> {
     const { items } = await app.tasks.list({ limit: 1_000 });

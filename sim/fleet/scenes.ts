@@ -1,6 +1,7 @@
 /** Situations that chance alone hardly creates, because they need a method that runs for long. */
 import type { Fleet } from "./fleet.ts";
 import type { MethodRun } from "./journal.ts";
+import { takeProgram } from "./missing-program.ts";
 import type { SimNode } from "./node.ts";
 import type { Operator } from "./operator.ts";
 
@@ -11,7 +12,7 @@ interface Scene {
   /** How long the method runs. It ignores its signal. */
   readonly ms: number;
   /** What happens to the first node that runs it. */
-  befall(fleet: Fleet, node: SimNode): void;
+  befall(fleet: Fleet, node: SimNode, operator: Operator): void;
 }
 
 const SCENES = {
@@ -28,6 +29,13 @@ const SCENES = {
       if (!process) return;
       process.mutedUntil = scheduler.now + CUT_OFF_MS;
       process.deafUntil = scheduler.now + CUT_OFF_MS;
+    },
+  },
+  "the nodes lose a program": {
+    ms: 5_000,
+    befall: (fleet, _node, operator) => {
+      takeProgram(fleet, fleet.nodes, 10_000);
+      void operator.enqueueAnywhere("once");
     },
   },
 } satisfies Record<string, Scene>;
@@ -49,7 +57,7 @@ export function planScene(fleet: Fleet, operator: Operator, name: SceneName): vo
     scheduler.after(100, () => {
       scheduler.note(`incident: ${name} ${node.name}`);
       network.count(name);
-      befall(fleet, node);
+      befall(fleet, node, operator);
     });
   };
   journal.events.on("begin", onBegin);

@@ -1,8 +1,9 @@
 import type { Mutation } from "./mutations.ts";
 
 const RETURN = "A node is cut off until its task has begun on another one, and then returns.";
+const NO_PROGRAM = "The nodes lose their program, and a task with labels and `atMostOnce` arrives.";
 
-/** Bugs by which a method runs where nobody expects it. */
+/** Bugs by which a method runs where nobody expects it, or not at all. */
 export const FLEET_MUTATIONS: readonly Mutation[] = [
   {
     name: "stopped, and still running",
@@ -48,5 +49,40 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     caughtBy: ["A19"],
     when: RETURN,
     plan: { seed: 1, scene: "an agent returns" },
+  },
+  {
+    name: "blamed for its node",
+    bug: "A task with labels fails for good because one node has lost its program.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/kinds/rpc/served-call.ts",
+        find: "mayMove ? { ...thrown, final: false } : thrown",
+        replace: "thrown",
+      },
+      {
+        file: "src/kinds/rpc/rpc-task.ts",
+        find: "Object.assign(error as Error, { final: false });",
+        replace: ";",
+      },
+    ],
+    caughtBy: ["A20"],
+    when: NO_PROGRAM,
+    plan: { seed: 1, scene: "the nodes lose a program" },
+  },
+  {
+    name: "spent without a start",
+    bug: "A task with `atMostOnce` is not retried, although its program has not started.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/worker/run/attempt-calls.ts",
+        find: "this.#run.hasBegun = false;",
+        replace: ";",
+      },
+    ],
+    caughtBy: ["A20"],
+    when: NO_PROGRAM,
+    plan: { seed: 1, scene: "the nodes lose a program" },
   },
 ];
