@@ -22,6 +22,8 @@ export class SimNode implements Victim {
   process: Process | undefined;
   /** It does not start again until it is repaired. */
   isBroken = false;
+  /** Set while it cannot start the program of its work. */
+  startError: (() => Error) | undefined;
   readonly #with: NodeWorld;
   readonly #callsMax: number;
   #lives = 0;
@@ -73,15 +75,25 @@ export class SimNode implements Victim {
     for (const watch of [...process.watches]) watch.forget();
   }
 
-  async stop(): Promise<void> {
+  /** Stops the agent. Every other process `livesOn` until its methods have ended. */
+  async stop({ livesOn = this.#lives % 2 === 1 } = {}): Promise<void> {
     const { process } = this;
     await this.#agent?.stop();
+    if (livesOn) await this.#outliveMethods(process);
     if (process === this.process) this.kill();
   }
 
   setSkew(ms: number): void {
     this.#skewMs = ms;
     if (this.process) this.process.skewMs = ms;
+  }
+
+  async #outliveMethods(process: Process | undefined): Promise<void> {
+    const { journal, network } = this.#with;
+    const isBusy = () => journal.runs.some(({ life, end }) => life === process && !end);
+    while (!process?.dead && isBusy()) {
+      await new Promise<void>((resolve) => network.scheduler.after(1_000, resolve));
+    }
   }
 
   #methods({ process: life, clock }: SimLife) {
@@ -96,9 +108,11 @@ export class SimNode implements Victim {
         call.log(`ends ${run.number}`);
         return result;
       });
+    const starts = (job: Job, call: AgentCall) =>
+      this.startError ? Promise.reject(this.startError()) : works(job, call);
     return {
-      work: works,
-      ...(this.name !== LACKS_SCRUB && { scrub: works }),
+      work: starts,
+      ...(this.name !== LACKS_SCRUB && { scrub: starts }),
       reboot: (job: Job, call: AgentCall) =>
         journal.during(startOf(job, call), (run) => this.#reboot(run, call, clock)),
     };
@@ -113,7 +127,7 @@ export class SimNode implements Victim {
     clock.after(10, async () => {
       if (isRough) wires.silence(this.address, ms);
       if (isRough) this.kill();
-      else await this.stop();
+      else await this.stop({ livesOn: false });
       network.scheduler.after(ms, () => this.start());
     });
     return serial;
