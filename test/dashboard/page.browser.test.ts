@@ -169,6 +169,7 @@ const stories = {
     await using watched = await openPage(browser, served.url);
     const { page } = watched;
     await page.getByText(/\b2 .*tasks failed, the first/).click();
+    await page.getByRole("heading", { name: "Errors" }).waitFor();
     await page.getByText(/Disk … .* has bad sectors/).waitFor();
     await page.getByRole("button", { name: "Retry all" }).click();
     await page.getByText("Retry 2 failed tasks?").waitFor();
