@@ -5,6 +5,7 @@ import { shortened } from "../base/text/printable.ts";
 import { parseDuration, typedDuration } from "../base/time/duration.ts";
 import { copyJson } from "../base/values/json.ts";
 import { isDirective, thrownDirectiveText } from "./define/outcome.ts";
+import { factsIn, statedFacts, withFacts } from "./failure-facts.ts";
 
 /** An error of a handler as the store keeps it. All fields are bounded in size. */
 export interface TaskFailure {
@@ -79,6 +80,10 @@ export function failureOf(
   const cause = memberOf(thrown, "cause");
   const errors = depth < CAUSE_DEPTH_MAX ? errorsOf(thrown) : [];
   const fields = fieldsOf?.(thrown);
+  const inner =
+    cause !== undefined && depth < CAUSE_DEPTH_MAX
+      ? failureOf(depth + 1 === CAUSE_DEPTH_MAX ? rootOf(cause) : cause, depth + 1, fieldsOf)
+      : undefined;
   return {
     name: shortened(textOf(memberOf(thrown, "name") ?? "Error"), 200),
     message: shortened(textOf(memberOf(thrown, "message") ?? ""), MESSAGE_LENGTH_MAX),
@@ -86,15 +91,9 @@ export function failureOf(
       ? { code: shortened(String(code), 200) }
       : undefined),
     ...(typeof stack === "string" ? { stack: shortened(stack, STACK_LENGTH_MAX) } : undefined),
-    ...(cause !== undefined && depth < CAUSE_DEPTH_MAX
-      ? {
-          cause: failureOf(
-            depth + 1 === CAUSE_DEPTH_MAX ? rootOf(cause) : cause,
-            depth + 1,
-            fieldsOf,
-          ),
-        }
-      : undefined),
+    ...factsIn(inner),
+    ...statedFacts(thrown),
+    ...(inner && { cause: inner }),
     ...(fields && { fields }),
     ...(errors.length > 0 ? { errors } : undefined),
   };
@@ -146,7 +145,7 @@ export function rebuildError(failure: TaskFailure, hints: FailureHints = {}): Er
   for (const [member, value] of Object.entries(members)) {
     Object.defineProperty(error, member, { value, writable: true, configurable: true });
   }
-  return error;
+  return withFacts(error, failure);
 }
 
 /** A stored failure as people see it: without its envelope, if it could not be decoded. */
@@ -162,13 +161,15 @@ const BRIEF_LENGTH_MAX = 500;
  * Shortens a failure for histories and listings: no stack, and the beginning of the message. Of its
  * causes, the first code remains, which is all that tells one "fetch failed" from another.
  */
-export function briefFailure({ name, code, message, cause, encoded }: TaskFailure): TaskFailure {
+export function briefFailure(failure: TaskFailure): TaskFailure {
+  const { name, code, message, cause, encoded } = failure;
   let coded = cause;
   while (coded && coded.code === undefined) coded = coded.cause;
   return {
     name,
     message: shortened(message, BRIEF_LENGTH_MAX),
     ...(code === undefined ? undefined : { code }),
+    ...factsIn(failure),
     ...(coded?.code && { cause: { name: coded.name, message: "", code: coded.code } }),
     ...(encoded !== undefined && { encoded }),
   };

@@ -67,6 +67,7 @@ test.each<CallEvent>([
       final: true,
       retryAfterMs: 2,
       fieldsJson: '{"status":429}',
+      signal: "",
       errors: [],
     },
   },

@@ -53,6 +53,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/task-module",
     "enqueue/missing-options",
     "failure",
+    "failure-facts",
     "keys/call-keys",
     "keys/claim-keys",
     "keys/diagnosis-keys",

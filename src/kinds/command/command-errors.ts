@@ -1,5 +1,6 @@
 import { EtaskError } from "../../base/errors.ts";
 import type { FailureHints } from "../../task/failure.ts";
+import { withFacts } from "../../task/failure-facts.ts";
 
 /** The program failed, or could not be started because the host lacks resources. */
 export class CommandFailedError extends EtaskError implements FailureHints {
@@ -27,6 +28,7 @@ export class CommandFailedError extends EtaskError implements FailureHints {
     this.signal = facts.signal;
     this.stderr = facts.stderr ?? "";
     this.final = facts.final ?? false;
+    withFacts(this, { exitCode: facts.exitCode, signal: facts.signal });
   }
 }
 

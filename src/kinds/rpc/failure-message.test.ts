@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { failureOf, hintsOf } from "../../task/failure.ts";
+import { factsIn, withFacts } from "../../task/failure-facts.ts";
 import { errorOf, failureMessage } from "./failure-message.ts";
 
 const sent = (thrown: unknown) => errorOf(failureMessage(thrown));
@@ -30,3 +31,11 @@ test("failure: whatever is thrown can be sent", () => {
   expect(sent(undefined).message).toBe("undefined");
   expect(sent(hostile)).toBeInstanceOf(Error);
 });
+
+test.each([{ exitCode: 0 }, { exitCode: 73 }, { signal: "SIGKILL" }, {}])(
+  "failure: of the facts, %o arrives, but no node that the agent names",
+  (facts) => {
+    const thrown = withFacts(new Error("x"), { ...facts, node: "elsewhere" });
+    expect(factsIn(failureOf(sent(thrown)))).toEqual(facts);
+  },
+);

@@ -8,6 +8,7 @@ import {
   type TaskFailure,
   warnOfInvalidRetryAfter,
 } from "../../task/failure.ts";
+import { factsIn } from "../../task/failure-facts.ts";
 import type { FailureMessage } from "./protocol.ts";
 
 /** The message for anything that a handler threw: limited in size, with its hints. */
@@ -24,7 +25,9 @@ export function failureMessage(thrown: unknown): FailureMessage {
 
 const RETRY_AFTER_MS_MAX = 30 * 86_400_000;
 
-function messageOf({ cause, errors, fields, ...failure }: TaskFailure): FailureMessage {
+/** The caller knows the node, and a method has no steps. */
+function messageOf(given: TaskFailure): FailureMessage {
+  const { cause, errors, fields, node: _node, step: _step, ...failure } = given;
   return {
     ...failure,
     ...(fields && { fieldsJson: JSON.stringify(fields) }),
@@ -44,7 +47,7 @@ export function errorOf(message: FailureMessage): Error {
 
 /** In messages, missing values are empty. */
 function failureIn(given: FailureMessage): TaskFailure {
-  const { name, message, code, stack, cause, errors } = given;
+  const { name, message, code, stack, cause, errors, exitCode, signal } = given;
   const fields = given.fieldsJson
     ? errorFieldsOf(fieldsIn(Buffer.from(given.fieldsJson)))
     : undefined;
@@ -53,6 +56,7 @@ function failureIn(given: FailureMessage): TaskFailure {
     message,
     ...(code ? { code } : undefined),
     ...(stack ? { stack } : undefined),
+    ...factsIn({ exitCode, signal }),
     ...(fields && { fields }),
     ...(cause ? { cause: failureIn(cause) } : undefined),
     ...(errors?.length ? { errors: errors.map(failureIn) } : undefined),

@@ -55,6 +55,8 @@ export interface FailureMessage {
   readonly retryAfterMs?: number;
   readonly errors?: readonly FailureMessage[];
   readonly fieldsJson?: string;
+  readonly exitCode?: number;
+  readonly signal?: string;
 }
 
 /** The call was accepted; with its state. */

@@ -1,5 +1,6 @@
 import { EtaskError } from "../../base/errors.ts";
 import { ABORT_TEXTS, type AbortReason, type FailureHints } from "../../task/failure.ts";
+import { withFacts } from "../../task/failure-facts.ts";
 
 /**
  * The agent died or left during the call: its lease is gone. Whatever it had done is done; whether
@@ -124,6 +125,17 @@ const TEXTS: Readonly<Record<CallAbortReason, string>> = {
 /** The reason with this name; if it is unknown, that the caller is gone. */
 export function abortReasonOf(text: string): CallAbortReason {
   return Object.hasOwn(TEXTS, text) ? (text as CallAbortReason) : "disconnected";
+}
+
+const ABOUT_CALL = /^(RPC_|AGENT_|OUTCOME_UNKNOWN$|ATTEMPT_ABORTED$)/;
+
+/**
+ * @internal Records the node with the error of a call. The error of a method arrives without its
+ * class. Other errors of etask, such as those of the store, are not about the node.
+ */
+export function onNode(error: unknown, node: string): unknown {
+  const isUnrelated = error instanceof EtaskError && !ABOUT_CALL.test(error.code);
+  return error instanceof Error && !isUnrelated ? withFacts(error, { node }) : error;
 }
 
 /** @internal The method of a call has not begun; `cause` says why. Never leaves the task. */

@@ -28,6 +28,7 @@ import { followRecorded } from "./follow-call.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { encodeValue } from "./protocol.ts";
 import { putOff, untilCallEnds, untilPresent } from "./put-off.ts";
+import { onNode } from "./rpc-errors.ts";
 
 /**
  * The TLS files of a task that calls agents: its own certificate and the trusted authorities. Paths
@@ -181,14 +182,14 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
   if (calls?.isRepeat || followed) await calls?.recallLog();
   if (followed) {
     const stopped = (error: unknown) => putOff(error, { ...given, isRecorded: true });
-    return followRecorded(given, followed).catch(stopped);
+    return followRecorded(given, followed).catch(stopped).catch(failedOn(followed.agent));
   }
   const ending = ifExpired(given) ?? (await ifForgotten(given));
   if (ending) return ending;
   if (awaited) return untilCallEnds(given, awaited);
   const options = { ...given, choice: await narrowChoice(given, records) };
-  const agent = await chooseAgent(options);
-  if (!agent) return untilPresent(options);
+  const agent = await chooseAgent(options).catch(failedOn(options.choice));
+  if (!agent) return untilPresent(options).catch(failedOn(options.choice));
   const [call, called] = [
     { ...options, isRecorded: canRecord(options, agent) },
     { agent, seen: agent.revision },
@@ -200,10 +201,19 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
     const pause = beforeCall && (pauseOf(await beforeCall()) ?? ifExpired(options));
     if (pause) return pause;
     const seen = records.find((record) => record.agent === agent.name)?.revision ?? 0;
-    return await callAgent(call, agent, seen).catch((error) => putOff(error, call, called));
+    return await callAgent(call, agent, seen)
+      .catch((error) => putOff(error, call, called))
+      .catch(failedOn(agent.name));
   } finally {
     agent.end();
   }
+}
+
+/** A handler that throws an error again, with the node if the choice names one. */
+function failedOn(choice: CallOptions["choice"]): (error: unknown) => never {
+  return (error) => {
+    throw typeof choice === "string" ? onNode(error, choice) : error;
+  };
 }
 
 function canRecord(

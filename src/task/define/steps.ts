@@ -5,6 +5,7 @@ import { EtaskError } from "../../base/errors.ts";
 import type { Instant } from "../../base/time/date.ts";
 import type { Duration } from "../../base/time/duration.ts";
 import { type CopiedCause, type FailureHints, rebuildError, type TaskFailure } from "../failure.ts";
+import { withFacts } from "../failure-facts.ts";
 import type { Callback, CallbackOptions } from "./callback.ts";
 import type { DelayOptions, OptionFor } from "./enqueue-options.ts";
 import type { Directive } from "./outcome.ts";
@@ -271,5 +272,6 @@ export class StepFailedError extends EtaskError implements FailureHints {
     });
     this.step = step;
     this.id = id;
+    withFacts(this, { step });
   }
 }

@@ -210,6 +210,13 @@ export const agentDescriptor: object = {
                   }
                 },
                 "Failure": {
+                  "oneofs": {
+                    "_exitCode": {
+                      "oneof": [
+                        "exitCode"
+                      ]
+                    }
+                  },
                   "fields": {
                     "name": {
                       "type": "string",
@@ -247,6 +254,17 @@ export const agentDescriptor: object = {
                     "fieldsJson": {
                       "type": "string",
                       "id": 9
+                    },
+                    "exitCode": {
+                      "type": "uint32",
+                      "id": 10,
+                      "options": {
+                        "proto3_optional": true
+                      }
+                    },
+                    "signal": {
+                      "type": "string",
+                      "id": 11
                     }
                   }
                 },
