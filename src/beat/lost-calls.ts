@@ -3,14 +3,17 @@
  *
  * Such a call is lost when another life of its agent has registered, when none has for
  * {@link ABSENT_MS}, or when a reboot is late. That lets a rescuer put its task back. Once the
- * task has ended, its record is deleted; a result moves to the task first. The record of a late
- * reboot stays until its node is back or forgotten. Permits that no call needs any more are freed.
+ * task has ended, its record is deleted; a result or a program's exit moves to the task first. The
+ * record of a late reboot stays until its node is back or forgotten. Permits that no call needs any
+ * more are freed.
  *
  * Each write is guarded by what was read, so any number of these loops is harmless.
  */
+
 import { inLanes } from "../base/async/lanes.ts";
 import { pause } from "../base/async/loop.ts";
 import { releaseHolds } from "../broker/limits/held-permits.ts";
+import { lateExitPart } from "../broker/moves/late-exit.ts";
 import { lateResultPart } from "../broker/moves/late-result.ts";
 import { del, type Part } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
@@ -84,7 +87,7 @@ async function tidy(store: Store, call: Acceptance, now: number): Promise<void> 
   const { task, state } = read;
   const isIts = task && state && isOfEdition(call.record, editionOf(task.spec, state));
   if (isIts && !isFinal(state.state)) return;
-  const late = isIts ? lateResult(task, call, now) : undefined;
+  const late = isIts ? (lateResult(task, call, now) ?? lateExit(task, call, now)) : undefined;
   const guards = [acceptanceAsRead(call), ...taskAsRead(read), ...(late?.guards ?? [])];
   const writes = [
     del(acceptanceKey(call.agent, call.id)),
@@ -99,4 +102,17 @@ function lateResult(task: StoredTask, { agent, record }: Acceptance, at: number)
   if (record.end?.is !== "result" || task.state?.state === "succeeded") return undefined;
   const { end, ...call } = record;
   return lateResultPart(task, { agent, result: end.result }, at, call);
+}
+
+/** The exit of the last attempt's program, unless a worker has recorded it. */
+function lateExit(task: StoredTask, { agent, record }: Acceptance, at: number): Part | undefined {
+  const { state, progress, attempts } = task;
+  const failure = record.end && "failure" in record.end ? record.end.failure : undefined;
+  if (!failure || (failure.exitCode ?? failure.signal) === undefined) return undefined;
+  if (!state || state.state === "succeeded" || record.retriedAs !== undefined) return undefined;
+  const isKnown = progress?.lateExit?.attempt === state.attempt;
+  // An attempt that only waited for an earlier call has begun none.
+  const hasCalled = progress?.attempt === state.attempt && progress.agent === agent;
+  const isLast = hasCalled || attempts.length === 0;
+  return isLast && !isKnown ? lateExitPart(task, failure, at) : undefined;
 }

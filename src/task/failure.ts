@@ -351,11 +351,12 @@ export class OutcomeUnknownError extends EtaskError implements FailureHints {
   readonly final = true;
 
   /** `why` completes "The task had begun when …". A step is retried with its workflow. */
-  constructor({ id, parent }: TaskInTree, why: string) {
+  constructor({ id, parent }: TaskInTree, why: string, options?: ErrorOptions) {
     super(
       `The task had already started when ${why}, so its outcome is unknown. It has atMostOnce ` +
         "set: check what it did. To run it again: etask tasks retry " +
         `${parent?.root ?? parent?.id ?? id}`,
+      options,
     );
   }
 }

@@ -32,13 +32,16 @@ test.for(["stop", "cancel"])("plans: a retry warns of a call that a %s has ended
   expect(await node.app.tasks.retryMany({ skipWarnings: true })).toMatchObject({ retried: 0 });
 });
 
-test("plans: a retry that takes the earlier call has no warning, unlike one with another input", async () => {
+test("plans: a retry warns until the earlier call has a result, or if it has another input", async () => {
   await using node = await openNode();
   const task = await node.app.enqueue("format", { deaf: true }, { id: "x" });
   const { end } = await node.begun(1);
   await task.cancel({ grace: 0 });
   await task.settle(WAIT);
-  expect(await node.plan()).toMatchObject({ warnings: [], lateResults: [{ pending: true }] });
+  expect(await node.plan()).toMatchObject({
+    warnings: [expect.stringMatching(/still runs at its node.*etask tasks resolve x /)],
+    lateResults: [{ pending: true }],
+  });
   expect((await node.plan({ input: {} })).warnings).toEqual(INTERRUPTED);
   end.resolve("formatted");
   await until(async () => (await node.plan()).lateResults?.[0]?.pending === false);

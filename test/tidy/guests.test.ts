@@ -36,6 +36,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "attempts/error-fields",
     "attempts/log",
     "attempts/progress",
+    "attempts/stopped-program",
     "changes/actions",
     "codec/codec",
     "codec/coder",

@@ -112,6 +112,11 @@ export function TaskPage({
   );
 }
 
+/** A task with `atMostOnce` may have done its work despite a cancel. */
+function mayResolve({ state, atMostOnce, attempt, parent }: Task): boolean {
+  return state === "failed" || (state === "cancelled" && !!atMostOnce && attempt > 0 && !parent);
+}
+
 /** The forms that signal, retry or resolve a task. */
 function Forms({
   of: task,
@@ -128,7 +133,7 @@ function Forms({
     <>
       {hasSteps && <SendSignal to={task} steps={steps} />}
       {hasSteps && <RetryFrom of={task} steps={steps} />}
-      {task.state === "failed" && !task.encrypted && <Resolve of={task} steps={steps} />}
+      {mayResolve(task) && !task.encrypted && <Resolve of={task} steps={steps} />}
     </>
   );
 }

@@ -24,7 +24,12 @@ type Undone = { readonly undone?: true };
 export type Outcome =
   | { readonly kind: "succeeded"; readonly result: unknown }
   | (Undone & { readonly kind: "failed"; readonly error: TaskFailure; readonly reason: FailReason })
-  | (Undone & { readonly kind: "cancelled"; readonly cancel: CancelFacts })
+  | (Undone & {
+      readonly kind: "cancelled";
+      readonly cancel: CancelFacts;
+      /** How the attempt's program ended. */
+      readonly exit?: TaskFailure;
+    })
   | {
       readonly kind: "retry";
       readonly error: TaskFailure;

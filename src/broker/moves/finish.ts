@@ -149,8 +149,10 @@ export function finishPart(
     }
     case "failed":
       return final({ error: outcome.error, reason: outcome.reason }, "failed");
-    case "cancelled":
-      return final({ cancel: outcome.cancel }, "cancelled", { acknowledge: true });
+    case "cancelled": {
+      const { cancel, exit } = outcome;
+      return final({ cancel, ...(exit && { error: exit }) }, "cancelled", { acknowledge: true });
+    }
     case "retry":
       return retried(attempt, outcome, facts);
     case "snoozed":

@@ -42,12 +42,13 @@ import { acquitted } from "./suspects.ts";
 /** Records an attempt that did not end its task. */
 export function attemptWrite(
   id: string,
-  { attempt, worker = "", release, agent, attemptAt, takenAt, at }: StateRecord,
+  state: StateRecord & Pick<AttemptRecord, "lateExit">,
   endedAt: number,
   outcome: AttemptOutcome,
   error?: TaskFailure,
   retryAt?: number,
 ): Write {
+  const { attempt, worker = "", release, agent, attemptAt, takenAt, at, lateExit } = state;
   const record: AttemptRecord = {
     attempt,
     worker,
@@ -58,6 +59,7 @@ export function attemptWrite(
     ...(retryAt === undefined ? undefined : { retryAt }),
     outcome,
     ...(error ? { error: briefFailure(error) } : undefined),
+    ...(lateExit && { lateExit }),
   };
   return put(attemptKey(id, attempt), encodeRecord(record));
 }

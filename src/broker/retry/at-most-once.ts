@@ -7,7 +7,7 @@ import { tasksBelow } from "../../task/read/steps-of.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { amendedTask } from "./amendment.ts";
 import { type EndedRun, readEndedRun, undoneSteps } from "./ended-run.ts";
-import { mayHaveCalls } from "./late-calls.ts";
+import { type LateCalls, mayHaveCalls } from "./late-calls.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
 import { NAMES_SHOWN, namesInPlan } from "./warnings.ts";
 
@@ -37,12 +37,15 @@ export async function forgottenOnce(
   return found;
 }
 
-/** Names those of the `repeated` tasks that have done their work, or may have. */
+/** Names those of the `retried` tasks that would repeat work which is done, or may be. */
 export function aboutAtMostOnce(
   run: EndedRun,
-  repeated: readonly TaskAtEnd[],
+  retried: readonly TaskAtEnd[],
   path: readonly string[],
+  prospects: LateCalls["prospects"] = new Map(),
 ): string[] {
+  const repeated = retried.filter(({ id }) => !prospects.has(id));
+  const running = retried.filter((task) => prospects.get(task.id) === "runs" && isOnce(task));
   const keys = new Map([...run.tasks].map(([key, { id }]) => [id, key]));
   const nameOf = ({ id }: TaskAtEnd) => {
     const key = keys.get(id);
@@ -54,12 +57,26 @@ export function aboutAtMostOnce(
   const done = repeated.filter(({ spec, state }) => spec.atMostOnce && state.state === "succeeded");
   const warn = (names: readonly string[], verb: string, rest: string) =>
     names.length > 0 ? [`The retry ${verb} ${firstFew(names, NAMES_SHOWN)}, ${rest}`] : [];
+  const remedy = (tasks: readonly TaskAtEnd[]) => {
+    if (tasks.includes(run.task) && !run.task.spec.parent) {
+      return `resolve the task if it was: etask tasks resolve ${run.task.id} --result JSON`;
+    }
+    const areSteps = run.task.state.state === "failed" && tasks.every(({ id }) => keys.has(id));
+    return areSteps ? "resolve the step if it was." : "reverse it first if it was.";
+  };
   return [
+    ...warn(
+      running.map(({ id }) => id),
+      "may rerun",
+      "which has atMostOnce and was interrupted, but still runs at its node. It runs again unless " +
+        "it returns a result, which a stopped program does only with zeroMeansDone. Wait for its " +
+        `end, check whether the work was done, and ${remedy(running)}`,
+    ),
     ...warn(
       interrupted.map(({ id }) => id),
       "reruns",
       "which has atMostOnce and was interrupted, so its outcome is unknown. Check whether the " +
-        "work was done, and reverse it first if it was.",
+        `work was done, and ${remedy(interrupted)}`,
     ),
     ...warn(
       unknown.map(nameOf),
@@ -74,12 +91,17 @@ function hasUnknownOutcome({ state }: TaskAtEnd): boolean {
   return state.error?.code === "OUTCOME_UNKNOWN";
 }
 
+/** A task that was enqueued by its name lacks the option, but has recorded its start. */
+function isOnce({ spec, state }: TaskAtEnd): boolean {
+  return Boolean(spec.atMostOnce || state.began);
+}
+
 /** Whether a task with `atMostOnce` was lost, cancelled or timed out after it had begun. */
-function wasInterrupted(task: TaskAtEnd): boolean {
+export function wasInterrupted(task: TaskAtEnd): boolean {
   const { spec, state, open } = task;
   if (hasUnknownOutcome(task)) return true;
-  if (!spec.atMostOnce || (state.state !== "cancelled" && !state.reason?.endsWith("timeout")))
-    return false;
+  const isTimeout = state.reason?.endsWith("timeout") || state.error?.code === "ATTEMPT_TIMEOUT";
+  if (!isOnce(task) || (state.state !== "cancelled" && !isTimeout)) return false;
   const { attempt, spent = 0, unbegun = 0 } = state;
   const wasCalled = spec.agent === undefined || open?.state === "running" || mayHaveCalls(state);
   return attempt > Math.max(spent, unbegun) && wasCalled;

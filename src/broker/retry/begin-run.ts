@@ -147,11 +147,12 @@ async function inheritance(
 }
 
 /** Records the last attempt, which until now only the state described. */
-export function lastAttempt({ spec, attempts }: StoredTask, ended: StateRecord): Write[] {
+export function lastAttempt({ spec, attempts, progress }: StoredTask, ended: StateRecord): Write[] {
   const { attempt, worker, takenAt, error } = ended;
   if (attempt === 0 || worker === undefined || takenAt === undefined) return [];
   if (attempts.at(-1)?.attempt === attempt) return [];
-  return [attemptWrite(spec.id, ended, ended.at, outcomeOf(ended), error)];
+  const late = progress?.lateExit?.attempt === attempt && { lateExit: progress.lateExit };
+  return [attemptWrite(spec.id, { ...ended, ...late }, ended.at, outcomeOf(ended), error)];
 }
 
 function outcomeOf({ state, reason }: StateRecord): AttemptOutcome {

@@ -23,6 +23,7 @@ import {
   isOfEdition,
   isUnderWay,
 } from "../../task/nodes/acceptances.ts";
+import { readRestart } from "../../task/read/live-agents.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { editionOf } from "../../task/records/current.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
@@ -57,18 +58,31 @@ async function readLateCalls(
   return { calls: all.filter(({ record }) => isOfEdition(record, editionOf(spec, state))), clear };
 }
 
-/** Those of these tasks whose retry would take a late result, for its plan. */
-export async function lateResultsOf(
-  store: Store,
-  tasks: readonly StoredTask[],
-): Promise<NonNullable<RetryPlan["lateResults"]>> {
-  const found = await inLanes(tasks, async (task) => {
+/** What a retry would find at the nodes, for its plan. */
+export interface LateCalls {
+  /** The tasks that would take a late result, or wait for one. */
+  readonly lateResults: NonNullable<RetryPlan["lateResults"]>;
+  /** By task: its result is there or comes with its node, or its method may yet leave none. */
+  readonly prospects: ReadonlyMap<string, "result" | "runs">;
+}
+
+/** Reads the late calls of these tasks. */
+export async function lateCallsOf(store: Store, tasks: readonly StoredTask[]): Promise<LateCalls> {
+  const runs = async (call: Acceptance) =>
+    isUnderWay(call) &&
+    (await readRestart(store, call.agent, call.id))?.edition !== call.record.edition;
+  const read = await inLanes(tasks, async (task) => {
     const { calls } = await readLateCalls(store, task);
     const pending = calls.some((call) => isUnderWay(call) || isDown(call));
     const hasResult = calls.some(({ record }) => record.end?.is === "result");
-    return pending || hasResult ? [{ task: task.id, pending }] : [];
+    const isOpen = !hasResult && (await Promise.all(calls.map(runs))).includes(true);
+    return pending || hasResult ? [{ task: task.id, pending, isOpen }] : [];
   });
-  return found.flat();
+  const found = read.flat();
+  return {
+    lateResults: found.map(({ task, pending }) => ({ task, pending })),
+    prospects: new Map(found.map(({ task, isOpen }) => [task, isOpen ? "runs" : "result"])),
+  };
 }
 
 /** What a retry adds to its commit. Without `retriedAs`, it takes no late result. */

@@ -34,7 +34,7 @@ import {
   stepsOfRun,
 } from "./decision.ts";
 import { type EndedRun, endOfStep, readEndedRun, startedAfter } from "./ended-run.ts";
-import { lateResultsOf } from "./late-calls.ts";
+import { lateCallsOf } from "./late-calls.ts";
 import { beginsAnew } from "./next-run.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
 import { isVisible } from "./waits.ts";
@@ -85,10 +85,10 @@ export async function planRetry(
     return { reruns: [], keeps: namesInPlan(run, stepsOfRun(run), []), warnings: [] };
   }
   const isSameCall = edit.from === undefined && !isOtherInput(task.spec, edit.input);
-  const lateResults = isSameCall ? await lateResultsOf(store, [task]) : [];
+  const { lateResults, prospects } = await lateCallsOf(store, isSameCall ? [task] : []);
   // Whoever retries a task that has succeeded wants its work done again.
-  const isOnce = lateResults.length === 0 && run.task.state.state !== "succeeded";
-  const warnings = isOnce && !isUndoing(task.state) ? aboutAtMostOnce(run, [run.task], []) : [];
+  const isOnce = run.task.state.state !== "succeeded" && !isUndoing(task.state);
+  const warnings = isOnce ? aboutAtMostOnce(run, [run.task], [], prospects) : [];
   const lost = lostByRetry(task);
   if (lost) warnings.push(lost);
   const steps = await planSteps(store, run, edit, { path: [], above: [] });
@@ -168,13 +168,12 @@ async function planHistory(
   const tasks = children.map(({ task }) => task);
   const plain = tasks.filter(({ state }) => state.steps !== 1);
   // The call of a task that still runs is about to be stopped.
-  const lateResults = await lateResultsOf(
+  const { lateResults, prospects } = await lateCallsOf(
     store,
     plain.filter(({ open }) => open?.state !== "running"),
   );
-  const late = new Set(lateResults.map(({ task }) => task));
   const repeated = [
-    ...tasks.filter(({ id }) => !late.has(id)),
+    ...tasks,
     ...(await forgottenOnce(
       store,
       run,
@@ -190,7 +189,7 @@ async function planHistory(
     reruns: namesInPlan(run, reruns, path),
     keeps: namesInPlan(run, keeps, path),
     warnings: [
-      ...aboutAtMostOnce(run, repeated, path),
+      ...aboutAtMostOnce(run, repeated, path, prospects),
       ...retryWarnings(decision, path),
       ...aboutKeptAnswers(decision, path, { above, within: [...new Set(within)] }),
       ...(from === undefined ? [] : aboutRetryFrom(decision, path)),

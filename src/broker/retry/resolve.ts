@@ -27,8 +27,10 @@ import { isFinal } from "../../task/records/state.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { whoAndWhy } from "../moves/cancel.ts";
 import type { Edit } from "../moves/edit.ts";
+import { wasInterrupted } from "./at-most-once.ts";
 import type { BeginFacts } from "./begin-run.ts";
 import { readFailedWorkflow, requireCause } from "./failed-step.ts";
+import { asEnded } from "./open-tasks.ts";
 import {
   type GivenResult,
   type Resolution,
@@ -149,7 +151,9 @@ async function planResolve(
     const resolution = await stepResolution(store, workflow, step, given, task);
     return resume(store, facts, workflow.task, resolution);
   }
-  requireFailed(task);
+  // A cancel may have come too late, and then a retry would repeat the work.
+  const mayBeDone = task.state?.state === "cancelled" && wasInterrupted(asEnded(task));
+  if (name !== undefined || !mayBeDone) requireFailed(task);
   if (name === undefined) {
     if (facts.edit.rerun) {
       throw new InvalidOptionsError("rerun needs step, because a resolved task does not resume.");
@@ -214,7 +218,9 @@ async function readStepOf(store: Store, child: StoredTask, parentId: string) {
 function requireFailed(task: StoredTask, subject = `Task ${task.id}`): void {
   const { state } = currentState(task.spec, task.state);
   if (state === "failed") return;
-  const rule = "only a failed task can be resolved. Nothing was changed.";
+  const rule =
+    "only a failed task can be resolved, or one with atMostOnce that was cancelled after it had " +
+    "begun. Nothing was changed.";
   if (isFinal(state)) throw new TaskEndedError(`${subject} has ended as ${state}; ${rule}`);
   throw new TaskNotEndedError(`${subject} is ${state}; ${rule}`);
 }

@@ -38,7 +38,7 @@ import {
 export interface CommandMethodOptions
   extends Pick<
     CommandTaskOptions<unknown, unknown>,
-    "cwd" | "env" | "outputBytesMax" | "exitCodes" | "killGrace" | "limits"
+    "cwd" | "env" | "outputBytesMax" | "exitCodes" | "killGrace" | "zeroMeansDone" | "limits"
   > {
   readonly command: string | readonly string[];
   /** Default: what the program printed last. */
@@ -53,6 +53,7 @@ const OPTIONS = [
   "outputBytesMax",
   "exitCodes",
   "killGrace",
+  "zeroMeansDone",
   "limits",
 ];
 const SHUTDOWN_SIGNALS = ["SIGHUP", "SIGKILL", "SIGTERM"];
@@ -108,7 +109,8 @@ async function serve(
   const reported = await channel?.finish();
   if (!reported?.reboots) return commandResultOf(options, run, call.signal);
   try {
-    if (wasInterrupted(run.end)) return await parseCommandOutput(options.result, run.output);
+    if (run.wasStopped || wasInterrupted(run.end))
+      return await parseCommandOutput(options.result, run.output);
     return await commandResultOf(options, run, call.signal);
   } catch (error) {
     if (!(error instanceof CommandBadOutputError)) throw error;
@@ -117,8 +119,7 @@ async function serve(
   }
 }
 
-function wasInterrupted(end: ProcessEnd | undefined): boolean {
-  if (end === undefined) return true;
+function wasInterrupted(end: ProcessEnd): boolean {
   return (
     SHUTDOWN_SIGNALS.includes(end.signal ?? "") || SHUTDOWN_EXIT_CODES.includes(end.exitCode ?? 0)
   );

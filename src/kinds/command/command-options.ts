@@ -3,6 +3,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { type ByteSize, wholeBytes } from "../../base/values/byte-size.ts";
 import {
+  requireBoolean,
   requireInteger,
   requireKnownKeys,
   requireOneOf,
@@ -106,6 +107,11 @@ export interface CommandTaskOptions<Parsed, In>
   readonly exitCodes?: Readonly<Record<number, ExitMeaning>> & { readonly others?: ExitMeaning };
   /** Time between SIGTERM and SIGKILL. Default 5 s, at most 10 minutes. */
   readonly killGrace?: Duration;
+  /**
+   * The program exits with 0 only if its work is done, even after SIGTERM. That exit is then a
+   * result, or a late result. Default: false, because many programs clean up and exit with 0.
+   */
+  readonly zeroMeansDone?: boolean;
   readonly limits?: CommandLimits;
 }
 
@@ -121,12 +127,13 @@ export interface ResolvedCommandOptions {
   readonly progress: ProgressRule;
   readonly exitCodes: Readonly<Record<string, ExitMeaning>>;
   readonly killGraceMs: number;
+  readonly zeroMeansDone: boolean;
   readonly limits: ProcessLimits;
 }
 
 const OPTIONS = [
   ...["name", "input", "command", "cwd", "env", "result", "outputBytesMax", "progress"],
-  ...["exitCodes", "killGrace", "limits", ...TASK_OPTIONS],
+  ...["exitCodes", "killGrace", "zeroMeansDone", "limits", ...TASK_OPTIONS],
 ];
 const PASS_DEFAULT = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
 const MEANINGS = ["succeeded", "retry", "final"] as const;
@@ -144,7 +151,7 @@ export function resolveCommandOptions<Parsed, In>(
   given: CommandTaskOptions<Parsed, In> & { readonly result?: CommandResult },
 ): ResolvedCommandOptions {
   requireKnownKeys("commandTask", given, OPTIONS);
-  const { command, cwd, env = {}, result, progress, ...others } = given;
+  const { command, cwd, env = {}, result, progress, zeroMeansDone = false, ...others } = given;
   const { outputBytesMax, exitCodes = {}, killGrace, limits = {}, ...definition } = others;
   const bytesDefault = result === undefined ? OUTPUT_BYTES_PLAIN : OUTPUT_BYTES_DEFAULT;
   if (result !== undefined && typeof result !== "function") requireOneOf("result", result, RESULTS);
@@ -161,8 +168,16 @@ export function resolveCommandOptions<Parsed, In>(
     progress: resolveProgress(progress),
     exitCodes: resolveExitCodes(exitCodes),
     killGraceMs: durationMs("killGrace", killGrace ?? "5s", 0, 600_000),
+    zeroMeansDone: resolveZeroMeansDone(zeroMeansDone, exitCodes[0]),
     limits: resolveLimits(limits),
   };
+}
+
+function resolveZeroMeansDone(given: boolean, ofZero: ExitMeaning = "succeeded"): boolean {
+  if (!requireBoolean("zeroMeansDone", given) || ofZero === "succeeded") return given;
+  throw new InvalidOptionsError(
+    `zeroMeansDone contradicts exitCodes.0, which is ${shown(ofZero)}. Remove one of them.`,
+  );
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a program with its arguments. */

@@ -1,5 +1,7 @@
+import type { Clock } from "../../base/time/clock.ts";
 import { decodeAnswer } from "../../base/values/json.ts";
 import { LineSplitter } from "./line-splitter.ts";
+import { Redraws } from "./redraws.ts";
 import { TailBuffer } from "./tail-buffer.ts";
 
 /** How a program reports progress: see `progress` of {@link CommandTaskOptions}. */
@@ -36,16 +38,21 @@ export function createOutputStream(
   bytesMax: number,
   progress: ProgressRule,
   context: CommandReporter,
+  clock: Pick<Clock, "monotonic">,
 ): OutputStream {
   const tail = new TailBuffer(bytesMax);
-  const splitter = new LineSplitter(LINE_LENGTH_MAX);
+  const splitter = new LineSplitter(LINE_LENGTH_MAX, { keepsReturns: true });
+  const redraws = new Redraws(clock);
+  const log = (lines: readonly string[]) => {
+    const texts = lines.filter((line) => line !== "");
+    if (texts.length > 0) context.log(texts.map((text) => `${name}: ${text}`).join("\n"));
+  };
   const takesReports = progress === "json-lines" && name === "stdout";
   const read = (lines: readonly string[]) => {
     const output = takesReports ? lines.filter((line) => !reportJson(line, context)) : lines;
     if (progress instanceof RegExp) for (const line of output) reportMatch(progress, line, context);
-    if (takesReports) for (const line of output) tail.push(Buffer.from(`${line}\n`));
-    const texts = output.map((line) => line.trimEnd()).filter((line) => line !== "");
-    if (texts.length > 0) context.log(texts.map((text) => `${name}: ${text}`).join("\n"));
+    if (takesReports) for (const line of output) tail.push(Buffer.from(withNewline(line)));
+    log(output.map((line) => redraws.push(line)));
   };
   return {
     kept: () => {
@@ -56,12 +63,21 @@ export function createOutputStream(
       if (!takesReports) tail.push(chunk);
       read(splitter.push(chunk));
     },
-    end: () => read(splitter.end()),
+    end: () => {
+      read(splitter.end());
+      log([redraws.end()]);
+    },
   };
 }
 
+/** A line as the result has it. The second half of a `\r\n` adds nothing. */
+function withNewline(line: string): string {
+  return line === "\n" ? "" : `${line.replace(/\r$/, "")}\n`;
+}
+
 function reportMatch(pattern: RegExp, line: string, context: CommandReporter): void {
-  const percent = Number(pattern.exec(line.slice(0, MATCHED_LENGTH_MAX))?.[1] ?? Number.NaN);
+  const text = line.slice(0, MATCHED_LENGTH_MAX).replace(/\r$/, "");
+  const percent = Number(pattern.exec(text)?.[1] ?? Number.NaN);
   if (Number.isFinite(percent)) context.progress(percent);
 }
 

@@ -6,9 +6,10 @@
  * behind → interpret the exit code.
  *
  * If the attempt has to stop (a cancel, a time limit, the end of the worker, a lost lease), the
- * session gets SIGTERM, after `killGrace` SIGKILL, and the attempt ends with that reason, whatever
- * the exit code. If the worker is killed, the session is killed immediately (see
- * `process-group.ts`), and the next attempt starts once the worker's lease has expired.
+ * session gets SIGTERM, after `killGrace` SIGKILL, and the attempt ends with that reason. It records
+ * the exit code, which decides only with `zeroMeansDone`. If the worker is killed, the session is
+ * killed immediately (see `process-group.ts`), and the next attempt starts once the worker's lease
+ * has expired.
  */
 
 import { type Clock, systemClock } from "../../base/time/clock.ts";
@@ -54,12 +55,16 @@ export function commandTask<Parsed, In>(
   requireKnownKeys("The second argument of commandTask", runtime, ["clock"]);
   const { clock } = runtime;
   const resolved = resolveCommandOptions(options);
-  return defineTask<never>({
+  const task = defineTask<never>({
     ...resolved.definition,
     run: async (input, context) =>
       commandResultOf(resolved, await runCommand(resolved, input, context, clock), context.signal),
   }) as BaseTask<In>;
+  return Object.assign(task, { stopsWithinMs: resolved.killGraceMs + CLEAN_UP_MS });
 }
+
+/** Time to kill a program and read the rest of its output. */
+const CLEAN_UP_MS = 2_000;
 
 /** The clock, for tests. Default: the real one. */
 export interface CommandWorld {

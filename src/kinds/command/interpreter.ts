@@ -1,6 +1,6 @@
 import { createReadStream } from "node:fs";
 import { basename } from "node:path";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 import { messageOf } from "../../base/errors.ts";
 import { CommandNotExecutableError } from "./command-errors.ts";
 import { findProgram } from "./find-program.ts";
@@ -23,7 +23,7 @@ const ENCODINGS: readonly (readonly [start: string, encoding: string])[] = [
  * @throws CommandNotExecutableError when `program` has a byte-order mark, or is in UTF-16.
  */
 export async function refuseByteOrderMark(program: string): Promise<void> {
-  const head = await headOf(program);
+  const head = (await headOf(program)).toString("latin1");
   const [, encoding] = ENCODINGS.find(([start]) => head.startsWith(start)) ?? [];
   if (encoding === undefined) return;
   throw new CommandNotExecutableError(
@@ -39,7 +39,7 @@ export async function requireInterpreter(
   path: string | undefined,
 ): Promise<void> {
   await refuseByteOrderMark(program);
-  const [line = ""] = (await headOf(program)).split("\n");
+  const [line = ""] = (await headOf(program)).toString().split("\n");
   if (!line.startsWith("#!")) {
     // The shell would run it as a shell script.
     if (!program.endsWith(".py")) return;
@@ -48,7 +48,8 @@ export async function requireInterpreter(
   if (line.endsWith("\r")) {
     throw new CommandNotExecutableError(`${program} has Windows line endings. Save it with LF.`);
   }
-  const [interpreter = "", argument = ""] = line.slice(2).trim().split(/\s+/);
+  // For the kernel, other white space is part of a name.
+  const [interpreter = "", argument = ""] = line.slice(2).match(/[^ \t]+/g) ?? [];
   try {
     await findProgram(interpreter, cwd, path);
     if (basename(interpreter) === "env" && /^\w[^=]*$/.test(argument)) {
@@ -62,7 +63,7 @@ export async function requireInterpreter(
   }
 }
 
-function headOf(program: string): Promise<string> {
+function headOf(program: string): Promise<Buffer> {
   // A binary may be executable without being readable.
-  return text(createReadStream(program, { end: 255, encoding: "latin1" })).catch(() => "");
+  return buffer(createReadStream(program, { end: 255 })).catch(() => Buffer.alloc(0));
 }

@@ -3,14 +3,19 @@ import { StringDecoder } from "node:string_decoder";
 /**
  * Splits bytes into lines of UTF-8 text. Lines end with `\n`, `\r\n`, or a single `\r`, by which
  * programs overwrite a line. A line of more than `lengthMax` characters is split into several.
+ *
+ * With `keepsReturns`, a line that may be overwritten keeps its `\r`. If that turns out to be half
+ * of a `\r\n`, the next line is the `\n` alone.
  */
 export class LineSplitter {
   readonly #lengthMax: number;
+  readonly #keepsReturns: boolean;
   readonly #decoder = new StringDecoder("utf8");
   #rest = "";
   #afterReturn = false;
 
-  constructor(lengthMax: number) {
+  constructor(lengthMax: number, { keepsReturns = false } = {}) {
+    this.#keepsReturns = keepsReturns;
     this.#lengthMax = lengthMax;
   }
 
@@ -19,10 +24,13 @@ export class LineSplitter {
     let text = this.#decoder.write(chunk);
     if (text === "") return [];
     // The second half of a `\r\n` that was split between two chunks.
-    if (this.#afterReturn && text.startsWith("\n")) text = text.slice(1);
+    const endsReturn = this.#afterReturn && text.startsWith("\n");
+    if (endsReturn) text = text.slice(1);
     this.#afterReturn = text.endsWith("\r");
-    const lines = (this.#rest + text).split(/\r\n|\n|\r/);
+    const all = this.#rest + text;
+    const lines = this.#keepsReturns ? splitAfterReturns(all) : all.split(/\r\n|\n|\r/);
     this.#rest = lines.pop() ?? "";
+    if (endsReturn && this.#keepsReturns) lines.unshift("\n");
     const whole = lines.flatMap((line) => this.#pieces(line));
     if (this.#rest.length < this.#lengthMax) return whole;
     const begun = [this.#pieces(this.#rest)].flat();
@@ -48,4 +56,11 @@ export class LineSplitter {
       line.slice(index * this.#lengthMax, (index + 1) * this.#lengthMax),
     );
   }
+}
+
+function splitAfterReturns(text: string): string[] {
+  return text.split(/\r?\n/).flatMap((line) => {
+    if (!line.includes("\r")) return line;
+    return line.split("\r").map((each, at, all) => (at < all.length - 1 ? `${each}\r` : each));
+  });
 }

@@ -1,4 +1,5 @@
 /** Runs a program once, for a command task or for the method of an agent. */
+
 import { basename, resolve } from "node:path";
 import type { Duplex } from "node:stream";
 import { within } from "../../base/async/within.ts";
@@ -28,6 +29,8 @@ import {
   startProcessGroup,
 } from "./process-group.ts";
 import type { LiveProcess } from "./process-table.ts";
+import { withoutRedraws } from "./redraws.ts";
+import { stoppedError, stoppedText } from "./stopped-error.ts";
 
 type CommandContext = CommandReporter &
   Pick<TaskContext, "id" | "idempotencyKey" | "attempt" | "fence" | "headers" | "signal">;
@@ -35,8 +38,9 @@ type CommandContext = CommandReporter &
 /** A program that has run. */
 export interface FinishedCommand {
   readonly program: string;
-  /** `undefined` if it was stopped. */
-  readonly end: ProcessEnd | undefined;
+  readonly end: ProcessEnd;
+  /** It was told to stop, and its exit does not show that its work is done. */
+  readonly wasStopped: boolean;
   readonly output: CommandOutput;
 }
 
@@ -55,13 +59,15 @@ export async function runCommand(
   const { signal } = context;
   if (signal.aborted) throw signal.reason;
   const { outputBytesMax, progress, killGraceMs } = options;
-  const stdout = createOutputStream("stdout", outputBytesMax, progress, context);
-  const stderr = createOutputStream("stderr", outputBytesMax, progress, context);
+  const stdout = createOutputStream("stdout", outputBytesMax, progress, context, clock);
+  const stderr = createOutputStream("stderr", outputBytesMax, progress, context, clock);
   await using group = await startProcessGroup(order, clock);
   group.stdout.on("data", stdout.push);
   group.stderr.on("data", stderr.push);
   if (group.control) onControl?.(group.control, group);
-  const end = await endOf(group, context, killGraceMs);
+  const wasTold = await untilGone(group, context, killGraceMs);
+  const end = await group.exited;
+  const wasStopped = wasTold && !(options.zeroMeansDone && end.exitCode === 0);
   let atExit: Record<"stdout" | "stderr", KeptOutput> | undefined;
   const late = await group.drain(() => {
     atExit = { stdout: stdout.kept(), stderr: stderr.kept() };
@@ -72,13 +78,15 @@ export async function runCommand(
   const out = (!late.stdout && atExit?.stdout) || stdout.kept();
   const err = (!late.stderr && atExit?.stderr) || stderr.kept();
   if (!late.stdout && out.text !== stdout.kept().text) context.log(LATE_OUTPUT_NOTE);
+  // An attempt that is given back leaves no error, so only the log can tell.
+  if (wasStopped) context.log(`etask: ${stoppedText(order.program, end)}`);
   const output = {
-    exitCode: end?.exitCode ?? 0,
+    exitCode: end.exitCode ?? 0,
     stdout: out.text,
     stderr: err.text,
     cutBytes: { stdout: out.cutBytes, stderr: err.cutBytes },
   };
-  return { program: order.program, end, output };
+  return { program: order.program, end, wasStopped, output };
 }
 
 const LATE_OUTPUT_NOTE =
@@ -97,10 +105,10 @@ function survivorsNote(survivors: readonly LiveProcess[]): string {
 /** The result of a run. Throws if the program failed, or if `signal` stopped it. */
 export async function commandResultOf(
   options: ResolvedCommandOptions,
-  { program, end, output }: FinishedCommand,
+  { program, end, wasStopped, output }: FinishedCommand,
   signal: AbortSignal,
 ): Promise<unknown> {
-  if (end === undefined) throw signal.reason;
+  if (wasStopped) throw stoppedError(signal.reason, program, end, output);
   requireSuccess(options, program, end, output.stderr);
   return parseCommandOutput(options.result, output);
 }
@@ -115,17 +123,17 @@ export function commandVariables({ env }: ResolvedCommandOptions): Record<string
   };
 }
 
-/** How the program ended by itself; `undefined` if it was stopped, once all of it is gone. */
-async function endOf(
+/** Resolves to false when the program exits by itself, or to true when all of it was stopped. */
+async function untilGone(
   group: ProcessGroup,
   context: CommandContext,
   killGraceMs: number,
-): Promise<ProcessEnd | undefined> {
+): Promise<boolean> {
   const { signal } = context;
-  const end = await within(group.exited, { signals: [signal] });
-  if (!signal.aborted) return end;
+  await within(group.exited, { signals: [signal] });
+  if (!signal.aborted) return false;
   await group.terminate(killGraceMs, (survivors) => context.log(survivorsNote(survivors)));
-  return undefined;
+  return true;
 }
 
 async function orderOf(
@@ -195,7 +203,7 @@ function requireSuccess(
     : signal === undefined
       ? `exited with code ${exitCode}`
       : `was killed by ${signal}`;
-  const stderrTail = stderr.trim().slice(-STDERR_SHOWN_MAX);
+  const stderrTail = withoutRedraws(stderr).trim().slice(-STDERR_SHOWN_MAX);
   throw new CommandFailedError(
     `${basename(program)} ${how}${stderrTail === "" ? "." : `: ${stderrTail}`}`,
     {

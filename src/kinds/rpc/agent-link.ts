@@ -15,15 +15,23 @@
 import { type ServiceError, status } from "@grpc/grpc-js";
 import { within } from "../../base/async/within.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
+import { fieldsIn } from "../../base/values/json.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { AttemptAbortedError, AttemptStaleError } from "../../task/failure.ts";
 import type { CallOptions } from "./call-options.ts";
 import { type CallChange, type CallState, changeOfStatus } from "./call-state.ts";
 import { type CallEnd, ClientCall, type LinkEvents } from "./client-call.ts";
+import { causedByExit } from "./failure-message.ts";
 import { errorTextOf, isConnectionLost, isPermissionDenied, unavailable } from "./grpc-client.ts";
 import { type GrpcVerdicts, statusError } from "./grpc-status.ts";
 import type { KnownAgent } from "./known-agent.ts";
-import { BEGUN_TRAILER, type CallRequest, CODE_TRAILER, PROTOCOL } from "./protocol.ts";
+import {
+  BEGUN_TRAILER,
+  type CallRequest,
+  CODE_TRAILER,
+  EXIT_TRAILER,
+  PROTOCOL,
+} from "./protocol.ts";
 import {
   AgentBusyError,
   AgentGoneError,
@@ -196,6 +204,8 @@ const ALWAYS_AGAIN: GrpcVerdicts = {
 function endOfStatus(agent: KnownAgent, error: ServiceError, state: CallState) {
   const [code, begun] = [CODE_TRAILER, BEGUN_TRAILER].map((name) => error.metadata?.get(name)[0]);
   const reported = reportedBy(agent, error, code);
+  const [exit] = error.metadata?.get(EXIT_TRAILER) ?? [];
+  if (reported && exit) causedByExit(reported, fieldsIn(Buffer.from(exit)));
   // Its key may remain for a while, but no other call needs to find out again.
   if (reported instanceof AgentGoneError || reported instanceof AgentRestartedError)
     agent.trust = "lost";

@@ -224,10 +224,8 @@ export class CallDispatcher {
     const call = new ServedCall(stream, this.#deps);
     call.isExempt = isExempt;
     if (older) call.change("wait");
-    if (older?.request.task === task) {
-      older.refuse(STALE);
-      older.abort("superseded");
-    } else older?.abort("preempted");
+    if (older?.request.task === task) older.supersede();
+    else older?.abort("preempted");
     this.#calls.add(call);
     void this.#serve(call, older);
     if (!request.idle) this.preempt();

@@ -2,6 +2,7 @@
 
 import { fieldsIn } from "../../base/values/json.ts";
 import { errorFieldsOf, failureWithFields } from "../../task/attempts/error-fields.ts";
+import { exitOf } from "../../task/attempts/stopped-program.ts";
 import {
   hintsOf,
   rebuildError,
@@ -61,4 +62,11 @@ function failureIn(given: FailureMessage): TaskFailure {
     ...(cause ? { cause: failureIn(cause) } : undefined),
     ...(errors?.length ? { errors: errors.map(failureIn) } : undefined),
   };
+}
+
+/** Gives the error about a stopped method the exit of its program as the cause, if there is one. */
+export function causedByExit<Thrown extends Error>(error: Thrown, exit: unknown): Thrown {
+  if (typeof (exit as Partial<TaskFailure> | undefined)?.message !== "string") return error;
+  const value = rebuildError(exitOf(exit as TaskFailure));
+  return Object.defineProperty(error, "cause", { value, configurable: true });
 }

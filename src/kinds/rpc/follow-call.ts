@@ -23,7 +23,7 @@ import { isLeftToNext, type LinkEnd, link, lossOf } from "./agent-link.ts";
 import { LOG_END_MISSING, relayLog } from "./call-log.ts";
 import type { CallOptions } from "./call-options.ts";
 import { isBegun } from "./call-state.ts";
-import { errorOf } from "./failure-message.ts";
+import { causedByExit, errorOf } from "./failure-message.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { deadlineOfCall } from "./restarts.ts";
 import { AgentGoneError, AgentNotBackError, NotAccepted } from "./rpc-errors.ts";
@@ -217,7 +217,9 @@ class RecordedCall {
     this.#calls.note(this.#agent, { is: isUsed ? "returned" : end.is });
     if (end.is === "result") return end.result;
     if (end.is === "failure") throw errorOf(end.failure);
-    if (end.is === "stopped") throw new AgentGoneError(`The ${text} stopped the method.`, true);
+    if (end.is === "stopped") {
+      throw causedByExit(new AgentGoneError(`The ${text} stopped the method.`, true), end.failure);
+    }
     if (end.code !== "AGENT_NOT_BACK") {
       throw lossOf({ text }, end.code === "AGENT_RESTARTED" ? "restarted" : "gone");
     }

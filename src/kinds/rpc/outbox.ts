@@ -8,8 +8,10 @@
  *
  * The next caller gets all of that again, since it is unknown what has reached the one before.
  */
+
 import { Metadata, type ServerWritableStream, type status } from "@grpc/grpc-js";
 import type { ErrorCode } from "../../base/errors.ts";
+import type { TaskFailure } from "../../task/failure.ts";
 import { type CallLog, linesAfter } from "./call-log.ts";
 import {
   type AcceptedMessage,
@@ -17,6 +19,7 @@ import {
   type CallEvent,
   type CallRequest,
   CODE_TRAILER,
+  EXIT_TRAILER,
 } from "./protocol.ts";
 
 /** The server's side of a call's stream. */
@@ -27,14 +30,17 @@ export interface Refusal {
   readonly status: status;
   readonly code: ErrorCode;
   readonly text: string;
+  /** How the method's program ended. */
+  readonly exit?: TaskFailure;
 }
 
 /** Ends a stream with a status. `notBegun`: the method has not begun, and never will. */
 export function refuse(stream: CallStream, refusal: Refusal, notBegun: boolean): void {
-  const { status, code, text } = refusal;
+  const { status, code, text, exit } = refusal;
   const metadata = new Metadata();
   metadata.set(CODE_TRAILER, code);
   if (notBegun) metadata.set(BEGUN_TRAILER, "no");
+  if (exit) metadata.set(EXIT_TRAILER, Buffer.from(JSON.stringify(exit)));
   stream.emit("error", { code: status, details: text, metadata });
 }
 

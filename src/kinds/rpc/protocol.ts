@@ -16,6 +16,9 @@ export const CODE_TRAILER = "etask-code";
 /** The trailer that is `no` if the method has not begun, and never will. */
 export const BEGUN_TRAILER = "etask-begun";
 
+/** The trailer with the exit of a method's stopped program, as JSON. */
+export const EXIT_TRAILER = "etask-exit-bin";
+
 /** Asks an agent to run a method for one attempt. */
 export interface CallRequest {
   readonly protocol: number;

@@ -7,9 +7,12 @@
  * after some time: often if the leading Beat, or the agent, runs a version that does not support
  * this.
  */
+
 import type { EtaskError } from "../../base/errors.ts";
+import { exitIn } from "../../task/attempts/stopped-program.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { type AgentWait, type Snooze, snooze } from "../../task/define/task-kind.ts";
+import { failureOf } from "../../task/failure.ts";
 import { type Acceptance, isDown } from "../../task/nodes/acceptances.ts";
 import { encodeSelector, labelsText } from "../../task/nodes/node-selector.ts";
 import { isExpiredCertificate } from "../../task/nodes/nodes.ts";
@@ -88,7 +91,10 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
   if (!isBusy && !isDenied && !LOSSES.has(cause?.code)) throw cause;
   if (!isBusy && !call.isRecorded && (await hasEnded(call)))
     return untilBack(call, choice as string);
-  if (!isRefused) context.calls?.requireRepeatable(`its call was interrupted (${cause.message})`);
+  if (!isRefused) {
+    const options = exitIn(failureOf(cause)) && { cause };
+    context.calls?.requireRepeatable(`its call was interrupted (${cause.message})`, options);
+  }
   const stopped = cause instanceof AgentGoneError && cause.stopped ? cause : undefined;
   if (!isRefused && !isBusy && !stopped) throw cause;
   if (isBusy) called?.agent.refused(called.seen);

@@ -7,14 +7,16 @@
  * over. It is told to stop if none has come within {@link KeepOptions.graceMs}, or as soon as the
  * store says that the task is over. That time begins anew whenever a caller cannot be confirmed.
  */
+
 import { untilOver } from "../../base/async/within.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { MESSAGE_PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.ts";
 import { requireLogText } from "../../task/attempts/log.ts";
+import { exitIn } from "../../task/attempts/stopped-program.ts";
 import { clampPercent, detailOf } from "../../task/define/task-kind.ts";
-import { FinalError, type TaskFailure } from "../../task/failure.ts";
+import { FinalError, failureOf, type TaskFailure } from "../../task/failure.ts";
 import { callDigest, type MethodEnd } from "../../task/nodes/acceptances.ts";
 import { AgentEnd, type AgentEndDeps } from "./agent-end.ts";
 import type { AgentCall, AgentMethod } from "./agent-method.ts";
@@ -195,6 +197,14 @@ export class ServedCall {
     this.#caller?.abort();
   }
 
+  /** Makes way for a newer attempt. A caller that has stopped the method still learns its end. */
+  supersede(): void {
+    const { reason } = (this.signal.reason ?? {}) as Partial<CallAbortedError>;
+    const isAwaited = reason === "timeout" || reason === "cancelled";
+    if (!isAwaited || !this.isRecorded || this.#state !== "begun") this.refuse(STALE);
+    this.abort("superseded");
+  }
+
   /** Ends the caller's stream. A method that runs goes on; any other will not begin. */
   refuse(refusal: Refusal): void {
     if (!isBegun(this.#state)) this.change("refuse");
@@ -258,8 +268,9 @@ export class ServedCall {
     const stop =
       reason && (STOPS[reason] ?? (this.isRecorded ? RECORDED_STOPS[reason] : undefined));
     if (stop) {
-      this.refuse(stop);
-      return { is: "stopped" };
+      const exit = exitIn(failureOf(error));
+      this.refuse({ ...stop, ...(exit && { exit }) });
+      return { is: "stopped", ...(exit && { failure: exit }) };
     }
     const isLeft = reason === "disconnected" && this.isRecorded;
     const failure = failureMessage(isLeft ? withoutWorker(error) : error);

@@ -56,7 +56,7 @@ export interface AgentCalls {
   /** Whether a worker older than 0.5.0 may be live. */
   readonly hasOlderPeers: boolean;
   /** @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`. */
-  requireRepeatable(why: string): void;
+  requireRepeatable(why: string, options?: ErrorOptions): void;
   /** The worker has a codec, so an agent that stores results may need one too. */
   readonly hasCodec: boolean;
   /** Pauses the task, because its agent cannot decode it. */

@@ -33,6 +33,7 @@ const TASK: UserShape = {
   asleep: { failing: { error: "failure" }, next: { spec: { parentInputs: "value" } } },
   detail: "value",
   late: { result: "value" },
+  lateExit: { error: "failure" },
 };
 /** A slot of a log. */
 const LOG: UserShape = { lines: "lines" };

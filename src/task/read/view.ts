@@ -1,11 +1,12 @@
 import { ENCRYPTED, isEnvelope, shownPayload } from "../../base/values/envelope.ts";
 import type { Revision } from "../../store/store.ts";
+import { exitIn, exitOf, withExit } from "../attempts/stopped-program.ts";
 import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
 import type { AgentChoice } from "../keys/names.ts";
 import { currentState, deadlineOf, hookOfEnd, isUndoing, loopRound } from "../records/current.ts";
-import type { FailReason, LateResult } from "../records/entry-records.ts";
+import type { FailReason, LateExit, LateResult } from "../records/entry-records.ts";
 import type {
   AttemptOutcome,
   AttemptRecord,
@@ -191,6 +192,8 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
   const current = currentState(spec, state);
   const { waitsFor, until } = summaryOf({ spec, state, progress, cancel });
   const error = current.asleep?.failing?.error ?? current.error;
+  const isOfLast = isFinal(current.state) && progress?.lateExit?.attempt === current.attempt;
+  const lateExit = isOfLast ? progress?.lateExit : undefined;
   const firstAt = Math.min(current.firstAt ?? Infinity, rest.attempts?.[0]?.startedAt ?? Infinity);
   const hook = hookOfEnd(current);
   const payloads = [spec.input, current.result, progress?.detail, error?.encoded];
@@ -208,7 +211,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     snoozed: (current.snoozed ?? 0) - (current.slept ?? 0),
     waitsFor,
     ...(current.state === "scheduled" && current.asleep && { asleep: true as const }),
-    attempts: attemptViews(rest.attempts ?? [], current),
+    attempts: attemptViews(rest.attempts ?? [], current, lateExit),
     input: shownPayload(spec.input),
     ...(payloads.some(isEnvelope) && { encrypted: true as const }),
     progress: progressView(progress, current),
@@ -218,7 +221,7 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     result: shownPayload(current.result),
     ...resolvedOf(current),
     ...(progress?.late && { lateResult: lateView(progress.late) }),
-    error: shownFailure(error),
+    error: shownError(error, current.state, lateExit),
     reason: current.reason,
     cancel: cancelView(current.cancel ?? cancel ?? spec.ending?.cancel),
     parent: spec.parent?.id,
@@ -251,14 +254,30 @@ function claimViews({ unique, replace, throttle, debounce }: SpecRecord) {
   };
 }
 
-function attemptViews(earlier: readonly AttemptRecord[], state: StateRecord): AttemptView[] {
+/** The error of an attempt, with the exit of a program that has outlasted it. */
+function shownError(
+  error: TaskFailure | undefined,
+  outcome: AttemptOutcome | TaskState,
+  late: LateExit | undefined,
+): TaskFailure | undefined {
+  if (!late?.error) return shownFailure(error);
+  // The error of a cancelled task is that of an earlier attempt.
+  const own = outcome === "cancelled" ? undefined : shownFailure(error);
+  return withExit(own, exitIn(late.error) ?? exitOf(late.error));
+}
+
+function attemptViews(
+  earlier: readonly AttemptRecord[],
+  state: StateRecord,
+  exitOfLast: LateExit | undefined,
+): AttemptView[] {
   const views = earlier.map(
-    ({ startedAt, endedAt, retryAt, error, ...attempt }): AttemptView => ({
+    ({ startedAt, endedAt, retryAt, error, lateExit, ...attempt }): AttemptView => ({
       ...attempt,
       startedAt: new Date(startedAt),
       endedAt: new Date(endedAt),
       ...(retryAt !== undefined && { retryAt: new Date(retryAt) }),
-      error: shownFailure(error),
+      error: shownError(error, attempt.outcome, lateExit),
     }),
   );
   const outcome = lastOutcome(state);
@@ -269,7 +288,7 @@ function attemptViews(earlier: readonly AttemptRecord[], state: StateRecord): At
   if (worker === undefined || takenAt === undefined) return views;
   const running = outcome === "running";
   const endedAt = running ? undefined : new Date(state.at);
-  const error = running ? undefined : shownFailure(state.error);
+  const error = running ? undefined : shownError(state.error, outcome, exitOfLast);
   const startedAt = new Date(state.attemptAt || takenAt);
   const release = state.release && { release: state.release };
   return [...views, { attempt, worker, ...release, agent, startedAt, endedAt, outcome, error }];

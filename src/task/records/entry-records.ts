@@ -1,5 +1,7 @@
 /** Records besides a task's spec and state: its history, and entries that name it. */
+
 import { COMMIT_PARTS_MAX } from "../../store/limits.ts";
+import type { TaskFailure } from "../failure.ts";
 import type { AcceptanceRecord } from "./member-records.ts";
 import {
   COMMON,
@@ -81,6 +83,7 @@ export interface AttemptRecord extends RecordOf<typeof ATTEMPT> {
   /** The agent that had the task. */
   readonly agent?: string;
   readonly outcome: AttemptOutcome;
+  readonly lateExit?: LateExit;
 }
 
 /** How an attempt ended. */
@@ -116,6 +119,8 @@ export interface ProgressRecord extends RecordOf<typeof PROGRESS> {
   readonly late?: LateResult;
   /** The call that returned it, which a manual retry restores. */
   readonly lateCall?: Omit<AcceptanceRecord, "end">;
+  /** Of the attempt that ended the task; a manual retry moves it to that attempt's record. */
+  readonly lateExit?: LateExit;
   /** The removal of the task has begun, in the state of this revision. */
   readonly removing?: number;
   /** Not checked by the decoder; see {@link isAwakeRecord}. */
@@ -255,6 +260,12 @@ export interface LateResult {
   /** Absent if no agent ran the task. */
   readonly agent?: string;
   readonly result?: unknown;
+}
+
+/** How a stopped program ended, after its attempt had. */
+export interface LateExit {
+  readonly attempt: number;
+  readonly error: TaskFailure;
 }
 
 /** Why a task failed. */

@@ -262,8 +262,11 @@ export type MethodEnd = { readonly log?: LogTail } & (
   | { readonly is: "result"; readonly result?: unknown }
   /** `failure` has the fields of `Failure` in `agent.proto`. */
   | { readonly is: "failure"; readonly failure: TaskFailure }
-  /** It was told to stop, by its agent or a worker that stopped in good order, or preempted. */
-  | { readonly is: "stopped" }
+  /**
+   * It was told to stop, by its agent or a worker that stopped in good order, or preempted.
+   * `failure`: how its program ended.
+   */
+  | { readonly is: "stopped"; readonly failure?: TaskFailure }
   /** Its agent is gone, and has left no result. `forgotten`: an operator has given the node up. */
   | { readonly is: "lost"; readonly code: CallLoss; readonly forgotten?: true }
 );

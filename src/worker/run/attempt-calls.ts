@@ -124,8 +124,9 @@ export class AttemptCalls implements AgentCalls {
     return this.#deps.hasOlderPeers();
   }
 
-  requireRepeatable(why: string): void {
-    if (this.#run.isAtMostOnce) throw new OutcomeUnknownError(this.#run.attempt.ready, why);
+  requireRepeatable(why: string, options?: ErrorOptions): void {
+    const { isAtMostOnce, attempt } = this.#run;
+    if (isAtMostOnce) throw new OutcomeUnknownError(attempt.ready, why, options);
   }
 
   get hasCodec(): boolean {

@@ -36,7 +36,14 @@ export function armLimits(
       run.abort("timeout");
       const ms = softMs ?? hardMs;
       const ignored = ms < hardMs ? ` It ignored ctx.signal for another ${hardMs - ms} ms.` : "";
-      run.end(timeoutVerdict(judged(), `The attempt did not finish within ${ms} ms.${ignored}`));
+      const verdict = timeoutVerdict(
+        judged(),
+        `The attempt did not finish within ${ms} ms.${ignored}`,
+      );
+      // A retry must not start beside a program that may yet finish.
+      const waitMs = verdict.kind === "retry" && !run.kill && task?.stopsWithinMs;
+      if (waitMs) run.after(runtime, waitMs, () => run.end(verdict));
+      else run.end(verdict);
     });
   }
   if (spec?.deadlineAt !== undefined) armDeadline(run, runtime, judged, spec.deadlineAt);

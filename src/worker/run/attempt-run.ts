@@ -8,7 +8,7 @@ import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import { stepInBatch } from "../../task/define/batch.ts";
 import type { AttemptReport } from "../../task/define/middleware.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import type { AbortReason } from "../../task/failure.ts";
+import type { AbortReason, TaskFailure } from "../../task/failure.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import type { CancelRecord, SpecRecord, TimeoutRecord } from "../../task/records/records.ts";
 import type { Killable } from "../isolation/isolation.ts";
@@ -60,6 +60,12 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   overall = false;
   /** Whether the handler has ended or was not started. */
   handlerEnded = false;
+  /** What the handler's end has led to, even if another outcome was recorded before. */
+  handlerOutcome: Outcome | undefined;
+  /** The outcome was recorded while the handler still ran, or the store refused it. */
+  endsLate = false;
+  /** How its program ended after it was told to stop; see `program-end.ts`. */
+  exit: TaskFailure | undefined;
   kill: (() => void) | undefined;
   /** The batch of a batched task. Its tasks share one call of the handler. */
   batch: TaskBatch | undefined;
@@ -381,6 +387,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
       };
       handler().then(
         (outcome) => {
+          this.handlerOutcome = outcome;
           ended();
           resolve(outcome);
         },

@@ -82,6 +82,7 @@ import { KeyWaits } from "./key-waits.ts";
 import { lateReturn } from "./late-return.ts";
 import { storeForSteps } from "./missing-key.ts";
 import { OutcomeRecorder, type OutcomeRecorderDeps } from "./outcome-recorder.ts";
+import { keepLateEnd, noteExit } from "./program-end.ts";
 import { startOver } from "./start-over.ts";
 import { Suspicion } from "./strays.ts";
 import { needsResults, undoAttempt } from "./undo-attempt.ts";
@@ -94,7 +95,7 @@ import {
   totalTimeoutVerdict,
   verdictOf,
 } from "./verdict.ts";
-import { endIsolated, outlive } from "./zombies.ts";
+import { awaitProgram, endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
 interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal" | "leaseLost"> {
@@ -197,6 +198,8 @@ export class Executor {
     this.#outliving.delete(run);
     run.suspicion?.end();
     slot.leave();
+    if (run.endsLate)
+      await keepLateEnd(run, this.#deps).catch((error) => this.#lateEndLost(run, error));
   }
 
   /** Gives back a task that was taken but is not to run here after all. Never rejects. */
@@ -274,6 +277,7 @@ export class Executor {
     const released = this.#running.items.map(async (run) => {
       const decided = run.recorded !== undefined;
       if (!decided) await endIsolated(run, this.#deps.runtime.clock);
+      if (!decided && run.task?.stopsWithinMs) await awaitProgram(run, this.#deps.runtime.clock);
       const landed = await (run.recorded ?? this.#record(run, { kind: "released" }));
       return landed && !decided ? 1 : 0;
     });
@@ -427,6 +431,7 @@ export class Executor {
       return { kind: "succeeded", result: resultOf(spec.name, result, max) };
     } catch (error) {
       const { store, runtime } = this.#deps;
+      noteExit(run, error);
       if (run.spec?.limits) await pauseLimit(store, runtime, run.spec, error);
       const paused = isReplay(run) && (await pausedAttempt(run, error));
       if (paused) return paused;
@@ -450,6 +455,7 @@ export class Executor {
   async #commit(run: AttemptRun, outcome: Outcome): Promise<boolean> {
     const { epoch, coder, lastingStore } = this.#deps;
     let landed: boolean | Attempt = false;
+    run.endsLate = !run.handlerEnded;
     try {
       landed = await this.#outcomes.record(run, outcome, this.#isStopping);
       if (!landed) this.#stale(run.attempt, "outcome");
@@ -463,6 +469,7 @@ export class Executor {
       const store = epoch.ended.aborted ? encodingStore(lastingStore, coder) : this.#deps.store;
       await keepLateResult(run, outcome.result, { ...this.#deps, store });
     }
+    if (!landed && run.exit) run.endsLate = true;
     if (typeof landed === "boolean") return landed;
     if (this.#isStopping) this.hasLeftTasks = true;
     else void this.run(landed, NO_SLOT);
@@ -471,6 +478,13 @@ export class Executor {
 
   #failed(id: string, error: unknown): void {
     if (!this.#deps.epoch.isEnd(error)) publish("etask:loop:failed", { loop: `task ${id}`, error });
+  }
+
+  /** The task may have been removed, or its app closed, while the program ran. */
+  #lateEndLost({ attempt }: AttemptRun, error: unknown): void {
+    const isGone = isEtaskError(error) && ["TASK_NOT_FOUND", "STORE_CLOSED"].includes(error.code);
+    if (isGone) this.#stale(attempt, "late result");
+    else this.#failed(attempt.id, error);
   }
 
   #stale({ id, state }: Attempt, what: string): void {

@@ -66,6 +66,7 @@ import { readSpec } from "./attempt-spec.ts";
 import { endsWithSignals, endWithSignals, reportUnread } from "./end-with-signals.ts";
 import type { MinuteStatistics } from "./minute-statistics.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
+import { withProgramExit } from "./program-end.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 import type { StartOverDeps } from "./start-over.ts";
 import { endWithNextRun } from "./start-over.ts";
@@ -118,7 +119,7 @@ export class OutcomeRecorder {
     // The ready entry of a large task lacks its retention and unique key.
     if (!run.spec) await readSpec(run, this.#deps).catch(() => {});
     const stays = isEnding && given.kind === "released" && run.agentCalls?.isAtNode === true;
-    const decided = stays ? given : onlyOnce(run, asBegun(run, given));
+    const decided = stays ? given : withProgramExit(run, onlyOnce(run, asBegun(run, given)));
     const closing = run.close(decided);
     const writes = Array.isArray(closing) ? closing : await closing;
     if (run.marked) await run.marked;

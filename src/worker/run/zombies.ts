@@ -1,9 +1,10 @@
 /**
  * Handlers that do not stop in time, reported as `etask:task:zombie`.
  *
- * The outcome is recorded without such a handler, and its late result is ignored. It leaves its
- * slot to the next task, unless there are as many zombies as slots already. If its task is given
- * back because the worker stops, it keeps its slot until it ends.
+ * The outcome is recorded without such a handler, and its late result is ignored, except that of a
+ * program (`program-end.ts`). It leaves its slot to the next task, unless there are as many zombies
+ * as slots already. If its task is given back because the worker stops, it keeps its slot until it
+ * ends.
  *
  * An isolated handler (`isolation/`) is killed instead, which frees its slot. If the worker stops,
  * its task is given back after that. It is a zombie only if it survives the kill.
@@ -47,6 +48,11 @@ export async function endIsolated(run: AttemptRun, clock: Clock): Promise<void> 
   if (!run.kill) return;
   run.kill();
   await within(run.handlerDone, { ms: KILL_MS_MAX, clock });
+}
+
+/** Gives the program of a command task the same moment, so that its exit can be recorded. */
+export async function awaitProgram(run: AttemptRun, clock: Clock): Promise<void> {
+  await within(run.handlerDone, { ms: STOP_MS_MAX, clock });
 }
 
 function becomeZombie(run: AttemptRun, slot: SlotHandle, { worker, slots }: ZombieDeps): void {

@@ -1,0 +1,47 @@
+import { basename } from "node:path";
+import { STOPPED_PROGRAM } from "../../task/attempts/stopped-program.ts";
+import { AttemptAbortedError } from "../../task/failure.ts";
+import { CallAbortedError } from "../rpc/rpc-errors.ts";
+import { CommandFailedError } from "./command-errors.ts";
+import type { CommandOutput } from "./command-options.ts";
+import type { ProcessEnd } from "./process-group.ts";
+import { withoutRedraws } from "./redraws.ts";
+
+/** For each stream. The history of attempts keeps 500 characters of a message. */
+const OUTPUT_SHOWN_MAX = 100;
+
+/** Says how a program ended after it was told to stop. */
+export function stoppedText(program: string, { exitCode, signal }: ProcessEnd): string {
+  const how = signal === undefined ? `exited with code ${exitCode}` : `was killed by ${signal}`;
+  const doubt = exitCode === 0 ? ", so it may have finished" : "";
+  return `${basename(program)} was told to stop and ${how}${doubt}.`;
+}
+
+/** The reason for which a program was stopped, with its exit and last output as the cause. */
+export function stoppedError(
+  reason: unknown,
+  program: string,
+  end: ProcessEnd,
+  output: Pick<CommandOutput, "stdout" | "stderr">,
+): unknown {
+  const [stdout, stderr] = [lastOf(output.stdout), lastOf(output.stderr)];
+  const sentences = [
+    stoppedText(program, end),
+    stdout && `End of stdout: ${JSON.stringify(stdout)}.`,
+    stderr && `End of stderr: ${JSON.stringify(stderr)}.`,
+  ];
+  const cause = new CommandFailedError(sentences.filter(Boolean).join(" "), { ...end, stderr });
+  Object.defineProperty(cause, "name", { value: STOPPED_PROGRAM });
+  const copy = copyOf(reason);
+  return copy ? Object.defineProperty(copy, "cause", { value: cause }) : reason;
+}
+
+/** Other programs may be stopped by the same signal, so its reason must stay as it is. */
+function copyOf(reason: unknown): Error | undefined {
+  if (reason instanceof AttemptAbortedError) return new AttemptAbortedError(reason.reason);
+  return reason instanceof CallAbortedError ? new CallAbortedError(reason.reason) : undefined;
+}
+
+function lastOf(text: string): string {
+  return withoutRedraws(text).trim().slice(-OUTPUT_SHOWN_MAX);
+}

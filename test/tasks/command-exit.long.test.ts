@@ -1,0 +1,135 @@
+/** Real programs that shield themselves from SIGTERM, as command tasks and as methods. */
+import { existsSync } from "node:fs";
+import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { systemClock } from "../../src/base/time/clock.ts";
+import { encrypt } from "../../src/codec/index.ts";
+import { commandMethod } from "../../src/kinds/command/command-method.ts";
+import { commandTask } from "../../src/kinds/command/index.ts";
+import { rpcTask } from "../../src/kinds/rpc/index.ts";
+import type { TaskView } from "../../src/task/read/view.ts";
+import { openCluster, until, WAIT } from "../nodes/cluster.ts";
+
+const SCRIPT = `trap '' TERM; echo >>starts
+until [ -e go ] || [ ! -e starts ]; do sleep 0.02; done; echo formatted`;
+const EXIT = { exitCode: 0, message: expect.stringMatching(/exited with code 0.*"formatted"/) };
+const KINDS = ["task", "method"] as const;
+
+async function openFolder() {
+  const path = await mkdtemp(join(tmpdir(), "etask-exit-"));
+  return { path, [Symbol.asyncDispose]: () => rm(path, { recursive: true, force: true }) };
+}
+
+/** Starts a format that runs until `finish` is called. */
+async function openFormat(kind: (typeof KINDS)[number], zeroMeansDone: boolean, options: object) {
+  const folder = await openFolder();
+  const cwd = folder.path;
+  const program = { command: ["sh", "-c", SCRIPT], cwd, killGrace: "1m", zeroMeansDone } as const;
+  const shared = { name: "format", ...options };
+  const format =
+    kind === "task"
+      ? commandTask({ ...shared, ...program, result: "text" })
+      : rpcTask({ ...shared, method: "format", agent: "a" });
+  const codec = encrypt({ keys: [Buffer.alloc(32, 7).toString("base64")] });
+  const cluster = await openCluster([format], { codec });
+  const method = await commandMethod(program, { agent: "a", folder: cwd, clock: systemClock });
+  await cluster.startAgent("a", { methods: { format: method }, codec });
+  const worker = await cluster.startWorker();
+  const task = await cluster.app.enqueue("format", {}, { id: "x" });
+  await until(() => existsSync(join(cwd, "starts")));
+  const view = async () => (await cluster.app.tasks.get("x")) as TaskView;
+  return {
+    ...cluster,
+    worker,
+    task,
+    view,
+    finish: () => writeFile(join(cwd, "go"), ""),
+    starts: async () => (await readFile(join(cwd, "starts"))).length,
+    [Symbol.asyncDispose]: async () => {
+      await folder[Symbol.asyncDispose]();
+      await cluster[Symbol.asyncDispose]();
+    },
+  };
+}
+
+const ONCE = { atMostOnce: true };
+const HARD = { timeout: { hard: "1500ms" } };
+const RETRIED = { ...HARD, retry: { attempts: 2, delay: 1 } };
+
+test.concurrent.for(KINDS)("exit: that of a %s is recorded after its timeout", async (kind) => {
+  await using it = await openFormat(kind, false, { ...ONCE, ...HARD });
+  const warnings = async () => (await it.app.tasks.retry("x", { dryRun: true })).warnings;
+  await it.task.settle(WAIT);
+  expect(await warnings()).toEqual([expect.stringContaining("etask tasks resolve x")]);
+  await it.finish();
+  await until(async () => (await it.view()).error?.exitCode === 0);
+  const error = { ...EXIT, code: "ATTEMPT_TIMEOUT" };
+  expect(await it.view()).toMatchObject({ state: "failed", error, attempts: [{ error }] });
+  expect(await warnings()).toEqual([expect.stringContaining("etask tasks resolve x")]);
+});
+
+test.concurrent.for(KINDS)("exit: with zeroMeansDone, a %s has a late result", async (kind) => {
+  await using it = await openFormat(kind, true, ONCE);
+  await it.task.cancel({ grace: 0 });
+  await it.task.settle(WAIT);
+  await it.finish();
+  await until(async () => (await it.view()).lateResult);
+  expect((await it.view()).lateResult?.result).toBe("formatted");
+});
+
+test.concurrent.for([
+  ["task", true],
+  ["method", true],
+  ["task", false],
+  ["method", false],
+] as const)("exit: a retry of a %s waits for it (zeroMeansDone: %s)", async ([kind, isDone]) => {
+  await using it = await openFormat(kind, isDone, RETRIED);
+  // Nothing shows that the limit of a command task has passed, but timers fire in order.
+  await systemClock.sleep(1_600);
+  if (kind === "method") await until(async () => (await it.view()).attempt === 2);
+  await it.finish();
+  await it.task.settle(WAIT);
+  expect(await it.view()).toMatchObject({ state: "succeeded", result: "formatted" });
+  expect(await it.starts()).toBe(isDone ? 1 : 2);
+  if (isDone) return;
+  await until(async () => (await it.view()).attempts[0]?.error?.exitCode === 0);
+  expect((await it.view()).attempts[0]).toMatchObject({ outcome: "timeout", error: EXIT });
+});
+
+test.concurrent.for([false, true])("exit: after a worker's stop (%s)", async (zeroMeansDone) => {
+  await using it = await openFormat("task", zeroMeansDone, ONCE);
+  await it.worker.stop();
+  await it.finish();
+  const hasEnd = ({ error, lateResult }: TaskView) => lateResult ?? error?.exitCode === 0;
+  await until(async () => hasEnd(await it.view()));
+  const end = zeroMeansDone ? { lateResult: { result: "formatted" } } : { error: EXIT };
+  expect(await it.view()).toMatchObject({ error: { code: "OUTCOME_UNKNOWN" }, ...end });
+});
+
+test.concurrent("exit: the Beat records it if the worker is gone", async () => {
+  await using it = await openFormat("method", false, ONCE);
+  await it.task.cancel({ grace: "500ms" });
+  await it.task.settle(WAIT);
+  await it.worker.kill();
+  await it.finish();
+  await until(async () => (await it.keys("accepted/")).length === 0);
+  expect(await it.view()).toMatchObject({ state: "cancelled", attempts: [{ error: EXIT }] });
+});
+
+test("exit: zeroMeansDone must be a boolean, and agree with exitCodes", () => {
+  const define = (options: object) => () => commandTask({ name: "x", command: "x", ...options });
+  expect(define({ zeroMeansDone: "yes" })).toThrow("zeroMeansDone");
+  expect(define({ zeroMeansDone: true, exitCodes: { 0: "retry" } })).toThrow("exitCodes.0");
+});
+
+test("a #! line is read as UTF-8", async () => {
+  await using folder = await openFolder();
+  const home = join(folder.path, "jürgen\u00a0à");
+  await mkdir(home);
+  await symlink("/bin/sh", join(home, "sh"));
+  await writeFile(join(folder.path, "script"), `#!${home}/sh\necho 1\n`, { mode: 0o755 });
+  const place = { agent: "a", folder: folder.path, clock: systemClock };
+  await expect(commandMethod({ command: "./script" }, place)).resolves.toBeTypeOf("function");
+});
