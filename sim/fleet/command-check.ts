@@ -1,11 +1,11 @@
-/** Checks that what an operator is told is true: A9, A13 and A15. */
+/** Checks that what an operator is told is true: A9, A13, A15 and A21. */
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
 import { drainKey } from "../../src/task/keys/node-keys.ts";
 import type { TaskView } from "../../src/task/read/view.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { LATE_MS_MAX } from "../network/network.ts";
 import type { Journal, OpenTask } from "./journal.ts";
-import { callsAgent, namesNode, RETRY_DELAY_MS } from "./tasks.ts";
+import { callsAgent, isStubbornProgram, namesNode, RETRY_DELAY_MS } from "./tasks.ts";
 
 /** Checks the commands of one world. */
 export class CommandCheck {
@@ -69,6 +69,19 @@ export class CommandCheck {
     request.until = journal.now;
     if (keepsTasks || !isKept()) return;
     this.#cancelled.push(...tasks.map((task) => ({ ...task, at: journal.now })));
+  }
+
+  /** Runs a retry. It warns if it may repeat a program that was told to stop. */
+  async retry(task: TaskView, command: () => Promise<{ warnings: readonly string[] }>) {
+    const journal = this.#journal;
+    const run = journal.runs.findLast(({ id }) => id === task.id);
+    const isLast = run?.generation === task.generation && run.isUndisturbed() && !run.isUnrecorded;
+    const mayBeDone = isLast && isStubbornProgram(run) && run.signal.aborted && !run.job.fails;
+    const isKept = journal.span();
+    const { warnings } = await command();
+    if (mayBeDone && run.end !== "returned" && isKept() && warnings.length === 0) {
+      journal.fail("A21", task.id, "its retry does not warn, although its program may finish");
+    }
   }
 
   /** Whether a forget that returned before `time` had to cancel the task. */

@@ -1,5 +1,7 @@
 /** A simulated node with its agent, through all of its lives. */
+
 import type { Clock } from "../../src/base/time/clock.ts";
+import { stoppedError } from "../../src/kinds/command/stopped-error.ts";
 import { Agent } from "../../src/kinds/rpc/agent.ts";
 import type { AgentCall } from "../../src/kinds/rpc/agent-method.ts";
 import { resolveAgentOptions } from "../../src/kinds/rpc/agent-options.ts";
@@ -7,7 +9,7 @@ import type { Process } from "../network/network.ts";
 import { type ActorWorld, beginLife, type SimLife } from "../world/actor.ts";
 import type { Victim } from "../world/incidents.ts";
 import type { Journal, MethodRun } from "./journal.ts";
-import { type Job, LACKS_SCRUB, rackOf, work } from "./tasks.ts";
+import { isStubbornProgram, type Job, LACKS_SCRUB, rackOf, work } from "./tasks.ts";
 import type { Wires } from "./wires.ts";
 
 /** What the nodes of a world share. */
@@ -104,6 +106,10 @@ export class SimNode implements Victim {
         call.log(`begins ${run.number}`);
         const result = await work(job, clock, call.signal);
         call.log(`ends ${run.number}`);
+        if (call.signal.aborted && isStubbornProgram(run)) {
+          const end = { exitCode: 0, signal: undefined };
+          throw stoppedError(call.signal.reason, "work", end, { stdout: "done", stderr: "" });
+        }
         return result;
       });
     return {

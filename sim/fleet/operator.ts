@@ -58,8 +58,15 @@ export class Operator {
   }
 
   /** Enqueues a task that any node may run, whose method ignores its signal for `ms`. */
-  enqueueStubborn(ms: number): Promise<void> {
-    return this.#enqueue("work", { ...this.#job(), labels: {}, ms, isRough: true, fails: false });
+  enqueueStubborn(ms: number, kind = "work"): Promise<void> {
+    return this.#enqueue(kind, { ...this.#job(), labels: {}, ms, isRough: true, fails: false });
+  }
+
+  /** Cancels a task without grace, and retries it a moment later. */
+  async cancelAndRetry(id: string): Promise<void> {
+    const { app } = this.#fleet.producer;
+    if (!app || !(await this.run(`cancel ${id}`, () => app.tasks.cancel(id, { grace: 0 })))) return;
+    this.#fleet.scheduler.after(1_500, () => this.#retry(app, id, 0));
   }
 
   /** Lists all tasks, with their steps. */
@@ -137,11 +144,12 @@ export class Operator {
     });
   }
 
-  #retry(app: App, only?: string): Promise<void> {
+  #retry(app: App, only?: string, newInputShare = 0.3): Promise<void> {
     const retry = (task: TaskView) => {
-      const input = this.#chance.happens(0.3) ? this.#newInput(task) : undefined;
+      const input = this.#chance.happens(newInputShare) ? this.#newInput(task) : undefined;
       // A task that has succeeded meanwhile would rightly run again.
-      return app.tasks.retry(task.id, { ...input, ifRevision: task.revision });
+      const command = () => app.tasks.retry(task.id, { ...input, ifRevision: task.revision });
+      return this.#fleet.checks.commands.retry(task, command);
     };
     const fits = ({ id, parent }: TaskView) => (only ? id === only : !parent);
     return this.#onTask(app, "retry", ["failed", "cancelled", "expired"], retry, fits);

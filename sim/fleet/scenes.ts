@@ -10,8 +10,10 @@ const CUT_OFF_MS = 45_000;
 interface Scene {
   /** How long the method runs. It ignores its signal. */
   readonly ms: number;
-  /** What happens to the first node that runs it. */
-  befall(fleet: Fleet, node: SimNode): void;
+  /** The name of its task. Default: `work`. */
+  readonly kind?: string;
+  /** What happens to the first node that runs it, or to its task. */
+  befall(fleet: Fleet, node: SimNode, operator: Operator, id: string): void;
 }
 
 const SCENES = {
@@ -30,6 +32,11 @@ const SCENES = {
       process.deafUntil = scheduler.now + CUT_OFF_MS;
     },
   },
+  "a program outlasts its task": {
+    ms: 12_000,
+    kind: "once",
+    befall: (_fleet, _node, operator, id) => void operator.cancelAndRetry(id),
+  },
 } satisfies Record<string, Scene>;
 
 /** The name of a scene. */
@@ -41,7 +48,7 @@ export const SCENE_NAMES = Object.keys(SCENES) as readonly SceneName[];
 /** Enqueues a long task that any node may run, and plans what happens to its node. */
 export function planScene(fleet: Fleet, operator: Operator, name: SceneName): void {
   const { scheduler, journal, network, nodes } = fleet;
-  const { ms, befall } = SCENES[name];
+  const { ms, kind, befall }: Scene = SCENES[name];
   const onBegin = (run: MethodRun) => {
     const node = nodes.find((each) => each.name === run.node);
     if (!node || run.job.ms !== ms) return;
@@ -49,9 +56,9 @@ export function planScene(fleet: Fleet, operator: Operator, name: SceneName): vo
     scheduler.after(100, () => {
       scheduler.note(`incident: ${name} ${node.name}`);
       network.count(name);
-      befall(fleet, node);
+      befall(fleet, node, operator, run.id);
     });
   };
   journal.events.on("begin", onBegin);
-  scheduler.after(2_000, () => void operator.enqueueStubborn(ms));
+  scheduler.after(2_000, () => void operator.enqueueStubborn(ms, kind));
 }

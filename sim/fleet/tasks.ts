@@ -40,6 +40,11 @@ export function callsAgent(kind: string): boolean {
   return !["pay", "renew", "rollout"].includes(kind);
 }
 
+/** Whether its method is a program that finishes despite a stop, and then leaves no result. */
+export function isStubbornProgram({ kind, job }: { kind: string; job: Job }): boolean {
+  return ["format", "once"].includes(kind) && job.isRough && job.serial % 2 === 1;
+}
+
 /** Whether a task names this node. */
 export function namesNode({ kind, job }: { kind: string; job: Job }, node: string): boolean {
   return mayRunOn({ kind, job }, node) && !job.labels && kind !== "scrub";

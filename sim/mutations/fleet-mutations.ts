@@ -49,4 +49,21 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     when: RETURN,
     plan: { seed: 1, scene: "an agent returns" },
   },
+  {
+    name: "formatted twice, in silence",
+    bug:
+      "A retry waits for a stopped program, which finishes and leaves no result, and runs it " +
+      "again without a warning.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/broker/retry/late-calls.ts",
+        find: 'isOpen ? "runs" : "result"',
+        replace: '"result"',
+      },
+    ],
+    caughtBy: ["A21"],
+    when: "A task with `atMostOnce` is cancelled, and retried while its program still runs.",
+    plan: { seed: 1, scene: "a program outlasts its task" },
+  },
 ];

@@ -55,6 +55,7 @@ export type Invariant =
   | "A17"
   | "A18"
   | "A19"
+  | "A21"
   | RequestInvariant
   | HookInvariant
   | ReplaceInvariant

@@ -262,8 +262,11 @@ export class HistoryCheck {
       return;
     }
     // A resolve gives a failed task its result, without a new generation. A step may also have been
-    // cancelled, or have expired.
-    const hasFailed = task.spec?.parent ? isFinal(from) && from !== "succeeded" : from === "failed";
+    // cancelled, or have expired. A task with `atMostOnce` may have been cancelled.
+    const isInterrupted = from === "cancelled" && Boolean(task.spec?.atMostOnce || before?.began);
+    const hasFailed = task.spec?.parent
+      ? isFinal(from) && from !== "succeeded"
+      : from === "failed" || isInterrupted;
     const isResolved = hasFailed && next.state === "succeeded" && !!next.resolved;
     // Only a task that waits for a step can be taken together with the end of that step.
     const isEarly = from === "scheduled" && next.state === "running" && !before?.asleep;

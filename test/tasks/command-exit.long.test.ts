@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promis
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { systemClock } from "../../src/base/time/clock.ts";
+import { type Clock, systemClock } from "../../src/base/time/clock.ts";
 import { encrypt } from "../../src/codec/index.ts";
 import { commandMethod } from "../../src/kinds/command/command-method.ts";
 import { commandTask } from "../../src/kinds/command/index.ts";
@@ -12,10 +12,23 @@ import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import type { TaskView } from "../../src/task/read/view.ts";
 import { openCluster, until, WAIT } from "../nodes/cluster.ts";
 
-const SCRIPT = `trap '' TERM; echo >>starts
+const SCRIPT = `trap 'echo >told' TERM; echo >>starts
 until [ -e go ] || [ ! -e starts ]; do sleep 0.02; done; echo formatted`;
 const EXIT = { exitCode: 0, message: expect.stringMatching(/exited with code 0.*"formatted"/) };
 const KINDS = ["task", "method"] as const;
+
+const HARD_MS = 3_600_007;
+
+/** The real clock, except that the test decides when a limit of `HARD_MS` is reached. */
+function createClock() {
+  const limits: (() => void)[] = [];
+  const after: Clock["after"] = (ms, action, ...rest) => {
+    if (ms === HARD_MS) limits.push(action);
+    return systemClock.after(ms, action, ...rest);
+  };
+  const clock: Clock = Object.assign(Object.create(systemClock), { after });
+  return { clock, timeOut: () => limits.at(-1)?.() };
+}
 
 async function openFolder() {
   const path = await mkdtemp(join(tmpdir(), "etask-exit-"));
@@ -33,7 +46,8 @@ async function openFormat(kind: (typeof KINDS)[number], zeroMeansDone: boolean, 
       ? commandTask({ ...shared, ...program, result: "text" })
       : rpcTask({ ...shared, method: "format", agent: "a" });
   const codec = encrypt({ keys: [Buffer.alloc(32, 7).toString("base64")] });
-  const cluster = await openCluster([format], { codec });
+  const { clock, timeOut } = createClock();
+  const cluster = await openCluster([format], { codec, clock });
   const method = await commandMethod(program, { agent: "a", folder: cwd, clock: systemClock });
   await cluster.startAgent("a", { methods: { format: method }, codec });
   const worker = await cluster.startWorker();
@@ -45,7 +59,11 @@ async function openFormat(kind: (typeof KINDS)[number], zeroMeansDone: boolean, 
     worker,
     task,
     view,
-    finish: () => writeFile(join(cwd, "go"), ""),
+    timeOut,
+    finish: async () => {
+      await until(() => existsSync(join(cwd, "told")));
+      await writeFile(join(cwd, "go"), "");
+    },
     starts: async () => (await readFile(join(cwd, "starts"))).length,
     [Symbol.asyncDispose]: async () => {
       await folder[Symbol.asyncDispose]();
@@ -55,12 +73,13 @@ async function openFormat(kind: (typeof KINDS)[number], zeroMeansDone: boolean, 
 }
 
 const ONCE = { atMostOnce: true };
-const HARD = { timeout: { hard: "1500ms" } };
+const HARD = { timeout: { hard: HARD_MS } };
 const RETRIED = { ...HARD, retry: { attempts: 2, delay: 1 } };
 
 test.concurrent.for(KINDS)("exit: that of a %s is recorded after its timeout", async (kind) => {
   await using it = await openFormat(kind, false, { ...ONCE, ...HARD });
   const warnings = async () => (await it.app.tasks.retry("x", { dryRun: true })).warnings;
+  it.timeOut();
   await it.task.settle(WAIT);
   expect(await warnings()).toEqual([expect.stringContaining("etask tasks resolve x")]);
   await it.finish();
@@ -86,8 +105,7 @@ test.concurrent.for([
   ["method", false],
 ] as const)("exit: a retry of a %s waits for it (zeroMeansDone: %s)", async ([kind, isDone]) => {
   await using it = await openFormat(kind, isDone, RETRIED);
-  // Nothing shows that the limit of a command task has passed, but timers fire in order.
-  await systemClock.sleep(1_600);
+  it.timeOut();
   if (kind === "method") await until(async () => (await it.view()).attempt === 2);
   await it.finish();
   await it.task.settle(WAIT);
@@ -110,7 +128,7 @@ test.concurrent.for([false, true])("exit: after a worker's stop (%s)", async (ze
 
 test.concurrent("exit: the Beat records it if the worker is gone", async () => {
   await using it = await openFormat("method", false, ONCE);
-  await it.task.cancel({ grace: "500ms" });
+  await it.task.cancel({ grace: 0 });
   await it.task.settle(WAIT);
   await it.worker.kill();
   await it.finish();

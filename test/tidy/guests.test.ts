@@ -36,7 +36,6 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "attempts/error-fields",
     "attempts/log",
     "attempts/progress",
-    "attempts/stopped-program",
     "changes/actions",
     "codec/codec",
     "codec/coder",
@@ -93,6 +92,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "records/statistics",
     "steps/idempotency-key",
     "steps/step-record",
+    "stopped-program",
     "tags",
   ],
   broker: [

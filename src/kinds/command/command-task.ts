@@ -6,10 +6,10 @@
  * behind → interpret the exit code.
  *
  * If the attempt has to stop (a cancel, a time limit, the end of the worker, a lost lease), the
- * session gets SIGTERM, after `killGrace` SIGKILL, and the attempt ends with that reason. It records
- * the exit code, which decides only with `zeroMeansDone`. If the worker is killed, the session is
- * killed immediately (see `process-group.ts`), and the next attempt starts once the worker's lease
- * has expired.
+ * session gets SIGTERM, after `killGrace` SIGKILL, and the attempt ends with that reason. It
+ * records the exit code, which decides only with `zeroMeansDone`. If the worker is killed, the
+ * session is killed immediately (see `process-group.ts`), and the next attempt starts once the
+ * worker's lease has expired.
  */
 
 import { type Clock, systemClock } from "../../base/time/clock.ts";

@@ -14,7 +14,7 @@ export class LineSplitter {
   #rest = "";
   #afterReturn = false;
 
-  constructor(lengthMax: number, { keepsReturns = false } = {}) {
+  constructor(lengthMax: number, { keepsReturns = false }: { keepsReturns?: boolean } = {}) {
     this.#keepsReturns = keepsReturns;
     this.#lengthMax = lengthMax;
   }

@@ -1,5 +1,5 @@
 import { basename } from "node:path";
-import { STOPPED_PROGRAM } from "../../task/attempts/stopped-program.ts";
+import { STOPPED_PROGRAM } from "../../task/stopped-program.ts";
 import { AttemptAbortedError } from "../../task/failure.ts";
 import { CallAbortedError } from "../rpc/rpc-errors.ts";
 import { CommandFailedError } from "./command-errors.ts";

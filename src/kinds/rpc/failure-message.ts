@@ -2,7 +2,7 @@
 
 import { fieldsIn } from "../../base/values/json.ts";
 import { errorFieldsOf, failureWithFields } from "../../task/attempts/error-fields.ts";
-import { exitOf } from "../../task/attempts/stopped-program.ts";
+import { exitOf } from "../../task/stopped-program.ts";
 import {
   hintsOf,
   rebuildError,

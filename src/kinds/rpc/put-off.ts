@@ -9,7 +9,7 @@
  */
 
 import type { EtaskError } from "../../base/errors.ts";
-import { exitIn } from "../../task/attempts/stopped-program.ts";
+import { exitIn } from "../../task/stopped-program.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { type AgentWait, type Snooze, snooze } from "../../task/define/task-kind.ts";
 import { failureOf } from "../../task/failure.ts";

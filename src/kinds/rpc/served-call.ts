@@ -14,7 +14,7 @@ import { nextTurn } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { MESSAGE_PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.ts";
 import { requireLogText } from "../../task/attempts/log.ts";
-import { exitIn } from "../../task/attempts/stopped-program.ts";
+import { exitIn } from "../../task/stopped-program.ts";
 import { clampPercent, detailOf } from "../../task/define/task-kind.ts";
 import { FinalError, failureOf, type TaskFailure } from "../../task/failure.ts";
 import { callDigest, type MethodEnd } from "../../task/nodes/acceptances.ts";

@@ -1,6 +1,6 @@
 import { ENCRYPTED, isEnvelope, shownPayload } from "../../base/values/envelope.ts";
 import type { Revision } from "../../store/store.ts";
-import { exitIn, exitOf, withExit } from "../attempts/stopped-program.ts";
+import { exitIn, exitOf, withExit } from "../stopped-program.ts";
 import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
@@ -192,7 +192,8 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
   const current = currentState(spec, state);
   const { waitsFor, until } = summaryOf({ spec, state, progress, cancel });
   const error = current.asleep?.failing?.error ?? current.error;
-  const isOfLast = isFinal(current.state) && progress?.lateExit?.attempt === current.attempt;
+  const isUnsuccessful = current.state === "failed" || current.state === "cancelled";
+  const isOfLast = isUnsuccessful && progress?.lateExit?.attempt === current.attempt;
   const lateExit = isOfLast ? progress?.lateExit : undefined;
   const firstAt = Math.min(current.firstAt ?? Infinity, rest.attempts?.[0]?.startedAt ?? Infinity);
   const hook = hookOfEnd(current);

@@ -1,5 +1,5 @@
 /**
- * Records how a stopped program ended (`task/attempts/stopped-program.ts`): with the outcome of its
+ * Records how a stopped program ended (`task/stopped-program.ts`): with the outcome of its
  * attempt, or afterwards if it has outlasted that.
  */
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -7,7 +7,7 @@ import { lateExitPart } from "../../broker/moves/late-exit.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { type Part, put } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
-import { exitIn, withExit } from "../../task/attempts/stopped-program.ts";
+import { exitIn, withExit } from "../../task/stopped-program.ts";
 import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import { encodingStore } from "../../task/codec/encoding-store.ts";
 import { failureOf, type TaskFailure } from "../../task/failure.ts";

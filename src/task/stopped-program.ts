@@ -2,8 +2,8 @@
  * How a program ended after it was told to stop. It may have finished its work or only cleaned up,
  * so its attempt records the exit code and the last output for a person to judge.
  */
-import type { TaskFailure } from "../failure.ts";
-import { factsIn } from "../failure-facts.ts";
+import type { TaskFailure } from "./failure.ts";
+import { factsIn } from "./failure-facts.ts";
 
 /** The name of the error that describes such an exit. */
 export const STOPPED_PROGRAM = "CommandStoppedError";
