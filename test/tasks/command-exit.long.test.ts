@@ -22,9 +22,9 @@ const HARD_MS = 3_600_007;
 /** The real clock, except that the test decides when a limit of `HARD_MS` is reached. */
 function createClock() {
   const limits: (() => void)[] = [];
-  const after: Clock["after"] = (ms, action, ...rest) => {
+  const after: Clock["after"] = (ms, action) => {
     if (ms === HARD_MS) limits.push(action);
-    return systemClock.after(ms, action, ...rest);
+    return systemClock.after(ms, action);
   };
   const clock: Clock = Object.assign(Object.create(systemClock), { after });
   return { clock, timeOut: () => limits.at(-1)?.() };

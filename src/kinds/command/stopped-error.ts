@@ -1,6 +1,6 @@
 import { basename } from "node:path";
-import { STOPPED_PROGRAM } from "../../task/stopped-program.ts";
 import { AttemptAbortedError } from "../../task/failure.ts";
+import { STOPPED_PROGRAM } from "../../task/stopped-program.ts";
 import { CallAbortedError } from "../rpc/rpc-errors.ts";
 import { CommandFailedError } from "./command-errors.ts";
 import type { CommandOutput } from "./command-options.ts";

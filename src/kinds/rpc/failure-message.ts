@@ -2,7 +2,6 @@
 
 import { fieldsIn } from "../../base/values/json.ts";
 import { errorFieldsOf, failureWithFields } from "../../task/attempts/error-fields.ts";
-import { exitOf } from "../../task/stopped-program.ts";
 import {
   hintsOf,
   rebuildError,
@@ -10,6 +9,7 @@ import {
   warnOfInvalidRetryAfter,
 } from "../../task/failure.ts";
 import { factsIn } from "../../task/failure-facts.ts";
+import { exitOf } from "../../task/stopped-program.ts";
 import type { FailureMessage } from "./protocol.ts";
 
 /** The message for anything that a handler threw: limited in size, with its hints. */

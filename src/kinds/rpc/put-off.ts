@@ -9,7 +9,6 @@
  */
 
 import type { EtaskError } from "../../base/errors.ts";
-import { exitIn } from "../../task/stopped-program.ts";
 import { DecodeFailedError } from "../../task/codec/codec.ts";
 import { type AgentWait, type Snooze, snooze } from "../../task/define/task-kind.ts";
 import { failureOf } from "../../task/failure.ts";
@@ -17,6 +16,7 @@ import { type Acceptance, isDown } from "../../task/nodes/acceptances.ts";
 import { encodeSelector, labelsText } from "../../task/nodes/node-selector.ts";
 import { isExpiredCertificate } from "../../task/nodes/nodes.ts";
 import { readLeader } from "../../task/read/live-agents.ts";
+import { exitIn } from "../../task/stopped-program.ts";
 import type { CallOptions } from "./call-options.ts";
 import { wouldAccept } from "./choose-agent.ts";
 import type { KnownAgent } from "./known-agent.ts";

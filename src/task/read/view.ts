@@ -1,6 +1,5 @@
 import { ENCRYPTED, isEnvelope, shownPayload } from "../../base/values/envelope.ts";
 import type { Revision } from "../../store/store.ts";
-import { exitIn, exitOf, withExit } from "../stopped-program.ts";
 import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
@@ -18,6 +17,7 @@ import type {
   TaskSettings,
 } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
+import { exitIn, exitOf, withExit } from "../stopped-program.ts";
 import { type SummedRecords, summaryOf } from "./summary.ts";
 import { nodeFieldsOf } from "./task-agent.ts";
 
