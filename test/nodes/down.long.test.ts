@@ -244,7 +244,9 @@ test.concurrent.each(["runs", "has just returned", "is long over"])(
     if (when !== "runs") finish();
     if (when === "is long over") await until(isMoved);
     const plan = await fleet.app.tasks.retry("a", { dryRun: true });
-    expect(plan).toMatchObject({ warnings: [], lateResults: [{ task: "a/once" }] });
+    expect(plan).toMatchObject({ lateResults: [{ task: "a/once" }] });
+    // Until its result is stored, the call may leave none.
+    expect(plan.warnings).toHaveLength(plan.lateResults?.[0]?.pending ? 1 : 0);
     await fleet.app.tasks.retry("a");
     if (when === "runs") await until(async () => (await fleet.keys("call/")).length > 0);
     finish();
