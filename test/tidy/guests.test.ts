@@ -80,6 +80,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "read/outline",
     "read/read-statistics",
     "read/summary",
+    "read/task-agent",
     "read/task-reader",
     "read/view",
     "read/without-payloads",
