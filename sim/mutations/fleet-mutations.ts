@@ -85,4 +85,21 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     when: NO_PROGRAM,
     plan: { seed: 1, scene: "the nodes lose a program" },
   },
+  {
+    name: "formatted twice, in silence",
+    bug:
+      "A retry waits for a stopped program, which finishes and leaves no result, and runs it " +
+      "again without a warning.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/broker/retry/late-calls.ts",
+        find: 'isOpen ? "runs" : "result"',
+        replace: '"result"',
+      },
+    ],
+    caughtBy: ["A21"],
+    when: "A task with `atMostOnce` is cancelled, and retried while its program still runs.",
+    plan: { seed: 1, scene: "a program outlasts its task" },
+  },
 ];

@@ -53,6 +53,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/task-module",
     "enqueue/missing-options",
     "failure",
+    "failure-facts",
     "keys/call-keys",
     "keys/claim-keys",
     "keys/diagnosis-keys",
@@ -79,6 +80,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "read/outline",
     "read/read-statistics",
     "read/summary",
+    "read/task-agent",
     "read/task-reader",
     "read/view",
     "read/without-payloads",
@@ -91,6 +93,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "records/statistics",
     "steps/idempotency-key",
     "steps/step-record",
+    "stopped-program",
     "tags",
   ],
   broker: [

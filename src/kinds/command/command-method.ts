@@ -44,7 +44,7 @@ import {
 export interface CommandMethodOptions
   extends Pick<
     CommandTaskOptions<unknown, unknown>,
-    "cwd" | "env" | "outputBytesMax" | "exitCodes" | "killGrace" | "limits"
+    "cwd" | "env" | "outputBytesMax" | "exitCodes" | "killGrace" | "zeroMeansDone" | "limits"
   > {
   readonly command: string | readonly string[];
   /** Default: what the program printed last. */
@@ -59,6 +59,7 @@ const OPTIONS = [
   "outputBytesMax",
   "exitCodes",
   "killGrace",
+  "zeroMeansDone",
   "limits",
 ];
 const SHUTDOWN_SIGNALS = ["SIGHUP", "SIGKILL", "SIGTERM"];
@@ -120,7 +121,8 @@ async function serve(
   const reported = await channel?.finish();
   if (!reported?.reboots) return commandResultOf(options, run, call.signal);
   try {
-    if (wasInterrupted(run.end)) return await parseCommandOutput(options.result, run.output);
+    if (run.wasStopped || wasInterrupted(run.end))
+      return await parseCommandOutput(options.result, run.output);
     return await commandResultOf(options, run, call.signal);
   } catch (error) {
     if (!(error instanceof CommandBadOutputError)) throw error;
@@ -138,8 +140,7 @@ function throwMarked(error: unknown): never {
   throw isNotStarted ? markNotStarted(error) : error;
 }
 
-function wasInterrupted(end: ProcessEnd | undefined): boolean {
-  if (end === undefined) return true;
+function wasInterrupted(end: ProcessEnd): boolean {
   return (
     SHUTDOWN_SIGNALS.includes(end.signal ?? "") || SHUTDOWN_EXIT_CODES.includes(end.exitCode ?? 0)
   );
