@@ -56,6 +56,7 @@ export type Invariant =
   | "A18"
   | "A19"
   | "A20"
+  | "A21"
   | RequestInvariant
   | HookInvariant
   | ReplaceInvariant
