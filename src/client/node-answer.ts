@@ -1,10 +1,13 @@
 /** The query and the answer of `GET api/nodes`. */
 import type { Arrived } from "../base/async/arrived.ts";
-import type { NodeView } from "../broker/nodes/list.ts";
+import type { NodeFailures, NodeView } from "../broker/nodes/list.ts";
 import type { ShownMoment } from "./contract.ts";
 
-/** `down`: it is unreachable, or off for another reason than a reboot that is still on time. */
-export type NodeStatus = "down" | "rebooting" | "drained" | "working" | "idle";
+/**
+ * `down`: it is unreachable, or off for another reason than a reboot that is still on time.
+ * `failing`: it accepts calls, and has the finding `failures-on-node`.
+ */
+export type NodeStatus = "down" | "failing" | "rebooting" | "drained" | "working" | "idle";
 
 /** How many nodes have each status. */
 export type NodeCounts = Readonly<Record<NodeStatus, number>>;
@@ -27,6 +30,8 @@ export interface NodeRow extends Arrived<NodeView> {
   readonly status: NodeStatus;
   /** The number of its calls. */
   readonly running: number;
+  /** Set while it has the finding `failures-on-node`, whatever its status. */
+  readonly failing?: NodeFailures | undefined;
   /** The task of its oldest call, if the user may see on which node that runs. */
   readonly task?: {
     readonly id: string;

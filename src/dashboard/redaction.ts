@@ -104,10 +104,16 @@ function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskVi
       `redact must return the task without the removed parts; got ${shown(cut)}.`,
     );
   }
-  const error = leftOf(task.error && withoutFields(task.error), cut.error);
+  const hides = (node: string | undefined) =>
+    node !== undefined && redact({ ...task, agent: node }, user).agent !== node;
+  const shownOf = (whole: TaskFailure | undefined, part: TaskFailure | undefined) => {
+    const left = leftOf(whole && withoutFields(whole), part);
+    return left && hides(left.node) ? withoutNode(left) : left;
+  };
+  const error = shownOf(task.error, cut.error);
   const attempts = cut.attempts.map((attempt) =>
     attempt.error
-      ? { ...attempt, error: leftOf(withoutFields(attempt.error), cutWith(attempt.error).error) }
+      ? { ...attempt, error: shownOf(attempt.error, cutWith(attempt.error).error) }
       : attempt,
   );
   const late = cut.lateResult && {
@@ -117,12 +123,19 @@ function cutBy(redact: Redact, task: TaskView, user: string | undefined): TaskVi
     },
   };
   // A `redact` that hides the agent of a task, or what it waits for, also hides that node.
-  const node = cut.node ?? awaitedNodeText(cut);
   const hidesNode =
     (task.waitsForNode !== undefined && cut.waitsFor !== task.waitsFor) ||
-    (node !== undefined && redact({ ...task, agent: node }, user).agent !== node);
+    hides(cut.node ?? awaitedNodeText(cut));
   const hidden = hidesNode && { node: undefined, waitsForNode: undefined };
   return { ...cut, error, attempts, ...late, ...hidden };
+}
+
+function withoutNode({ node: _hidden, cause, errors, ...error }: TaskFailure): TaskFailure {
+  return {
+    ...error,
+    ...(cause && { cause: withoutNode(cause) }),
+    ...(errors && { errors: errors.map(withoutNode) }),
+  };
 }
 
 /** A `redact` that cleans messages would miss a secret in the fields of an error. */

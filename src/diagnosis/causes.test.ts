@@ -91,6 +91,16 @@ test("gist: an error is repeated only if the start of the sentence left somethin
   expect(rest("status 503 from a")).toBe("It failed: TypeError: status 503 from a");
 });
 
+test.each([
+  [{ exitCode: 73, message: "a.sh exited with code 1: full" }, "exit code 73"],
+  [{ signal: "SIGKILL", message: "(encrypted)" }, "killed by SIGKILL"],
+  [{ message: "a.sh exited with code 73: b.sh was killed by SIGINT." }, "exit code 73"],
+  [{ message: "a.sh was killed by SIGKILL." }, "killed by SIGKILL"],
+])("gist: the fields of %j come before its message", (given, end) => {
+  const failure = { name: "Error", code: "COMMAND_FAILED", ...given };
+  expect(gistOf(failure)).toBe(`Error (COMMAND_FAILED, ${end})`);
+});
+
 test("gist: the number of a gRPC status is left out", () => {
   const cause = { name: "Error", message: "", code: "14" };
   expect(gistOf({ ...cause, code: "RPC_DENIED", cause })).toBe("Error (RPC_DENIED)");

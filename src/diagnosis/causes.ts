@@ -18,8 +18,8 @@ type Codes = readonly (FindingCode | undefined)[];
 const ORDER: Codes = [
   ...(["store-read-only", "postgres-locked", "postgres-replica-silent"] as const),
   ...(["etcd-alarm", "disk-full", "worker-blocked", "no-worker"] as const),
-  ...(["workers-missing", "worker-lost", "beat-missing", "beat-silent", "node-not-back"] as const),
-  ...(["agent-restarting", "key-holds-slots"] as const),
+  ...(["workers-missing", "worker-lost", "beat-missing", "beat-silent", "nodes-down"] as const),
+  ...(["node-not-back", "agent-restarting", "key-holds-slots"] as const),
   ...(["certificate-expired", "agents-unreachable", "nodes-drained", "key-missing"] as const),
   ...(["failures-on-release", "failures-on-worker", "failures-on-node"] as const),
   "running-too-long",

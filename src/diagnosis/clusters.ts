@@ -8,10 +8,12 @@ import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { shellOption, shellWord } from "../base/text/shell-word.ts";
 import { digestOf } from "../base/values/digest.ts";
+import type { NodeFailures } from "../broker/nodes/list.ts";
+import type { Store } from "../store/store.ts";
 import { failureText } from "../task/failure.ts";
 import { MINUTES_KEPT_MS } from "../task/keys/stat-keys.ts";
 import { placeText } from "../task/keys/worker-name.ts";
-import type { LiveWorker } from "../task/read/live-workers.ts";
+import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { readEachRelease } from "../task/read/read-statistics.ts";
 import { readReleases } from "../task/read/releases.ts";
@@ -55,9 +57,7 @@ export async function checkClusters(
   scene: Scene,
   workers: readonly LiveWorker[],
 ): Promise<Finding[]> {
-  const rows = workers.flatMap(
-    (worker) => worker.outcomes?.map((row) => ({ ...row, worker })) ?? [],
-  );
+  const rows = rowsOf(workers);
   const whole = rows.filter(({ tag, node }) => tag === undefined && node === undefined);
   const deploy = await readDeploy(scene, whole);
   const clusters = [...groupBy(rows, ({ name }) => name)].flatMap(([name, own]) => {
@@ -79,6 +79,22 @@ export async function checkClusters(
     first ? [await findingOf(scene, first, others)] : [],
   );
   return found.flat();
+}
+
+/** The nodes that have the finding `failures-on-node`, each with the type that fails most. */
+export async function readFailingNodes(store: Store): Promise<Map<string, NodeFailures>> {
+  const types = [...groupBy(rowsOf(await readWorkers(store)), ({ name }) => name)];
+  const found = types.flatMap(([name, own]) =>
+    sharing("node", own).map(({ subject, rows }) => {
+      const { failed, succeeded } = sumOf(rows);
+      return [subject, { name, failed, attempts: failed + succeeded }] as const;
+    }),
+  );
+  return new Map(found.sort(([, a], [, b]) => a.failed - b.failed));
+}
+
+function rowsOf(workers: readonly LiveWorker[]): Row[] {
+  return workers.flatMap((worker) => worker.outcomes?.map((row) => ({ ...row, worker })) ?? []);
 }
 
 function sharing(kind: "node" | "tag", all: readonly Row[]): Cluster[] {

@@ -43,6 +43,8 @@ export const CHECK_OF = {
   "certificate-expired": "agents",
   "agents-outdated": "agents",
   "nodes-drained": "agents",
+  "nodes-down": "agents",
+  "calls-held-back": "agents",
   "node-not-back": "agents",
   "agent-restarting": "agents",
   "call-abandoned": "agents",

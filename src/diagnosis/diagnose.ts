@@ -22,6 +22,7 @@ import { advise, error, type Finding, firstFindings, ok } from "./finding.ts";
 import { checkKeyWaits } from "./key-waits.ts";
 import { checkLasting } from "./lasting.ts";
 import { checkLostWrites } from "./lost-writes.ts";
+import { withNodeOutages } from "./node-outages.ts";
 import { checkDownNodes, checkNodes } from "./nodes.ts";
 import { checkStuckRequests } from "./requests.ts";
 import { checkRestarts } from "./restarts.ts";
@@ -125,10 +126,11 @@ export async function checkWork(
     checkStuckRequests(scene),
   ]);
   const { workers, running, queues } = work;
-  const tasks = firstFindings(errorsFirst(await checkTasks(scene, work)), "group");
+  const { outages, others } = withNodeOutages(await checkTasks(scene, work), nodes, scene.now);
+  const tasks = firstFindings(errorsFirst(others), "group");
   const pauses = queues.flatMap((queue) => forgottenPause(queue, scene.now));
   const schedules = firstFindings(ofSchedules, "schedule");
-  const down = nodes.length > 0 ? await checkDownNodes(store) : [];
+  const down = nodes.length > 0 ? [...outages, ...(await checkDownNodes(store))] : [];
   if (nodes.length > 0) down.push(...(await checkRestarts(scene)));
   const [restored, lasting, blocked, clusters] = await Promise.all([
     checkLostWrites(scene),

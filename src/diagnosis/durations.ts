@@ -17,6 +17,7 @@ import { readTimesByType } from "../task/read/usual-times.ts";
 import { viewOf } from "../task/read/view.ts";
 import { placeTraits } from "./causes.ts";
 import { adviseAs, FACTS, type Finding, type Scene, warning } from "./finding.ts";
+import { checkHeldCalls } from "./held-calls.ts";
 import { slowdowns } from "./slowdowns.ts";
 import { checkUnknownTypes } from "./unknown-types.ts";
 
@@ -62,7 +63,8 @@ export async function checkDurations(scene: Scene, work: HeldWork): Promise<Find
     lateFinding(scene, own, own.some(isSampled)),
   );
   const unknown = await checkUnknownTypes(scene, work.workers, { due, more }, tasks);
-  return [...found.flat(), ...unknown, ...slowdowns(types, now)];
+  const held = await checkHeldCalls(scene, tasks);
+  return [...found.flat(), ...held, ...unknown, ...slowdowns(types, now)];
 }
 
 async function lateFinding(

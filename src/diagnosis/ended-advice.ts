@@ -1,6 +1,8 @@
 /** The advice about a group of tasks that have failed or expired alike. */
 import { shellWord } from "../base/text/shell-word.ts";
 import type { WhyReason } from "../broker/why/reason.ts";
+import { isOutcomeUnknown } from "../task/failure.ts";
+import type { TaskView } from "../task/read/view.ts";
 import type { FailReason } from "../task/records/entry-records.ts";
 import { type Advice, advise } from "./finding.ts";
 
@@ -14,6 +16,12 @@ export interface End {
   readonly isUnknown: boolean;
   /** Later ends were not read. */
   readonly more: boolean;
+}
+
+/** Whether a failed task must not run twice, and may have done a part of its work. */
+export function wasInterrupted({ atMostOnce, error, reason }: TaskView): boolean {
+  const isCutOff = error?.signal !== undefined || reason?.endsWith("timeout");
+  return isOutcomeUnknown(error) || Boolean(atMostOnce && isCutOff);
 }
 
 /**

@@ -1,9 +1,10 @@
-/** What can be said of a failure without users' data: its class, its codes and its node. */
+/** What can be said of a failure without users' data: its class, its codes and its facts. */
 
 import { constants } from "node:os";
 import { ERROR_CODES } from "../base/errors.ts";
 import { shortened } from "../base/text/printable.ts";
 import { failureText, type TaskFailure } from "../task/failure.ts";
+import { type FailureFacts, factsIn } from "../task/failure-facts.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { withoutPayloads } from "../task/read/without-payloads.ts";
@@ -23,6 +24,7 @@ const HTTP_STATUS = /(?:^|\b(?:returned|status|status code|HTTP):? )([45]\d\d)(?
 const LEADING_AMOUNT = /^\d+ (?!status|[A-Z][a-z]|[{<-])/;
 const TLS_FAULTS =
   /does not use TLS|requires TLS|certificate required|self-signed certificate|ERR_TLS_[A-Z_]+/;
+const PROGRAM_END = /^[^\s:]+ (?:exited with code (\d+)|was killed by (SIG[A-Z\d]+))[.:]/;
 const QUOTED_MAX = 60;
 const OWN_CODES = new Set<string | undefined>(ERROR_CODES);
 
@@ -60,12 +62,12 @@ export function withoutRepeat(text: string, failure: TaskFailure, lead: string):
   return isSaid ? text.replace(`: ${failureText(failure)}`, "") : text;
 }
 
-/** The node on which a task has last failed. A call that was refused names it only in its error. */
+/** The node on which a task has last failed. */
 export function nodeOf({ attempts, agent, error }: TaskView): string | undefined {
-  return attempts.findLast((each) => each.error)?.agent ?? agent ?? agentIn(error);
+  return error?.node ?? attempts.findLast((each) => each.error)?.agent ?? agent ?? agentIn(error);
 }
 
-/** Only the first words of the message are etask's own. The rest may quote a service. */
+/** For a failure without `node`. Only the first words of its message are etask's own. */
 function agentIn(failure: TaskFailure | undefined): string | undefined {
   if (!failure?.code || !OWN_CODES.has(failure.code) || !/^(RPC|AGENT)_/.test(failure.code)) {
     return undefined;
@@ -75,7 +77,8 @@ function agentIn(failure: TaskFailure | undefined): string | undefined {
 
 /** Whether a code says only how a task has failed, as `FINAL_ERROR` does, and nothing about why. */
 export function isGeneric(code: string): boolean {
-  return OWN_CODES.has(code) && !code.startsWith("STORE_");
+  const isOfProgram = /^(exit code|killed by) /.test(code);
+  return isOfProgram || (OWN_CODES.has(code) && !code.startsWith("STORE_"));
 }
 
 /** Whether the error says that a node could not be called, or went away. */
@@ -97,7 +100,8 @@ export function forAlerts(task: TaskView): TaskView {
 }
 
 /** The name of the step whose failure this error passes on. */
-export function failedStepIn({ code, message }: TaskFailure): string | undefined {
+export function failedStepIn({ step, code, message }: TaskFailure): string | undefined {
+  if (step !== undefined) return step.replace(/\[\d+\]$/, "");
   return code === "STEP_FAILED"
     ? /^The step (.+?)(\[\d+\])? failed: /.exec(message)?.[1]
     : undefined;
@@ -111,6 +115,7 @@ function plainFailure(failure: TaskFailure): TaskFailure {
     name: name.length <= PLAIN_LENGTH_MAX && PLAIN_CLASS.test(name) ? name : "Error",
     message: [...(step ? [`step ${step}`] : []), ...cluesIn(failure)].join(", "),
     ...(code && { code }),
+    ...factsIn({ ...programEndOf(failure), node: failure.node, step }),
     ...(cause && { cause: plainFailure(cause) }),
   };
 }
@@ -120,13 +125,29 @@ function plainCode({ code = "" }: TaskFailure): string | undefined {
   return isPlain ? code : undefined;
 }
 
-/** The codes that a message mentions. They come from fixed lists, so they tell nothing else. */
-function cluesIn({ message, code }: TaskFailure): string[] {
+/** How a program ended. An older worker or agent says that only at the start of the message. */
+function programEndOf(failure: TaskFailure): FailureFacts {
+  const { exitCode, signal, code, message } = failure;
+  const isStated = exitCode !== undefined || signal !== undefined;
+  if (isStated || code !== "COMMAND_FAILED") return factsIn({ exitCode, signal });
+  const [, number, name] = PROGRAM_END.exec(message) ?? [];
+  return factsIn({ exitCode: Number(number), signal: name });
+}
+
+/**
+ * How a program ended, and the codes that a message mentions. Those come from fixed lists, so they
+ * tell nothing else.
+ */
+function cluesIn(failure: TaskFailure): string[] {
+  const { message, code } = failure;
+  const { exitCode, signal } = programEndOf(failure);
   const system = message.match(/\bE[A-Z\d_]+\b/g)?.find((word) => SYSTEM_CODES.has(word));
   const status = HTTP_STATUS.exec(message.replace(LEADING_AMOUNT, "_"))?.[1];
   const ofRpc = code === "RPC_FAILED" ? /\breturned [A-Z_]{2,19}\b/.exec(message)?.[0] : undefined;
   const validity = /not yet valid/i.test(message) ? "is not yet valid" : "has expired";
   return [
+    exitCode !== undefined && `exit code ${exitCode}`,
+    signal !== undefined && `killed by ${signal}`,
     system !== code && system,
     status !== undefined && status !== code && `status ${status}`,
     ofRpc,

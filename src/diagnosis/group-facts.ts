@@ -6,6 +6,7 @@ import type { See, WhyReason } from "../broker/why/reason.ts";
 import { RULES } from "../broker/why/rules.ts";
 import type { Store } from "../store/store.ts";
 import { isId } from "../task/keys/names.ts";
+import { decodeSelector } from "../task/nodes/node-selector.ts";
 import { readOutline } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
@@ -78,9 +79,11 @@ export function waitingFacts(
   if (code === "expired") return { traits: [`type ${name}`, `queue ${queue}`, "state expired"] };
   const { calls } = task.state ?? {};
   const nodes = typeof calls === "string" ? [calls] : [];
+  const labels = typeof calls === "object" ? decodeSelector(calls.labels).labels : {};
   const held = RULES[code]?.isOfQueue ? `queue ${queue}` : `type ${name}`;
   const traits = [
     ...nodes.map((node) => `waits for node ${node}`),
+    ...Object.entries(labels).map((pair) => `waits for label ${pair.join("=")}`),
     ...(limit ? [`limit ${limit.name}`] : []),
     ...(stalled ? [`stalled until ${command}`] : []),
     ...(code === "key-missing" ? [`key for ${queue}`] : []),

@@ -1,10 +1,11 @@
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
-import { failureText } from "../task/failure.ts";
+import { failureText, isOutcomeUnknown } from "../task/failure.ts";
 import { findingsIn, type StoredFinding } from "../task/indexes/lasting-findings.ts";
 import { findingRange } from "../task/keys/diagnosis-keys.ts";
 import { viewOf } from "../task/read/view.ts";
 import { advise, error, type Finding, type Scene } from "./finding.ts";
+import { nodeOf } from "./gist.ts";
 
 const READS_MAX = 200;
 const NAMED_MAX = 5;
@@ -53,10 +54,15 @@ export async function checkLasting(scene: Scene): Promise<Finding[]> {
 
 function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
   const { code, id, name, queue, at, task } = found;
-  const { what, advice, command, ifRemoved } = WORDS[code];
-  const failure = task && see(viewOf(task)).error;
+  const { what, ifRemoved } = WORDS[code];
+  const { advice, command } =
+    WORDS[isOutcomeUnknown(task?.state?.error) ? "outcome-unknown" : code];
+  const seen = task && see(viewOf(task));
+  const failure = seen?.error;
+  const node = seen && nodeOf(seen);
+  const when = `${ageText(now - at)} ago${node === undefined ? "" : ` on node ${node}`}`;
   const why = task ? (failure ? `: ${failureText(failure)}` : "") : ", and has been removed since";
-  const message = `task ${id} (${name}) ${what}. It failed ${ageText(now - at)} ago${why}`;
+  const message = `task ${id} (${name}) ${what}. It failed ${when}${why}`;
   const remedy = task
     ? advise(advice, command(id))
     : advise(`${ifRemoved}, then run:`, `etask findings dismiss ${id}`);

@@ -93,7 +93,7 @@ export async function checkDownNodes(store: Store): Promise<Finding[]> {
       ...nodesAway([node]),
       ...[...limits].map((name) => ["code limit", `limit ${name}`]),
     ];
-    const facts = { key: `down ${node}`, [FACTS]: { explains } };
+    const facts = { key: `down ${node}`, [FACTS]: { traits: [`not back ${node}`], explains } };
     // The command shows the tasks that forgetting the node would cancel.
     const advice = { advice: downNodeAdvice(node), command: `etask agents get ${node}` };
     return { ...error("node-not-back", text, advice), ...facts };

@@ -37,7 +37,7 @@ import { type TaskView, viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { tasksAbove } from "../task/steps/above.ts";
 import { checkDurations } from "./durations.ts";
-import { endedAdvice } from "./ended-advice.ts";
+import { endedAdvice, wasInterrupted } from "./ended-advice.ts";
 import {
   type Advice,
   adviceFields,
@@ -81,7 +81,7 @@ interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
   /** Replaces the words of the rule in the message alone, because it depends on the reader. */
   readonly shownWait?: string;
   /** Some of the tasks, if they have errors. */
-  readonly failing?: readonly TaskView[];
+  readonly failing?: readonly TaskView[] | undefined;
 }
 
 type Source = (scene: Scene, work: HeldWork) => Promise<readonly Group[]>;
@@ -328,14 +328,13 @@ async function ended(scene: Scene): Promise<Group[]> {
     const counts = { count: own.length, atLeast: own.some(({ more }) => more) };
     const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at) };
     const ifRemoved = because(newest.code, "It has been removed since");
-    const failing = newest.code === "failed" && { failing: await sampleOf(scene.store, inOrder) };
-    return (await explained(scene, "failures", { ...group, ...failing }, ifRemoved)).map(
-      (found) => {
-        const check = "Retry only those that had no effect. Check each, as in:";
-        const ofOne = isUnknown ? adviseAs(check, found.reason) : undefined;
-        return { ...found, advice: endedAdvice(inOrder, found.reason) ?? ofOne };
-      },
-    );
+    const failing = newest.code === "failed" ? await sampleOf(scene.store, inOrder) : undefined;
+    const needsCheck = isUnknown || failing?.some(wasInterrupted);
+    return (await explained(scene, "failures", { ...group, failing }, ifRemoved)).map((found) => {
+      const check = "Retry only those that had no effect. Check each, as in:";
+      const ofOne = needsCheck ? adviseAs(check, found.reason) : undefined;
+      return { ...found, advice: endedAdvice(inOrder, found.reason) ?? ofOne };
+    });
   });
   return groups.flat();
 }

@@ -354,7 +354,7 @@ export class OutcomeUnknownError extends EtaskError implements FailureHints {
   constructor({ id, parent }: TaskInTree, why: string) {
     super(
       `The task had already started when ${why}, so its outcome is unknown. It has atMostOnce ` +
-        "set: check what it did. To run it again: etask tasks retry " +
+        "set: check what it did before you resolve or retry it. Run: etask tasks why " +
         `${parent?.root ?? parent?.id ?? id}`,
     );
   }

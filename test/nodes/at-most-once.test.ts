@@ -25,7 +25,7 @@ test.each([
     await kill();
     await world.drive(app.createWorker().start());
     expect(await world.drive(handle.settle())).toMatchObject(UNKNOWN);
-    expect((await handle.state()).error?.message).toContain(`etask tasks retry ${handle.id}`);
+    expect((await handle.state()).error?.message).toContain(`etask tasks why ${handle.id}`);
     expect(calls).toHaveLength(1);
     expect(await diagnose(app.store, world.clock)).toContainEqual(
       expect.objectContaining({
@@ -96,7 +96,7 @@ test("at most once: a workflow sleeps and is replayed, and hears of a step that 
   await world.until(() => calls.length === 1);
   await kill();
   await world.drive(app.createWorker().start());
-  expect(await world.drive(handle.result())).toMatch(new RegExp(`tasks retry ${handle.id}$`));
+  expect(await world.drive(handle.result())).toMatch(new RegExp(`tasks why ${handle.id}$`));
   calls[0]?.end.resolve(undefined);
 });
 

@@ -128,6 +128,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
   beat: ["beat-view", "orphaned-tasks", "stranded-tasks"],
   diagnosis: [
     "availability",
+    "clusters",
     "codes",
     "etcd",
     "postgres",

@@ -5,6 +5,7 @@ import { shortId } from "../ids.ts";
 import { Answer, Command, Heading, State, Table } from "../parts/basics.tsx";
 import { Ago, Clock, dateText } from "../parts/time.tsx";
 import { linkTo, may } from "../state.ts";
+import { Failures } from "./nodes.tsx";
 
 type Node = NodeAnswer["node"];
 
@@ -15,8 +16,14 @@ export function NodePage({ name }: { readonly name: string }) {
     <>
       <Heading>Node {name}</Heading>
       <Answer of={shown}>
-        {({ node, agent }) => (
+        {({ node, agent, failing }) => (
           <>
+            {failing && (
+              <p class="note bad">
+                This node is failing: <Failures of={failing} node={name} />
+                {!node.drain && "Drain it until it is repaired."}
+              </p>
+            )}
             <Status of={node} agent={agent} />
             <h2>Calls</h2>
             <Calls calls={node.calls} />

@@ -13,6 +13,7 @@ const LOOKS: Readonly<Record<NodeStatus, string>> = {
   working: "state running",
   rebooting: "state scheduled rebooting",
   drained: "state drained paused",
+  failing: "state failed failing",
   down: "state failed",
   idle: "state pending",
 };
@@ -172,7 +173,7 @@ function Brief({ of }: { readonly of: NodeGroup["brief"] }) {
 }
 
 function Node({ of: node }: { readonly of: NodeRow }) {
-  const { name, state, status, drain, recordsCalls } = node;
+  const { name, state, status, drain, recordsCalls, failing, running } = node;
   const verb = drain ? "Resume" : "Drain";
   return (
     <li class={`is-${status}`}>
@@ -189,9 +190,25 @@ function Node({ of: node }: { readonly of: NodeRow }) {
         </button>
       )}
       <p>
-        <Doing of={node} />
+        {failing && <Failures of={failing} node={name} />}
+        {(status !== "failing" || running > 0) && <Doing of={node} />}
       </p>
     </li>
+  );
+}
+
+/** How often a task type has failed on a node, with a link to the node's tasks. */
+export function Failures(props: {
+  readonly of: NonNullable<NodeRow["failing"]>;
+  readonly node: string;
+}) {
+  const { name, failed, attempts } = props.of;
+  const text = `${failed.toLocaleString("en")} of ${attempts.toLocaleString("en")} recent attempts`;
+  const link = linkTo("tasks", undefined, { tab: "all", node: props.node });
+  return (
+    <span class="failures">
+      {may("payloads") ? <a href={link}>{text}</a> : text} of {name} failed.{" "}
+    </span>
   );
 }
 

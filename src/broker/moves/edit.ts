@@ -120,7 +120,8 @@ export function editPart(task: StoredTask, edit: Edit, at: number, hasSteps = fa
     return move(task, waitingState({ ...current, ...place }, current.dueAt, at, true), { spec });
   }
   // Another input may need another agent.
-  const waits: StateRecord = calls ? { ...rest, state: "pending" } : rest;
+  const { waitsFor: _agent, ...released } = rest;
+  const waits: StateRecord = calls ? { ...released, state: "pending" } : rest;
   const dueAt = requireInTime(spec, current, dueAfter(waits, edit.dueAt, at));
   const dated = edit.dueAt === undefined || edit.dated;
   const state = waitingState({ ...waits, ...place }, dueAt, at, dated);

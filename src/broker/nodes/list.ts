@@ -14,7 +14,7 @@ import {
   decodeNode,
   decodeUnreachable,
 } from "../../task/records/decode-members.ts";
-import { type NodeReboot, readReboots } from "./reboots.ts";
+import { isRebooting, type NodeReboot, readReboots } from "./reboots.ts";
 
 /**
  * `draining`: it is drained and still has calls. `leaving`: its agent is stopping. `unreachable`:
@@ -46,6 +46,14 @@ export interface NodeDrain {
   readonly at: Date;
   readonly by: string | undefined;
   readonly reason: string | undefined;
+}
+
+/** The recent attempts of a task type that fails on one node far more often than on the others. */
+export interface NodeFailures {
+  /** The task type. */
+  readonly name: string;
+  readonly failed: number;
+  readonly attempts: number;
 }
 
 /** Options of `app.agents.nodes`. */
@@ -90,6 +98,11 @@ export async function listNodes(store: Store, options: ListNodesOptions = {}): P
     };
   });
   return nodes.filter(({ labels }) => wanted.every(([name, value]) => labels[name] === value));
+}
+
+/** Whether a node is unreachable, or off for another reason than a reboot that is on time. */
+export function isNodeDown(node: NodeView): boolean {
+  return (node.state === "off" || node.unreachable !== undefined) && !isRebooting(node);
 }
 
 /** Whether any node is known. */

@@ -74,10 +74,11 @@ function hasUnknownOutcome({ state }: TaskAtEnd): boolean {
   return state.error?.code === "OUTCOME_UNKNOWN";
 }
 
-/** Whether a task with `atMostOnce` was lost, cancelled or timed out after it had begun. */
+/** Whether a task with `atMostOnce` was lost, killed, cancelled or timed out after it had begun. */
 function wasInterrupted(task: TaskAtEnd): boolean {
   const { spec, state, open } = task;
   if (hasUnknownOutcome(task)) return true;
+  if (spec.atMostOnce && state.state === "failed" && state.error?.signal) return true;
   if (!spec.atMostOnce || (state.state !== "cancelled" && !state.reason?.endsWith("timeout")))
     return false;
   const { attempt, spent = 0, unbegun = 0 } = state;

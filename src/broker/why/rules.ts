@@ -158,7 +158,8 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   "agent-busy": {
     ...AGENT,
     afterMs: BACKLOG_MS,
-    advice: "Raise the agent's callsMax. Ending the calls that occupy it fails their attempts.",
+    // The agent's limit may be all that keeps a reboot from running beside a format.
+    advice: "Check whether the calls that occupy the node hang. Ending one fails its attempt.",
   },
   "retry-later": {
     check: "retries",

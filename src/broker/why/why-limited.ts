@@ -4,6 +4,7 @@ import { ageText, durationText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import { COST_MAX, LIMIT_COUNT_MAX, numberText } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
+import { isTaskName } from "../../task/keys/names.ts";
 import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { listNodePermits, type NodePermit, nodePermitText } from "../../task/nodes/node-permits.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
@@ -70,11 +71,29 @@ export async function whyLimited(
         return stalled(insteadOfRaising(full, "etask workers list"), advice);
       }
       const holding = running.filter((task) => holders.some((each) => each.id === task.id));
-      return holding.length === holders.length ? behind(store, full, holding, now) : full;
+      const node = await guardedNode(store, limit, holders);
+      const safe = node === undefined ? full : insteadOfRaising(full, `etask agents get ${node}`);
+      return holding.length === holders.length ? behind(store, safe, holding, now) : safe;
     }),
   );
   const found = reasons.filter((reason) => reason !== undefined);
   return found.toSorted((a, b) => Number(isShut(b)) - Number(isShut(a)));
+}
+
+/**
+ * The node that is the key of a limit, if a holder has a call there. Such a limit keeps calls
+ * apart, such as a format and a reboot, so raising it is no remedy.
+ */
+async function guardedNode(
+  store: Store,
+  { key }: LimitRecord,
+  holders: readonly LimitHolder[],
+): Promise<string | undefined> {
+  const agent = key === undefined ? undefined : keyText(key);
+  if (!isTaskName(agent)) return undefined;
+  const calls = await listAcceptances(store, { agent });
+  const isOfHolder = (call: string) => holders.some(({ id }) => `${call}/`.startsWith(`${id}/`));
+  return calls.some(({ id }) => isOfHolder(id)) ? agent : undefined;
 }
 
 /** The permits that nodes hold, also those of handlers that only wait for their methods to stop. */

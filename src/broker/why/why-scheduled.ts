@@ -16,8 +16,10 @@ import { isPaused } from "../../task/steps/paused.ts";
 import { openSteps } from "../retry/deferral.ts";
 import { openHooks } from "../retry/stop-hooks.ts";
 import { because, template, type WhyReason } from "./reason.ts";
+import { GRACE_MS } from "./rules.ts";
 import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
+import { isHeldCall, whyHeldCall } from "./why-held-call.ts";
 
 /** Precedes the refusal that a transactional step waits out. */
 export const BLOCKED = "A transactional step cannot use its database, and waits until it can";
@@ -53,6 +55,9 @@ export async function whyScheduled(
   if (calls !== undefined) return [await whyCalled(store, now, calls, called), ...untimed];
   const leftMs = (summary.until ?? 0) - now;
   if (isPaused(task.state)) return [whyPaused(view, seen, now), ...untimed];
+  if (isHeldCall(task) && leftMs > -GRACE_MS) {
+    return [await whyHeldCall(store, now, seen, leftText(Math.max(0, leftMs))), ...untimed];
+  }
   if (leftMs > 0) return [laterReason(task, seen, leftText(leftMs)), ...untimed];
   if (untimed.length > 0) return untimed;
   return [because("due", `It was due ${ageText(-leftMs)} ago, and the Beat has not queued it yet`)];

@@ -3,7 +3,9 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
+import type { NodeFailures } from "../../broker/nodes/list.ts";
 import { isRebooting } from "../../broker/nodes/reboots.ts";
+import { readFailingNodes } from "../../diagnosis/clusters.ts";
 import type { DrainNodeOptions, NodeView } from "../../index.ts";
 import type { AgentView, ListAgentsOptions } from "../../kinds/rpc/list-agents.ts";
 import { collectOption } from "../arguments.ts";
@@ -73,26 +75,39 @@ export function addAgents(program: Command, cli: Cli): void {
 async function list(cli: Cli, options: ListArguments): Promise<void> {
   const { output } = cli;
   const labels = labelsOf(options.label ?? []);
-  const [{ items: agents }, { items: nodes }] = await withApp(
+  const [{ items: agents }, { items: nodes }, failures] = await withApp(
     cli,
     { ...(await storeAlone(cli, options)), reads: true },
-    (app) => Promise.all([app.agents.list(tlsOf(options)), app.agents.nodes({ labels })]),
+    (app) =>
+      Promise.all([
+        app.agents.list(tlsOf(options)),
+        app.agents.nodes({ labels }),
+        readFailingNodes(app.store),
+      ]),
   );
   const withOff = options.all === true || options.label !== undefined;
   const live = new Map(agents.map((agent) => [agent.name, agent]));
   const rows = nodes
     .filter((node) => withOff || live.has(node.name) || (!output.json && isRebooting(node)))
-    .map((node) => ({ node, agent: live.get(node.name) }));
+    .map((node) => ({ node, agent: live.get(node.name), failing: failures.get(node.name) }));
   if (output.json) {
-    for (const { node, agent } of rows)
-      output.record({ ...agent, ...node, running: agent?.running ?? null });
+    for (const { node, agent, failing } of rows)
+      output.record({ ...agent, ...node, running: agent?.running ?? null, failing });
     return;
   }
   const now = cli.clock.now();
   const titles = ["NAME", "ADDRESS", "LABELS", "VERSION", "METHODS", "RUNNING", "SINCE", "STATE"];
-  const cells = rows.map(({ node, agent }) => rowOf(node, agent, now));
+  const cells = rows.map((row) => rowOf(row, now));
   output.table(titles, cells, withOff ? "No matching nodes." : "No live agents.");
+  for (const { node, failing } of rows) {
+    if (failing) output.note(failingText(node, failing));
+  }
   printMore(output, nodes, withOff, now);
+}
+
+function failingText(node: NodeView, { name, failed, attempts }: NodeFailures): string {
+  const text = `On ${node.name}, ${failed} of ${attempts} recent attempts of ${name} failed.`;
+  return `${text} For the error and the remedy, run: etask doctor`;
 }
 
 function printMore(
@@ -142,7 +157,14 @@ function tlsOf({ tlsCa: ca, tlsCert: cert, tlsKey: key }: ListArguments): ListAg
   return [ca, cert, key].every((file) => file === undefined) ? {} : { tls: { ca, cert, key } };
 }
 
-function rowOf(node: NodeView, agent: AgentView | undefined, now: number): readonly string[] {
+interface Row {
+  readonly node: NodeView;
+  readonly agent: AgentView | undefined;
+  readonly failing: NodeFailures | undefined;
+}
+
+function rowOf({ node, agent, failing }: Row, now: number): readonly string[] {
+  const state = stateText(node, now);
   const labels = Object.entries(node.labels).map(([name, value]) => `${name}=${value}`);
   const since = agent?.startedAt ?? node.offSince;
   return [
@@ -153,6 +175,6 @@ function rowOf(node: NodeView, agent: AgentView | undefined, now: number): reado
     agent?.methods.join(",") ?? "-",
     agent ? String(agent.running ?? "?") : "-",
     since ? ageText(now - since.getTime()) : "-",
-    stateText(node, now),
+    failing ? `${state}, failing` : state,
   ];
 }

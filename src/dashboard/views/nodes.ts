@@ -4,11 +4,17 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireInteger, shown } from "../../base/values/options.ts";
 import { type CallOfNode, readCallsOfNodes } from "../../broker/nodes/calls.ts";
 import { readNodeDetails } from "../../broker/nodes/details.ts";
-import { listNodes, type NodeView } from "../../broker/nodes/list.ts";
+import {
+  isNodeDown,
+  listNodes,
+  type NodeFailures,
+  type NodeView,
+} from "../../broker/nodes/list.ts";
 import { isRebooting } from "../../broker/nodes/reboots.ts";
 import type { NodeAnswer } from "../../client/contract.ts";
 import type { NodeCounts, NodeList, NodeRow, NodeStatus } from "../../client/node-answer.ts";
 import type { Overview } from "../../client/overview-answer.ts";
+import { readFailingNodes } from "../../diagnosis/clusters.ts";
 import { readAgents } from "../../kinds/rpc/list-agents.ts";
 import type { Store } from "../../store/store.ts";
 import { readTask } from "../../task/read/task-reader.ts";
@@ -16,7 +22,14 @@ import { viewOf } from "../../task/read/view.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
 /** What most needs attention comes first. */
-const STATUSES: readonly NodeStatus[] = ["down", "rebooting", "drained", "working", "idle"];
+const STATUSES: readonly NodeStatus[] = [
+  "down",
+  "failing",
+  "rebooting",
+  "drained",
+  "working",
+  "idle",
+];
 const USUAL_LABELS = ["rack", "zone", "region"];
 const LABELS_MAX = 50;
 /** Most groups of a page, and most nodes that are all listed. */
@@ -29,6 +42,7 @@ interface Seen {
   readonly node: NodeView;
   readonly status: NodeStatus;
   readonly calls: readonly CallOfNode[];
+  readonly failing: NodeFailures | undefined;
 }
 
 const compare = new Intl.Collator("en", { numeric: true }).compare;
@@ -43,9 +57,11 @@ export const NODES: View = {
     const { status, offset, selects } = queryOf(query);
     const nodes = (await listNodes(store)).sort((a, b) => compare(a.name, b.name));
     const found = nodes.length > 0 ? await readCallsOfNodes(store) : undefined;
+    const failures = await readFailingNodes(store);
     const selected = nodes.filter(selects).map((node): Seen => {
       const calls = found?.calls.get(node.name) ?? [];
-      return { node, calls, status: statusOf(node, calls.length) };
+      const failing = failures.get(node.name);
+      return { node, calls, failing, status: statusOf(node, calls.length, failing) };
     });
     const labels = labelsOf(nodes);
     const by = query.get("by") || (labels[0] ?? "-");
@@ -68,7 +84,8 @@ export const NODE_VIEW: View = {
     const node = await readNodeDetails(deps.store, deps.query.get("name") ?? "");
     const agent = (await readAgents(deps.store)).find(({ name }) => name === node.name);
     const arrived = { node, agent } as unknown as Pick<NodeAnswer, "node" | "agent">;
-    return { ...arrived, ...momentOf(deps) } satisfies NodeAnswer;
+    const failing = (await readFailingNodes(deps.store)).get(node.name);
+    return { ...arrived, failing, ...momentOf(deps) } satisfies NodeAnswer;
   },
 };
 
@@ -79,15 +96,16 @@ export async function countNodes(store: Store): Promise<Pick<Overview, "nodes">>
   return nodes.length > 0 ? { nodes: { total: nodes.length, rebooting, down } } : {};
 }
 
-function statusOf(node: NodeView, calls: number): NodeStatus {
+function statusOf(node: NodeView, calls: number, failing?: NodeFailures): NodeStatus {
   if (isRebooting(node)) return "rebooting";
-  if (node.state === "off" || node.unreachable) return "down";
+  if (isNodeDown(node)) return "down";
   if (node.drain) return "drained";
+  if (failing) return "failing";
   return calls > 0 ? "working" : "idle";
 }
 
 function countsOf(nodes: readonly Pick<Seen, "status">[]): NodeCounts {
-  const counts = { down: 0, rebooting: 0, drained: 0, working: 0, idle: 0 };
+  const counts = { down: 0, failing: 0, rebooting: 0, drained: 0, working: 0, idle: 0 };
   for (const { status } of nodes) counts[status] += 1;
   return counts;
 }
@@ -166,8 +184,9 @@ function urgent(nodes: readonly Seen[], groups: number): Seen[] {
   return first.sort((a, b) => compare(a.node.name, b.node.name));
 }
 
-async function rowOf({ store, redact }: ViewDeps, { node, status, calls }: Seen): Promise<NodeRow> {
-  const row = { ...node, status, running: calls.length } as unknown as NodeRow;
+async function rowOf({ store, redact }: ViewDeps, seen: Seen): Promise<NodeRow> {
+  const { node, status, calls, failing } = seen;
+  const row = { ...node, status, failing, running: calls.length } as unknown as NodeRow;
   const [call] = calls;
   const stored = call && (await readTask(store, call.id));
   // The task is shown only to users who may see its node.

@@ -109,7 +109,7 @@ export class Restarts {
       if (!call || !(isUnderWay(call) || isDown(call))) {
         throw new AgentGoneError(
           `Task ${task} may not end agent ${this.#agent}, because its call counts as lost. ` +
-            "Retry the task.",
+            `Run: etask tasks why ${task}`,
         );
       }
       guards = [acceptanceAsRead(call)];

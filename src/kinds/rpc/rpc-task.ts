@@ -243,7 +243,7 @@ async function ifForgotten({ choice, context }: CallOptions): Promise<Snooze | u
 /** Reads the answer of `beforeCall`. A `false` must not be taken for consent. */
 function pauseOf(answer: unknown): Snooze | undefined {
   if (answer === undefined) return undefined;
-  if (isSnooze(answer)) return { ...answer, unbegun: true };
+  if (isSnooze(answer)) return { ...answer, reason: answer.reason ?? "beforeCall", unbegun: true };
   throw new InvalidOptionsError(
     `beforeCall must return snooze(…) to wait, or nothing to call the agent; got ${shown(answer)}.`,
   );

@@ -1,0 +1,134 @@
+/** Makes one finding of nodes that went offline together and share a label, such as a rack. */
+import { groupBy } from "../base/collections/group-by.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { shellOption } from "../base/text/shell-word.ts";
+import { ageText } from "../base/time/duration.ts";
+import { isNodeDown, type NodeView } from "../broker/nodes/list.ts";
+import { nodesAway } from "./causes.ts";
+import { advise, FACTS, type Finding, firstFindings, LATELY_MS, warning } from "./finding.ts";
+
+/** Nodes went offline together if each followed the one before within this time. */
+const TOGETHER_MS = 30_000;
+
+interface OffNode {
+  readonly name: string;
+  /** As `name=value`. */
+  readonly labels: readonly string[];
+  readonly since: number;
+}
+
+/** The outages, and the findings about tasks without those that an outage replaces. */
+export function withNodeOutages(
+  ofTasks: readonly Finding[],
+  nodes: readonly NodeView[],
+  now: number,
+): { readonly outages: Finding[]; readonly others: Finding[] } {
+  const replaced = new Set<Finding>();
+  const outages = [...outagesOf(nodes)].flatMap(([label, off]) => {
+    const waiting = ofTasks.filter((finding) => waitsFor(finding, off));
+    // Nodes that no task has missed by then were probably meant to go.
+    if (waiting.length === 0 && off.every(({ since }) => now - since >= LATELY_MS)) return [];
+    for (const finding of waiting) replaced.add(finding);
+    const all = nodes.filter((node) => labelsOf(node).includes(label)).length;
+    return outageFinding({ label, off, all, waiting }, now);
+  });
+  const others = ofTasks.filter((finding) => !replaced.has(finding));
+  return { outages: firstFindings(outages, "label"), others };
+}
+
+function labelsOf({ labels }: NodeView): string[] {
+  return Object.entries(labels).map((pair) => pair.join("="));
+}
+
+/** The nodes that went offline together, by the label that describes them best. */
+function outagesOf(nodes: readonly NodeView[]): Map<string, OffNode[]> {
+  const off = nodes.flatMap((node) => {
+    const { name, offSince, drain } = node;
+    const isUnplanned = offSince && !drain && isNodeDown(node);
+    return isUnplanned ? { name, labels: labelsOf(node), since: offSince.getTime() } : [];
+  });
+  const outages = new Map<string, OffNode[]>();
+  if (off.length < 2) return outages;
+  const all = groupBy(nodes.flatMap(labelsOf), (label) => label);
+  for (let left of wavesOf(off)) {
+    for (const label of rankedLabels(left, all)) {
+      const own = left.filter(({ labels }) => labels.includes(label));
+      if (own.length < 2) continue;
+      outages.set(label, [...(outages.get(label) ?? []), ...own]);
+      left = left.filter(({ labels }) => !labels.includes(label));
+    }
+  }
+  return outages;
+}
+
+function wavesOf(nodes: readonly OffNode[]): OffNode[][] {
+  const waves: OffNode[][] = [];
+  let last = Number.NEGATIVE_INFINITY;
+  for (const node of nodes.toSorted((a, b) => a.since - b.since)) {
+    if (node.since - last > TOGETHER_MS) waves.push([]);
+    waves.at(-1)?.push(node);
+    last = node.since;
+  }
+  return waves;
+}
+
+/**
+ * The labels that several of these nodes share. A label ranks by the number of its nodes that are
+ * among them, times their share. So a whole rack comes before a label that every node has.
+ */
+function rankedLabels(
+  wave: readonly OffNode[],
+  all: ReadonlyMap<string, readonly unknown[]>,
+): string[] {
+  const labels = wave.flatMap((node) => node.labels);
+  return [...groupBy(labels, (label) => label)]
+    .filter(([, { length }]) => length > 1)
+    .map(([label, { length }]) => ({ label, rank: length ** 2 / (all.get(label)?.length ?? 1) }))
+    .sort((a, b) => b.rank - a.rank || (a.label < b.label ? -1 : 1))
+    .map(({ label }) => label);
+}
+
+/** Whether a finding is about tasks that wait for one of these nodes, by name or by labels. */
+function waitsFor(finding: Finding, off: readonly OffNode[]): boolean {
+  const traits = finding[FACTS]?.traits ?? [];
+  if (finding.code !== "agent-away") return false;
+  const wanted = traits.flatMap((trait) => /^waits for label (.*)$/s.exec(trait)?.[1] ?? []);
+  return off.some(
+    ({ name, labels }) =>
+      traits.includes(`waits for node ${name}`) ||
+      (wanted.length > 0 && wanted.every((label) => labels.includes(label))),
+  );
+}
+
+interface Outage {
+  readonly label: string;
+  readonly off: readonly OffNode[];
+  /** The number of all nodes with the label. */
+  readonly all: number;
+  readonly waiting: readonly Finding[];
+}
+
+function outageFinding({ label, off, all, waiting }: Outage, now: number): Finding {
+  const names = off.map(({ name }) => name).sort();
+  const since = off[0]?.since ?? now;
+  const example = waiting[0]?.task;
+  const message =
+    `${off.length} of ${all} nodes with the label ${label} went offline together ` +
+    `${ageText(now - since)} ago: ${firstFew(names, 5)}` +
+    (example === undefined ? "" : `. Tasks are waiting for them, such as ${example}`);
+  const advice = advise(
+    "Check what they share, such as power or network. To list them, run:",
+    `etask agents list ${shellOption("--label", label)}`,
+  );
+  const explains = [
+    ...nodesAway(names),
+    ...names.map((name) => [`not back ${name}`]),
+    ...waiting.flatMap((finding) => finding[FACTS]?.explains ?? []),
+  ];
+  return {
+    ...warning("nodes-down", message, advice),
+    key: `nodes down ${label}`,
+    since: new Date(since),
+    [FACTS]: { explains },
+  };
+}
