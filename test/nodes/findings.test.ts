@@ -8,7 +8,10 @@ import { NODES } from "../../src/dashboard/views/nodes.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { forAlerts } from "../../src/diagnosis/gist.ts";
 import { defineTask, snooze } from "../../src/index.ts";
-import { CommandFailedError } from "../../src/kinds/command/command-errors.ts";
+import {
+  CommandFailedError,
+  CommandNotFoundError,
+} from "../../src/kinds/command/command-errors.ts";
 import { rpcTask } from "../../src/kinds/rpc/index.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
@@ -144,4 +147,14 @@ test("findings: the list of nodes marks the one on which attempts fail", async (
     { name: "bad", status: "failing", failing: { name: "work", failed: 8, attempts: 8 } },
     { name: "good", status: "idle" },
   ]);
+});
+
+test("findings: a program that did not start has its node, too", async () => {
+  const work = rpcTask<string>(ROUTE);
+  await using scene = await open([work]);
+  await scene.agent("n1");
+  const handle = await work.delay("n1");
+  (await scene.fleet.begun(1)).end.reject(new CommandNotFoundError("a.sh does not exist."));
+
+  expect(await scene.world.drive(handle.settle())).toMatchObject({ error: { node: "n1" } });
 });

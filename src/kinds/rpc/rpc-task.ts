@@ -178,7 +178,7 @@ async function runAt<Input>(
 }
 
 /** Handles the error of a call. A program that did not start may start on another node. */
-function afterError(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
+async function afterError(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
   if (!isStartFailure(error)) return putOff(error, call, called);
   called?.agent.startFailures.failed(call.method);
   if (isNotStarted(error)) call.context.calls?.notStarted();
