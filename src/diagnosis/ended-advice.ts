@@ -20,7 +20,8 @@ export interface End {
 
 /** Whether a failed task must not run twice, and may have done a part of its work. */
 export function wasInterrupted({ atMostOnce, error, reason }: TaskView): boolean {
-  const isCutOff = error?.signal !== undefined || reason?.endsWith("timeout");
+  const isTimeout = reason?.endsWith("timeout") || error?.code === "ATTEMPT_TIMEOUT";
+  const isCutOff = isTimeout || error?.signal !== undefined;
   return isOutcomeUnknown(error) || Boolean(atMostOnce && isCutOff);
 }
 

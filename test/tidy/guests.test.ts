@@ -80,6 +80,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "read/outline",
     "read/read-statistics",
     "read/summary",
+    "read/task-agent",
     "read/task-reader",
     "read/view",
     "read/without-payloads",
@@ -92,6 +93,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "records/statistics",
     "steps/idempotency-key",
     "steps/step-record",
+    "stopped-program",
     "tags",
   ],
   broker: [

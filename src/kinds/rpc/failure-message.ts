@@ -9,6 +9,7 @@ import {
   warnOfInvalidRetryAfter,
 } from "../../task/failure.ts";
 import { factsIn } from "../../task/failure-facts.ts";
+import { exitOf } from "../../task/stopped-program.ts";
 import type { FailureMessage } from "./protocol.ts";
 
 /** The message for anything that a handler threw: limited in size, with its hints. */
@@ -61,4 +62,11 @@ function failureIn(given: FailureMessage): TaskFailure {
     ...(cause ? { cause: failureIn(cause) } : undefined),
     ...(errors?.length ? { errors: errors.map(failureIn) } : undefined),
   };
+}
+
+/** Gives the error about a stopped method the exit of its program as the cause, if there is one. */
+export function causedByExit<Thrown extends Error>(error: Thrown, exit: unknown): Thrown {
+  if (typeof (exit as Partial<TaskFailure> | undefined)?.message !== "string") return error;
+  const value = rebuildError(exitOf(exit as TaskFailure));
+  return Object.defineProperty(error, "cause", { value, configurable: true });
 }

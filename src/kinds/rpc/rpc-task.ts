@@ -211,13 +211,15 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
     const pause = beforeCall && (pauseOf(await beforeCall()) ?? ifExpired(options));
     if (pause) return pause;
     const seen = records.find((record) => record.agent === agent.name)?.revision ?? 0;
-    return await callAgent(call, agent, seen).then(
-      (result) => {
-        agent.startFailures.succeeded(call.method);
-        return result;
-      },
-      (error) => afterError(error, call, called).catch(failedOn(agent.name)),
-    );
+    return await callAgent(call, agent, seen)
+      .then(
+        (result) => {
+          agent.startFailures.succeeded(call.method);
+          return result;
+        },
+        (error) => afterError(error, call, called),
+      )
+      .catch(failedOn(agent.name));
   } finally {
     agent.end();
   }
