@@ -96,10 +96,11 @@ function isOnce({ spec, state }: TaskAtEnd): boolean {
   return Boolean(spec.atMostOnce || state.began);
 }
 
-/** Whether a task with `atMostOnce` was lost, cancelled or timed out after it had begun. */
+/** Whether a task with `atMostOnce` was lost, killed, cancelled or timed out after it had begun. */
 export function wasInterrupted(task: TaskAtEnd): boolean {
   const { spec, state, open } = task;
   if (hasUnknownOutcome(task)) return true;
+  if (isOnce(task) && state.state === "failed" && state.error?.signal) return true;
   const isTimeout = state.reason?.endsWith("timeout") || state.error?.code === "ATTEMPT_TIMEOUT";
   if (!isOnce(task) || (state.state !== "cancelled" && !isTimeout)) return false;
   const { attempt, spent = 0, unbegun = 0 } = state;

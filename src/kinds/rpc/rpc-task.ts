@@ -178,7 +178,7 @@ async function runAt<Input>(
 }
 
 /** Handles the error of a call. A program that did not start may start on another node. */
-function afterError(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
+async function afterError(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
   if (!isStartFailure(error)) return putOff(error, call, called);
   called?.agent.startFailures.failed(call.method);
   if (isNotStarted(error)) call.context.calls?.notStarted();
@@ -259,7 +259,7 @@ async function ifForgotten({ choice, context }: CallOptions): Promise<Snooze | u
 /** Reads the answer of `beforeCall`. A `false` must not be taken for consent. */
 function pauseOf(answer: unknown): Snooze | undefined {
   if (answer === undefined) return undefined;
-  if (isSnooze(answer)) return { ...answer, unbegun: true };
+  if (isSnooze(answer)) return { ...answer, reason: answer.reason ?? "beforeCall", unbegun: true };
   throw new InvalidOptionsError(
     `beforeCall must return snooze(…) to wait, or nothing to call the agent; got ${shown(answer)}.`,
   );
