@@ -8,6 +8,7 @@ import {
   forgetNode,
 } from "../broker/nodes/forget.ts";
 import { type ListNodesOptions, listNodes, type NodeView } from "../broker/nodes/list.ts";
+import { readFailingNodes } from "../diagnosis/clusters.ts";
 import type { AgentView, ListAgentsOptions } from "../kinds/rpc/list-agents.ts";
 import type { Store } from "../store/store.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
@@ -44,7 +45,9 @@ export class Agents {
    */
   async get(name: string, ...extra: []): Promise<NodeDetails> {
     requireNoOptions("get", extra);
-    return readNodeDetails(this.#store, name);
+    const node = await readNodeDetails(this.#store, name);
+    const failing = (await readFailingNodes(this.#store)).get(name);
+    return { ...node, ...(failing && { failing }) };
   }
 
   /**

@@ -3,6 +3,7 @@ import { byWhom } from "../base/text/by-whom.ts";
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
+import type { NodeFailures } from "../broker/nodes/list.ts";
 import type { ForgetNodeReport, NodeDetails, NodeView } from "../index.ts";
 import type { Cli } from "./cli.ts";
 
@@ -18,11 +19,18 @@ export function stateText({ state, reboot, drain }: NodeView, now: number): stri
   return `${what}, ${due}${drain ? ", drained" : ""}`;
 }
 
+/** Says why a node is marked as failing. */
+export function failingText(node: NodeView, { name, failed, attempts }: NodeFailures): string {
+  const text = `On ${node.name}, ${failed} of ${attempts} recent attempts of ${name} failed.`;
+  return `${text} For the error and the remedy, run: etask doctor`;
+}
+
 /** Prints a node with its calls, waiting tasks and permits. */
 export function printNode({ output, clock }: Cli, node: NodeDetails): void {
-  const { name, state, offSince, drain } = node;
+  const { name, state, offSince, drain, failing } = node;
   const age = (since: Date) => ageText(clock.now() - since.getTime());
   const plain = offSince ? `${state} for ${age(offSince)}` : state;
+  const shown = node.reboot ? stateText(node, clock.now()) : plain;
   const calls = node.calls.map((call) => {
     const task = `${call.name ?? "task"}, ${call.state ?? "removed"}`;
     return `${call.id} (${task}): call ${call.status}, started ${age(call.startedAt)} ago`;
@@ -38,7 +46,7 @@ export function printNode({ output, clock }: Cli, node: NodeDetails): void {
   output.facts(
     {
       name,
-      state: node.reboot ? stateText(node, clock.now()) : plain,
+      state: failing ? `${shown}, failing` : shown,
       host: node.host || undefined,
       labels: Object.entries(node.labels).map(([label, value]) => `${label}=${value}`),
       drained: drain && `${age(drain.at)} ago${byWhom(drain)}`,
@@ -49,6 +57,7 @@ export function printNode({ output, clock }: Cli, node: NodeDetails): void {
     },
     LABEL_WIDTH,
   );
+  if (failing) output.note(failingText(node, failing));
   if (node.moreWaiting) output.note(`More tasks may be waiting: etask tasks list --node ${name}`);
   if (node.calls.some(({ status }) => status === "abandoned")) {
     output.note("An abandoned call keeps its slot until its method ends or the agent restarts.");

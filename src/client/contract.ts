@@ -10,7 +10,7 @@ import type { Arrived } from "../base/async/arrived.ts";
 import type { Right } from "../base/security/rights.ts";
 import type { LimitDetail, LimitView } from "../broker/limits/limit-view.ts";
 import type { NodeDetails } from "../broker/nodes/details.ts";
-import type { NodeFailures, NodeView } from "../broker/nodes/list.ts";
+import type { NodeView } from "../broker/nodes/list.ts";
 import type { LimitWaiter, TaskWhy, WhyReason } from "../broker/why/reason.ts";
 import type { AgentFacts } from "../kinds/rpc/list-agents.ts";
 import type { ScheduleView } from "../schedule/schedule-view.ts";
@@ -235,8 +235,6 @@ export interface NodeAnswer extends ShownMoment {
   readonly agent?: AgentRow;
   /** A task has taken it down, and it still has time to come back. */
   readonly isRebooting?: boolean;
-  /** Set while it has the finding `failures-on-node`. */
-  readonly failing?: NodeFailures | undefined;
 }
 
 /** A group of tasks with similar failures. */

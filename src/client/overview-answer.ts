@@ -47,7 +47,12 @@ export interface Overview extends ShownMoment {
   readonly scheduled: number;
   readonly failed: number;
   /** Absent if the store has no nodes. */
-  readonly nodes?: { readonly total: number; readonly rebooting: number; readonly down: number };
+  readonly nodes?: {
+    readonly total: number;
+    readonly rebooting: number;
+    readonly down: number;
+    readonly failing?: number;
+  };
   readonly queues: readonly QueueRow[];
 }
 

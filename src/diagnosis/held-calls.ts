@@ -19,12 +19,15 @@ export async function checkHeldCalls(
   { store, now }: Scene,
   tasks: readonly StoredTask[],
 ): Promise<Finding[]> {
-  const types = [...groupBy(tasks.filter(isHeldCall), ({ spec }) => spec.name)];
-  if (types.length === 0) return [];
+  const postponed = tasks.filter(isHeldCall);
+  if (postponed.length === 0) return [];
   const down = (await listNodes(store)).filter(
     (node) => isNodeDown(node) && now - (node.offSince?.getTime() ?? 0) >= GRACE_MS,
   );
   if (!down[0]) return [];
+  const names = new Set(down.map(({ name }) => name));
+  const waiting = postponed.filter((task) => waitsForNodes(task, names));
+  const types = [...groupBy(waiting, ({ spec }) => spec.name)];
   const advice = advise(
     "If their beforeCall waits for a node, bring that back, or forget it if it is gone for good. " +
       "For what forgetting would cancel, run:",
@@ -51,4 +54,10 @@ export async function checkHeldCalls(
       [FACTS]: { traits: down.map((node) => `waits for node ${node.name}`), explains },
     };
   });
+}
+
+/** Only the reason of its snooze tells what a `beforeCall` waits for. */
+function waitsForNodes({ state }: StoredTask, down: ReadonlySet<string>): boolean {
+  const words = state?.waitsFor?.match(/\w(?:[\w.-]*\w)?/g) ?? [];
+  return words.some((word) => down.has(word) || /^(node|rack)s?$/i.test(word));
 }

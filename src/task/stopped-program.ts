@@ -4,6 +4,7 @@
  */
 import type { TaskFailure } from "./failure.ts";
 import { factsIn } from "./failure-facts.ts";
+import type { AttemptRecord, LateExit } from "./records/entry-records.ts";
 
 /** The name of the error that describes such an exit. */
 export const STOPPED_PROGRAM = "CommandStoppedError";
@@ -26,4 +27,23 @@ export function withExit(error: TaskFailure | undefined, exit: TaskFailure): Tas
   const isSaid = error.message.includes(exit.message);
   const message = isSaid ? error.message : `${error.message} ${exit.message}`;
   return { ...error, ...factsIn(exit), message };
+}
+
+/** The same for an exit after the end of the attempt. */
+export function withLateExit(
+  error: TaskFailure | undefined,
+  outcome: string,
+  late: TaskFailure,
+): TaskFailure {
+  // The error of a cancelled task is that of an earlier attempt.
+  return withExit(outcome === "cancelled" ? undefined : error, exitIn(late) ?? exitOf(late));
+}
+
+/**
+ * Adds a late exit to the record of its attempt. Plain output must go into `error`, because a
+ * dashboard of 0.5.0 shows all other fields to everybody. Encoded failures cannot be joined.
+ */
+export function attemptWithExit(record: AttemptRecord, lateExit: LateExit): AttemptRecord {
+  if (record.error?.encoded || lateExit.error.encoded) return { ...record, lateExit };
+  return { ...record, error: withLateExit(record.error, record.outcome, lateExit.error) };
 }

@@ -11,6 +11,7 @@ import { del } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { stoppingKey } from "../task/processes/stopping-key.ts";
 import type { Executor } from "./run/executor.ts";
+import { resultWaitMs } from "./run/zombies.ts";
 import type { ResolvedWorkerOptions } from "./worker-options.ts";
 
 const DRAIN_CHECK_MS = 20;
@@ -54,8 +55,9 @@ async function endRunning(
     await ended.waitFor(DRAIN_CHECK_MS, runtime.clock, giveUp.signal);
   }
   if (executor.running === 0) return 0;
+  const resultsMs = [...executor.attempts].reduce((ms, run) => Math.max(ms, resultWaitMs(run)), 0);
   // If the store stays away, the end of the lease gives the tasks back.
-  const cancel = runtime.clock.after(options.leaseTtlMs, () => giveUp.abort());
+  const cancel = runtime.clock.after(resultsMs + options.leaseTtlMs, () => giveUp.abort());
   executor.abortAll("shutdown");
   const released = await executor.releaseAll();
   cancel();

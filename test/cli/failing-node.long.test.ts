@@ -20,6 +20,7 @@ test("agents: list marks the node on which attempts fail", { timeout: 90_000 }, 
   const { stdout, stderr } = await place.etask("agents", "list");
   expect(stdout).toMatch(/^bad .* open, failing\ngood .* open$/m);
   expect(stderr).toContain("On bad, 10 of 10 recent attempts of trim failed.");
+  expect((await place.etask("agents", "get", "bad")).stdout).toMatch(/^state +open, failing$/m);
   const json = await place.etask("agents", "list", "--json");
   expect(jsonLines(json.stdout)[0]).toMatchObject({ failing: { name: "trim", failed: 10 } });
 });

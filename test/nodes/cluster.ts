@@ -72,7 +72,11 @@ export async function openCluster(tasks: readonly RegisteredTask[], shared: AppO
   };
 
   return {
-    ...{ app, works, startWorker, startAgent },
+    app,
+    storage,
+    works,
+    startWorker,
+    startAgent,
     /** The call with this number, once it has begun. */
     begun: async (count: number) => {
       await until(() => works.length >= count);

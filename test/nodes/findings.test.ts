@@ -4,7 +4,7 @@ import { RULES } from "../../src/broker/why/rules.ts";
 import type { NodeList } from "../../src/client/index.ts";
 import { redactionFor } from "../../src/dashboard/redaction.ts";
 import { Viewer } from "../../src/dashboard/viewer.ts";
-import { NODES } from "../../src/dashboard/views/nodes.ts";
+import { countNodes, NODES } from "../../src/dashboard/views/nodes.ts";
 import { diagnose } from "../../src/diagnosis/diagnose.ts";
 import { forAlerts } from "../../src/diagnosis/gist.ts";
 import { defineTask, snooze } from "../../src/index.ts";
@@ -13,6 +13,7 @@ import {
   CommandNotFoundError,
 } from "../../src/kinds/command/command-errors.ts";
 import { rpcTask } from "../../src/kinds/rpc/index.ts";
+import { markNotStarted } from "../../src/kinds/rpc/start-failures.ts";
 import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { createWorld } from "../support/world.ts";
 import { createFleet } from "./virtual-fleet.ts";
@@ -157,4 +158,34 @@ test("findings: a program that did not start has its node, too", async () => {
   (await scene.fleet.begun(1)).end.reject(new CommandNotFoundError("a.sh does not exist."));
 
   expect(await scene.world.drive(handle.settle())).toMatchObject({ error: { node: "n1" } });
+});
+
+test("findings: a call that waits for something else is not blamed on a dead node", async () => {
+  const work = rpcTask<string>({ ...ROUTE, beforeCall: () => snooze("1h", "the night") });
+  await using scene = await open([work]);
+  await scene.agent("n1");
+  await scene.world.drive((await scene.agent("n2")).stop());
+  await work.delay("n1");
+  await scene.pass(31_000);
+
+  expect((await scene.alerts()).map(({ code }) => code)).not.toContain("calls-held-back");
+});
+
+test("findings: a node that workers avoid is marked, although every task succeeds", async () => {
+  const retry = { attempts: 5, backoff: "immediate" } as const;
+  const work = rpcTask({ ...ROUTE, agent: { labels: {} }, retry });
+  await using scene = await open([work]);
+  const missing = () => Promise.reject(markNotStarted(new CommandNotFoundError("No a.sh.")));
+  await scene.agent("bad", { methods: { work: missing }, callsMax: 1 });
+  await scene.agent("good", { methods: { work: () => scene.world.clock.sleep(100) }, callsMax: 1 });
+  const handles = await Promise.all(Array.from({ length: 12 }, () => work.delay(null)));
+  await scene.world.drive(Promise.all(handles.map((handle) => handle.result())));
+  await scene.pass(11_000);
+
+  expect(await scene.alerts()).toMatchObject([
+    { code: "failures-on-node", message: expect.stringMatching(/bad.*COMMAND_NOT_FOUND/) },
+  ]);
+  const node = await scene.world.drive(scene.app.agents.get("bad"));
+  expect(node.failing).toMatchObject({ name: "work" });
+  expect((await scene.world.drive(countNodes(scene.app.store))).nodes?.failing).toBe(1);
 });

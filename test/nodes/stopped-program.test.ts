@@ -1,7 +1,11 @@
 /** What is recorded of a method's program that ends after it was told to stop. */
 import { expect, test } from "vitest";
+import { forAlerts } from "../../src/diagnosis/gist.ts";
 import { stoppedError } from "../../src/kinds/command/stopped-error.ts";
 import { rpcTask } from "../../src/kinds/rpc/index.ts";
+import { readTask } from "../../src/task/read/task-reader.ts";
+import type { TaskView } from "../../src/task/read/view.ts";
+import { withoutPayloads } from "../../src/task/read/without-payloads.ts";
 import { openCluster, until, WAIT, type Work } from "./cluster.ts";
 
 const EXIT = {
@@ -44,4 +48,11 @@ test("stopped program: a late exit is recorded, a retry warns, and a resolve kee
   await tasks.resolve("x", { result: "formatted" });
   const resolved = { state: "succeeded", error: undefined, attempts: [{ error: EXIT }] };
   expect(await node.view()).toMatchObject(resolved);
+  // A dashboard of 0.5.0 redacts `error`, and passes on all other fields of an attempt.
+  const { attempts = [] } = (await readTask(node.app.store, "x")) ?? {};
+  expect(JSON.stringify(attempts.map(({ error: _redacted, ...rest }) => rest))).not.toContain(
+    "formatted",
+  );
+  const view = (await node.view()) as TaskView;
+  expect(JSON.stringify([forAlerts(view), withoutPayloads(view)])).not.toContain("formatted");
 });

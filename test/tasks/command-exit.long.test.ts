@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promis
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { createApp } from "../../src/app/app.ts";
 import { type Clock, systemClock } from "../../src/base/time/clock.ts";
 import { encrypt } from "../../src/codec/index.ts";
 import { commandMethod } from "../../src/kinds/command/command-method.ts";
@@ -87,6 +88,12 @@ test.concurrent.for(KINDS)("exit: that of a %s is recorded after its timeout", a
   const error = { ...EXIT, code: "ATTEMPT_TIMEOUT" };
   expect(await it.view()).toMatchObject({ state: "failed", error, attempts: [{ error }] });
   expect(await warnings()).toEqual([expect.stringContaining("etask tasks resolve x")]);
+  await it.app.tasks.resolve("x", { result: null });
+  expect(await it.view()).toMatchObject({ attempts: [{ error }] });
+  await using keyless = await createApp({ store: it.storage.open(), logger: false });
+  const sealed = await keyless.tasks.get("x");
+  expect(sealed?.attempts[0]?.error).toMatchObject({ exitCode: 0 });
+  expect(JSON.stringify(sealed)).not.toContain("formatted");
 });
 
 test.concurrent.for(KINDS)("exit: with zeroMeansDone, a %s has a late result", async (kind) => {
@@ -116,14 +123,31 @@ test.concurrent.for([
   expect((await it.view()).attempts[0]).toMatchObject({ outcome: "timeout", error: EXIT });
 });
 
-test.concurrent.for([false, true])("exit: after a worker's stop (%s)", async (zeroMeansDone) => {
-  await using it = await openFormat("task", zeroMeansDone, ONCE);
+test.concurrent("exit: it is recorded after a worker's stop", async () => {
+  await using it = await openFormat("task", false, ONCE);
   await it.worker.stop();
   await it.finish();
-  const hasEnd = ({ error, lateResult }: TaskView) => lateResult ?? error?.exitCode === 0;
-  await until(async () => hasEnd(await it.view()));
-  const end = zeroMeansDone ? { lateResult: { result: "formatted" } } : { error: EXIT };
-  expect(await it.view()).toMatchObject({ error: { code: "OUTCOME_UNKNOWN" }, ...end });
+  await until(async () => (await it.view()).error?.exitCode === 0);
+  expect((await it.view()).error).toMatchObject({ ...EXIT, code: "OUTCOME_UNKNOWN" });
+});
+
+test.concurrent.for([{}, ONCE])("exit: a stopping worker waits for it (%o)", async (options) => {
+  await using it = await openFormat("task", true, options);
+  // Longer than the worker waits for other programs.
+  await Promise.all([it.worker.stop(), systemClock.sleep(1_500).then(it.finish)]);
+  expect(await it.view()).toMatchObject({ state: "succeeded", result: "formatted" });
+});
+
+test.concurrent("exit: a retry warns of a late result, and a resolve takes it", async () => {
+  await using it = await openFormat("task", true, {});
+  await it.task.cancel({ grace: 0 });
+  await it.task.settle(WAIT);
+  await it.finish();
+  await until(async () => (await it.view()).lateResult);
+  const { warnings } = await it.app.tasks.retry("x", { dryRun: true });
+  expect(warnings).toEqual([expect.stringMatching(/late result.*etask tasks resolve x/)]);
+  await it.app.tasks.resolve("x", { result: "formatted" });
+  expect(await it.view()).toMatchObject({ state: "succeeded" });
 });
 
 test.concurrent("exit: the Beat records it if the worker is gone", async () => {

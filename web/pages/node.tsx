@@ -16,11 +16,11 @@ export function NodePage({ name }: { readonly name: string }) {
     <>
       <Heading>Node {name}</Heading>
       <Answer of={shown}>
-        {({ node, agent, failing, isRebooting = false }) => (
+        {({ node, agent, isRebooting = false }) => (
           <>
-            {failing && (
+            {node.failing && (
               <p class="note bad">
-                This node is failing: <Failures of={failing} node={name} />
+                This node is failing: <Failures of={node.failing} node={name} />
                 {!node.drain && "Drain it until it is repaired."}
               </p>
             )}

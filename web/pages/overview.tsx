@@ -68,11 +68,13 @@ export function OverviewPage() {
 }
 
 function NodesTile({
-  of: { total, rebooting, down },
+  of: { total, rebooting, down, failing },
 }: {
   readonly of: Required<Overview>["nodes"];
 }) {
-  const more = [rebooting && `${rebooting} rebooting`, down && `${down} down`].filter(Boolean);
+  const more = Object.entries({ rebooting, down, failing }).flatMap(([status, count]) =>
+    count ? `${count} ${status}` : [],
+  );
   return <Tile name="Nodes" value={total} more={more.join(", ")} link={linkTo("nodes")} />;
 }
 

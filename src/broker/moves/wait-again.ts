@@ -32,6 +32,7 @@ import {
   type StateRecord,
 } from "../../task/records/records.ts";
 import { MISSING_KEY } from "../../task/steps/paused.ts";
+import { attemptWithExit } from "../../task/stopped-program.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
 import type { FinishFacts, FinishPart, Outcome, StartOver } from "./attempt-outcome.ts";
 import { movePart } from "./move.ts";
@@ -59,9 +60,9 @@ export function attemptWrite(
     ...(retryAt === undefined ? undefined : { retryAt }),
     outcome,
     ...(error ? { error: briefFailure(error) } : undefined),
-    ...(lateExit && { lateExit }),
   };
-  return put(attemptKey(id, attempt), encodeRecord(record));
+  const whole = lateExit ? attemptWithExit(record, lateExit) : record;
+  return put(attemptKey(id, attempt), encodeRecord(whole));
 }
 
 /** Places the task behind all waiting ones; a step keeps the age of its parent. */

@@ -8,7 +8,7 @@ import { listNodePermits } from "../../task/nodes/node-permits.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import { type NodeCall, readNodeCalls, withStrayCalls } from "./calls.ts";
-import { type NodeView, requireNode } from "./list.ts";
+import { type NodeFailures, type NodeView, requireNode } from "./list.ts";
 import { type NodeWaiters, readNodeWaiters } from "./waiting.ts";
 
 /** A permit of a limit that is taken because of a node. */
@@ -26,6 +26,8 @@ export interface NodePermitView {
 export interface NodeDetails extends NodeView, NodeWaiters {
   readonly calls: readonly NodeCall[];
   readonly permits: readonly NodePermitView[];
+  /** Set while it has the finding `failures-on-node`. */
+  readonly failing?: NodeFailures | undefined;
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) for an unknown node. */

@@ -1,4 +1,4 @@
-/** The warnings about tasks with `atMostOnce` that a manual retry starts a second time. */
+/** The warnings about tasks with `atMostOnce` or a late result that a manual retry starts again. */
 
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
@@ -54,6 +54,7 @@ export function aboutAtMostOnce(
   // Only a step can be resolved by its name.
   const unknown = repeated.filter((task) => hasUnknownOutcome(task) && keys.has(task.id));
   const interrupted = repeated.filter((task) => wasInterrupted(task) && !unknown.includes(task));
+  const returned = repeated.filter((task) => hasLateResult(task) && !wasInterrupted(task));
   const done = repeated.filter(({ spec, state }) => spec.atMostOnce && state.state === "succeeded");
   const warn = (names: readonly string[], verb: string, rest: string) =>
     names.length > 0 ? [`The retry ${verb} ${firstFew(names, NAMES_SHOWN)}, ${rest}`] : [];
@@ -83,8 +84,19 @@ export function aboutAtMostOnce(
       "reruns",
       "whose outcome is unknown. Check whether the work was done, and resolve the step if it was.",
     ),
+    ...warn(
+      returned.map(({ id }) => id),
+      "reruns",
+      `which has a late result. Check whether the work was done, and ${remedy(returned)}`,
+    ),
     ...warn(done.map(nameOf), "repeats", "which has atMostOnce, has succeeded and was not undone."),
   ];
+}
+
+/** Whether the task's own handler or program returned after its end. No retry takes that result. */
+export function hasLateResult({ state, progress }: TaskAtEnd): boolean {
+  const late = state.state === "succeeded" ? undefined : progress?.late;
+  return late !== undefined && late.agent === undefined;
 }
 
 function hasUnknownOutcome({ state }: TaskAtEnd): boolean {

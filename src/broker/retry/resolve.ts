@@ -27,7 +27,7 @@ import { isFinal } from "../../task/records/state.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { whoAndWhy } from "../moves/cancel.ts";
 import type { Edit } from "../moves/edit.ts";
-import { wasInterrupted } from "./at-most-once.ts";
+import { hasLateResult, wasInterrupted } from "./at-most-once.ts";
 import type { BeginFacts } from "./begin-run.ts";
 import { readFailedWorkflow, requireCause } from "./failed-step.ts";
 import { asEnded } from "./open-tasks.ts";
@@ -152,7 +152,9 @@ async function planResolve(
     return resume(store, facts, workflow.task, resolution);
   }
   // A cancel may have come too late, and then a retry would repeat the work.
-  const mayBeDone = task.state?.state === "cancelled" && wasInterrupted(asEnded(task));
+  const ended = asEnded(task);
+  const isCancelled = task.state?.state === "cancelled";
+  const mayBeDone = isCancelled && (wasInterrupted(ended) || hasLateResult(ended));
   if (name !== undefined || !mayBeDone) requireFailed(task);
   if (name === undefined) {
     if (facts.edit.rerun) {
@@ -219,8 +221,8 @@ function requireFailed(task: StoredTask, subject = `Task ${task.id}`): void {
   const { state } = currentState(task.spec, task.state);
   if (state === "failed") return;
   const rule =
-    "only a failed task can be resolved, or one with atMostOnce that was cancelled after it had " +
-    "begun. Nothing was changed.";
+    "only a failed task can be resolved, or a cancelled one that has a late result, or has " +
+    "atMostOnce and had begun. Nothing was changed.";
   if (isFinal(state)) throw new TaskEndedError(`${subject} has ended as ${state}; ${rule}`);
   throw new TaskNotEndedError(`${subject} is ${state}; ${rule}`);
 }

@@ -10,7 +10,7 @@ import type { DrainNodeOptions, NodeView } from "../../index.ts";
 import type { AgentView, ListAgentsOptions } from "../../kinds/rpc/list-agents.ts";
 import { collectOption } from "../arguments.ts";
 import { type Cli, type GlobalOptions, storeAlone, withApp } from "../cli.ts";
-import { printForgotten, printNode, stateText } from "../node-text.ts";
+import { failingText, printForgotten, printNode, stateText } from "../node-text.ts";
 import { addOperations } from "../operation-commands.ts";
 import type { Output } from "../output.ts";
 
@@ -103,11 +103,6 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
     if (failing) output.note(failingText(node, failing));
   }
   printMore(output, nodes, withOff, now);
-}
-
-function failingText(node: NodeView, { name, failed, attempts }: NodeFailures): string {
-  const text = `On ${node.name}, ${failed} of ${attempts} recent attempts of ${name} failed.`;
-  return `${text} For the error and the remedy, run: etask doctor`;
 }
 
 function printMore(

@@ -84,22 +84,21 @@ export const NODE_VIEW: View = {
   read: async (deps) => {
     const node = await readNodeDetails(deps.store, deps.query.get("name") ?? "");
     const agent = (await readAgents(deps.store)).find(({ name }) => name === node.name);
-    const arrived = { node, agent } as unknown as Pick<NodeAnswer, "node" | "agent">;
     const failing = (await readFailingNodes(deps.store)).get(node.name);
-    return {
-      ...arrived,
-      failing,
-      isRebooting: isRebooting(node),
-      ...momentOf(deps),
-    } satisfies NodeAnswer;
+    const facts = { node: { ...node, failing }, agent };
+    const arrived = facts as unknown as Pick<NodeAnswer, "node" | "agent">;
+    return { ...arrived, isRebooting: isRebooting(node), ...momentOf(deps) } satisfies NodeAnswer;
   },
 };
 
 /** The count for the overview; nothing if there are no nodes. */
 export async function countNodes(store: Store): Promise<Pick<Overview, "nodes">> {
   const nodes = await listNodes(store);
-  const { rebooting, down } = countsOf(nodes.map((node) => ({ status: statusOf(node, 0) })));
-  return nodes.length > 0 ? { nodes: { total: nodes.length, rebooting, down } } : {};
+  if (nodes.length === 0) return {};
+  const failures = await readFailingNodes(store);
+  const seen = nodes.map((node) => ({ status: statusOf(node, 0, failures.get(node.name)) }));
+  const { rebooting, down, failing } = countsOf(seen);
+  return { nodes: { total: nodes.length, rebooting, down, failing } };
 }
 
 function statusOf(node: NodeView, calls: number, failing?: NodeFailures): NodeStatus {

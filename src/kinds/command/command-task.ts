@@ -60,7 +60,10 @@ export function commandTask<Parsed, In>(
     run: async (input, context) =>
       commandResultOf(resolved, await runCommand(resolved, input, context, clock), context.signal),
   }) as BaseTask<In>;
-  return Object.assign(task, { stopsWithinMs: resolved.killGraceMs + CLEAN_UP_MS });
+  const { killGraceMs, zeroMeansDone } = resolved;
+  return Object.assign(task, {
+    program: { stopsWithinMs: killGraceMs + CLEAN_UP_MS, zeroMeansDone },
+  });
 }
 
 /** Time to kill a program and read the rest of its output. */

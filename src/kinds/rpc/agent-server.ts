@@ -86,7 +86,7 @@ export const listenByGrpc: Listen = async (handlers, options, stop) => {
   };
 };
 
-/** grpc-js has no public way to its sockets. */
+/** grpc-js has no public way to its sockets. Without this field, they keep the process alive. */
 interface Listening {
   readonly http2Servers?: ReadonlyMap<Http2Server, { sessions: Iterable<ServerHttp2Session> }>;
 }

@@ -370,7 +370,12 @@ export class Agent implements AsyncDisposable {
   async #outliveMethods(): Promise<void> {
     const tasks = this.#dispatcher.begun.map(({ request }) => request.task);
     if (tasks.length > 0) publish("etask:agent:still-running", { agent: this.name, tasks });
-    this.#server?.unref?.();
+    try {
+      this.#server?.unref?.();
+    } catch (error) {
+      // The process then stays until the methods end, but the agent must still leave.
+      reportFailure(error);
+    }
     const endNow = () => this.#presence?.session.endNow(LAST_WRITE_MS);
     const forget = isSystemClock(this.#options.clock) ? beforeProcessEnds(endNow) : undefined;
     await this.#dispatcher.untilBegunEnd();

@@ -17,7 +17,7 @@ import type {
   TaskSettings,
 } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
-import { exitIn, exitOf, withExit } from "../stopped-program.ts";
+import { withLateExit } from "../stopped-program.ts";
 import { type SummedRecords, summaryOf } from "./summary.ts";
 import { nodeFieldsOf } from "./task-agent.ts";
 
@@ -264,10 +264,8 @@ function shownError(
   outcome: AttemptOutcome | TaskState,
   late: LateExit | undefined,
 ): TaskFailure | undefined {
-  if (!late?.error) return shownFailure(error);
-  // The error of a cancelled task is that of an earlier attempt.
-  const own = outcome === "cancelled" ? undefined : shownFailure(error);
-  return withExit(own, exitIn(late.error) ?? exitOf(late.error));
+  const own = shownFailure(error);
+  return late?.error ? withLateExit(own, outcome, late.error) : own;
 }
 
 function attemptViews(

@@ -83,6 +83,7 @@ export interface AttemptRecord extends RecordOf<typeof ATTEMPT> {
   /** The agent that had the task. */
   readonly agent?: string;
   readonly outcome: AttemptOutcome;
+  /** Only with a codec. Otherwise the exit is part of `error`. */
   readonly lateExit?: LateExit;
 }
 

@@ -271,15 +271,16 @@ export class Executor {
 
   /**
    * Gives all running tasks back without waiting for their handlers, except those whose outcome is
-   * decided already. Returns how many were given back.
+   * decided already, or whose program may yet yield a result. Returns how many were given back.
    */
   async releaseAll(): Promise<number> {
     const released = this.#running.items.map(async (run) => {
       const decided = run.recorded !== undefined;
+      if (!decided && run.task?.program) await awaitProgram(run, this.#deps.runtime.clock);
       if (!decided) await endIsolated(run, this.#deps.runtime.clock);
-      if (!decided && run.task?.stopsWithinMs) await awaitProgram(run, this.#deps.runtime.clock);
       const landed = await (run.recorded ?? this.#record(run, { kind: "released" }));
-      return landed && !decided ? 1 : 0;
+      const isDone = run.task?.program && run.handlerOutcome?.kind === "succeeded";
+      return landed && !decided && !isDone ? 1 : 0;
     });
     const counts = await Promise.allSettled(released);
     return counts.reduce((sum, count) => sum + (count.status === "fulfilled" ? count.value : 0), 0);

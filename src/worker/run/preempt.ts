@@ -2,6 +2,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { givesBack } from "../../broker/moves/take.ts";
 import type { Pressure } from "../take/picker.ts";
 import type { AttemptRun } from "./attempt-run.ts";
+import { resultWaitMs } from "./zombies.ts";
 
 /** Time for a handler to stop before its task is given back without it. */
 const GRACE_MS = 5_000;
@@ -42,7 +43,8 @@ export function preempt(
     const going = place.filter((run) => run.aborted === undefined && !run.handlerEnded);
     for (const run of going) {
       run.abort("preempted");
-      run.after(runtime, GRACE_MS, () => run.end({ kind: "released" }));
+      const graceMs = Math.max(GRACE_MS, resultWaitMs(run));
+      run.after(runtime, graceMs, () => run.end({ kind: "released" }));
     }
     if (going.length > 0) wanted -= 1;
   }

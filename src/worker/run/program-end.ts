@@ -13,7 +13,7 @@ import { failureOf, type TaskFailure } from "../../task/failure.ts";
 import { attemptKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { encodeRecord, type StateRecord } from "../../task/records/records.ts";
-import { exitIn, withExit } from "../../task/stopped-program.ts";
+import { attemptWithExit, exitIn, withExit } from "../../task/stopped-program.ts";
 import { keepLateResult } from "./at-most-once.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
@@ -23,7 +23,7 @@ const PATIENCE_MS = 30_000;
 
 /** Notes the exit of a stopped program, if that is what the handler has thrown. */
 export function noteExit(run: AttemptRun, thrown: unknown): void {
-  const mayRunProgram = run.task?.callsAgent || run.task?.stopsWithinMs !== undefined;
+  const mayRunProgram = run.task?.callsAgent || run.task?.program;
   if (mayRunProgram) run.exit = exitIn(failureOf(thrown));
 }
 
@@ -38,7 +38,7 @@ export function withProgramExit({ exit }: AttemptRun, outcome: Outcome): Outcome
 export async function keepLateEnd(run: AttemptRun, deps: AttemptRunDeps): Promise<void> {
   const { exit, handlerOutcome: outcome, task } = run;
   // An agent stores the result of its method itself.
-  const hasResult = outcome?.kind === "succeeded" && task?.stopsWithinMs !== undefined;
+  const hasResult = outcome?.kind === "succeeded" && task?.program !== undefined;
   if (!exit && !hasResult) return;
   // The worker may have stopped meanwhile, so neither its store nor its `giveUp` will do.
   const store = encodingStore(deps.lastingStore ?? deps.store, deps.coder);
@@ -77,7 +77,7 @@ function exitPart(
     (each) => each.attempt === attempt && each.worker === worker && each.startedAt === startedAt,
   );
   if (record) {
-    const amended = encodeRecord({ ...record, lateExit: { attempt, error } });
+    const amended = encodeRecord(attemptWithExit(record, { attempt, error }));
     return { guards: [], writes: [put(attemptKey(task.id, attempt), amended)] };
   }
   const { state } = task;

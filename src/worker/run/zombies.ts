@@ -50,9 +50,14 @@ export async function endIsolated(run: AttemptRun, clock: Clock): Promise<void> 
   await within(run.handlerDone, { ms: KILL_MS_MAX, clock });
 }
 
-/** Gives the program of a command task the same moment, so that its exit can be recorded. */
+/** How long a stopped program may still yield a result. Its task is not given back before. */
+export function resultWaitMs({ task }: AttemptRun): number {
+  return task?.program?.zeroMeansDone ? task.program.stopsWithinMs : 0;
+}
+
+/** Waits for the result of a command task, or else for a moment, to record its program's exit. */
 export async function awaitProgram(run: AttemptRun, clock: Clock): Promise<void> {
-  await within(run.handlerDone, { ms: STOP_MS_MAX, clock });
+  await within(run.handlerDone, { ms: Math.max(STOP_MS_MAX, resultWaitMs(run)), clock });
 }
 
 function becomeZombie(run: AttemptRun, slot: SlotHandle, { worker, slots }: ZombieDeps): void {
