@@ -66,6 +66,7 @@ export type { ForgetNodeOptions, ForgetNodeReport } from "./broker/nodes/forget.
 export type {
   ListNodesOptions,
   NodeDrain,
+  NodeFailures,
   NodeState,
   NodeView,
 } from "./broker/nodes/list.ts";

@@ -124,6 +124,8 @@ each(
     const final = await task.delay({ act: "final" });
     await final.settle();
     expect((await final.state()).reason).toBe("no-retry");
+    const program = await task.delay({ act: "programFails" });
+    expect(await errorOf(program)).toMatchObject({ exitCode: 73 });
   },
 );
 

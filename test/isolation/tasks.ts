@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parentPort, threadId } from "node:worker_threads";
 import { z } from "zod";
+import { CommandFailedError } from "../../src/kinds/command/command-errors.ts";
 import type { MayBeKeyed, TaskContext } from "../../src/task/define/context.ts";
 import type { IsolateKind } from "../../src/task/define/isolate.ts";
 import { retryAt, snooze } from "../../src/task/define/outcome.ts";
@@ -39,6 +40,9 @@ const acts = {
     throw Object.assign(new Error("429"), { retryAfterMs: 3_600_000, pausesLimit: text });
   },
   nothing: () => undefined,
+  programFails: () => {
+    throw new CommandFailedError("a.sh failed", { exitCode: 73, final: true });
+  },
   bigint: () => 1n,
   context: (_act: Act, ctx: TaskContext) => {
     const { id, name, queue, priority, headers, attempt, fence } = ctx;

@@ -178,7 +178,7 @@ test("findings: a node that workers avoid is marked, although every task succeed
   const missing = () => Promise.reject(markNotStarted(new CommandNotFoundError("No a.sh.")));
   await scene.agent("bad", { methods: { work: missing }, callsMax: 1 });
   await scene.agent("good", { methods: { work: () => scene.world.clock.sleep(100) }, callsMax: 1 });
-  const handles = await Promise.all(Array.from({ length: 12 }, () => work.delay(null)));
+  const handles = await Promise.all(Array.from({ length: 12 }, () => work.delay()));
   await scene.world.drive(Promise.all(handles.map((handle) => handle.result())));
   await scene.pass(11_000);
 

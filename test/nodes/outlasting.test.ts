@@ -5,6 +5,7 @@ import { readCallsOfNodes } from "../../src/broker/nodes/calls.ts";
 import { type AgentCall, rpcTask } from "../../src/kinds/rpc/index.ts";
 import { agentKey } from "../../src/task/keys/keyspace.ts";
 import { callEndPart, listAcceptances } from "../../src/task/nodes/acceptances.ts";
+import { listLiveAgents } from "../../src/task/read/live-agents.ts";
 import { createWorld } from "../support/world.ts";
 import { createFleet } from "./virtual-fleet.ts";
 
@@ -94,7 +95,9 @@ test("an agent that returns aborts a call that has moved, and shows it until it 
     calls: [{ id: "x", status: "abandoned" }],
     permits: [],
   });
-  expect((await world.drive(readCallsOfNodes(store))).calls.get("a")).toMatchObject([{ id: "x" }]);
+  const live = await world.drive(listLiveAgents(store));
+  const { calls } = await world.drive(readCallsOfNodes(store, live));
+  expect(calls.get("a")).toMatchObject([{ id: "x" }]);
   fleet.end.reject(signal.reason);
   await world.clock.advance(2_000);
   expect((await fleet.node()).calls).toEqual([]);

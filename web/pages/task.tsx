@@ -112,9 +112,10 @@ export function TaskPage({
   );
 }
 
-/** A task with `atMostOnce` may have done its work despite a cancel. */
-function mayResolve({ state, atMostOnce, attempt, parent }: Task): boolean {
-  return state === "failed" || (state === "cancelled" && !!atMostOnce && attempt > 0 && !parent);
+/** A task with `atMostOnce` or a late result may have done its work despite a cancel. */
+function mayResolve({ state, atMostOnce, attempt, parent, lateResult }: Task): boolean {
+  const mayBeDone = (atMostOnce && attempt > 0) || (lateResult && !lateResult.agent);
+  return state === "failed" || (state === "cancelled" && !!mayBeDone && !parent);
 }
 
 /** The forms that signal, retry or resolve a task. */

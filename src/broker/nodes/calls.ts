@@ -9,7 +9,7 @@ import {
   listAcceptances,
   readAcceptance,
 } from "../../task/nodes/acceptances.ts";
-import { agentIn, listLiveAgents, readRestart } from "../../task/read/live-agents.ts";
+import { type AgentRecord, agentIn, readRestart } from "../../task/read/live-agents.ts";
 import { listHeld, RUNNING_READS_MAX } from "../../task/read/running-view.ts";
 import { agentRunning } from "../../task/read/task-agent.ts";
 import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
@@ -100,6 +100,7 @@ export interface CallOfNode {
 /** The calls of all nodes, the oldest first. Not `complete` if too many tasks run to check all. */
 export async function readCallsOfNodes(
   store: Store,
+  live: ReadonlyMap<string, AgentRecord>,
 ): Promise<{ readonly calls: ReadonlyMap<string, CallOfNode[]>; readonly complete: boolean }> {
   const [accepted, held] = await Promise.all([listAcceptances(store), listHeld(store)]);
   const recorded = accepted
@@ -114,16 +115,16 @@ export async function readCallsOfNodes(
     const agent = task && agentRunning(task);
     return agent && task.state ? [{ agent, id, at: task.state.takenAt ?? task.state.at }] : [];
   });
-  const strays = await readStraysOfNodes(store, accepted);
+  const strays = straysOf(live, accepted);
   const all = [...recorded, ...others.flat(), ...strays].sort((a, b) => a.at - b.at);
   return { calls: groupBy(all, ({ agent }) => agent), complete: running.size <= RUNNING_READS_MAX };
 }
 
-async function readStraysOfNodes(
-  store: Store,
+function straysOf(
+  live: ReadonlyMap<string, AgentRecord>,
   accepted: readonly Acceptance[],
-): Promise<CallOfNode[]> {
-  return [...(await listLiveAgents(store))].flatMap(([agent, { strays = [], startedAt }]) =>
+): CallOfNode[] {
+  return [...live].flatMap(([agent, { strays = [], startedAt }]) =>
     strays.flatMap((id) => {
       const call = accepted.find((each) => each.agent === agent && each.id === id);
       return call && isUnderWay(call) ? [] : [{ agent, id, at: call?.record.at ?? startedAt }];

@@ -66,8 +66,15 @@ export interface ListNodesOptions {
 export async function listNodes(store: Store, options: ListNodesOptions = {}): Promise<NodeView[]> {
   requireKnownKeys("agents.nodes", options, ["labels"]);
   const wanted = Object.entries(requireLabels("labels", options.labels ?? {}));
-  // Live agents first: one that goes meanwhile is then in both lists, not in neither.
-  const live = await listLiveAgents(store);
+  const nodes = await nodesWith(store, await listLiveAgents(store));
+  return nodes.filter(({ labels }) => wanted.every(([name, value]) => labels[name] === value));
+}
+
+/** All nodes, given the live agents. One that has gone since is in both lists, not in neither. */
+export async function nodesWith(
+  store: Store,
+  live: ReadonlyMap<string, AgentRecord>,
+): Promise<NodeView[]> {
   const [away, known] = await Promise.all([
     readNamed(store, AWAY_RANGE, decodeAway),
     readNamed(store, NODES_RANGE, decodeNode),
@@ -79,7 +86,7 @@ export async function listNodes(store: Store, options: ListNodesOptions = {}): P
     readNamed(store, UNREACHABLE_RANGE, decodeUnreachable),
     readReboots(store, live, away),
   ]);
-  const nodes = names.map((name): NodeView => {
+  return names.map((name): NodeView => {
     const [agent, gone, drain, report] = [
       live.get(name),
       away.get(name),
@@ -97,7 +104,6 @@ export async function listNodes(store: Store, options: ListNodesOptions = {}): P
       recordsCalls: agent ? agent.records === true : known.has(name),
     };
   });
-  return nodes.filter(({ labels }) => wanted.every(([name, value]) => labels[name] === value));
 }
 
 /** Whether a node is unreachable, or off for another reason than a reboot that is on time. */

@@ -1382,6 +1382,15 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
     },
     "required": ["limit","task","heldBy"]
   },
+  "NodeFailures": {
+    "type": "object",
+    "properties": {
+      "name": {"type":"string"},
+      "failed": {"type":"number","format":"double"},
+      "attempts": {"type":"number","format":"double"}
+    },
+    "required": ["name","failed","attempts"]
+  },
   "NodeWaiter": {
     "type": "object",
     "properties": {
@@ -1399,6 +1408,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
     "properties": {
       "calls": {"type":"array","items":{"$ref":"#/components/schemas/NodeCall"}},
       "permits": {"type":"array","items":{"$ref":"#/components/schemas/NodePermitView"}},
+      "failing": {"$ref":"#/components/schemas/NodeFailures"},
       "name": {"type":"string"},
       "state": {"type":"string","enum":["drained","draining","leaving","off","open","unreachable"]},
       "labels": {"type":"object","additionalProperties":{"type":"string"}},

@@ -9,6 +9,7 @@ import {
   listNodes,
   type NodeFailures,
   type NodeView,
+  nodesWith,
 } from "../../broker/nodes/list.ts";
 import { isRebooting } from "../../broker/nodes/reboots.ts";
 import type { NodeAnswer } from "../../client/contract.ts";
@@ -18,6 +19,7 @@ import { readFailingNodes } from "../../diagnosis/clusters.ts";
 import { readAgents } from "../../kinds/rpc/list-agents.ts";
 import type { Store } from "../../store/store.ts";
 import { labelsText } from "../../task/nodes/node-selector.ts";
+import { listLiveAgents } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
@@ -56,8 +58,9 @@ export const NODES: View = {
   read: async (deps) => {
     const { store, query } = deps;
     const { status, offset, selects } = queryOf(query);
-    const nodes = (await listNodes(store)).sort((a, b) => compare(a.name, b.name));
-    const found = nodes.length > 0 ? await readCallsOfNodes(store) : undefined;
+    const live = await listLiveAgents(store);
+    const nodes = (await nodesWith(store, live)).sort((a, b) => compare(a.name, b.name));
+    const found = nodes.length > 0 ? await readCallsOfNodes(store, live) : undefined;
     const failures = await readFailingNodes(store);
     const selected = nodes.filter(selects).map((node): Seen => {
       const calls = found?.calls.get(node.name) ?? [];

@@ -62,7 +62,7 @@ export function commandTask<Parsed, In>(
   }) as BaseTask<In>;
   const { killGraceMs, zeroMeansDone } = resolved;
   return Object.assign(task, {
-    program: { stopsWithinMs: killGraceMs + CLEAN_UP_MS, zeroMeansDone },
+    programStop: { stopsWithinMs: killGraceMs + CLEAN_UP_MS, zeroMeansDone },
   });
 }
 

@@ -41,7 +41,7 @@ export function armLimits(
         `The attempt did not finish within ${ms} ms.${ignored}`,
       );
       // A retry must not start beside a program that may yet finish.
-      const waitMs = verdict.kind === "retry" && !run.kill && task?.program?.stopsWithinMs;
+      const waitMs = verdict.kind === "retry" && !run.kill && task?.programStop?.stopsWithinMs;
       if (waitMs) run.after(runtime, waitMs, () => run.end(verdict));
       else run.end(verdict);
     });

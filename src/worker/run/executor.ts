@@ -276,10 +276,10 @@ export class Executor {
   async releaseAll(): Promise<number> {
     const released = this.#running.items.map(async (run) => {
       const decided = run.recorded !== undefined;
-      if (!decided && run.task?.program) await awaitProgram(run, this.#deps.runtime.clock);
+      if (!decided && run.task?.programStop) await awaitProgram(run, this.#deps.runtime.clock);
       if (!decided) await endIsolated(run, this.#deps.runtime.clock);
       const landed = await (run.recorded ?? this.#record(run, { kind: "released" }));
-      const isDone = run.task?.program && run.handlerOutcome?.kind === "succeeded";
+      const isDone = run.task?.programStop && run.handlerOutcome?.kind === "succeeded";
       return landed && !decided && !isDone ? 1 : 0;
     });
     const counts = await Promise.allSettled(released);

@@ -23,7 +23,7 @@ const PATIENCE_MS = 30_000;
 
 /** Notes the exit of a stopped program, if that is what the handler has thrown. */
 export function noteExit(run: AttemptRun, thrown: unknown): void {
-  const mayRunProgram = run.task?.callsAgent || run.task?.program;
+  const mayRunProgram = run.task?.callsAgent || run.task?.programStop;
   if (mayRunProgram) run.exit = exitIn(failureOf(thrown));
 }
 
@@ -38,7 +38,7 @@ export function withProgramExit({ exit }: AttemptRun, outcome: Outcome): Outcome
 export async function keepLateEnd(run: AttemptRun, deps: AttemptRunDeps): Promise<void> {
   const { exit, handlerOutcome: outcome, task } = run;
   // An agent stores the result of its method itself.
-  const hasResult = outcome?.kind === "succeeded" && task?.program !== undefined;
+  const hasResult = outcome?.kind === "succeeded" && task?.programStop !== undefined;
   if (!exit && !hasResult) return;
   // The worker may have stopped meanwhile, so neither its store nor its `giveUp` will do.
   const store = encodingStore(deps.lastingStore ?? deps.store, deps.coder);

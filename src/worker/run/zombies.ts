@@ -52,7 +52,7 @@ export async function endIsolated(run: AttemptRun, clock: Clock): Promise<void> 
 
 /** How long a stopped program may still yield a result. Its task is not given back before. */
 export function resultWaitMs({ task }: AttemptRun): number {
-  return task?.program?.zeroMeansDone ? task.program.stopsWithinMs : 0;
+  return task?.programStop?.zeroMeansDone ? task.programStop.stopsWithinMs : 0;
 }
 
 /** Waits for the result of a command task, or else for a moment, to record its program's exit. */
