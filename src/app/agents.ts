@@ -8,7 +8,7 @@ import {
   forgetNode,
 } from "../broker/nodes/forget.ts";
 import { type ListNodesOptions, listNodes, type NodeView } from "../broker/nodes/list.ts";
-import { readFailingNodes } from "../diagnosis/clusters.ts";
+import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
 import type { AgentView, ListAgentsOptions } from "../kinds/rpc/list-agents.ts";
 import type { Store } from "../store/store.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
@@ -46,6 +46,7 @@ export class Agents {
   async get(name: string, ...extra: []): Promise<NodeDetails> {
     requireNoOptions("get", extra);
     const node = await readNodeDetails(this.#store, name);
+    const { readFailingNodes } = DIAGNOSIS.loaded ?? (await DIAGNOSIS.load());
     const failing = (await readFailingNodes(this.#store)).get(name);
     return { ...node, ...(failing && { failing }) };
   }

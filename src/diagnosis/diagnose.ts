@@ -36,6 +36,8 @@ import { checkBlockedWorkers, checkLostWorkers, forgottenPause, workerFinding } 
 
 const LOG_EVERY_MS = 15_000;
 
+export { readFailingNodes } from "./clusters.ts";
+
 /** Options of {@link diagnose}. */
 export interface DiagnoseOptions {
   /** Reduces a task to what the reader may see. Default: everything. */

@@ -84,8 +84,6 @@ export abstract class BaseTask<In = unknown, Out = unknown, Progress = unknown, 
   /** @internal */
   readonly callsAgent?: true;
   /** @internal */
-  readonly programStop?: RegisteredTask["programStop"];
-  /** @internal */
   readonly agentOf?: (input: never) => string | undefined;
   /** The stack trace of its definition, to find a handler that does not stop when it must. */
   readonly origin: string = new Error("Defined").stack ?? "";
@@ -376,7 +374,7 @@ class DerivedTask extends BaseTask {
     if (declaration?.name === this.name) Object.assign(this, { declaration });
     if (base.batch) Object.assign(this, { batch: base.batch });
     if (base.callsAgent) Object.assign(this, { callsAgent: true });
-    if (base.programStop) Object.assign(this, { programStop: base.programStop });
+    if ("programStop" in base) Object.assign(this, { programStop: base.programStop });
     if (base.agentOf && !input) Object.assign(this, { agentOf: base.agentOf });
     for (const option of TASK_OPTIONS as readonly (keyof TaskOptions)[]) {
       const value = options[option] ?? (replaces(options, option) ? undefined : base[option]);
@@ -502,9 +500,7 @@ export interface RegisteredTask extends TaskOptions {
   /** Set by `rpcTask`: the task begins when an agent accepts its call, and may outlive a worker. */
   readonly callsAgent?: true;
   /** @internal Set by `commandTask`: how its program ends after it was told to stop. */
-  readonly programStop?:
-    | { readonly stopsWithinMs: number; readonly zeroMeansDone: boolean }
-    | undefined;
+  readonly programStop?: { readonly stopsWithinMs: number; readonly zeroMeansDone: boolean };
   /** The name of the agent that an input goes to, if that can be told here. Never throws. */
   readonly agentOf?: (input: never) => string | undefined;
   run(input: never, context: TaskContext<never>): unknown;
