@@ -88,3 +88,15 @@ test("task text: an empty listing names the store without its password, and the 
   );
   expect(noneText("tasks", url, { cursor: "a" })).toBe("No more tasks.");
 });
+
+test.for([
+  [{ exitCode: 0 }, "exit       code 0"],
+  [{ signal: "SIGKILL" }, "exit       killed by SIGKILL"],
+] as const)("task text: the exit of a program is shown without the key (%o)", ([exit, line]) => {
+  const written: string[] = [];
+  const stream = { write: (text: string) => written.push(text) > 0 };
+  const error = { name: "TimeoutError", message: "encrypted (group jbfndc)", ...exit };
+  const output = new Output({ stdout: stream, stderr: stream, env: {} });
+  printTask(output, taskIn("failed", { error }), NOW);
+  expect(written.join("").split("\n")).toContain(line);
+});

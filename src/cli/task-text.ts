@@ -122,6 +122,7 @@ function fateOf({ progress, error, cancel, ...task }: TaskView): Facts {
   return {
     reason: task.reason,
     error: error && failureLines(error),
+    exit: error && exitText(error),
     cancel: cancel && cancelText(cancel),
     "waits for": task.waitsFor,
     progress: task.stopping ? STOPPING : progress && `${progress.percent}%`,
@@ -170,6 +171,12 @@ export function hostText({
   preempt,
 }: Pick<TaskView, "when" | "preempt">): string | undefined {
   return when === "idle" ? `idle${preempt ? ", preemptible" : ""}` : undefined;
+}
+
+/** How a program ended. The message says so too, but it may be encrypted. */
+function exitText({ exitCode, signal }: TaskFailure): string | undefined {
+  if (signal !== undefined) return `killed by ${signal}`;
+  return exitCode === undefined ? undefined : `code ${exitCode}`;
 }
 
 /** The lines of an error: its message, its indented stack, then its inner errors and its cause. */

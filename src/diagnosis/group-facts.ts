@@ -40,8 +40,11 @@ async function originOf(store: Store, id: string, depth = 0): Promise<TaskView |
 export function errorLead(failing: readonly TaskView[], see: See): string {
   const alike = groupBy(failing, ({ error }) => (error ? errorTrait(error) : ""));
   const [task] = [...alike.values()].find(({ length }) => 2 * length > failing.length) ?? [];
-  if (!task) return "";
   const isOneNode = new Set(failing.map(nodeOf)).size === 1;
+  if (!task) {
+    const node = isOneNode && failing[0] && nodeOf(see(failing[0]));
+    return node ? `Different errors on node ${node}: ` : "";
+  }
   const seen = see(task);
   return seen.error ? leadOf(seen.error, isOneNode ? nodeOf(seen) : undefined) : "";
 }

@@ -24,6 +24,8 @@ export function exitOf({ message, exitCode, signal }: TaskFailure): TaskFailure 
 export function withExit(error: TaskFailure | undefined, exit: TaskFailure): TaskFailure {
   if (!error) return exit;
   const isSaid = error.message.includes(exit.message);
-  const message = isSaid ? error.message : `${error.message} ${exit.message}`;
+  // The message may end with a command, which must not run into the next sentence.
+  const stop = /[^.!?]$/.test(error.message) ? "." : "";
+  const message = isSaid ? error.message : `${error.message}${stop} ${exit.message}`;
   return { ...error, ...factsIn(exit), message };
 }

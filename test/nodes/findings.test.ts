@@ -58,6 +58,34 @@ test("findings: a workflow's alert has the node, step and exit code, but no outp
   expect(JSON.stringify(redact(task).error)).not.toContain('"node"');
 });
 
+test.for([{ timeout: { soft: "1s", hard: "2s" } }, { totalTimeout: "2s" }] as const)(
+  "findings: a call that ignores its time limit has its node (%o)",
+  async (limit) => {
+    const work = rpcTask<string>({ ...ROUTE, ...limit });
+    const flow = defineTask({ name: "flow", run: (node: string, ctx) => ctx.run(work, node) });
+    await using scene = await open([work, flow]);
+    await scene.agent("n1", { methods: { work: () => scene.world.clock.sleep(5_000) } });
+    const handle = await flow.delay("n1");
+    await scene.pass(6_000);
+
+    expect((await handle.state()).error).toMatchObject({ node: "n1", step: "work" });
+  },
+);
+
+test("findings: tasks that fail in different ways on one node name that node", async () => {
+  const work = rpcTask<string>(ROUTE);
+  const flow = defineTask({ name: "flow", run: (node: string, ctx) => ctx.run(work, node) });
+  await using scene = await open([work, flow]);
+  await scene.agent("n1");
+  for (const [index, exit] of [{ exitCode: 73 }, { signal: "SIGKILL" } as const].entries()) {
+    const handle = await flow.delay("n1");
+    (await scene.fleet.begun(index + 1)).end.reject(new CommandFailedError("", exit));
+    await scene.world.drive(handle.settle());
+  }
+
+  expect((await scene.alerts())[0]?.message).toMatch(/^Different errors on node n1: 2 flow tasks/);
+});
+
 test("findings: an atMostOnce program that was killed gets no plain retry", async () => {
   const work = rpcTask<string>({ ...ROUTE, atMostOnce: true });
   await using scene = await open([work]);

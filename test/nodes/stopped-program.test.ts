@@ -29,6 +29,7 @@ test.for(["cancel", "stop"])("stopped program: its exit is recorded after a %s",
   const stopped = how === "stop" ? node.agent.stop() : node.task.cancel({ grace: "1m" });
   await Promise.all([stopped, exitAfterStop(node.work), node.task.settle(WAIT)]);
   expect(await node.view()).toMatchObject({ error: EXIT, attempts: [{ error: EXIT }] });
+  expect((await node.view())?.error?.message).not.toContain("etask tasks why x format.sh");
 });
 
 test("stopped program: a late exit is recorded, a retry warns, and a resolve keeps it", async () => {

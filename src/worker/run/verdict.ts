@@ -45,6 +45,8 @@ export interface Judged {
   readonly timeout?: TimeoutRecord | undefined;
   /** The task has `atMostOnce`, and this attempt has begun it. */
   readonly isSpent?: boolean;
+  /** Names the agent that has accepted a call of this attempt. */
+  readonly agentCalls?: { readonly facts: { readonly agent: string } | undefined } | undefined;
   /** A random number in [0, 1). */
   readonly chance: number;
   /** For a step that is a function: its number of failures, and its own retry policy, if any. */
@@ -64,6 +66,7 @@ export function judgedNow(
     task,
     timeout,
     isSpent = false,
+    agentCalls,
   }: Omit<Judged, "settings" | "now" | "chance" | "step">,
   { runtime, settings }: { readonly runtime: Runtime; readonly settings: QueueSettingsView },
 ): Judged {
@@ -73,6 +76,7 @@ export function judgedNow(
     task,
     timeout,
     isSpent,
+    agentCalls,
     settings: settings.of(attempt.position.queue).record,
     now: runtime.clock.now(),
     chance: runtime.random.next(),
@@ -105,7 +109,13 @@ export function stepVerdict(judged: Judged, end: unknown, timedOut: boolean): Ou
 export function timeoutVerdict(judged: Judged, message: string, cause?: unknown): Outcome {
   const thrown = new TimeoutError(message, cause === undefined ? {} : { cause });
   const { stack: _ours, ...error } = failureOf(thrown);
-  return judge(judged, thrown, error, true);
+  return judge(judged, thrown, withNode(judged, error), true);
+}
+
+/** A time limit ends the attempt without an error of the call, which would name the node. */
+function withNode({ agentCalls, step }: Judged, error: TaskFailure): TaskFailure {
+  const node = step ? undefined : agentCalls?.facts?.agent;
+  return node === undefined ? error : { node, ...error };
 }
 
 function judge(judged: Judged, thrown: unknown, error: TaskFailure, timedOut: boolean): Outcome {
@@ -124,8 +134,9 @@ function judge(judged: Judged, thrown: unknown, error: TaskFailure, timedOut: bo
 }
 
 /** The outcome of a task that has exceeded its total time. */
-export function totalTimeoutVerdict({ spec }: Judged): Outcome {
-  return { kind: "failed", ...totalTimeout(spec?.totalMs ?? 0) };
+export function totalTimeoutVerdict(judged: Judged): Outcome {
+  const end = totalTimeout(judged.spec?.totalMs ?? 0);
+  return { kind: "failed", ...end, error: withNode(judged, end.error) };
 }
 
 /** The outcome when a handler itself chose the time of the next attempt. */
