@@ -19,7 +19,7 @@ export interface End {
 }
 
 /** Whether a failed task must not run twice, and may have done a part of its work. */
-export function wasInterrupted({ atMostOnce, error, reason }: TaskView): boolean {
+export function mayHaveFinished({ atMostOnce, error, reason }: TaskView): boolean {
   const isTimeout = reason?.endsWith("timeout") || error?.code === "ATTEMPT_TIMEOUT";
   const isCutOff = isTimeout || error?.signal !== undefined;
   return isOutcomeUnknown(error) || Boolean(atMostOnce && isCutOff);

@@ -37,7 +37,7 @@ import { type TaskView, viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { tasksAbove } from "../task/steps/above.ts";
 import { checkDurations } from "./durations.ts";
-import { endedAdvice, selectionOfEnds, wasInterrupted } from "./ended-advice.ts";
+import { endedAdvice, mayHaveFinished, selectionOfEnds } from "./ended-advice.ts";
 import {
   type Advice,
   adviceFields,
@@ -337,7 +337,7 @@ async function ended(scene: Scene): Promise<Group[]> {
     const remedies = [{ action: "retryMany", filter } as const];
     const ifRemoved = because(newest.code, "It has been removed since");
     const failing = newest.code === "failed" ? await sampleOf(scene.store, inOrder) : undefined;
-    const needsCheck = isUnknown || failing?.some(wasInterrupted);
+    const needsCheck = isUnknown || failing?.some(mayHaveFinished);
     return (await explained(scene, "failures", { ...group, failing }, ifRemoved)).map((found) => {
       const check = "Retry only those that had no effect. Check each, as in:";
       const ofOne = needsCheck ? adviseAs(check, found.reason) : undefined;
