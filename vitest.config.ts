@@ -9,19 +9,20 @@ const LONG = "test/**/*.long.test.ts";
 /** What needs a browser; `npm test` leaves it out where there is none, and says so. */
 const BROWSER = "test/**/*.browser.test.ts";
 /** What depends on how busy the machine is runs when all other tests have ended. */
-const ALONE = "test/idle/hog.long.test.ts";
+const ALONE = "test/features/idle/hog.long.test.ts";
 
 /**
  * Folders whose long tests only compute. They run first, so that they cannot starve the tests that
  * wait for real leases and processes.
  */
-const COMPUTING = "test/{model,protocols,sim,tidy}";
+const COMPUTING = "test/{system/model,system/protocols,system/sim,repo/tidy}";
 /** At full size, the quick files of the simulation compute for minutes too. */
-const SIMULATING = extent([], ["test/sim/*.test.ts"]);
+const SIMULATING = extent([], ["test/system/sim/*.test.ts"]);
 /** Long tests that share processes as the quick ones do, which saves loading etask for each. */
-const SHARING = "test/{backend,beat,broker,limits,nodes,worker,workflows}/**/*.long.test.ts";
+const SHARED = "failure,fan-out,fleets,limits,queues,recovery,results,retention,workflows";
+const SHARING = `test/features/{${SHARED}}/*.long.test.ts`;
 /** They parse all sources, in a process of their own, beside lint and types. */
-const TIDY = "test/{tidy/*,compat/user-types}.test.ts";
+const TIDY = "test/{repo/tidy/*,system/compat/user-types}.test.ts";
 
 const UNIT = "src/**/*.test.ts";
 /** Unit tests that depend on the path of a source file, or load it twice. */

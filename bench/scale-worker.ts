@@ -1,7 +1,7 @@
 /** A worker process of bench/scale.ts: says what it finished and what its store was asked for. */
 import { channel } from "node:diagnostics_channel";
 import { createApp, defineTask, openStore } from "etask";
-import { Meter } from "../test/cost/meter.ts";
+import { Meter } from "../test/system/cost/meter.ts";
 import { empty } from "./tasks.ts";
 
 /** The same task, but that it keeps the processor busy for a while. */

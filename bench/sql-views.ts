@@ -3,7 +3,7 @@
  * default settings. One task really runs, and SQL copies its records; every tenth copy is pending.
  */
 import { createApp, defineTask } from "etask";
-import { connect } from "../test/postgres/support.ts";
+import { connect } from "../test/stores/postgres/support.ts";
 import { startPostgres } from "../test/support/postgres-server.ts";
 import { readOptions } from "../test/support/program-options.ts";
 

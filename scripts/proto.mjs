@@ -7,7 +7,7 @@
 // neither emits nor checks beside TypeScript sources; it reads every 64-bit integer as a `Long`
 // object; and it writes a misspelt enum name as 0, which for etcd is another, valid comparison.
 // This script prints one strict TypeScript file, in which requests can only be written and
-// responses only be read. test/etcd/codec.test.ts compares it with protobufjs' reflection.
+// responses only be read. test/stores/etcd/codec.test.ts compares it with protobufjs' reflection.
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import protobuf from "protobufjs";

@@ -78,7 +78,7 @@ async function planOf(args) {
   const { filter, options } = parseCLI(["vitest", "run", ...rest]);
   const hasPaths = filter.length > 0;
   const isFiltered = hasPaths || options.testNamePattern !== undefined;
-  const isOfSources = (path) => /^(src|test\/tidy)(\/|$)/.test(relative(ROOT, path));
+  const isOfSources = (path) => /^(src|test\/repo\/tidy)(\/|$)/.test(relative(ROOT, path));
   return {
     filter: long && !all && !hasPaths ? filesWithLongTests() : filter,
     options,

@@ -298,7 +298,7 @@ function countsOf(
       `${n(store.batches)} batches, ${n(store.resumed)} watches resumed`,
     I14: `${run.cleaned ? "everything after retention" : "indexes, hands and leases"} looked for`,
     I15: `${drained} after the storm, ${n(tally.rescued)} rescues`,
-    I16: "judged by test/differential",
+    I16: "judged by test/stores/differential",
     I17:
       `${n(evidence.ops.length)} operations in ${n(store.groups.length)} histories, ` +
       `${n(unknown)} of unknown outcome, ${n(undecided)} undecided`,

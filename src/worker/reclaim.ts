@@ -8,7 +8,7 @@
  *
  * If a rescuer was faster, the store refuses the attempt's writes, and its handler is aborted here.
  * So it is if the store has lost the attempt's start; see `survivors.ts`.
- * `test/protocols` checks this protocol state by state.
+ * `test/system/protocols` checks this protocol state by state.
  */
 import { inLanes } from "../base/async/lanes.ts";
 import { pause, type Runtime, runLoop } from "../base/async/loop.ts";

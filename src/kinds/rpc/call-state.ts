@@ -9,7 +9,7 @@
  * The agent reports each state that it enters, and `begun` before the method runs. Only a refused
  * call is certain not to begin, and its last status says so. A worker that has heard neither
  * assumes that the method has begun, unless the call is recorded: then its record decides.
- * `test/protocols/call-model.ts` explores these functions.
+ * `test/system/protocols/call-model.ts` explores these functions.
  */
 import type { AcceptedMessage, CallEvent } from "./protocol.ts";
 

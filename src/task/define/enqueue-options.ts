@@ -171,7 +171,7 @@ export interface ResolvedDelayOptions {
 
 /**
  * All options of a task, and what every way in does with each. `OptionRow` explains the
- * columns, and `test/options/matrix.long.test.ts` tries every cell.
+ * columns, and `test/system/options/matrix.long.test.ts` tries every cell.
  */
 export const OPTION_TABLE = {
   queue: {

@@ -8,7 +8,7 @@
  *
  * The outcome of the attempt deletes the record. If that does not come at once, the agent stores
  * how the method ended. If the agent is gone, a worker or the Beat records that the call is lost; a
- * later result replaces that. `test/protocols` checks this protocol state by state.
+ * later result replaces that. `test/system/protocols` checks this protocol state by state.
  */
 import { createHash } from "node:crypto";
 import type { Runtime } from "../../base/async/loop.ts";

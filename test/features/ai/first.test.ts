@@ -1,0 +1,66 @@
+/** The main rules of agents and chats. The long files beside this one use the real providers. */
+import type * as ai from "ai";
+import { expect, test } from "vitest";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
+import { approvalSignal, chatChunks } from "../../../src/client/chat-stream.ts";
+import { defineSignal, defineTask } from "../../../src/index.ts";
+import { testApp } from "../../../src/testing/index.ts";
+import { agent, modelOf } from "./mock-model.ts";
+import { createPlainChat as createChat, serveChat } from "./served-chat.ts";
+import { eventsOf } from "./support.ts";
+
+test("runAgent: a tool waits for its approval through a restart, and no call repeats", async () => {
+  const model = modelOf("Done");
+  const mails: string[] = [];
+  const saved: ai.UIMessage[] = [];
+  const question: ai.UIMessage = {
+    id: "q",
+    role: "user",
+    parts: [{ type: "text", text: "mail mail" }],
+  };
+  const turn = defineTask({
+    name: "turn",
+    async run(_: undefined, ctx) {
+      await agent(model, mails)(ctx, { messages: [question], save: (it) => void saved.push(it) });
+    },
+  });
+  await using t = await testApp({ tasks: [turn], logger: false });
+  const task = await turn.delay(undefined);
+  await t.skip("3d");
+  await t.restart();
+  expect(mails).toEqual([]);
+  const chunks = chatChunks(await eventsOf(t.app, task.id));
+  const requests = chunks.filter(({ type }) => type === "tool-approval-request");
+  for (const [at, { approvalId }] of requests.entries()) {
+    const signal = defineSignal<object>(approvalSignal(String(approvalId)));
+    await t.app.tasks.signal(task.id, signal, { approved: at === 0 });
+  }
+  await t.until(task.result());
+  expect(mails).toHaveLength(1);
+  expect(model.doStreamCalls).toHaveLength(2);
+  expect(saved.at(-1)?.parts.filter(({ type }) => /^(tool|text)/.test(type))).toMatchObject([
+    { state: "output-available", output: "sent 1" },
+    { state: "output-denied" },
+    { text: "Done" },
+  ]);
+});
+
+test("chat: a second tab joins an answer, and Stop saves the text so far", async () => {
+  const never = createDeferred<void>().promise;
+  await using served = await serveChat(agent(modelOf("Hi", () => never)), { createChat });
+  const first = served.open();
+  void first.sendMessage({ text: "Hello" });
+  await expect.poll(first.screen).toEqual(["Hello", "|Hi"]);
+  await expect.poll(served.open().screen).toEqual(["Hello", "|Hi"]);
+  await first.cancel();
+  await expect.poll(() => served.rows[0]?.answer?.parts.at(-1)).toMatchObject({ text: "Hi" });
+});
+
+test("chat: an approval in the page runs the tool", async () => {
+  await using served = await serveChat(agent(), { createChat });
+  const tab = served.open();
+  void tab.sendMessage({ text: "mail" });
+  await expect.poll(tab.approvals).toHaveLength(1);
+  await tab.addToolApprovalResponse({ id: String(tab.approvals()[0]), approved: true });
+  await expect.poll(tab.screen).toEqual(["mail", "|[sent 1]|Hi"]);
+});

@@ -1,0 +1,29 @@
+/** Compiled, never run: `runAgent` infers what `streamText` infers. */
+import { hasToolCall, Output, ToolLoopAgent, tool, type UIMessage } from "ai";
+import { z } from "zod";
+import { runAgent, taskTool, toolCallKey } from "../../../src/ai/index.ts";
+import { defineTask, type TaskContext } from "../../../src/index.ts";
+
+const inputSchema = z.object({ to: z.string() });
+const child = defineTask({ name: "child", run: (input: { to: string }) => input.to.length });
+const tools = {
+  mail: tool({ inputSchema, execute: (_input, call) => toolCallKey(call) }),
+  same: taskTool(child, { description: "", inputSchema }),
+  mapped: taskTool(child, { description: "", inputSchema: z.string(), input: (to) => ({ to }) }),
+};
+const output = Output.object({ schema: inputSchema });
+
+export async function outputs(ctx: TaskContext<{ step: number }>, messages: UIMessage[]) {
+  const plain = await runAgent(ctx, {
+    ...{ model: "a", messages },
+    tools,
+    stopWhen: hasToolCall("mail"),
+    toolApproval: { mail: ({ to }) => (to.endsWith(".com") ? "user-approval" : undefined) },
+    prepareStep: ({ stepNumber }) => (stepNumber > 1 ? { activeTools: ["mail"] } : {}),
+  });
+  const parsed = await runAgent(ctx, { model: "a", prompt: "", output });
+  const agent = await runAgent(ctx, { agent: new ToolLoopAgent({ model: "a", tools }), messages });
+  // @ts-expect-error There is no such tool.
+  await runAgent(ctx, { model: "a", prompt: "", tools, activeTools: ["post"] });
+  return [plain.output, parsed.output?.to, agent.output] satisfies (string | undefined)[];
+}

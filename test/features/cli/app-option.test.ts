@@ -1,0 +1,37 @@
+/** The global option `--app`. */
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+import { makePlace, type Place, PROCESSES_MS } from "./command.ts";
+
+vi.setConfig({ testTimeout: PROCESSES_MS });
+
+const LIBRARY = new URL("../../../dist/index.js", import.meta.url).href;
+
+async function writeModule({ directory }: Place, source: string): Promise<string> {
+  const file = join(directory, "app.mjs");
+  await writeFile(file, `import { createApp } from "${LIBRARY}";\n${source}`);
+  return file;
+}
+
+test("--app: read commands and doctor use the app's store", async () => {
+  await using place = await makePlace();
+  await using own = await makePlace();
+  await own.within((app) => app.enqueue("x", undefined, { id: "mine", queue: "own" }));
+  const options = JSON.stringify({ store: own.store });
+  const file = await writeModule(place, `export const app = createApp(${options});`);
+  const said = async (...args: string[]) => (await place.etask("--app", file, ...args)).stdout;
+  expect(await said("tasks", "list")).toContain("mine");
+  expect(await said("queues", "list")).toContain("own");
+  expect(await said("doctor")).toContain("No live worker serves queue own");
+});
+
+test.each([
+  ['createApp({ stroe: "embedded:x" }); await new Promise(setImmediate)', 'no option "stroe"'],
+  ["() => {}", "its export app is not the result of createApp()"],
+])("--app: `export const app = %s` is a usage error", async (app, message) => {
+  await using place = await makePlace();
+  const file = await writeModule(place, `export const app = ${app};`);
+  const { code, stderr } = await place.etaskWith({}, "tasks", "list", "--app", file);
+  expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+});

@@ -1,0 +1,42 @@
+import { spawnSync } from "node:child_process";
+import { expect, test } from "vitest";
+import { createApp } from "../../../src/app/app.ts";
+import { defineFailingRefund } from "../../support/failed-refund.ts";
+import { makePlace } from "./command.ts";
+
+const MAIN = new URL("../../../dist/cli/main.js", import.meta.url).pathname;
+const SLOW = { timeout: 90_000 };
+
+test("findings: the commands list and dismiss a failed undo", SLOW, async () => {
+  await using place = await makePlace();
+  const order = defineFailingRefund();
+  await using app = await createApp({ store: place.store, tasks: [order], logger: false });
+  await app.createWorker().start();
+  await (await order.delay(undefined, { id: "o" })).settle();
+  const said = async (...args: string[]) => (await place.etask(...args)).stdout;
+  expect(await said("doctor")).toContain("task o (order) could not be undone");
+  expect(await said("findings", "list")).toMatch(/\no +order +undo-failed /);
+  expect(await said("findings", "dismiss", "o")).toBe("o dismissed");
+  expect(await said("findings", "dismiss", "o")).toBe("o has no finding; nothing changed");
+});
+
+test("findings: a worker is reported while its event loop is blocked", SLOW, async () => {
+  await using place = await makePlace();
+  await using app = await createApp({
+    store: place.store,
+    tasks: [defineFailingRefund()],
+    logger: false,
+    beat: false,
+  });
+  await app.createWorker({ name: "busy", leaseTtl: "4s" }).start();
+  const blocked = "the event loop of worker busy";
+  let said = "";
+  // Waiting for the command blocks this process, and so the worker.
+  for (const end = Date.now() + 60_000; !said.includes(blocked) && Date.now() < end; ) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_000);
+    said = String(spawnSync(process.execPath, [MAIN, "doctor", "--store", place.store]).stdout);
+  }
+  expect(said).toContain(blocked);
+  const doctor = async () => (await place.etask("doctor")).stdout;
+  await expect.poll(doctor, { timeout: 20_000, interval: 500 }).not.toContain(blocked);
+});

@@ -1,0 +1,106 @@
+import { mkdir, rename, rm, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { expect, test, vi } from "vitest";
+import { makePlace, type Place, PROCESSES_MS } from "./command.ts";
+
+vi.setConfig({ testTimeout: 2 * PROCESSES_MS });
+
+const INDEX = pathToFileURL(join(import.meta.dirname, "../../../dist/index.js")).href;
+
+/** Replaces a file in one step, as many editors do. */
+async function save({ directory }: Place, name: string, text: string): Promise<void> {
+  await mkdir(dirname(join(directory, name)), { recursive: true });
+  await writeFile(join(directory, "saving"), text);
+  await rename(join(directory, "saving"), join(directory, name));
+}
+
+test("worker --watch: runs the tasks of a Next project, and each new version of them", async () => {
+  await using place = await makePlace();
+  const tasks = `import "server-only";
+    import { defineTask } from "${INDEX}";
+    import { version } from "./lib/version";
+    export const city = defineTask({ name: "city", run: () => process.env.CITY + version });`;
+  await save(place, "package.json", "{}");
+  await save(place, ".env.local", "CITY=Rome\n");
+  await save(place, "tasks.ts", tasks);
+  await save(place, "lib/version.ts", "export const version = 1;");
+  const worker = place.start("worker", "--app", "tasks.ts", "--env-file", ".env.local", "--watch");
+  await worker.line("stdout", (line) => line.includes("worker started"));
+  const runs = () =>
+    place.within(async (app) => (await app.enqueue("city")).result({ timeout: PROCESSES_MS }));
+  expect(await runs()).toBe("Rome1");
+  await save(place, "lib/version.ts", "export const version = (;");
+  await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
+  await save(place, "lib/version.ts", "export const version = 2;");
+  expect(await runs()).toBe("Rome2");
+  await save(place, ".env.local", "CITY=Oslo\n");
+  await expect.poll(runs, { timeout: PROCESSES_MS }).toBe("Oslo2");
+  worker.signal("SIGTERM");
+  expect(await worker.ended).toMatchObject({ code: 0 });
+});
+
+test("worker --watch: runs the new code after each build that recreates its folder", async () => {
+  await using place = await makePlace();
+  const build = (version: number) =>
+    save(
+      place,
+      "dist/tasks.mjs",
+      `import { defineTask } from "${INDEX}";
+      export const job = defineTask({ name: "job", run: () => {} });
+      process.send(null); // not every message is a report of a loaded file
+      console.log("loaded ${version}");`,
+    );
+  const clean = () => rm(join(place.directory, "dist"), { recursive: true });
+  await build(1);
+  const worker = place.start("worker", "--app", "dist/tasks.mjs", "--watch");
+  await worker.line("stdout", (line) => line.includes("worker started"));
+  await clean();
+  await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
+  await build(2);
+  await worker.line("stdout", (line) => line === "loaded 2");
+  await clean();
+  await build(3);
+  await worker.line("stdout", (line) => line === "loaded 3");
+  worker.signal("SIGTERM");
+  expect(await worker.ended).toMatchObject({ code: 0 });
+});
+
+test("worker --watch: an undone change of a limit or a schedule applies", async () => {
+  await using place = await makePlace();
+  const worker = place.start("worker", "--app", "tasks.mjs", "--watch");
+  // It waits for an app module that is yet to be written.
+  await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
+  const stored = () =>
+    place.within(async (app) => ({
+      every: (await app.schedules.get("often"))?.every,
+      running: (await app.limits.get("job"))?.count,
+    }));
+  const first = { running: 1, every: 3_600_000, version: 0 };
+  for (const { running, every, version } of [
+    first,
+    { running: 9, every: 5_000, version: 1 },
+    first,
+  ]) {
+    await save(
+      place,
+      "tasks.mjs",
+      `import { defineSchedule, defineTask } from "${INDEX}";
+      export const task = defineTask({ name: "job", limit: { running: ${running} }, run() {} });
+      export const often = defineSchedule({
+        name: "often", task, every: ${every}, version: ${version},
+      });`,
+    );
+    await expect.poll(stored, { interval: 200, timeout: PROCESSES_MS }).toEqual({ running, every });
+  }
+  worker.signal("SIGTERM");
+  expect((await worker.ended).stdout).not.toContain("superseded");
+});
+
+test("worker --env-file: a missing file is named", async () => {
+  await using place = await makePlace();
+  const worker = place.start("worker", "--app", "tasks.ts", "--env-file=none.env");
+  const { code, stderr } = await worker.ended;
+  expect(code).not.toBe(0);
+  expect(stderr).toContain("none.env");
+});

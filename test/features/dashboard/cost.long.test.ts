@@ -1,0 +1,102 @@
+import { expect, test } from "vitest";
+import { nextTurn, systemClock } from "../../../src/base/time/clock.ts";
+import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { TASKS } from "../../../src/dashboard/views/tasks.ts";
+import type { View } from "../../../src/dashboard/views/view.ts";
+import { VIEWS } from "../../../src/dashboard/views/views.ts";
+import { prefixRange } from "../../../src/store/range.ts";
+import { extent } from "../../support/extent.ts";
+import { holdStore } from "../../support/held-store.ts";
+import { TroubledStore } from "../../support/troubled-store.ts";
+import { createWorld } from "../../support/world.ts";
+
+const VISITOR = { rights: new Set(["read", "payloads"] as const), user: undefined };
+
+/** How many entries each view reads of a store that holds so many tasks of each sort. */
+async function entriesRead(tasks: number): Promise<Readonly<Record<string, number>>> {
+  await using world = createWorld();
+  const held = holdStore(TroubledStore);
+  const app = await world.app([], { decorate: held.decorate, beat: false });
+  for (const [queue, options] of [
+    ["default", {}],
+    ["later", { in: "1h" }],
+  ] as const) {
+    const request = Array.from({ length: tasks }, (_, n) => n);
+    for (const n of request) {
+      await app.enqueue("x", n, { queue, ...options });
+      if (n % 10 === 0) await world.clock.advance(1_000);
+    }
+  }
+  const viewer = new Viewer(app, world.clock, (task) => task);
+  const read: Record<string, number> = {};
+  for (const look of [
+    ...["overview", "queues", "workers", "schedules", "kinds", "stats"],
+    ...["recent", "waiting", "scheduled", "running", "failed", "all"].map(
+      (tab) => `tasks?tab=${tab}`,
+    ),
+    "tasks?tab=waiting&queue=default",
+  ]) {
+    const [name = "", query] = look.split("?");
+    const before = held.store.entriesRead;
+    const view = VIEWS[name];
+    if (!view) throw new Error(`There is no ${name}.`);
+    await world.drive(
+      viewer.look({ name, view, query: new URLSearchParams(query), visitor: VISITOR }),
+    );
+    read[look] = held.store.entriesRead - before;
+  }
+  return read;
+}
+
+test("dashboard: a page reads as much of a small store as of a large one", async () => {
+  const [few, many] = [await entriesRead(1_000), await entriesRead(extent(4_000, 20_000))];
+  expect(
+    Object.values(few).every((count) => count < 3_000),
+    JSON.stringify(few),
+  ).toBe(true);
+  for (const [look, count] of Object.entries(many)) {
+    expect([look, count], JSON.stringify(few)).toEqual([
+      look,
+      expect.toSatisfy((each) => each <= (few[look] ?? 0) + 100),
+    ]);
+  }
+});
+
+test("dashboard: once nobody waits for an answer, nothing more is read for it", async () => {
+  await using world = createWorld();
+  const app = await world.app([], { beat: false });
+  const viewer = new Viewer(app, world.clock);
+  let reads = 0;
+  const endless: View = {
+    right: "read",
+    read: async ({ store }) => {
+      for (;;) {
+        await store.range(prefixRange("task/"));
+        await nextTurn(systemClock);
+        reads += 1;
+      }
+    },
+  };
+  const look = { name: "endless", view: endless, query: new URLSearchParams(), visitor: VISITOR };
+  const [one, other] = [new AbortController(), new AbortController()];
+  const looked = expect(viewer.look(look, one.signal)).rejects.toThrow("aborted");
+  const glanced = expect(viewer.follow(look, other.signal)).rejects.toThrow("aborted");
+  one.abort();
+  const soFar = reads;
+  await expect.poll(() => reads).toBeGreaterThan(soFar + 10);
+  other.abort();
+  await Promise.all([looked, glanced]);
+});
+
+test("dashboard: a followed list is read again after a second, whatever else is open", async () => {
+  await using world = createWorld();
+  const viewer = new Viewer(await world.app([]), world.clock);
+  let reads = 0;
+  const read = () => world.clock.sleep(20).then(() => ({ reads: ++reads }));
+  const follow = (name: string, view: View) =>
+    world.drive(viewer.follow({ name, view, query: new URLSearchParams(), visitor: VISITOR }));
+  for (let page = 0; page < 10; page += 1) await follow(`page ${page}`, { right: "read", read });
+  const first = await follow("tasks", { ...TASKS, read });
+  await world.drive(world.clock.sleep(1_000));
+  expect(await follow("tasks", { ...TASKS, read })).not.toEqual(first);
+});

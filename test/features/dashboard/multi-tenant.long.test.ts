@@ -1,0 +1,85 @@
+import { execFile, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { expect, test } from "vitest";
+import { createApp } from "../../../src/index.ts";
+import { readPages } from "../../repo/docs/pages.ts";
+import { writeProject } from "../../repo/docs/project.ts";
+import { openPage, startBrowser } from "./support.ts";
+
+const GUIDE = "docs/guides/multi-tenant.md";
+const WAITING = "ingest: Waiting for a response, 44 % Cancel";
+const poll = <T>(read: () => T) => expect.poll(read, { timeout: 60_000 });
+
+/** Writes the guide's files, and starts its server. */
+async function serveGuide() {
+  const pages = readPages().filter(({ path }) => path === GUIDE);
+  const project = await writeProject(pages);
+  const cwd = join(project.folder, GUIDE);
+  const html = pages[0]?.blocks.find(({ language }) => language === "html");
+  await writeFile(join(cwd, "page.html"), html?.text ?? "");
+  const [store, key] = [`embedded:${cwd}/store`, randomBytes(32).toString("base64")];
+  const options = {
+    cwd,
+    env: { ...process.env, ETASK_STORE: store, ETASK_KEY: key, PORT: "0", FORCE_COLOR: "0" },
+  };
+  const server = spawn(process.execPath, ["--import", "tsx", "server.ts"], options);
+  const closed = once(server, "close");
+  const output: string[] = [];
+  for (const each of [server.stdout, server.stderr]) each.on("data", (text) => output.push(text));
+  return {
+    store,
+    output: () => output.join(""),
+    bytes: () => readFile(join(cwd, "store", "etask.mdb")),
+    run: async (file: string) =>
+      (await promisify(execFile)(process.execPath, ["--import", "tsx", file], options)).stdout,
+    async [Symbol.asyncDispose]() {
+      server.kill("SIGKILL");
+      await closed;
+      await project[Symbol.asyncDispose]();
+    },
+  };
+}
+
+test("the guide to multi-tenant apps goes as it says", { timeout: 180_000 }, async () => {
+  await using guide = await serveGuide();
+  await using browser = await startBrowser();
+  await poll(guide.output).toMatch(/port: \d+ /);
+  await using opened = await openPage(
+    browser,
+    `http://127.0.0.1:${/port: (\d+)/.exec(guide.output())?.[1]}/`,
+  );
+  const { page, faults } = opened;
+  const rows = () => page.getByRole("listitem").allInnerTexts();
+  const queued = "ingest: Waiting to start, 0 % Cancel";
+  for (const expected of [[WAITING], [WAITING, WAITING], [queued, WAITING, WAITING]]) {
+    await page.getByRole("button", { name: "Ingest a file" }).click();
+    await poll(rows).toEqual(expected);
+  }
+
+  // Another tenant is neither held up nor shown.
+  expect(await guide.run("find.ts")).toBe("ingest tenant:globex order:A-19\n");
+  await using keyless = await createApp({ store: guide.store, logger: false });
+  const others = async () => (await keyless.tasks.list({ tag: "tenant:globex" })).items;
+  await poll(others).toMatchObject([{ asleep: true }]);
+  await page.reload();
+  await poll(rows).toEqual([queued, WAITING, WAITING]);
+
+  await page.getByRole("button", { name: "Cancel" }).last().dispatchEvent("click");
+  await poll(rows).toEqual([WAITING, WAITING, expect.stringContaining("ingest: Cancelled")]);
+
+  const bytes = await guide.bytes();
+  const texts = ["tenant:acme", "contract.pdf", "payroll.pdf"];
+  expect(texts.filter((text) => bytes.includes(text))).toEqual(["tenant:acme"]);
+
+  expect(await guide.run("erase.ts")).toBe("erased\n");
+  await poll(rows).toEqual([]);
+  await poll(() => guide.output().match(/deleted .*/g)).toEqual(
+    Array(3).fill("deleted contract.pdf"),
+  );
+  expect(await others()).toMatchObject([{ asleep: true }]);
+  expect(faults).toEqual([]);
+});

@@ -1,0 +1,57 @@
+import { expect, test } from "vitest";
+import { createClient } from "../../../src/client/index.ts";
+import { openMemoryStore } from "../../../src/store/memory/index.ts";
+import { HOUR_MS, hourStatKey, minuteStatKey } from "../../../src/task/keys/stat-keys.ts";
+import { readTaskStats } from "../../../src/task/read/work-series.ts";
+import { writeRelease, writeWork } from "../../support/past-work.ts";
+import { serveDashboard } from "./support.ts";
+
+const NOW = Date.parse("2030-01-31T12:01:30Z");
+const ago = (hours: number) => NOW - hours * HOUR_MS;
+
+test("stats: each attempt counts once, whether or not its hour was added up", async () => {
+  await using store = await openMemoryStore();
+  for (let hours = 2; hours <= 720; hours += 1) await writeWork(store, hourStatKey(ago(hours)));
+  for (const hours of [2, 1, 1 / 60]) await writeWork(store, minuteStatKey(ago(hours), "a"));
+  const month = await readTaskStats(store, NOW, { since: "30d" });
+  expect(month.periods.map(({ succeeded }) => succeeded)).toEqual(new Array(721).fill(1));
+  expect(month).toMatchObject({ everyMs: HOUR_MS, until: new Date("2030-01-31T12:01Z") });
+  const recent = await readTaskStats(store, NOW, { since: "3h", queue: "files" });
+  expect(recent.periods).toHaveLength(180);
+  expect(recent.total).toMatchObject({ succeeded: 0, failed: 3, wait: undefined });
+});
+
+test("stats: a range has only its own work and releases", async () => {
+  await using store = await openMemoryStore();
+  for (const hours of [12, 13, 36, 37, 60, 61]) {
+    await writeWork(store, hourStatKey(ago(hours)), hours * 10);
+    await writeRelease(store, `v${hours}`, ago(hours));
+  }
+  const range = { since: "2030-01-29", until: "2030-01-31", every: "1d", name: "send" };
+  const { periods, releases } = await readTaskStats(store, NOW, range);
+  expect(periods).toMatchObject([
+    { at: new Date("2030-01-29"), succeeded: 2, failed: 0, run: { meanMs: 485 } },
+    { at: new Date("2030-01-30"), succeeded: 2, failed: 0, run: { meanMs: 245 } },
+  ]);
+  expect(releases.map(({ release }) => release)).toEqual(["v60", "v37", "v36", "v13"]);
+});
+
+test("stats: HTTP serves a week, and refuses what is not kept", async () => {
+  await using served = await serveDashboard();
+  await writeWork(served.app.store, hourStatKey(Date.now() - 100 * HOUR_MS));
+  const client = createClient({ url: served.url });
+  expect(await client.call("tasks.stats", { since: "7d" })).toMatchObject({ total: { failed: 1 } });
+  const { points } = await client.get("stats", { minutes: 7 * 24 * 60, name: "send" });
+  expect(points.filter(({ run }) => run)).toMatchObject([{ meanRun: 0.4, meanWait: 0.02 }]);
+  for (const [options, message] of [
+    [{ since: "31d" }, /^since must be at most 30d ago/],
+    [{ until: "31d" }, /^until must be at most 30d ago/],
+    [{ since: "1h", until: "2h" }, /^since must be earlier than until/],
+    [{ since: "1d", every: "5m" }, /^every must be a multiple of 1h/],
+    [{ every: 0 }, /^every must/],
+    [{ queue: "" }, /^queue must/],
+    [{ name: ["send"] }, /^name must/],
+  ] as const) {
+    await expect(client.call("tasks.stats", options)).rejects.toThrow(message);
+  }
+});

@@ -1,0 +1,103 @@
+/** Which `Idempotency-Key` an HTTP task sends, also beside a worker that knows only ids. */
+import { expect, test } from "vitest";
+import { createApp } from "../../../src/app/app.ts";
+import { group } from "../../../src/canvas/index.ts";
+import { httpTask } from "../../../src/kinds/http/index.ts";
+import { createMemoryStorage } from "../../../src/store/memory/index.ts";
+import { del, put, type Write } from "../../../src/store/part.ts";
+import type { TaskContext } from "../../../src/task/define/context.ts";
+import type { Middleware } from "../../../src/task/define/middleware.ts";
+import { type BaseTask, defineTask } from "../../../src/task/define/task.ts";
+import { workerKey } from "../../../src/task/keys/keyspace.ts";
+import { encodeRecord } from "../../../src/task/records/records.ts";
+import { HttpServer, json } from "./http-server.ts";
+
+type Start = (ctx: TaskContext, pay: BaseTask<number, unknown>, cents: number) => Promise<unknown>;
+
+const OLD = { host: "h", pid: 1, queues: ["other"], kinds: [], concurrency: 1, startedAt: 1 };
+const OLD_JOINS = put(workerKey("old"), encodeRecord({ ...OLD, version: "0.4.0" }));
+const OLD_LEAVES = del(workerKey("old"));
+
+/** A workflow whose HTTP step fails in both of its attempts. */
+async function openShop(start: Start = (ctx, pay, cents) => ctx.run(pay, cents)) {
+  const server = await HttpServer.open((_request, response) => json(response, null, 503));
+  const retry = { attempts: 2, backoff: "immediate" } as const;
+  const pay = httpTask<number>({ name: "pay", url: server.url(), retry });
+  const price = { cents: 5 };
+  const order = defineTask({ name: "order", run: (_, ctx) => start(ctx, pay, price.cents) });
+  const keys = new Set<string>();
+  const run: Middleware["run"] = (attempt, next) => {
+    if (attempt.name === "pay") keys.add(attempt.idempotencyKey);
+    return next();
+  };
+  const store = createMemoryStorage().open();
+  const app = await createApp({ store, tasks: [order, pay], middleware: [{ run }], logger: false });
+  let worker = app.createWorker();
+  await worker.start();
+  return {
+    ...{ app, order, pay, price, keys },
+    /** The keys of the requests since the last call. */
+    sent: () => server.arrived.splice(0).map(({ headers }) => headers["idempotency-key"]),
+    /** Changes the workers. A new one reads them all before it takes a task. */
+    meanwhile: async (write: Write) => {
+      await worker.stop();
+      await store.commit([{ guards: [], writes: [write] }]);
+      worker = app.createWorker();
+      await worker.start();
+    },
+    [Symbol.asyncDispose]: async () => {
+      await app.close();
+      await server[Symbol.asyncDispose]();
+    },
+  };
+}
+
+test.each<[string, Start]>([
+  ["child", (ctx, pay, cents) => ctx.run(pay, cents)],
+  ["task of a map", (ctx, pay, cents) => ctx.map(pay, [cents])],
+  ["part of a canvas", (ctx, pay, cents) => ctx.run(group({ pay }), cents)],
+])("http keys: a %s sends its key, which a reused id does not repeat", async (_name, start) => {
+  await using shop = await openShop(start);
+  await (await shop.order.delay(undefined, { id: "cart" })).settle();
+  await shop.app.tasks.remove("cart");
+  await (await shop.order.delay(undefined, { id: "cart" })).settle();
+  const [first, second] = shop.keys;
+  expect(shop.sent()).toEqual([first, first, second, second]);
+});
+
+test("http keys: each input of a chunk sends its own", async () => {
+  await using shop = await openShop((ctx, pay) => ctx.map(pay, [5, 5], { chunk: 2 }));
+  await (await shop.order.delay()).settle();
+  const sent = shop.sent();
+  expect([sent.length, new Set(sent).size]).toEqual([4, 2]);
+});
+
+test("http keys: a top-level task sends its id", async () => {
+  await using shop = await openShop();
+  await (await shop.pay.delay(5, { id: "charge-1" })).settle();
+  expect(shop.sent()).toEqual(["charge-1", "charge-1"]);
+});
+
+test("http keys: a step created beside 0.4.0 sends its id until its input changes", async () => {
+  await using shop = await openShop();
+  await shop.meanwhile(OLD_JOINS);
+  const handle = await shop.order.delay(undefined, { id: "cart" });
+  await handle.settle();
+  await shop.meanwhile(OLD_LEAVES);
+  await (await handle.retry()).settle();
+  expect(shop.sent()).toEqual(Array(4).fill("cart/pay"));
+  shop.price.cents = 6;
+  await (await handle.retry()).settle();
+  const [, second] = shop.keys;
+  expect(shop.sent()).toEqual([second, second]);
+});
+
+test("http keys: a step that has sent its key keeps it when 0.4.0 comes back", async () => {
+  await using shop = await openShop();
+  const handle = await shop.order.delay();
+  await handle.settle();
+  await shop.meanwhile(OLD_JOINS);
+  await (await handle.retry()).settle();
+  const [key] = shop.keys;
+  expect(shop.sent()).toEqual(Array(4).fill(key));
+});

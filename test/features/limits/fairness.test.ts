@@ -1,0 +1,32 @@
+import { expect, test } from "vitest";
+import { extent } from "../../support/extent.ts";
+import { createWorld } from "../../support/world.ts";
+import { byTenant, countingTask } from "./support.ts";
+
+test("limits: a customer with many tasks holds up nobody with few", async () => {
+  await using world = createWorld();
+  const { task, order } = countingTask(world.clock, { key: byTenant, ready: 1 });
+  const app = await world.app([task]);
+  const large = Array.from({ length: extent(2_000, 100_000) }, () => ({ tenant: "large", ms: 10 }));
+  await world.drive(task.delayMany(large));
+  const small = await task.delayMany(Array.from({ length: 10 }, () => ({ tenant: "small" })));
+  await app.createWorker({ concurrency: 4 }).start();
+  await world.drive(Promise.all(small.map((handle) => handle.result())));
+  const last = order.lastIndexOf("small");
+  // They take turns, but for what was taken before the small ones were seen.
+  expect(order.slice(0, last + 1).filter((tenant) => tenant === "large").length).toBeLessThan(30);
+});
+
+test("limits: a larger number is a larger weight, also for single keys", async () => {
+  await using world = createWorld();
+  const { task, order } = countingTask(world.clock, { key: byTenant, ready: 1 });
+  const app = await world.app([task]);
+  await world.drive(app.limits.set("order", { key: "gold", ready: 3 }));
+  const tenants = ["gold", "iron", "tin"];
+  const inputs = tenants.flatMap((tenant) => Array.from({ length: 100 }, () => ({ tenant })));
+  await task.delayMany(inputs);
+  await app.createWorker({ concurrency: 1 }).start();
+  await world.until(() => order.length === 100);
+  const shares = tenants.map((tenant) => order.filter((each) => each === tenant).length);
+  expect(shares).toEqual([60, 20, 20]);
+});

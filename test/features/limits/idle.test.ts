@@ -1,0 +1,242 @@
+import { expect, test } from "vitest";
+import { put } from "../../../src/store/part.ts";
+import type { Entry } from "../../../src/store/store.ts";
+import type { LimitsOption } from "../../../src/task/define/limit-options.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { noteEvents } from "../../support/events.ts";
+import { defineHeldTask } from "../../support/tasks.ts";
+import { createWorld, type World } from "../../support/world.ts";
+import { permitsIn } from "./support.ts";
+
+const OF_NODE = { key: (node: string) => node, across: "node", running: 1 } as const;
+
+/** Idle work that stops when it is told to; `queue` is its own. */
+function defineScrub(world: World, limit: LimitsOption<string> = OF_NODE, preempt = true) {
+  const log: string[] = [];
+  const task = defineTask<string>({
+    name: "scrub",
+    queue: "idle",
+    when: "idle",
+    preempt,
+    limit,
+    run: async (node, { signal }) => {
+      log.push(`${node} begins`);
+      await world.clock.sleep(3_600_000, signal).catch((error: unknown) => {
+        log.push(`${node} stops`);
+        throw error;
+      });
+    },
+  });
+  return { task, log };
+}
+
+/** One worker for idle work and one for all else, as on two machines. */
+async function startTwo(world: World, tasks: Parameters<World["app"]>[0]) {
+  const apps = [await world.app(tasks), await world.app(tasks)] as const;
+  await apps[0].createWorker({ queues: ["idle"], concurrency: 4 }).start();
+  await apps[1].createWorker({ queues: ["default"], concurrency: 4 }).start();
+  return apps;
+}
+
+test("limits: an idle task gives back what a task on another worker waits for", async () => {
+  await using world = createWorld();
+  const scrub = defineScrub(world);
+  const format = defineHeldTask<string>("format", { limit: OF_NODE });
+  await startTwo(world, [scrub.task, format.task]);
+  const idle = await scrub.task.delay("n1");
+  await scrub.task.delay("n2");
+  await world.until(() => scrub.log.length === 2);
+  using finished = noteEvents("etask:task:finished");
+  await format.task.delay("n1");
+  await world.clock.advance(200);
+  expect(format.running()).toBe(1);
+  expect(scrub.log.slice(2)).toEqual(["n1 stops"]);
+  expect(finished.seen).toMatchObject([{ id: idle.id, state: "released" }]);
+  expect(await idle.state()).toMatchObject({ state: "pending", attempt: 0 });
+  await world.clock.advance(60_000);
+  expect(scrub.log).toHaveLength(3);
+  format.calls[0]?.end.resolve("formatted");
+  await world.until(() => scrub.log.length === 4);
+  expect(scrub.log.at(-1)).toBe("n1 begins");
+  expect(permitsIn(world)).toEqual(["permit/node/n1#0", "permit/node/n2#0"]);
+});
+
+test("limits: if an idle handler does not stop, another idle task gives way", async () => {
+  await using world = createWorld();
+  const limit = { ...OF_NODE, running: 2 };
+  const scrub = defineScrub(world, limit);
+  const deaf = defineHeldTask<string>("deaf", {
+    queue: "idle",
+    when: "idle",
+    preempt: true,
+    limit,
+  });
+  const format = defineHeldTask<string>("format", { limit });
+  await startTwo(world, [scrub.task, deaf.task, format.task]);
+  await scrub.task.delay("n1");
+  await world.until(() => scrub.log.length === 1);
+  await deaf.task.delay("n1");
+  await world.until(() => deaf.running() === 1);
+  await format.task.delay("n1");
+  await world.clock.advance(1_000);
+  expect([deaf.calls[0]?.ctx.signal.aborted, format.running()]).toEqual([true, 0]);
+  await world.clock.advance(5_000);
+  expect([scrub.log, format.running()]).toEqual([["n1 begins", "n1 stops"], 1]);
+  for (const { end } of [...deaf.calls, ...format.calls]) end.resolve("done");
+});
+
+test("limits: with one place alone the idle task gives back both", async () => {
+  await using world = createWorld();
+  const scrub = defineScrub(world);
+  const format = defineHeldTask<string>("format", { limit: OF_NODE });
+  const app = await world.app([scrub.task, format.task]);
+  await scrub.task.delay("n1");
+  await app.createWorker({ queues: ["idle", "default"], concurrency: 1 }).start();
+  await world.until(() => scrub.log.length === 1);
+  await format.task.delay("n1");
+  await world.clock.advance(200);
+  expect([format.running(), ...scrub.log]).toEqual([1, "n1 begins", "n1 stops"]);
+  format.calls[0]?.end.resolve("formatted");
+});
+
+test("limits: so many idle tasks stop as others wait, the youngest first", async () => {
+  await using world = createWorld();
+  const limit = { across: "disks", running: 4 };
+  const scrub = defineScrub(world, limit);
+  const format = defineHeldTask<string>("format", { limit });
+  await startTwo(world, [scrub.task, format.task]);
+  for (const [at, node] of ["n1", "n2", "n3"].entries()) {
+    await scrub.task.delay(node);
+    await world.until(() => scrub.log.length === at + 1);
+  }
+  await format.task.delayMany(["a", "b"]);
+  await world.until(() => format.running() === 2);
+  await world.clock.advance(30_000);
+  expect(scrub.log.slice(3)).toEqual(["n3 stops"]);
+  await format.task.delayMany(["c", "d", "e"]);
+  await world.until(() => format.running() === 4);
+  await world.clock.advance(30_000);
+  expect([...scrub.log.slice(4)].sort()).toEqual(["n1 stops", "n2 stops"]);
+  expect(permitsIn(world)).toHaveLength(4);
+  for (const { end } of format.calls) end.resolve("formatted");
+  await world.until(() => format.calls.length === 5);
+  format.calls[4]?.end.resolve("formatted");
+  await world.until(() => scrub.log.length === 9);
+});
+
+test("limits: while others wait no idle task takes what was given back", async () => {
+  await using world = createWorld();
+  const scrub = defineScrub(world);
+  const format = defineHeldTask<string>("format", { limit: OF_NODE });
+  const apps = await startTwo(world, [scrub.task, format.task]);
+  await apps[0].createWorker({ queues: ["idle"], concurrency: 4 }).start();
+  await scrub.task.delayMany(Array.from({ length: 20 }, () => "n1"));
+  await world.until(() => scrub.log.length === 1);
+  await format.task.delayMany(["n1", "n1", "n1"]);
+  for (let done = 0; done < 3; done += 1) {
+    await world.until(() => format.calls.length === done + 1);
+    await world.clock.advance(1_000);
+    format.calls[done]?.end.resolve("formatted");
+  }
+  await world.until(() => scrub.log.length > 2);
+  const begins = scrub.log.filter((line) => line === "n1 begins").length;
+  expect(begins).toBe(2);
+  await world.clock.advance(60_000);
+  expect(permitsIn(world)).toEqual(["permit/node/n1#0"]);
+});
+
+test.each<[why: string, limit: LimitsOption<string>, preempt: boolean]>([
+  ["it does not say that it may be stopped", OF_NODE, false],
+  ["it keeps its permit until it has ended", { across: "node", unfinished: 1 }, true],
+])("limits: an idle task goes on when %s", async (_why, limit, preempt) => {
+  await using world = createWorld();
+  const scrub = defineScrub(world, limit, preempt);
+  const format = defineHeldTask<string>("format", { limit });
+  await startTwo(world, [scrub.task, format.task]);
+  await scrub.task.delay("n1");
+  await world.until(() => scrub.log.length === 1);
+  await format.task.delay("n1");
+  await world.clock.advance(60_000);
+  expect([format.running(), ...scrub.log]).toEqual([0, "n1 begins"]);
+  expect(permitsIn(world)).toHaveLength(1);
+});
+
+test("limits: no idle task is stopped for one that could not start all the same", async () => {
+  await using world = createWorld();
+  const scrub = defineScrub(world);
+  const image = { across: "image", running: 1 };
+  const format = defineHeldTask<string>("format", { limit: [OF_NODE, image] });
+  const load = defineHeldTask<void>("load", { limit: image });
+  const busy = defineHeldTask<void>("busy");
+  const [, app] = await startTwo(world, [scrub.task, format.task, load.task, busy.task]);
+  await scrub.task.delay("n1");
+  await load.task.delay();
+  await world.until(() => scrub.log.length + load.running() === 2);
+  // Another limit has no permit left.
+  await format.task.delay("n1");
+  await world.clock.advance(60_000);
+  expect(scrub.log).toEqual(["n1 begins"]);
+  // There is no place for it.
+  await busy.task.delayMany([undefined, undefined, undefined, undefined]);
+  await world.until(() => busy.running() === 3);
+  load.calls[0]?.end.resolve("loaded");
+  await world.until(() => busy.running() === 4);
+  await world.clock.advance(60_000);
+  expect(scrub.log).toEqual(["n1 begins"]);
+  // The queue is paused.
+  await app.queues.pause("default");
+  busy.calls[0]?.end.resolve("done");
+  await world.clock.advance(60_000);
+  expect(scrub.log).toEqual(["n1 begins"]);
+  await app.queues.resume("default");
+  await world.until(() => format.running() === 1);
+  expect(scrub.log).toEqual(["n1 begins", "n1 stops"]);
+  for (const { end } of [...busy.calls, ...format.calls]) end.resolve("done");
+});
+
+test("limits: of a wide limit, too, an idle task gives back what others wait for", async () => {
+  await using world = createWorld();
+  const limit = { across: "disks", running: 20 };
+  const scrub = defineScrub(world, limit);
+  const format = defineHeldTask<string>("format", { limit });
+  const app = await world.app([scrub.task, format.task]);
+  await app.createWorker({ queues: ["idle"], concurrency: 40 }).start();
+  await app.createWorker({ queues: ["default"], concurrency: 40 }).start();
+  await scrub.task.delayMany(Array.from({ length: 30 }, (_, at) => `n${at}`));
+  await world.until(() => scrub.log.length === 20);
+  await format.task.delayMany(["a", "b", "c"]);
+  await world.until(() => format.running() === 3);
+  await world.clock.advance(30_000);
+  expect(scrub.log.filter((line) => line.endsWith("stops"))).toHaveLength(3);
+  for (const { end } of format.calls) end.resolve("formatted");
+  await world.until(() => scrub.log.length === 26);
+});
+
+test("limits: what is wanted goes with the worker that asked, or when nobody waits any more", async () => {
+  await using world = createWorld();
+  const idle = { queue: "idle", when: "idle", preempt: true, limit: OF_NODE } as const;
+  const deaf = defineHeldTask<string>("deaf", idle);
+  const format = defineHeldTask<string>("format", { limit: OF_NODE });
+  const [, app] = await startTwo(world, [deaf.task, format.task]);
+  await deaf.task.delay("n1");
+  await world.until(() => deaf.running() === 1);
+  const handle = await format.task.delay("n1");
+  await world.until(() => permitsIn(world).includes("permit//node/n1#0"));
+  const wanted = await world.store.get("permit//node/n1#0");
+  const asker = (await app.broker.workers()).find(({ queues }) => queues.includes("default"));
+  expect(wanted?.lease).toBe((await world.store.get(`worker/${asker?.id}`))?.lease);
+  // It was given back without its handler, which still counts.
+  await world.clock.advance(10_000);
+  expect([deaf.calls.length, format.running()]).toEqual([1, 0]);
+  await world.drive(handle.cancel());
+  await world.clock.advance(1_000);
+  expect(permitsIn(world)).toEqual(["permit/node/n1#0"]);
+  // A late copy of the request is withdrawn, too.
+  const { key, value, lease } = wanted as Entry;
+  await world.store.commit([{ guards: [], writes: [put(key, value, lease)] }]);
+  await world.clock.advance(1_000);
+  expect(permitsIn(world)).toEqual(["permit/node/n1#0"]);
+  deaf.calls[0]?.end.resolve("late");
+  await world.until(() => deaf.calls.length === 2);
+  deaf.calls[1]?.end.resolve("done");
+});

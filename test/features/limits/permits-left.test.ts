@@ -1,0 +1,82 @@
+import { expect, test } from "vitest";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { dropSessions } from "../../support/sessions.ts";
+import { createWorld, type World } from "../../support/world.ts";
+import { permitsIn } from "./support.ts";
+
+/** A task of which one runs at once, and whose handler heeds nothing. */
+function deafTask({ clock }: World, order: string[]) {
+  return defineTask<number>({
+    name: "deaf",
+    limit: { running: 1 },
+    timeout: { soft: "1s", hard: "2s" },
+    run: async (ms, { id }) => {
+      order.push(id);
+      await new Promise<void>((resolve) => clock.after(ms, resolve));
+    },
+  });
+}
+
+test("limits: a start counts for its time, also when its worker is gone", async () => {
+  await using world = createWorld();
+  const starts: number[] = [];
+  const task = defineTask<void>({
+    name: "call",
+    limit: { starts: "1/5m" },
+    run: () => void starts.push(world.clock.now()),
+  });
+  const app = await world.app([task]);
+  const first = await task.delay();
+  const taken = await world.drive(app.tasks.take(first.id));
+  expect(taken).toBeDefined();
+  const takenAt = world.clock.now();
+  await dropSessions(world);
+  await app.createWorker().start();
+  await world.drive(first.result());
+  expect((starts[0] ?? 0) - takenAt).toBeGreaterThanOrEqual(300_000);
+});
+
+test("limits: a permit comes back from a dead worker whose task is gone by then", async () => {
+  await using world = createWorld();
+  const order: string[] = [];
+  const task = deafTask(world, order);
+  const app = await world.app([task]);
+  await app.createWorker().start();
+  const first = await task.delay(3_600_000, { id: "first" });
+  await world.until(async () => (await first.state()).state === "failed");
+  expect(await world.drive(app.tasks.remove("first"))).toBe(true);
+  expect(permitsIn(world)).toEqual(["permit/deaf/#0"]);
+  const second = await task.delay(0, { id: "second" });
+  await dropSessions(world);
+  await world.drive(second.result());
+  expect(order).toEqual(["first", "second"]);
+});
+
+test("limits: a permit that is kept comes back from whoever ran the task last", async () => {
+  await using world = createWorld();
+  const order: string[] = [];
+  const task = defineTask<number>({
+    name: "step",
+    limit: { unfinished: 1 },
+    retry: { attempts: 2, delay: "1s" },
+    timeout: { soft: "1s", hard: "2s" },
+    run: async (ms, { id, attempt }) => {
+      order.push(`${id}${attempt}`);
+      if (id === "a" && attempt === 1) throw new Error("Not yet.");
+      await new Promise<void>((resolve) => world.clock.after(ms, resolve));
+    },
+  });
+  const apps = [await world.app([task]), await world.app([task])];
+  const workers = apps.map((app) => app.createWorker());
+  await workers[0]?.start();
+  const first = await task.delay(10_000, { id: "a" });
+  await world.until(() => order.length === 1);
+  await world.drive(workers[0]?.stop() ?? Promise.reject());
+  await workers[1]?.start();
+  const second = await task.delay(0, { id: "b" });
+  await world.until(async () => (await first.state()).state === "failed");
+  expect(permitsIn(world)).toEqual(["permit/step/#0"]);
+  await world.drive(second.result());
+  expect(order).toEqual(["a1", "a2", "b1"]);
+  await world.until(() => permitsIn(world).length === 0);
+});

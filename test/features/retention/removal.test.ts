@@ -1,0 +1,100 @@
+/** The removal of a workflow is a recorded intent, which does not depend on its caller. */
+import { expect, test } from "vitest";
+import { defineSignal, defineTask, FinalError } from "../../../src/index.ts";
+import { prefixRange } from "../../../src/store/range.ts";
+import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
+import { troubledApp, writtenKeys } from "../../support/troubled-store.ts";
+import { createWorld, type World } from "../../support/world.ts";
+
+/** The workflow `w` has failed, and the caller that removes it has died after its first commit. */
+async function halfRemoved(world: World, count: number) {
+  const one = defineTask({ name: "one", run: (n: number) => n });
+  const whole = defineTask({
+    name: "whole",
+    tags: ["customer"],
+    run: async (_: unknown, ctx) => {
+      await ctx.map(one, [...Array(count).keys()]);
+      throw new FinalError("No carrier.");
+    },
+  });
+  const app = await world.app([whole, one], { beat: false });
+  await app.createWorker({ concurrency: 50 }).start();
+  const handle = await whole.delay(0, { id: "w" });
+  await world.drive(handle.settle());
+  const { app: caller, store } = await troubledApp(world, []);
+  let commits = 0;
+  const error = new StoreUnavailableError("The caller has died.", "no");
+  store.trouble = () => (++commits > 1 ? { at: "before", error } : undefined);
+  await expect(world.drive(caller.tasks.remove("w"))).rejects.toThrow();
+  store.trouble = undefined;
+  return { app, handle, whole };
+}
+
+test.each([2, 300])("the Beat finishes the removal of %i steps", async (count) => {
+  await using world = createWorld();
+  const { app, handle } = await halfRemoved(world, count);
+  expect(await app.tasks.tree("w").catch(() => undefined)).toBeUndefined();
+  await expect(app.tasks.cancel("w")).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  expect(await world.store.get("task/w#spec")).toBeDefined();
+  expect(await app.tasks.get("w")).toBeUndefined();
+  await expect(handle.state()).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  expect((await app.tasks.failed()).items).toEqual([]);
+  expect((await app.tasks.list({ tag: "customer", roots: true })).items).toEqual([]);
+  expect((await app.tasks.why("w")).reasons).toMatchObject([
+    { code: "removed", remedy: undefined },
+  ]);
+  for (const options of [{}, { input: 1 }]) {
+    await expect(app.tasks.retry("w", options)).rejects.toMatchObject({ code: "TASK_NOT_FOUND" });
+  }
+
+  app.createBeat().start();
+  await world.clock.advance(5_000);
+  for (const prefix of ["task/", "step/", "mail/", "removing/", "over/", "expire/", "failed/"]) {
+    const { entries } = await world.store.range(prefixRange(prefix));
+    expect(entries.map(({ key }) => key).filter((key) => !key.endsWith("/~"))).toEqual([]);
+  }
+});
+
+test("an erasure that is cut off has not deleted the signals of a task that stays", async () => {
+  await using world = createWorld();
+  const plain = defineTask({ name: "plain", tags: ["customer"], run: () => {} });
+  const { app, store } = await troubledApp(world, [plain]);
+  const handle = await plain.delay(undefined, { id: "p" });
+  await app.tasks.signal("p", "note", 1, { id: "event" });
+  await handle.cancel();
+  const error = new StoreUnavailableError("The caller has died.", "no");
+  store.trouble = (parts) =>
+    writtenKeys(parts).includes("task/p#spec") ? { at: "before", error } : undefined;
+  await expect(world.drive(app.erase({ tag: "customer" }))).rejects.toThrow();
+  const mail = async () => (await world.store.range(prefixRange("mail/p#"))).entries;
+  expect(await mail()).toHaveLength(2);
+  store.trouble = undefined;
+  expect(await world.drive(app.erase({ tag: "customer" }))).toMatchObject({ complete: true });
+  expect(await mail()).toEqual([]);
+});
+
+test.each(["delay", "delayMany", "signalOrStart"])("%s gets the id of such a task", async (how) => {
+  await using world = createWorld();
+  const { app, whole } = await halfRemoved(world, 2);
+  const { createRevision = 0 } = (await world.store.get("task/w#spec")) ?? {};
+  if (how === "delay") await world.drive(whole.delay(0, { id: "w" }));
+  if (how === "delayMany") await world.drive(whole.delayMany([0], () => ({ id: "w" })));
+  if (how === "signalOrStart")
+    await world.drive(whole.signalOrStart(0, defineSignal("go"), undefined, { id: "w" }));
+  expect((await world.store.get("task/w#spec"))?.createRevision).toBeGreaterThan(createRevision);
+  expect(await app.tasks.get("w")).toMatchObject({ generation: 1 });
+});
+
+test("a watch sees a removal as one change", async () => {
+  await using world = createWorld();
+  const flow = defineTask({ name: "flow", run: (_: unknown, ctx) => ctx.step("one", () => 1) });
+  const app = await world.app([flow]);
+  await app.createWorker().start();
+  const handle = await flow.delay(0, { id: "w" });
+  await world.drive(handle.result());
+  const { revision: after } = await handle.state();
+  await world.drive(app.tasks.remove("w"));
+  const changes = app.tasks.watch({ after })[Symbol.asyncIterator]();
+  expect((await world.drive(changes.next())).value).toMatchObject({ kind: "removed" });
+  await changes.return?.(undefined);
+});

@@ -1,0 +1,74 @@
+import { expect, test, vi } from "vitest";
+import { encrypt } from "../../../src/codec/index.ts";
+import { createApp } from "../../../src/index.ts";
+import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
+import { compiledProgram } from "../../support/compiled-program.ts";
+import { sharedStores } from "../../system/scenario/stores.ts";
+import { jsonLines, makePlace } from "../cli/command.ts";
+import type * as isolated from "./eraser.ts";
+import { defineIngest, INDEXES, idsOf, keysWith } from "./support.ts";
+
+vi.setConfig({ testTimeout: 120_000 });
+const tag = "tenant:acme";
+
+test.each(sharedStores)("erase: needs no key for encrypted tasks, on $name", async ({ open }) => {
+  await using place = await open();
+  const options = { store: place.url, logger: false } as const;
+  const ingest = defineIngest();
+  const codec = encrypt({ keys: [Buffer.alloc(32, 1).toString("base64")] });
+  await using _app = await createApp({ ...options, tasks: [ingest], codec });
+  const jobs = Array.from({ length: 500 }, () => ({ tenant: tag }));
+  const tasks = await ingest.delayMany(jobs, { tags: [..."2345678"] });
+  await using keyless = await createApp(options);
+  expect(await idsOf(keyless, tag)).toEqual(tasks.map(({ id }) => id).reverse());
+  const start = Date.now();
+  const [one, other] = await Promise.all([keyless.erase({ tag }), keyless.erase({ tag })]);
+  expect([one.complete, other.complete, one.removed + other.removed]).toEqual([true, true, 500]);
+  expect(one.historyUntil?.getTime()).toBeGreaterThan(start + 300_000);
+  expect(await keysWith(keyless.store, INDEXES)).toEqual([]);
+  expect(await keysWith(keyless.store, /tenant:|ingest/)).toEqual([]);
+});
+
+test.each(sharedStores.slice(-1))(
+  "erase: from a thread, it stops a call at an agent",
+  async ({ open }) => {
+    await using place = await open();
+    const { eraser }: typeof isolated = await import(
+      compiledProgram(new URL("./eraser.ts", import.meta.url))
+    );
+    const call = rpcTask<string>({ name: "hold", method: "hold", agent: "node", tags: [tag] });
+    await using app = await createApp({ store: place.url, tasks: [eraser, call], logger: false });
+    let hasBegun = false;
+    await using _agent = await serveAgent({
+      store: app.store,
+      name: "node",
+      methods: {
+        hold: (_input, { signal }) => {
+          hasBegun = true;
+          return new Promise((resolve) =>
+            signal.addEventListener("abort", () => resolve("SECRET")),
+          );
+        },
+      },
+    });
+    await app.createWorker().start();
+    await call.delay("SECRET");
+    await vi.waitUntil(() => hasBegun, 60_000);
+    const task = await eraser.delay(place.url, { tags: [tag] });
+    expect(await task.result()).toMatchObject([{ id: task.id, reason: "caller" }]);
+    expect(await keysWith(app.store, /^accepted|SECRET/)).toEqual([]);
+  },
+);
+
+test("tasks erase: needs a confirmation, except for a dry run", async () => {
+  await using place = await makePlace();
+  await place.etask("enqueue", "ingest", "--tag", tag);
+  const erase = (...flags: string[]) => place.etask("tasks", "erase", tag, ...flags);
+  expect(await erase()).toMatchObject({ code: 2, stderr: expect.stringContaining("confirm") });
+  expect(await erase("--dry-run")).toMatchObject({
+    code: 0,
+    stdout: "1 task and no schedules would be removed, 0 left",
+  });
+  const { stdout } = await erase("--confirm", tag, "--json");
+  expect(jsonLines(stdout)).toMatchObject([{ complete: true, removed: 1 }]);
+});

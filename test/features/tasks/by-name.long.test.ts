@@ -1,0 +1,92 @@
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+import { systemClock } from "../../../src/base/time/clock.ts";
+import { diagnose } from "../../../src/diagnosis/diagnose.ts";
+import { createApp, defineTask } from "../../../src/index.ts";
+import { connect } from "../../stores/postgres/support.ts";
+import { noteEvents } from "../../support/events.ts";
+import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
+import { makePlace, PROCESSES_MS } from "../cli/command.ts";
+
+vi.setConfig({ testTimeout: PROCESSES_MS });
+
+const server = postgresForFile();
+const exportCsv = defineTask({ name: "export", priority: 8, unique: "all", run: () => {} });
+
+async function open() {
+  const store = newStoreIn(server().url);
+  const app = await createApp({ store, tasks: [exportCsv], logger: false, beat: false });
+  await app.createWorker().start();
+  const tx = await connect(store);
+  const schema = /schema=(\w+)/.exec(store)?.[1];
+  const sql = async (text: string) =>
+    Object.values((await tx.query(text.replaceAll("etask.", `${schema}.`))).rows[0] ?? {})[0];
+  const close = () => Promise.all([app.close(), tx.end()]).then(() => {});
+  return { app, store, tx, sql, [Symbol.asyncDispose]: close };
+}
+
+test("the command line says on stderr which flags to pass", async () => {
+  await using place = await makePlace();
+  await using shop = await open();
+  const enqueue = (...flags: string[]) =>
+    place.etask("enqueue", "export", "--store", shop.store, ...flags);
+  expect(await enqueue()).toMatchObject({
+    code: 0,
+    stderr:
+      "export was enqueued without the priority and unique of its definition. Pass --app FILE, " +
+      "or --priority 8, --unique KEY (or --no-unique).",
+  });
+  const file = join(place.directory, "all.json");
+  await writeFile(file, "[1, 2]");
+  const meant = await enqueue("--priority", "5", "--no-unique", "--each", file);
+  expect(meant).toMatchObject({ code: 0, stderr: "" });
+});
+
+test("a call with tx is reported, at the latest when its app closes", async () => {
+  await using shop = await open();
+  using told = noteEvents("etask:task:options-missing");
+  const web = await createApp({ store: shop.store, logger: false });
+  await shop.sql("begin");
+  await web.tasks.enqueue("export", 1, { tx: shop.tx, priority: 8 });
+  await shop.sql("commit");
+  await web.close();
+  expect(told.seen).toMatchObject([{ missing: { unique: { key: "all" } } }]);
+});
+
+test.each([
+  "etask.enqueue('export', null, $)",
+  "etask.signal_or_start('export', null, 'note', null, $)",
+])("%s is a finding until it is corrected", async (call) => {
+  await using shop = await open();
+  const enqueue = async (options: object) => {
+    const id = await shop.sql(`select ${call.replace("$", `'${JSON.stringify(options)}'`)}`);
+    await shop.app.tasks.handle(String(id)).settle();
+  };
+  const findingsIn = async (ms: number) => {
+    const clock = Object.assign(Object.create(systemClock), { now: () => Date.now() + ms });
+    const found = await diagnose(shop.app.store, clock);
+    return found.filter(({ code }) => code === "sql-options-missing").map(({ advice }) => advice);
+  };
+  await enqueue({ id: "a", priority: 8 });
+  await expect
+    .poll(() => findingsIn(60_000), { timeout: 10_000 })
+    .toEqual([expect.stringContaining('{"unique":{"key":"all"}}')]);
+  await enqueue({ id: "b", priority: 8, unique: false, allowPlain: true });
+  await expect.poll(() => findingsIn(60_000), { timeout: 10_000 }).toEqual([]);
+});
+
+test("older SQL functions are replaced, and keep their grants", async () => {
+  await using shop = await open();
+  await shop.sql("grant execute on function etask.enqueue to pg_monitor");
+  await shop.sql("comment on function etask.request is null");
+  await shop.sql(`create or replace function etask.enqueue(name text, input jsonb = null,
+    options jsonb = null) returns text language sql as $$ select 'old' $$`);
+  await using _next = await createApp({
+    store: `${shop.store}&application_name=next`,
+    logger: false,
+  });
+  expect(await shop.sql(`select etask.enqueue('export', null, '{"id": "new"}')`)).toBe("new");
+  const grants = "select proacl::text from pg_proc where oid = 'etask.enqueue'::regproc";
+  expect(await shop.sql(grants)).toContain("pg_monitor");
+});

@@ -1,0 +1,34 @@
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { expect, test } from "vitest";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { createWorld } from "../../support/world.ts";
+
+setFlagsFromString("--expose-gc");
+const collect = runInNewContext("gc") as () => void;
+
+test("memory: a handler that sleeps leaves nothing of itself behind", async () => {
+  await using world = createWorld();
+  const held: WeakRef<object>[] = [];
+  const task = defineTask({
+    name: "task",
+    run: async (n: number, ctx) => {
+      const large = { bytes: new Uint8Array(100_000), n };
+      held.push(new WeakRef(large));
+      const race = Promise.race([ctx.sleep("long", "30d"), ctx.sleep("longer", "60d")]);
+      await Promise.all([race, ctx.step("one", () => large.n)]);
+      return large.bytes.length;
+    },
+  });
+  const app = await world.app([task]);
+  await app.createWorker({ concurrency: 10 }).start();
+  for (let n = 0; n < 100; n += 1) await task.delay(n, { id: `t${n}` });
+  const asleep = async () => (await app.tasks.list({ state: "scheduled" })).items.length;
+  await world.until(async () => (await asleep()) === 100);
+  await world.clock.advance(5_000);
+  // A reference is kept until the turn that made it, or read it, is over.
+  await new Promise(setImmediate);
+  collect();
+  expect(held).toHaveLength(100);
+  expect(held.filter((each) => each.deref() !== undefined).length).toBeLessThan(5);
+});

@@ -1,0 +1,110 @@
+import { fileURLToPath } from "node:url";
+import { expect, test } from "vitest";
+import { compiledProgram } from "../../support/compiled-program.ts";
+import { extent } from "../../support/extent.ts";
+import { openFolder, Program } from "../../support/program.ts";
+import { filesIn, textOf } from "../tidy/files.ts";
+
+const TIMEOUT_MS = 120_000;
+
+/** What each small example says at its end. */
+const SAYS: Readonly<Record<string, RegExp>> = {
+  "recovery.ts": /^shipped with ch_81; charges: 1$/,
+  "run-again.ts": /^100 payouts to 100 people$/,
+  "social.ts": /^published: Hello, world; slots in use: 1$/,
+  "failure.ts": /^cancel: requested, then cancelled$/,
+  "isolation.ts": /^78498 primes, and worker [0-9a-f]+ still works$/,
+  "derive.ts": /^3 articles$/,
+  "http.ts": /^charged once, receipt r-1$/,
+  "command.ts": /^forever: cancelled$/,
+  "limits.ts": /^At most ([1-9]|10) started in any second$/,
+  "photos.ts": /^20000 photos, 1 scheduled, 1 failed$/,
+  "wiki.ts": /^revision 3 indexed, html complete, pdf failed$/,
+  "idle.ts": /^all disks are scrubbed, in 1, 1, 1 attempts$/,
+  "schedule.ts": /^3 ticks, each once$/,
+  "first-program.ts": /^Hello, world!$/,
+  "class-task.ts": /^the order costs 134$/,
+  "bulk.ts": /^1000 results, the last one is "user 999 knows"$/,
+  "follow.ts": /^all 3 files are copied$/,
+};
+
+/** The module that its runners load is found by where it stands. */
+const AS_IT_STANDS = ["isolation.ts"];
+
+function example(name: string, store: string, ...args: string[]): Program {
+  const source = new URL(`../../../examples/${name}`, import.meta.url);
+  const program = AS_IT_STANDS.includes(name)
+    ? ["--import", "tsx", fileURLToPath(source)]
+    : [compiledProgram(source)];
+  return new Program([...program, ...args], { ETASK_STORE: store });
+}
+
+/** Idle work is tried in test/features/idle as well, and needs half a minute here. */
+const QUICK = Object.entries(SAYS).filter(([name]) => !["isolation.ts", "idle.ts"].includes(name));
+
+test.each(extent(QUICK, Object.entries(SAYS)))(
+  "examples: %s runs",
+  async (name, says) => {
+    await using folder = await openFolder();
+    await using program = example(name, `embedded:${folder.path}`);
+    expect(await program.ended, program.text).toBe(0);
+    // What the log says may come after it.
+    expect(program.lines.join("\n")).toMatch(new RegExp(says, "m"));
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "examples: bulk.ts meets an outage half-way",
+  async () => {
+    await using folder = await openFolder();
+    await using program = example("bulk.ts", `embedded:${folder.path}`);
+    const [, landed, missing] = await program.line(/^(\d+) tasks landed, (\d+) are missing$/);
+    expect(Number(landed)).toBeGreaterThan(0);
+    expect(Number(landed) + Number(missing)).toBe(1_000);
+    expect(await program.ended, program.text).toBe(0);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "examples: two-processes work together, whoever comes first",
+  async () => {
+    await using folder = await openFolder();
+    const store = `embedded:${folder.path}`;
+    await using early = example("two-processes/producer.ts", store, "three", "small", "words");
+    await early.line(/^enqueued as /);
+    await using worker = example("two-processes/worker.ts", store);
+    await worker.line(/takes tasks/);
+    await using late = example("two-processes/producer.ts", store, "one more");
+    expect(await early.ended, early.text).toBe(0);
+    expect(await late.ended, late.text).toBe(0);
+    expect([early.lines.at(-1), late.lines.at(-1)]).toEqual(["3 words", "2 words"]);
+    worker.signal("SIGTERM");
+    expect(await worker.ended, worker.text).toBe(0);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "examples: a workflow goes on although its workers are killed",
+  async () => {
+    await using program = new Program(["--import", "tsx", "examples/workflow/run.ts"]);
+    expect(await program.ended, program.text).toBe(0);
+    const count = (text: string) => program.lines.filter((line) => line.includes(text)).length;
+    expect([count("charges 90"), count("packs"), count("ships box 7"), count("killed")]).toEqual([
+      ...[1, 1, 2, 3],
+    ]);
+    expect(program.lines).toContain("  ship       done, in attempt 2");
+  },
+  TIMEOUT_MS,
+);
+
+test("examples: every file at the top of examples/ is run here, and README.md names it", () => {
+  const files = filesIn("examples", /\.ts$/).map((path) => path.slice("examples/".length));
+  const small = files.filter((path) => !path.includes("/"));
+  // The others run in model.test.ts, test/stores/copy and test/stores/postgres.
+  expect([...Object.keys(SAYS), "model.ts", "move.ts", "transaction.ts"].sort()).toEqual(small);
+  const readme = textOf("examples/README.md");
+  expect(small.filter((name) => !readme.includes(`(${name})`))).toEqual([]);
+});

@@ -1,0 +1,44 @@
+import { expect, test } from "vitest";
+import { allCommands } from "../../features/cli/within.ts";
+import { filesIn, textOf } from "../tidy/files.ts";
+
+// The files of examples/deploy, as far as they are about etask. The long tests beside this one run
+// them, or ask Docker Compose and Kubernetes about the rest.
+
+const LIST = /^ *(?:CMD|command:|args:) \[(.*)\]$/gm;
+const AFTER_DRAIN_S = 10;
+
+/** The commands of a file: what containers run, with their arguments. */
+function commandsIn(text: string): readonly (readonly string[])[] {
+  const lists = [...text.matchAll(LIST)].map(([line, list = ""]) => ({
+    more: line.includes("args:"),
+    words: list.split(", ").map((word) => word.replaceAll('"', "")),
+  }));
+  return lists.flatMap(({ more, words }, index) => {
+    if (more) return [];
+    const next = lists[index + 1];
+    return [next?.more ? [...words, ...next.words] : words];
+  });
+}
+
+const files = filesIn("examples/deploy", /Dockerfile$|\.yaml$/);
+
+test("deploy: what containers run are commands that etask has", () => {
+  const commands = allCommands();
+  for (const command of commands.values()) {
+    if (command.commands.length === 0) command.action(() => {});
+  }
+  const run = files.flatMap((path) => commandsIn(textOf(path)));
+  expect(run).toHaveLength(3);
+  for (const [program, ...args] of run) {
+    expect(program).toBe("node_modules/.bin/etask");
+    commands.get("etask")?.parse(args, { from: "user" });
+  }
+});
+
+test("deploy: a worker has more time to stop than its tasks", () => {
+  const text = textOf("examples/deploy/kubernetes/worker.yaml");
+  const drain = Number(/--drain, (\d+)h/.exec(text)?.[1]) * 3_600;
+  const grace = Number(/terminationGracePeriodSeconds: (\d+)/.exec(text)?.[1]);
+  expect(grace).toBeGreaterThanOrEqual(drain + AFTER_DRAIN_S);
+});

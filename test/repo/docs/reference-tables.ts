@@ -1,0 +1,171 @@
+/** Writes the reference of commands from the command line, and that of options from their types. */
+import ts from "@typescript/typescript6";
+import type { Command, Option } from "commander";
+import type { App } from "../../../src/app/app.ts";
+import { createProgram } from "../../../src/cli/program.ts";
+import {
+  cellOf,
+  DELAY_OPTIONS,
+  OPTION_TABLE,
+  optionsWhere,
+  TASK_OPTIONS,
+} from "../../../src/task/define/enqueue-options.ts";
+import {
+  CELL_REASONS,
+  type OptionCall,
+  type OptionRow,
+  SETTING_TABLE,
+  type StepWay,
+  type TopLevelWay,
+} from "../../../src/task/define/option-cells.ts";
+import { filesIn, textOf } from "../tidy/files.ts";
+
+const MARKED = /(<!-- generated: (.+?) -->\n)[\s\S]*?(<!-- end -->)/g;
+const DEPRECATED = ["queues.configure", "schedules.upsert"];
+
+/** A page with fresh text between its marks. */
+export function regenerated(page: string, textFor: (name: string) => string): string {
+  return page.replaceAll(MARKED, (_, begin, name, end) => `${begin}\n${textFor(name)}\n\n${end}`);
+}
+
+/**
+ * The commands with one of these first words. A flag is explained where it first occurs. `latest`
+ * has the last meaning of each flag in the sections before, which is not repeated either.
+ */
+export function commandsText(words: string, app: App, latest: Map<string, string>): string {
+  const program = createProgram({ output: {}, env: {} } as never);
+  const tops = program.commands.filter((each) => words.split(" ").includes(each.name()));
+  const explained = new Set<string>();
+  const flagText = ({ flags, long, description, argChoices, defaultValue }: Option) => {
+    const meaning = `${flags} ${description}`;
+    const isKnown = explained.has(meaning) || latest.get(`${long}`) === meaning;
+    explained.add(meaning);
+    latest.set(`${long}`, meaning);
+    // `--at` has two meanings, which its value tells apart.
+    if (isKnown) return { known: `\`${long === "--at" ? flags : long}\`` };
+    const shown = argChoices ? `${long} <${argChoices.join("|")}>` : flags;
+    const usual = typeof defaultValue === "string" ? ` (default: ${defaultValue})` : "";
+    return { line: `  - \`${shown}\`: ${description}${usual}` };
+  };
+  const entryOf = (command: Command, name: string) => {
+    const flags = command.options.filter(({ hidden }) => !hidden).map(flagText);
+    const known = flags.flatMap((flag) => flag.known ?? []);
+    // The completion's further words are those of its own script.
+    const given = command.registeredArguments.filter((each) => each.name() !== "words");
+    const args = given.map((each) => ` ${each.argChoices?.[0] ?? each.name().toUpperCase()}`);
+    return [
+      `- **\`etask ${name}${args.join("")}\`** ${sentencesOf(command.description())[0]}`,
+      ...flags.flatMap((flag) => flag.line ?? []),
+      ...(known.length > 0 ? [`  - as above: ${known.join(", ")}`] : []),
+    ];
+  };
+  const lines = tops.flatMap((top) =>
+    top.commands.length === 0
+      ? entryOf(top, top.name())
+      : top.commands.flatMap((each) => entryOf(each, `${top.name()} ${each.name()}`)),
+  );
+  return [lines.join("\n"), ...tops.flatMap((top) => methodsText(top.name(), app))].join("\n\n");
+}
+
+function methodsText(noun: string, app: App): string[] {
+  const group = app[noun as keyof App];
+  // `app.store` is the raw store, and has nothing to do with `etask store`.
+  if (typeof group !== "object" || noun === "store") return [];
+  const own = [Object.getPrototypeOf(group), group].flatMap(Object.getOwnPropertyNames);
+  const names = own.filter(
+    (name) => name !== "constructor" && !DEPRECATED.includes(`${noun}.${name}`),
+  );
+  return [`In a program, \`app.${noun}\` has ${names.map((name) => `\`${name}\``).join(", ")}.`];
+}
+
+/** A list of the fields of these interfaces, each with the beginning of its comment. */
+export function optionsText(interfaces: string): string {
+  const wanted = interfaces.split(" ");
+  const found = filesIn("src", /(-options|\/claim)\.ts$/)
+    .map((path) => ts.createSourceFile(path, textOf(path), ts.ScriptTarget.Latest, true))
+    .flatMap(({ statements }) => statements.filter(ts.isInterfaceDeclaration))
+    .filter(({ name }) => wanted.includes(name.text))
+    .sort((a, b) => wanted.indexOf(a.name.text) - wanted.indexOf(b.name.text));
+  const seen = new Set<string>();
+  const lines = found.flatMap(({ members }) =>
+    members.flatMap((member) => {
+      if (!member.name || !ts.isIdentifier(member.name) || seen.has(member.name.text)) return [];
+      seen.add(member.name.text);
+      const [comment] = ts.getJSDocCommentsAndTags(member).filter(ts.isJSDoc);
+      const text = ts.getTextOfJSDocComment(comment?.comment) ?? "";
+      const [first = "", ...more] = sentencesOf(text.replaceAll(/\{@link (.+?) ?\}/g, "`$1`"));
+      if (first === "") throw new Error(`The option ${member.name.text} has no comment.`);
+      const place = wanted.includes("TaskOptions") ? placeOf(member.name.text) : "";
+      const said = [first, ...more.filter((each) => each.startsWith("Default"))];
+      return [`- \`${member.name.text}\`${place}: ${said.join(" ")}`];
+    }),
+  );
+  return lines.join("\n");
+}
+
+const WAYS: Readonly<Record<TopLevelWay | StepWay, string>> = {
+  start: "`signalOrStart`",
+  schedule: "Schedule",
+  byName: "By name",
+  run: "Step",
+  chunk: "Chunk",
+  part: "Canvas part",
+  edit: "Edit of the input",
+  retry: "Manual retry",
+};
+
+const CALLS: Readonly<Record<Exclude<OptionCall, "delay" | "change">, string>> = {
+  remote: "HTTP and SQL",
+  cli: "`etask enqueue`",
+  start: "`signalOrStart`",
+  schedule: "a schedule, for its tasks",
+  step: "`ctx.run` and `ctx.map`",
+};
+
+/** The cells of the table of options. Options whose cells are the same share a line. */
+export function waysText(): string {
+  const ways = Object.keys(WAYS) as (keyof typeof WAYS)[];
+  const notes = Object.keys(CELL_REASONS);
+  const listed = (options: readonly string[]) => options.map((each) => `\`${each}\``).join(", ");
+  const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
+  const lines = new Map<string, string[]>();
+  const rows = Object.entries<OptionRow>({ ...OPTION_TABLE, ...SETTING_TABLE });
+  for (const [option, row] of rows.filter(([, { defined }]) => defined !== "refuses")) {
+    const cells = ways.map((way) => {
+      const cell = cellOf(row, way) as string;
+      return notes.includes(cell) ? `${cell.split(":")[0]} (${notes.indexOf(cell) + 1})` : cell;
+    });
+    lines.set(cells.join(" | "), [...(lines.get(cells.join(" | ")) ?? []), option]);
+  }
+  const refused = Object.entries(CALLS).map(([call, name]) => {
+    const own = rows.filter(([, { given }]) => given.delay && !given[call as OptionCall]);
+    return line([name, listed(own.map(([option]) => option))]);
+  });
+  const changed = listed(optionsWhere(({ given }) => given.change));
+  const shared = listed(optionsWhere(({ reaches }) => reaches.parts));
+  return [
+    line(["Option", ...Object.values(WAYS)]),
+    `|${"---|".repeat(ways.length + 1)}`,
+    ...[...lines].map(([cells, options]) => line([listed(options), cells])),
+    "",
+    ...Object.values(CELL_REASONS).map(
+      (reason, index) => `${index + 1}. ${reason[0]?.toUpperCase()}${reason.slice(1)}.`,
+    ),
+    "",
+    "A call applies the options that it is given, or refuses them:",
+    "",
+    ...[line(["Call", "Refuses"]), "|---|---|", ...refused],
+    line(["an edit or a manual retry", `all except ${changed}`]),
+    "",
+    `A canvas passes ${shared} on to its parts. Any step inherits \`priority\`.`,
+  ].join("\n");
+}
+
+function placeOf(option: string): string {
+  if (!TASK_OPTIONS.includes(option)) return " (`delay` only)";
+  return DELAY_OPTIONS.includes(option) ? "" : " (definition only)";
+}
+
+function sentencesOf(text: string): string[] {
+  return text.replaceAll(/\s+/g, " ").split(/(?<=\.) (?=[A-Z`])/);
+}

@@ -1,0 +1,199 @@
+import { expect, test } from "vitest";
+import { textOf } from "./files.ts";
+import { importsOf, readSources } from "./sources.ts";
+
+/**
+ * The heart makes tasks run; its guests show it, watch over it, or are kinds of tasks. What they
+ * may use of it stands here, and everything else in it may be renamed, moved or written anew
+ * without a look at them.
+ */
+const HEART = [
+  ...["store", "coordination", "task", "broker", "backend"],
+  ...["host", "schedule", "worker", "beat", "diagnosis"],
+];
+const GUESTS = ["ai", "cli", "dashboard", "kinds", "metrics", "otel", "probe", "testing"];
+
+/** The modules of the heart that guests may import, by their folders. */
+const OFFERED: Readonly<Record<string, readonly string[]>> = {
+  store: [
+    "conformance/index",
+    "inbox",
+    "memory/index",
+    "open-store",
+    "part",
+    "passing-store",
+    "postgres/sql/install",
+    "postgres/url",
+    "range",
+    "read-since",
+    "store",
+    "store-errors",
+    "store-url",
+    "views",
+  ],
+  coordination: ["each-epoch", "session", "shared-watch", "until-answered", "until-keys"],
+  task: [
+    "attempts/error-fields",
+    "attempts/log",
+    "attempts/progress",
+    "changes/actions",
+    "codec/codec",
+    "codec/coder",
+    "codec/encoding-store",
+    "codec/user-fields",
+    "define/app-definition",
+    "define/bindings",
+    "define/enqueuer",
+    "define/input",
+    "define/limit-options",
+    "define/run-task",
+    "define/steps",
+    "define/stream",
+    "define/task-kind",
+    "define/task-module",
+    "enqueue/missing-options",
+    "failure",
+    "failure-facts",
+    "keys/call-keys",
+    "keys/claim-keys",
+    "keys/diagnosis-keys",
+    "keys/keyspace",
+    "keys/names",
+    "keys/signal-keys",
+    "nodes/acceptances",
+    "nodes/callers",
+    "nodes/node-names",
+    "nodes/node-selector",
+    "nodes/nodes",
+    "nodes/restored-calls",
+    "nodes/search-acceptances",
+    "processes/layout-monitor",
+    "processes/layout-upgrade",
+    "processes/loss-report",
+    "query/dead-letter",
+    "query/query",
+    "query/search",
+    "read/as-of",
+    "read/current-revision",
+    "read/live-agents",
+    "read/locate-task",
+    "read/outline",
+    "read/read-statistics",
+    "read/summary",
+    "read/task-agent",
+    "read/task-reader",
+    "read/view",
+    "read/without-payloads",
+    "read/work-series",
+    "read/work-summary",
+    "records/current",
+    "records/member-records",
+    "records/meta",
+    "records/state",
+    "records/statistics",
+    "steps/idempotency-key",
+    "steps/step-record",
+    "stopped-program",
+    "tags",
+  ],
+  broker: [
+    "limits/limit-view",
+    "limits/over-budget",
+    "moves/accepted-value",
+    "retry/plan",
+    "nodes/calls",
+    "nodes/details",
+    "nodes/list",
+    "nodes/reboots",
+    "queues/dead-letters",
+    "queues/queue-counts",
+    "queues/queue-view",
+    "queues/startable",
+    "queues/work-view",
+    "retry/plan",
+    "why/why",
+    "why/why-limit",
+    "why/why-queue",
+  ],
+  backend: ["task-tree", "deposited", "stream-reader", "task-history"],
+  host: ["room/idle-room"],
+  schedule: ["resolve-schedule", "schedule-view"],
+  worker: [
+    "run/standalone",
+    "steps/engine/methods",
+    "steps/engine/scope",
+    "steps/engine/step",
+    "steps/engine/step-state",
+    "steps/rehearsal",
+    "streams/standalone-streams",
+  ],
+  beat: ["beat-view", "orphaned-tasks", "stranded-tasks"],
+  diagnosis: [
+    "availability",
+    "clusters",
+    "codes",
+    "etcd",
+    "postgres",
+    "servers",
+    "diagnose",
+    "examine",
+    "store-latency",
+    "finding",
+    "remedy",
+    "retries",
+    "space",
+  ],
+};
+
+const ADVICE =
+  "Ask the app for it (app.tasks, app.queues, app.store), and take public types from " +
+  "src/index.ts. If the heart has to tell more, let a module tell it that is offered already; a " +
+  "new one goes on the list in test/repo/tidy/guests.test.ts.";
+
+const sources = readSources("src").filter(({ test }) => !test);
+const offered = Object.entries(OFFERED).flatMap(([folder, names]) =>
+  names.map((name) => `src/${folder}/${name}.ts`),
+);
+
+/** What the files of these folders import from the heart. */
+function usesOf(folders: readonly string[]) {
+  return sources
+    .filter(({ path }) => folders.includes(path.split("/")[1] ?? ""))
+    .flatMap((source) => importsOf(source).map((each) => ({ ...each, path: source.path })))
+    .filter(({ target }) => HEART.some((folder) => target.startsWith(`src/${folder}/`)));
+}
+
+test("tidy: guests import from the heart only what it offers them", () => {
+  const findings = usesOf(GUESTS)
+    .filter(({ target }) => !offered.includes(target))
+    .map(({ path, line, target }) => `${path}:${line} imports ${target}`);
+  expect(findings, ADVICE).toEqual([]);
+});
+
+test("tidy: the heart offers nothing that no guest uses", () => {
+  const used = new Set(usesOf(GUESTS).map(({ target }) => target));
+  expect(offered.filter((path) => !used.has(path))).toEqual([]);
+});
+
+test("tidy: the client takes only public types from the heart", () => {
+  // Not from src/index.ts: browsers do not know the types of Node that are behind it.
+  const index = sources.filter(({ path }) => path === "src/index.ts");
+  const open = new Set(index.flatMap(importsOf).map(({ target }) => target));
+  const findings = usesOf(["client"])
+    .filter(({ target, value }) => value || !open.has(target))
+    .map(({ path, line, target }) => `${path}:${line} imports ${target}`);
+  expect(findings).toEqual([]);
+});
+
+test("tidy: etask/ai takes only public names from the heart", () => {
+  const open = new Set(textOf("src/index.ts").match(/\w+/g));
+  const findings = sources
+    .filter(({ path }) => path.startsWith("src/ai/"))
+    .flatMap(({ path }) => [
+      ...textOf(path).matchAll(/import (?:type )?\{([^}]+)\} from "\.\.\/(\w+)\//g),
+    ])
+    .filter(([, , folder = ""]) => [...HEART, "app"].includes(folder))
+    .flatMap(([, names = ""]) => names.match(/\w+/g) ?? [])
+    .filter((name) => !open.has(name));
+  expect(findings).toEqual([]);
+});

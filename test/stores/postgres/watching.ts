@@ -1,0 +1,68 @@
+/** Watches and notifications, as the tests of hints observe them. */
+import { vi } from "vitest";
+import { Connection } from "../../../src/store/postgres/connection.ts";
+import { Statements } from "../../../src/store/postgres/statements.ts";
+import { channelOf } from "../../../src/store/postgres/url.ts";
+import { type KeyRange, keyRange } from "../../../src/store/range.ts";
+import type { Revision, Store } from "../../../src/store/store.ts";
+import { connect, putText } from "./support.ts";
+
+/** Starts a watch. The function returns the keys of its next `count` changes. */
+export function follow(store: Store, range: KeyRange, after: Revision, signal?: AbortSignal) {
+  const batches = store.watch(range, { after, ...(signal && { signal }) })[Symbol.asyncIterator]();
+  return async (count = 1): Promise<string[]> => {
+    const keys: string[] = [];
+    while (keys.length < count) {
+      const batch = await batches.next();
+      if (batch.done) break;
+      keys.push(...batch.value.events.map(({ key }) => key));
+    }
+    return keys;
+  };
+}
+
+/**
+ * Makes `reader` listen. The function resolves when it has been notified of all that `writer` has
+ * committed, which costs one read of the log. `signal` ends the watch that it uses.
+ */
+export async function startListening(reader: Store, writer: Store, signal?: AbortSignal) {
+  using listens = vi.spyOn(Connection.prototype, "listen");
+  const next = follow(reader, keyRange("mark"), await putText(writer, "mark"), signal);
+  await vi.waitUntil(() => listens.mock.settledResults[0]?.type === "fulfilled", 30_000);
+  const catchUp = async (): Promise<Revision> => {
+    const revision = await putText(writer, "mark");
+    await next();
+    return revision;
+  };
+  await catchUp();
+  return catchUp;
+}
+
+/** Counts the reads of the log by all stores of this thread. */
+export function countLogReads() {
+  const spy = vi.spyOn(Statements.prototype, "rows");
+  return {
+    /** Those since the last call. */
+    take(): number {
+      const reads = spy.mock.calls.filter(([{ text }]) => text.includes(".changes("));
+      spy.mockClear();
+      return reads.length;
+    },
+    [Symbol.dispose]: () => spy.mockRestore(),
+  };
+}
+
+/** A connection that receives and sends the notifications of the store at `url`. */
+export async function openChannel(url: string) {
+  const channel = channelOf(new URL(url).searchParams.get("schema") ?? "etask");
+  const client = await connect(url);
+  const payloads: string[] = [];
+  client.on("notification", ({ payload = "" }) => payloads.push(payload));
+  await client.query(`listen "${channel}"`);
+  return {
+    payloadOf: (revision: Revision) =>
+      vi.waitUntil(() => payloads.find((payload) => payload.startsWith(`${revision}`)), 30_000),
+    send: (payload: string) => client.query("select pg_notify($1, $2)", [channel, payload]),
+    [Symbol.asyncDispose]: () => client.end(),
+  };
+}

@@ -1,0 +1,177 @@
+/** What older versions have stored comes to the same ends on PostgreSQL as in its folder. */
+import { readFile, writeFile } from "node:fs/promises";
+import { gunzipSync } from "node:zlib";
+import { expect, test, vi } from "vitest";
+import * as agents from "../../../src/ai/index.ts";
+import { type Clock, systemClock } from "../../../src/base/time/clock.ts";
+import { encrypt } from "../../../src/codec/index.ts";
+import { answerApproval, approvalChunks } from "../../../src/dashboard/feed/approval.ts";
+import * as etask from "../../../src/index.ts";
+import { put } from "../../../src/store/part.ts";
+import { currentRevision } from "../../../src/task/read/current-revision.ts";
+import { withinOn } from "../../features/cli/within.ts";
+import { createHastyClock } from "../../stores/copy/hasty-clock.ts";
+import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
+import { openFolder } from "../../support/program.ts";
+import { CODEC_KEY, defineHalfWay040 } from "./half-way-040-tasks.ts";
+import { defineHalfWay050 } from "./half-way-050-tasks.ts";
+import { defineHalfWay } from "./half-way-tasks.ts";
+import { leftBy } from "./left-records.ts";
+
+vi.setConfig({ testTimeout: 120_000 });
+const server = postgresForFile();
+
+const HOUR_MS = 3_600_000;
+/** Each round is a new app, this long after the store was created. `slow` is served last. */
+const ROUNDS = [
+  { hours: 2, queues: ["default", "disk"] },
+  { hours: 4, queues: ["default", "disk", "slow"] },
+  { hours: 26, queues: ["default", "disk", "slow"] },
+];
+
+type Did = (effect: string) => string;
+
+interface Stored {
+  write(directory: string): Promise<void>;
+  options(did: Did): etask.AppOptions;
+  /** What a user does in the first round. */
+  act(app: etask.App, did: Did): Promise<unknown>;
+  /** Some of the ends that the other tests of this folder expect. */
+  readonly ends: Readonly<Record<string, object>>;
+}
+
+const fixture = (name: string) => readFile(new URL(`./${name}`, import.meta.url));
+const succeeded = (result: unknown) => ({ state: "succeeded", result });
+
+const workflowsOf = (commit: string) => async (directory: string) => {
+  await using store = await etask.openStore(`embedded:${directory}`, { inline: true });
+  const { parts } = await leftBy(commit, await currentRevision(store));
+  for (const { writes } of parts) {
+    await store.commit(writes.map((write) => ({ guards: [], writes: [write] })));
+  }
+};
+
+const PLAIN: Omit<Stored, "write"> = {
+  options: () => ({
+    tasks: [
+      etask.defineTask({ name: "echo", run: (input: unknown) => input }),
+      etask.defineTask({ name: "fails", run: (_: unknown, { attempt }) => `attempt ${attempt}` }),
+    ],
+  }),
+  act: (app) => app.tasks.retry("failed"),
+  ends: { failed: succeeded("attempt 3"), done: succeeded({ n: 1 }) },
+};
+
+const HALF_WAY: Omit<Stored, "write"> = {
+  options: (did) => ({ tasks: defineHalfWay({ ...etask, did, isRepaired: true }).tasks }),
+  act: (app) => app.tasks.retry("failed"),
+  ends: {
+    raced: succeeded(["raced 1", "raced 2"]),
+    listens: succeeded(["one", "listens 1", "two", null]),
+    sleeps: succeeded(["sleeps 1", "sleeps 2", null, "sleeps 3"]),
+  },
+};
+
+const STORES: Readonly<Record<string, Stored>> = {
+  "records-1.json": {
+    ...PLAIN,
+    async write(directory) {
+      await using store = await etask.openStore(`embedded:${directory}`, { inline: true });
+      const records: Record<string, string> = JSON.parse(String(await fixture("records-1.json")));
+      for (const [key, value] of Object.entries(records)) {
+        await store.commit([{ guards: [], writes: [put(key, Buffer.from(value))] }]);
+      }
+    },
+  },
+  "embedded-2.mdb": {
+    ...PLAIN,
+    write: async (directory) =>
+      writeFile(`${directory}/etask.mdb`, gunzipSync(await fixture("embedded-2.mdb.gz"))),
+  },
+  b7a3a9d: { ...HALF_WAY, write: workflowsOf("b7a3a9d") },
+  d525e15b: { ...HALF_WAY, write: workflowsOf("d525e15b") },
+  "0.4.0": {
+    write: workflowsOf("dcff73f7"),
+    options: (did) => ({
+      tasks: defineHalfWay040(etask, { did, isRepaired: true }).tasks,
+      codec: encrypt({ keys: [CODEC_KEY] }),
+    }),
+    async act(app, did) {
+      await app.tasks.retry("blocked");
+      await app.tasks.retry("died", { input: "revived" });
+      for await (const event of app.tasks.handle("approval").stream(etask.defineStream("words"))) {
+        if (event.type !== "chunk" || did(String(event.value)).endsWith("thanks")) continue;
+        await app.callbacks.complete(String(event.value), "yes");
+      }
+    },
+    ends: { secret: succeeded("secret payout"), blocked: succeeded("blocked buys tea") },
+  },
+  "0.5.0": {
+    write: workflowsOf("cfc0747b"),
+    options: (did) => ({
+      tasks: defineHalfWay050({ ...etask, ...agents }, { did, isRepaired: true }),
+      payloadBytesMax: 2 ** 21,
+    }),
+    async act(app) {
+      const [request] = await approvalChunks(app, "chat");
+      await answerApproval(app, "chat", { id: `${request?.approvalId}`, approved: true });
+    },
+    ends: { large: succeeded(true), chat: { state: "succeeded" }, draft: { state: "cancelled" } },
+  },
+};
+
+/** Real time from `at` on, on a host that has been up for as long. */
+function clockAt(at: number): Clock {
+  const aheadMs = at - systemClock.now();
+  const now = () => systemClock.now() + aheadMs;
+  return { ...systemClock, now, uptime: now };
+}
+
+/** Works the store off. Returns the side effects, and the ends of the tasks that it had. */
+async function workOff(url: string, stored: Stored) {
+  const effects: string[] = [];
+  const did: Did = (effect) => effects[effects.push(effect) - 1] ?? "";
+  const ends = new Map<string, unknown>();
+  await using store = await etask.openStore(url, { inline: true });
+  const { createdAt } = JSON.parse(Buffer.from((await store.get("meta"))?.value ?? []).toString());
+  for (const [round, { hours, queues }] of ROUNDS.entries()) {
+    const clock = clockAt(createdAt + hours * HOUR_MS);
+    await using app = await etask.createApp({
+      ...stored.options(did),
+      store,
+      clock,
+      logger: false,
+    });
+    const list = async ({ isFirst = false } = {}) => {
+      const { items } = await app.tasks.list({ limit: 1_000 });
+      for (const { id, state, result } of items) {
+        if (isFirst || ends.has(id)) ends.set(id, { state, result });
+      }
+      return items;
+    };
+    await list({ isFirst: round === 0 });
+    await app.createWorker({ queues, awake: 0 }).start();
+    if (round === 0) await stored.act(app, did);
+    const isBusy = ({ state, queue, dueAt }: etask.TaskView) =>
+      state === "running" ||
+      (state === "pending" && queues.includes(queue)) ||
+      (state === "scheduled" && Number(dueAt ?? Number.NaN) <= clock.now());
+    await vi.waitFor(async () => expect((await list()).filter(isBusy)).toEqual([]), 20_000);
+  }
+  return { ends: Object.fromEntries(ends), effects: effects.sort() };
+}
+
+test.each(Object.entries(STORES))("copied store: %s comes to the same ends", async (_, stored) => {
+  await using control = await openFolder();
+  await using source = await openFolder();
+  await Promise.all([stored.write(control.path), stored.write(source.path)]);
+  const to = newStoreIn(server().url);
+  const said = await withinOn(createHastyClock(), "store", "copy", `embedded:${source.path}`, to);
+  expect(said).toMatchObject({ code: 0 });
+  const [copied, kept] = await Promise.all([
+    workOff(to, stored),
+    workOff(`embedded:${control.path}`, stored),
+  ]);
+  expect(copied.ends).toMatchObject(stored.ends);
+  expect(copied).toEqual(kept);
+});

@@ -1,0 +1,202 @@
+/** Calls by labels between workers and agents of an older release and of this one. */
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
+import { systemClock } from "../../../src/base/time/clock.ts";
+import * as current from "../../../src/index.ts";
+import { AgentConnection } from "../../../src/kinds/rpc/agent-connection.ts";
+import * as currentRpc from "../../../src/kinds/rpc/index.ts";
+import { createMemoryStorage } from "../../../src/store/memory/index.ts";
+import { prefixRange } from "../../../src/store/range.ts";
+import type { Store } from "../../../src/store/store.ts";
+import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
+
+const WAIT = { timeout: "30s" } as const;
+const labels = { zone: "b" };
+
+type Release = "old" | "new";
+
+const OLDER = [PREVIOUS_RELEASE, "0.4.0"] as const;
+
+async function openMixed(
+  older: (typeof OLDER)[number],
+  options: { atMostOnce?: boolean; agent?: string } = {},
+) {
+  const folder = await buildRelease(older);
+  const old: typeof current = await import(join(folder, "dist/index.js"));
+  const oldRpc: typeof currentRpc = await import(join(folder, "dist/tasks/rpc/index.js"));
+  const releases = { old: { ...old, ...oldRpc }, new: { ...current, ...currentRpc } };
+  const storage = createMemoryStorage({ clock: systemClock });
+  const ends: (() => unknown)[] = [];
+  const calls: { call: currentRpc.AgentCall; end(result: unknown): void }[] = [];
+  const open = async (release: Release) => {
+    const { createApp, rpcTask } = releases[release];
+    const task = rpcTask({ name: "work", agent: { labels }, method: "work", ...options });
+    const app = await createApp({ store: storage.open(), tasks: [task], logger: false });
+    ends.push(() => app.close());
+    return app;
+  };
+  const work = (input: { deaf?: true } | undefined, call: currentRpc.AgentCall) => {
+    const { promise, resolve, reject } = createDeferred<unknown>();
+    calls.push({ call, end: resolve });
+    call.signal.addEventListener("abort", () => input?.deaf || reject(call.signal.reason));
+    return promise;
+  };
+  return {
+    app: await open("new"),
+    calls,
+    values: (prefix: string) =>
+      storage
+        .range(prefixRange(prefix), {})
+        .entries.map(({ value }) => JSON.parse(Buffer.from(value).toString())),
+    records: () => storage.range(prefixRange("accepted/"), {}).entries.length,
+    begun: (count: number) => vi.waitUntil(() => calls[count - 1], { timeout: 30_000 }),
+    worker: async (release: Release, queues = ["default"]) => {
+      const worker = (await open(release)).createWorker({ queues, drain: 0, idle: false });
+      await worker.start();
+      return worker;
+    },
+    agent: async (release: Release, name: string, records = true) => {
+      const { serveAgent, StoreDeniedError } = releases[release];
+      const store = records ? storage.open() : narrow(storage.open(), StoreDeniedError);
+      const agent = await serveAgent({ store, name, labels, methods: { work }, drain: 0 });
+      ends.unshift(() => agent.stop());
+      return agent;
+    },
+    [Symbol.asyncDispose]: async () => {
+      for (const { end } of calls) end(undefined);
+      for (const end of ends) await end();
+    },
+  };
+}
+
+/** A store as a role sees it that may not record calls. */
+function narrow(store: Store, Denied: new (message: string, ...rest: never[]) => Error): Store {
+  const commit = store.commit.bind(store);
+  store.commit = async (parts) => {
+    const isDenied = parts.some(({ writes }) => writes.some(({ key }) => key.startsWith("node/")));
+    if (isDenied) throw new Denied("permission denied");
+    return commit(parts);
+  };
+  return store;
+}
+
+test.each(OLDER)(
+  "an agent of %s records a call by labels, which then survives a deploy",
+  async (older) => {
+    await using mixed = await openMixed(older);
+    await Promise.all([mixed.agent("old", "a"), mixed.agent("old", "b")]);
+    const worker = await mixed.worker("new");
+    const handle = await mixed.app.enqueue("work", undefined);
+    const { call, end } = await mixed.begun(1);
+    const { fence } = call;
+    expect(mixed.records()).toBe(1);
+    await worker.stop();
+    await mixed.worker("new");
+    await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+    end("done");
+    expect([await handle.result(WAIT), mixed.calls.length]).toEqual(["done", 1]);
+  },
+);
+
+test.each([
+  ["old", "new"],
+  ["new", "old"],
+] as const)(
+  "beside the previous release, a call by labels passes from %s to %s workers",
+  async (from, to) => {
+    await using mixed = await openMixed(PREVIOUS_RELEASE);
+    await Promise.all([mixed.agent(to, "a"), mixed.worker(to, ["other"])]);
+    const worker = await mixed.worker(from);
+    const handle = await mixed.app.enqueue("work", undefined);
+    const { call, end } = await mixed.begun(1);
+    const { fence } = call;
+    await worker.stop();
+    await mixed.worker(to);
+    await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+    end("done");
+    expect([await handle.result(WAIT), mixed.calls.length]).toEqual(["done", 1]);
+  },
+);
+
+test("beside a worker of 0.4.0, a call by labels ends with its worker", async () => {
+  await using mixed = await openMixed("0.4.0");
+  await Promise.all([mixed.agent("new", "a"), mixed.agent("new", "b")]);
+  await mixed.worker("old", ["other"]);
+  const worker = await mixed.worker("new");
+  const handle = await mixed.app.enqueue("work", undefined);
+  const first = await mixed.begun(1);
+  expect(mixed.records()).toBe(0);
+  await worker.stop();
+  await mixed.worker("old");
+  const { call, end } = await mixed.begun(2);
+  expect(first.call.signal.aborted).toBe(true);
+  call.log("one");
+  call.log("two");
+  end("done");
+  expect(await handle.result(WAIT)).toBe("done");
+  const { lines } = await mixed.app.tasks.log(handle.id);
+  expect(lines.map(({ text }) => text)).toEqual(["one", "two"]);
+});
+
+test.each(OLDER)(
+  "a worker that takes over from one of %s repeats no line of the log",
+  async (older) => {
+    await using mixed = await openMixed(older, { agent: "a" });
+    const [old] = await Promise.all([mixed.worker("old"), mixed.agent("new", "a")]);
+    const handle = await mixed.app.enqueue("work", undefined);
+    const texts = async () => (await mixed.app.tasks.log(handle.id)).lines.map(({ text }) => text);
+    const { call, end } = await mixed.begun(1);
+    const { fence } = call;
+    call.log("one");
+    await vi.waitUntil(async () => (await texts()).length > 0, { timeout: 30_000 });
+    await old.stop();
+    await mixed.worker("new");
+    await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+    call.log("two");
+    end("done");
+    await handle.result(WAIT);
+    expect(await texts()).toEqual(["one", "two"]);
+  },
+);
+
+test("a Beat of 0.4.0 releases the tasks that wait by labels", async () => {
+  await using mixed = await openMixed("0.4.0");
+  await mixed.worker("old", ["other"]);
+  await vi.waitUntil(() => mixed.values("beat/leader").length > 0, { timeout: 30_000 });
+  await mixed.worker("new");
+  await mixed.app.enqueue("work", undefined);
+  await vi.waitUntil(() => mixed.values("call/").length > 0, { timeout: 30_000 });
+  // It would take any further condition for a label that no node has.
+  expect(mixed.values("call/").map((value) => value.labels)).toEqual([labels]);
+  await mixed.agent("new", "a");
+  await mixed.begun(1);
+});
+
+test.each([
+  ["old", "0.4.0"],
+  ["old", PREVIOUS_RELEASE],
+  ["new", PREVIOUS_RELEASE],
+] as const)(
+  "an unrecorded call that has waited for an older one begins once (%s agent, beside %s)",
+  async (release, older) => {
+    await using mixed = await openMixed(older, { atMostOnce: true });
+    const agent = await mixed.agent(release, "a", false);
+    await mixed.worker("new");
+    const handle = await mixed.app.enqueue("work", { deaf: true });
+    const first = await mixed.begun(1);
+    await handle.cancel({ grace: 0 });
+    await handle.settle(WAIT);
+    using calls = vi.spyOn(AgentConnection.prototype, "call");
+    await handle.retry({ input: {} });
+    const stream = await vi.waitUntil(() => calls.mock.results[0]?.value, { timeout: 30_000 });
+    // The agent has said that the call waits.
+    await vi.waitUntil(() => stream.readableDidRead, { timeout: 30_000 });
+    first.end(undefined);
+    await mixed.begun(2);
+    await agent.stop();
+    await mixed.agent(release, "b", false);
+    expect(await handle.settle(WAIT)).toMatchObject({ error: { code: "OUTCOME_UNKNOWN" } });
+    expect([mixed.calls.length, mixed.records()]).toEqual([2, 0]);
+  },
+);

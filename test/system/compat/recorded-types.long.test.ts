@@ -1,0 +1,53 @@
+import { expect, test } from "vitest";
+import { ROOT } from "../../../scripts/setup.mjs";
+import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
+import { breakingChanges, readUserTypes } from "./user-types.ts";
+
+test("types: the record is that of the previous release (regenerate it with -u)", async () => {
+  const types = readUserTypes(await buildRelease(PREVIOUS_RELEASE));
+  const text = `${JSON.stringify(types, null, 2)}\n`;
+  await expect(text).toMatchFileSnapshot(`./user-types-${PREVIOUS_RELEASE}.json`);
+}, 300_000);
+
+test("types: the comparison finds what 0.5.0 broke", async () => {
+  const before = readUserTypes(await buildRelease("0.4.0"));
+  const after = readUserTypes(await buildRelease("0.5.0"), { like: before });
+  expect(breakingChanges(before, after)).toEqual(
+    expect.arrayContaining([
+      "subclasses now inherit BaseTask.onFailed",
+      "StepContext now requires setCost",
+      "UndoContext now requires stepIdempotencyKey",
+    ]),
+  );
+}, 600_000);
+
+test("types: the comparison finds breaking members, and allows harmless ones", () => {
+  const added: Readonly<Record<string, string>> = {
+    StepContext: "charge(): void;",
+    Store: "vacuum(): void;",
+    WorkerOptions: "zone: string;",
+    AgentCall: "peer: string;",
+    BaseTask: "onSucceeded?(): void;",
+    TaskContext: "harmless?: string;",
+    App: "harmless(): void;",
+    EraseReport: "harmless: number;",
+  };
+  const edit = (text: string) =>
+    text
+      .replaceAll(/(?:interface|class) (\w+).*\{$/gm, (head, name) => head + (added[name] ?? ""))
+      .replaceAll("readonly largeResult?:", "readonly largeResult:");
+  const before = readUserTypes(ROOT);
+  const changes = breakingChanges(before, readUserTypes(ROOT, { like: before, edit }));
+  expect(changes).toEqual(
+    expect.arrayContaining([
+      "StepContext now requires charge",
+      "UndoContext now requires charge",
+      "Store now requires vacuum",
+      "WorkerOptions now requires zone",
+      "tasks/rpc/AgentCall now requires peer",
+      "StepOptions now requires largeResult",
+      "subclasses now inherit BaseTask.onSucceeded",
+    ]),
+  );
+  expect(changes.filter((change) => change.includes("harmless"))).toEqual([]);
+}, 300_000);

@@ -1,0 +1,32 @@
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import { expect, test } from "vitest";
+import { ROOT } from "../../../scripts/setup.mjs";
+import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
+
+async function surfaceOf(folder: string): Promise<ReadonlySet<string>> {
+  const args = ["--import", "tsx", "test/system/compat/surface.ts", folder];
+  const options = { cwd: ROOT, maxBuffer: 2 ** 26 };
+  const { stdout } = await promisify(execFile)(process.execPath, args, options);
+  return new Set(stdout.split("\n"));
+}
+
+const RELEASES = ["0.4.0", PREVIOUS_RELEASE] as const;
+
+test.each(RELEASES)(
+  "every export, option, flag, route and error code of %s is still there",
+  async (release) => {
+    const before = [...(await surfaceOf(await buildRelease(release)))];
+    const samples = [
+      "value etask/codec encrypt(0).keys",
+      "type etask ManualRetryOptions.rerun",
+      "command etask tasks retry --from",
+      "http /tasks.retry.from",
+      "error TASK_NOT_ENDED",
+    ];
+    expect(before).toEqual(expect.arrayContaining(samples));
+    const now = await surfaceOf(ROOT);
+    expect(before.filter((name) => !now.has(name))).toEqual([]);
+  },
+  300_000,
+);

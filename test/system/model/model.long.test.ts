@@ -1,0 +1,21 @@
+import { expect, test } from "vitest";
+import { extent } from "../../support/extent.ts";
+import { checkMany, FEATURE_MODES, MODES, UNJUDGED_SHARE_MAX } from "./check.ts";
+import { KNOWN_BUGS } from "./known-bugs.ts";
+
+test.each(MODES)("model: the engine follows the rules in the mode %s", async (mode) => {
+  const runs = FEATURE_MODES.some((each) => each === mode) ? extent(10, 100) : extent(30, 100);
+  const reports: string[] = [];
+  const { unjudged, reasons } = await checkMany(1, runs, mode, (verdict) => {
+    if (verdict.kind === "different") reports.push(verdict.report());
+  });
+  const more =
+    "For both traces: node --import tsx test/system/model/run.ts --runs 1 --seed N --mode M";
+  expect(reports.join("\n\n"), more).toBe("");
+  expect(unjudged / runs, [...reasons].join("\n")).toBeLessThanOrEqual(UNJUDGED_SHARE_MAX);
+});
+
+test("model: each rule has a known bug", () => {
+  const rules = new Set(KNOWN_BUGS.map(({ rule }) => rule));
+  expect([...rules]).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
+});

@@ -1,0 +1,97 @@
+import { expect, test } from "vitest";
+import { NO_AUDIT } from "../../../sim/mutations/no-audit.ts";
+import { simulationWith } from "../../../sim/mutations/run-mutation.ts";
+import { findingText } from "../../../sim/oracle/finding.ts";
+import { planOf } from "../../../sim/world/plan.ts";
+import { type Report, runPlan } from "../../../sim/world/run.ts";
+import { taggedPlanOf } from "../../../sim/world/tags.ts";
+import { extent } from "../../support/extent.ts";
+
+const SEEDS_PER_TEST = extent(2, 20);
+const SEEDS_FOR_ALL_FAULTS = extent(4, 20);
+const GROUPS = extent([1], [1, 21, 41, 61]);
+const TWICE = extent([], [101, 102, 103, 104, 105]);
+
+/** What to do about a failure: `npm run sim -- --seed {seed}` shows all of it. */
+function wrongWith({ plan, findings }: Report): string[] {
+  return findings.map((finding) => `seed ${plan.seed}: ${findingText(finding)}`);
+}
+
+test.each(GROUPS)(
+  `simulation: nothing is lost, doubled or stuck in any of ${SEEDS_PER_TEST} worlds from seed %d on`,
+  { timeout: 120_000 },
+  async (first) => {
+    for (let seed = first; seed < first + SEEDS_PER_TEST; seed += 1) {
+      const report = await runPlan(planOf(seed));
+      expect(wrongWith(report)).toEqual([]);
+      expect(report.revisions).toBeGreaterThan(5);
+    }
+  },
+);
+
+test.each(extent([1], [1, 2, 3, 4, 5, 6, 7, 8]))(
+  "simulation: with tags, the index of seed %d is complete, and nothing of it is left",
+  { timeout: 120_000 },
+  async (seed) => {
+    expect(wrongWith(await runPlan(taggedPlanOf(seed)))).toEqual([]);
+  },
+);
+
+test.each(TWICE)("simulation: seed %d does the same twice, event by event", async (seed) => {
+  const first = await runPlan(planOf(seed));
+  const second = await runPlan(planOf(seed));
+  expect(second.events).toBe(first.events);
+  expect(second.digest).toBe(first.digest);
+});
+
+test("simulation: no task needs the search for forgotten workflows or unknown tasks", {
+  tags: "long",
+  timeout: 300_000,
+}, async () => {
+  const run = await simulationWith({
+    name: "no safety nets",
+    edits: [
+      NO_AUDIT,
+      {
+        file: "src/broker/moves/forgotten.ts",
+        find: "  const newsAt = await newsOf(store, id, state.asleep);",
+        replace: '  const newsAt = id === "" ? await newsOf(store, id, state.asleep) : undefined;',
+      },
+    ],
+  });
+  for (let seed = 301; seed < 301 + SEEDS_PER_TEST / 2; seed += 1) {
+    expect(wrongWith(await run(planOf(seed)))).toEqual([]);
+  }
+});
+
+test("simulation: one line is enough for a feature that older versions must not touch", {
+  tags: "long",
+  timeout: 300_000,
+}, async () => {
+  const last = '{ version: 3, mark: ",", shard: 70, needs: beginsOnce },';
+  // As if only the next version knew how to run steps that are tasks.
+  const next = `{ version: 4, mark: "-", shard: 60, needs: ({ parent }, _counts, ended) =>
+    parent !== undefined && !ended },`;
+  const run = await simulationWith({
+    name: "one level more",
+    edits: [{ file: "src/task/apart.ts", find: last, replace: `${last}\n${next}` }],
+  });
+  for (let seed = 401; seed < 401 + SEEDS_PER_TEST / 2; seed += 1) {
+    expect(wrongWith(await run(planOf(seed)))).toEqual([]);
+  }
+});
+
+test("simulation: seeds differ, and together they use every kind of fault", {
+  tags: "long",
+  timeout: 300_000,
+}, async () => {
+  const digests = new Set<string>();
+  const faults = new Set<string>();
+  for (let seed = 201; seed < 201 + SEEDS_FOR_ALL_FAULTS; seed += 1) {
+    const report = await runPlan(planOf(seed));
+    digests.add(report.digest);
+    for (const fault of report.faults.keys()) faults.add(fault);
+  }
+  expect(digests.size).toBe(SEEDS_FOR_ALL_FAULTS);
+  expect(faults.size).toBeGreaterThan(12);
+});
