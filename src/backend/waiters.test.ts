@@ -148,7 +148,9 @@ const step = fc.record({
   id,
 });
 
-test("waiters: no end is ever missed, whatever happens between enqueue, end and wait", async () => {
+test("waiters: no end is ever missed, whatever happens between enqueue, end and wait", {
+  tags: "long",
+}, async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40 }), fc.boolean(), async (steps, skips) => {
       const bundle = setup(skips ? "skip" : "replay");

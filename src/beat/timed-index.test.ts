@@ -42,7 +42,9 @@ test("timed index: unhandled entries are passed on again a second later", async 
   expect(Math.max(...pauses)).toBeLessThanOrEqual(1_250);
 });
 
-test("timed index: urgent entries go before thousands that were due earlier", async () => {
+test("timed index: urgent entries go before thousands that were due earlier", {
+  tags: "long",
+}, async () => {
   const clock = createVirtualClock();
   const storage = createMemoryStorage({ clock });
   const due = clock.now() + 100;

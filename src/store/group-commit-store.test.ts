@@ -292,7 +292,9 @@ test("group commit: what breaks the contract is refused before it queues", async
   expect(gated.sent).toEqual([]);
 });
 
-test("group commit: beyond the limit of waiting parts the store is busy", async () => {
+test("group commit: beyond the limit of waiting parts the store is busy", {
+  tags: "long",
+}, async () => {
   const { gated, store } = setup({ open: false });
   const part = deletePart;
   const calls: Promise<unknown>[] = [];
@@ -354,7 +356,9 @@ const call = fc.array(part, { minLength: 1, maxLength: 3 }).filter((parts) =>
 
 // Conflicting calls keep their order and others commute. So the order of arrival is always one of
 // the serial orders that explain the results, and the easiest one to replay.
-test("group commit: results are those of the calls made one by one as they arrived", async () => {
+test("group commit: results are those of the calls made one by one as they arrived", {
+  tags: "long",
+}, async () => {
   const bursts = fc.array(fc.array(call, { minLength: 1, maxLength: 8 }), { maxLength: 6 });
   const scenario = fc.tuple(bursts, fc.integer({ min: 1, max: 4 }), fc.infiniteStream(fc.nat(3)));
   await fc.assert(

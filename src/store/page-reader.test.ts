@@ -97,7 +97,9 @@ test("pages: after large entries a read asks for fewer, and the page is the same
   expect(Math.max(...sizes)).toBeLessThan(5_000_000);
 });
 
-test("pages: one of very large entries ends early and says that there is more", async () => {
+test("pages: one of very large entries ends early and says that there is more", {
+  tags: "long",
+}, async () => {
   const keys = Array.from({ length: 80 }, (_, n) => `k/${1_000 + n}`);
   const { store, write } = openStore(keys);
   for (const key of keys) write(put(key, new Uint8Array(1_000_000)));

@@ -47,7 +47,7 @@ test("silence: an answer that arrived while the event loop was blocked counts", 
   server.close();
 });
 
-test("silence: a process that is always busy notices it, too", async () => {
+test("silence: a process that is always busy notices it, too", { tags: "long" }, async () => {
   let over = false;
   limitSilence(systemClock, { ms: 20 }, () => {
     over = true;

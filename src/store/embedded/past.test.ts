@@ -98,7 +98,9 @@ test("past: each range is as it was, also while more is written, and without mem
   forgetful.close();
 });
 
-test("past: all ranges of a revision take one walk through the log, in short steps", async () => {
+test("past: all ranges of a revision take one walk through the log, in short steps", {
+  tags: "long",
+}, async () => {
   await change(100);
   const steps: number[] = [];
   let bytes = 0;

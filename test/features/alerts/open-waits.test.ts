@@ -77,14 +77,18 @@ test.each<[string, string, Wait, object]>([
   ["retry-later", "in 58m", fail, {}],
   ["put-off", "in 3d", () => snooze("3d"), {}],
   ["steps", "in 3d", sleep, {}],
-])("why: without a worker, a scheduled task says %s, %s", async (code, left, wait, given) => {
-  await using world = createWorld();
-  const { why, stop } = await begin(world, wait, given);
-  // A stopping worker wakes the workflows that fell asleep in the last minute.
-  await world.clock.advance(90_000);
-  await stop();
-  expect((await why())[0]).toMatchObject({ code, text: expect.stringContaining(left) });
-});
+])(
+  "why: without a worker, a scheduled task says %s, %s",
+  { tags: "long" },
+  async (code, left, wait, given) => {
+    await using world = createWorld();
+    const { why, stop } = await begin(world, wait, given);
+    // A stopping worker wakes the workflows that fell asleep in the last minute.
+    await world.clock.advance(90_000);
+    await stop();
+    expect((await why())[0]).toMatchObject({ code, text: expect.stringContaining(left) });
+  },
+);
 
 test("why: a sleep that is over is no reason", async () => {
   await using world = createWorld();

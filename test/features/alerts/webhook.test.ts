@@ -88,7 +88,7 @@ test("a missing Beat and a missing store are posted once by many workers, and ar
   expect(s.hook.told().slice(2)).toEqual(["resolved store-unavailable"]);
 });
 
-test("the deputy posts an outage that took the poster with it", async () => {
+test("the deputy posts an outage that took the poster with it", { tags: "long" }, async () => {
   await using s = await setup();
   const poster = await s.worker();
   for (let n = 0; n < 3; n += 1) await s.worker();

@@ -61,7 +61,9 @@ test("why: all places are taken, and others go first", async () => {
   ]);
 });
 
-test("why: it counts the tasks before it, and does not guess how long they take", async () => {
+test("why: it counts the tasks before it, and does not guess how long they take", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const task = defineTask({ name: "t", run: () => world.clock.sleep(1_000) });
   const app = await world.app([task]);

@@ -58,7 +58,7 @@ test("first use: the handle of an earlier task opens the app, too", async () => 
   });
 });
 
-test("first use: after a failure the next use tries again", async () => {
+test("first use: after a failure the next use tries again", { tags: "long" }, async () => {
   await inFolder(async (folder) => {
     const directory = join(folder, "store");
     await writeFile(directory, "in the way");
@@ -86,7 +86,9 @@ test("first use: a wrong option is told at once, and a wait ends with the openin
   silent.close();
 });
 
-test("reloads: apps of one store share its connection, and end by themselves", async () => {
+test("reloads: apps of one store share its connection, and end by themselves", {
+  tags: "long",
+}, async () => {
   await inFolder(async (folder) => {
     const store = `embedded:${folder}`;
     const apps: App[] = [await createApp({ store, tasks: [define(0)], logger: false })];
@@ -127,7 +129,9 @@ test("reloads: an app that outlives its modules takes over tasks that are define
   await expect(again.delay()).rejects.toThrow("belongs to a closed app");
 });
 
-test("reloads: in development a worker runs what the newest app lists", async () => {
+test("reloads: in development a worker runs what the newest app lists", {
+  tags: "long",
+}, async () => {
   await inFolder(async (folder) => {
     const options = { store: `embedded:${folder}`, logger: false } as const;
     await using app = await createApp({ ...options, tasks: [define(1)] });

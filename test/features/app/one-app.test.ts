@@ -47,7 +47,9 @@ test("test app: it loads an isolated task of the app only to run it", async () =
   expect(await t.run(inThread, { act: "echo", text: "hello" })).toBe("hello");
 });
 
-test("test app: an open app uses each test's store, and its own afterwards", async () => {
+test("test app: an open app uses each test's store, and its own afterwards", {
+  tags: "long",
+}, async () => {
   await using real = await makeStore();
   const mail = defineMail();
   await using app = await createApp({ ...real.options, tasks: [mail] });
@@ -127,7 +129,9 @@ test("handlers: runHandler passes on an app, and asks for a missing one", async 
   await expect(runHandler(count, undefined)).rejects.toThrow("pass the app option");
 });
 
-test("closing: delay() and its handles continue while the store has an open app", async () => {
+test("closing: delay() and its handles continue while the store has an open app", {
+  tags: "long",
+}, async () => {
   await using real = await makeStore();
   const mail = defineMail();
   await using staying = await createApp({ ...real.options, tasks: [mail] });

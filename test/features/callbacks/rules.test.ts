@@ -92,7 +92,7 @@ test("each of 70 rounds has its own token, and leaves no unread value", {
   expect(await desk.result()).toBe("done");
 });
 
-test("after a timeout, the advice of why sends a new link", async () => {
+test("after a timeout, the advice of why sends a new link", { tags: "long" }, async () => {
   await using desk = await openDesk(async (ask, ctx) => {
     return (await once(ask, ctx, 0)) ?? Promise.reject(new Error("no answer"));
   });

@@ -75,13 +75,13 @@ test("command: a program can open its input and output by their names", async ()
   });
 });
 
-test("command: it runs in a thread as it does elsewhere", async () => {
+test("command: it runs in a thread as it does elsewhere", { tags: "long" }, async () => {
   const program = compiledProgram(new URL("./support/command-in-thread.ts", import.meta.url));
   const [said] = await once(new Worker(program), "message");
   expect(said).toBe("given");
 });
 
-test("command: many at once have their own input and output", async () => {
+test("command: many at once have their own input and output", { tags: "long" }, async () => {
   const task = commandTask({
     name: "echo",
     command: (input: { number: number }) => ({ program: "cat", stdin: `${input.number}` }),

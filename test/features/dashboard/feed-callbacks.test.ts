@@ -68,7 +68,7 @@ test("callback: a form that Express has parsed completes it", async () => {
   expect(await served.task.result()).toEqual(VALUE);
 });
 
-test("callback: a GET and invalid values leave it open", async () => {
+test("callback: a GET and invalid values leave it open", { tags: "long" }, async () => {
   await using served = await serveApproval();
   const refusals: [RequestInit, number][] = [
     [{ method: "GET" }, 405],

@@ -102,7 +102,7 @@ test("streams: after a routine end, the client repeats no answer and no line of 
     const count = asked.push(new URL(`http://localhost${request.url}`).searchParams.getAll("look"));
     const events = [
       { look: 0, answer: { failed: 3, revision: count, now: String(count) } },
-      { look: 1, answer: { lines: [{ line: count }], dropped: 0 } },
+      { look: 1, answer: { lines: [{ line: count, at: "2030-01-01T00:00:00.000Z" }], dropped: 0 } },
     ];
     response.writeHead(200, { "content-type": "text/event-stream", connection: "close" });
     response.end(events.map((each) => `data: ${JSON.stringify(each)}\n\n`).join(""));
@@ -116,5 +116,5 @@ test("streams: after a routine end, the client repeats no answer and no line of 
   }
   server.close();
   expect(heard).toEqual([0, 1, 1]);
-  expect(asked[1]).toEqual(["failed?", "log?id=a&after=1"]);
+  expect(asked[1]).toEqual(["failed?", "log?id=a&after=1&afterAt=2030-01-01T00%3A00%3A00.000Z"]);
 });

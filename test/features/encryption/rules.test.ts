@@ -83,7 +83,9 @@ test("a workflow that meets a newer key neither catches that nor repeats a step"
   expect([slow.mock.calls.length, undo.mock.calls.length]).toEqual([1, 0]);
 });
 
-test("plain, then encrypted, then rotated: a step keeps its id, and a retry its steps", async () => {
+test("plain, then encrypted, then rotated: a step keeps its id, and a retry its steps", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   await useFirstLayout(world.store);
   const [ids, charge] = [new Set<string>(), vi.fn(() => "paid")];

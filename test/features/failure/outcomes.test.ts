@@ -214,7 +214,9 @@ test("history: every attempt is kept with its task: when, where, why", async () 
   }
 });
 
-test("history: only the last attempts are kept, and the sweep leaves none", async () => {
+test("history: only the last attempts are kept, and the sweep leaves none", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const scripted = defineScripted(world, [() => boom()], {
     retry: { attempts: 50, backoff: "immediate" },

@@ -61,7 +61,9 @@ test("canvas parts: limits and idle parts hold, also if a worker without them pl
   expect(await part()).toMatchObject({ when: "idle", preempt: true, queue: "api" });
 });
 
-test("canvas parts: a limit for each customer needs a worker that knows the part", async () => {
+test("canvas parts: a limit for each customer needs a worker that knows the part", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { task, most } = countingTask(world.clock, { key: byTenant, running: 1 });
   const call = task.derive({ queue: "api" });
@@ -85,36 +87,40 @@ test("canvas parts: a limit for each customer needs a worker that knows the part
 test.each([
   ["that knows the parts", "that does not"],
   ["that does not know the parts", "that does"],
-])("canvas parts: a canvas begun by a worker %s is continued by one %s", async (first) => {
-  await using world = createWorld();
-  let fails = true;
-  const call = defineTask({
-    name: "call",
-    queue: "api",
-    limit: { key: String, unfinished: 1 },
-    run: (n: number) => {
-      if (fails) throw new Error("not yet");
-      return n;
-    },
-  });
-  const pair = defineTask({ name: "pair", run: (n: number) => [n, n + 1] });
-  const api = await world.app([call, pair]);
-  await api.createWorker({ queues: ["api"] }).start();
-  const knowing = (await world.app([call, pair])).createWorker();
-  const other = (await world.app([pair])).createWorker();
-  const [before, after] = first === "that knows the parts" ? [knowing, other] : [other, knowing];
-  await before.start();
-  const one = await group({ call }).delay(1);
-  const more = await chain(pair, each(call)).delay(1);
-  const ends = await world.drive(Promise.all([one.settle(), more.settle()]));
-  expect(ends.map(({ state }) => state)).toEqual(["failed", "failed"]);
-  await world.drive(before.stop());
-  fails = false;
-  await after.start();
-  await world.drive(Promise.all([one.retry(), more.retry()]));
-  expect(await world.drive(one.result())).toEqual({ call: 1 });
-  expect(await world.drive(more.result())).toEqual([1, 2]);
-});
+])(
+  "canvas parts: a canvas begun by a worker %s is continued by one %s",
+  { tags: "long" },
+  async (first) => {
+    await using world = createWorld();
+    let fails = true;
+    const call = defineTask({
+      name: "call",
+      queue: "api",
+      limit: { key: String, unfinished: 1 },
+      run: (n: number) => {
+        if (fails) throw new Error("not yet");
+        return n;
+      },
+    });
+    const pair = defineTask({ name: "pair", run: (n: number) => [n, n + 1] });
+    const api = await world.app([call, pair]);
+    await api.createWorker({ queues: ["api"] }).start();
+    const knowing = (await world.app([call, pair])).createWorker();
+    const other = (await world.app([pair])).createWorker();
+    const [before, after] = first === "that knows the parts" ? [knowing, other] : [other, knowing];
+    await before.start();
+    const one = await group({ call }).delay(1);
+    const more = await chain(pair, each(call)).delay(1);
+    const ends = await world.drive(Promise.all([one.settle(), more.settle()]));
+    expect(ends.map(({ state }) => state)).toEqual(["failed", "failed"]);
+    await world.drive(before.stop());
+    fails = false;
+    await after.start();
+    await world.drive(Promise.all([one.retry(), more.retry()]));
+    expect(await world.drive(one.result())).toEqual({ call: 1 });
+    expect(await world.drive(more.result())).toEqual([1, 2]);
+  },
+);
 
 test("canvas parts: one waits until a worker knows it, and why says so", async () => {
   await using world = createWorld();
@@ -137,7 +143,9 @@ test("canvas parts: one waits until a worker knows it, and why says so", async (
   expect(await world.drive(task.result())).toBe(2);
 });
 
-test("canvas parts: retry, timeout and when of a canvas hold for parts without their own", async () => {
+test("canvas parts: retry, timeout and when of a canvas hold for parts without their own", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const base = flaky();
   const pair = chain(base, inc);

@@ -74,7 +74,9 @@ test("chunks: each input fails by its own tries, and holds up no other", async (
   expect(ran).toEqual([0, 1, 2, 3, 4, 1, 3, 1, 3]);
 });
 
-test("chunks: a time limit ends a call between two inputs, and each has all of it", async () => {
+test("chunks: a time limit ends a call between two inputs, and each has all of it", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const ran: number[] = [];
   const part = defineTask({
@@ -151,6 +153,7 @@ test.each([
   ["the largest", 4, 1_048_574, 1_048_576],
 ])(
   "chunks: %s results may exceed the limit together",
+  { tags: "long" },
   async (_name, count, size, payloadBytesMax) => {
     await using world = createWorld();
     const ran: number[] = [];
@@ -223,7 +226,9 @@ test("chunks: failures may exceed the limit together, and a retry runs only thos
   expect(ran).toEqual(odd);
 });
 
-test("steps: a function that says snooze is called again then, and no sooner", async () => {
+test("steps: a function that says snooze is called again then, and no sooner", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const since = world.clock.now();
   const ran: string[] = [];

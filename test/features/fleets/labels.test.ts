@@ -88,7 +88,9 @@ test("labels: a retry with a new input waits until the old method has ended", as
   expect(await handle.result(WAIT)).toBe("new");
 });
 
-test("labels: a node gets tasks by name and by different labels in one order", async () => {
+test("labels: a node gets tasks by name and by different labels in one order", {
+  tags: "long",
+}, async () => {
   const work = rpcTask<number>({
     name: "work",
     agent: (n) => [{ labels }, "a", { labels: {} }][n % 3] ?? "",
@@ -171,7 +173,9 @@ test("labels: why counts the nodes by their states", async () => {
   expect(text).toMatch(/Any of 3 nodes with the labels zone=b will do: 2 are drained, 1 is off$/);
 });
 
-test("labels: retries go to the nodes on which the task has not failed, then to the first again", async () => {
+test("labels: retries go to the nodes on which the task has not failed, then to the first again", {
+  tags: "long",
+}, async () => {
   const work = rpcTask({ name: "work", ...byLabels, retry: { attempts: 4, delay: 0 } });
   await using cluster = await openCluster([work]);
   const names = ["a", "b", "c", "d", "e"];

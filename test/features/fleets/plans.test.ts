@@ -52,16 +52,20 @@ test.for([
   ["a step by its name", "x", { step: "format" }],
   ["a step by its id", "x/format", {}],
   ["a workflow", "x", {}],
-] as const)("plans: resolving %s warns while the call runs", async ([, id, options]) => {
-  await using node = await openNode();
-  const { tasks } = node.app;
-  const task = await node.app.enqueue("renew", { deaf: true }, { id: "x" });
-  const { end } = await node.begun(1);
-  await tasks.cancel("x/format", { grace: 0 });
-  await task.settle(WAIT);
-  const warnings = async () =>
-    (await tasks.resolve(id, { ...options, result: null, dryRun: true })).warnings;
-  expect(await warnings()).toEqual([expect.stringContaining("x/format still runs at node a")]);
-  end.resolve("formatted");
-  await until(async () => (await warnings()).length === 0);
-});
+] as const)(
+  "plans: resolving %s warns while the call runs",
+  { tags: "long" },
+  async ([, id, options]) => {
+    await using node = await openNode();
+    const { tasks } = node.app;
+    const task = await node.app.enqueue("renew", { deaf: true }, { id: "x" });
+    const { end } = await node.begun(1);
+    await tasks.cancel("x/format", { grace: 0 });
+    await task.settle(WAIT);
+    const warnings = async () =>
+      (await tasks.resolve(id, { ...options, result: null, dryRun: true })).warnings;
+    expect(await warnings()).toEqual([expect.stringContaining("x/format still runs at node a")]);
+    end.resolve("formatted");
+    await until(async () => (await warnings()).length === 0);
+  },
+);

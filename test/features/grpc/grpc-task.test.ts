@@ -149,7 +149,7 @@ test.each([
   ...["UNAUTHENTICATED", "FAILED_PRECONDITION", "OUT_OF_RANGE", "UNIMPLEMENTED"].map(final),
   final("DATA_LOSS"),
   ...["ABORTED", "RESOURCE_EXHAUSTED", "DEADLINE_EXCEEDED", "INTERNAL", "UNKNOWN"].map(again),
-])("grpc: the status %s means final: %s", async (name, isFinal) => {
+])("grpc: the status %s means final: %s", { tags: "long" }, async (name, isFinal) => {
   await using server = await startDisks({
     format: () => {
       throw { code: status[name as keyof typeof status], details: "no such disk" };

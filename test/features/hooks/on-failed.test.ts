@@ -75,7 +75,9 @@ test("onFailed: runs once after the last attempt, with the parsed input, queue a
   expect(await t.app.tasks.get(hook)).toMatchObject({ state: "succeeded", hookOf: "a" });
 });
 
-test("onFailed: the Beat starts it for an expired task whose producer knew no hook", async () => {
+test("onFailed: the Beat starts it for an expired task whose producer knew no hook", {
+  tags: "long",
+}, async () => {
   const calls: FailedTask[] = [];
   const declared = declareTask<number>({ name: "job" });
   const job = declared.implement({ run: fail, onFailed: (failed) => calls.push(failed) });
@@ -179,7 +181,9 @@ test("onFailed: a hook is retried, and its failure is a finding until its task i
   await expect(t.app.tasks.retry(hook)).rejects.toThrow("could mark a success as failed");
 });
 
-test("onFailed: a codec covers its input and error, and erase removes it whatever its tags", async () => {
+test("onFailed: a codec covers its input and error, and erase removes it whatever its tags", {
+  tags: "long",
+}, async () => {
   const names = new Set<string>();
   const convert = (bytes: Uint8Array, { name }: { name: string }) =>
     names.add(name) && bytes.toReversed();

@@ -129,7 +129,7 @@ each(
   },
 );
 
-test("isolation: retryIf is asked where the handler threw", async () => {
+test("isolation: retryIf is asked where the handler threw", { tags: "long" }, async () => {
   await using _world = await startWorker([picky]);
   const handle = await picky.delay(undefined);
   expect(await errorOf(handle)).toMatchObject({ message: "no more" });

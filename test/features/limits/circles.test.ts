@@ -108,7 +108,9 @@ test("circles: what was refused is a fact until somebody retries the task", asyn
   expect(await world.drive(handle.result())).toBe("anna done");
 });
 
-test("circles: of branches that have one permit each, the last that wants another one is refused", async () => {
+test("circles: of branches that have one permit each, the last that wants another one is refused", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const two = { across: "two", unfinished: 2 };
   const last = defineTask({ name: "last", limit: two, run: () => "done" });

@@ -124,7 +124,9 @@ test("limits: so many idle tasks stop as others wait, the youngest first", async
   await world.until(() => scrub.log.length === 9);
 });
 
-test("limits: while others wait no idle task takes what was given back", async () => {
+test("limits: while others wait no idle task takes what was given back", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const scrub = defineScrub(world);
   const format = defineHeldTask<string>("format", { limit: OF_NODE });

@@ -30,7 +30,9 @@ test("limits: of a wide one a worker's permits serve one task after the other", 
   expect(entries).toEqual([]);
 });
 
-test("limits: nobody waits for a permit that another worker has and does not need", async () => {
+test("limits: nobody waits for a permit that another worker has and does not need", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { task, now, most, starts } = countingTask(world.clock, { running: 30 });
   const apps = [await world.app([task]), await world.app([task])];
@@ -77,7 +79,9 @@ test("limits: the permits that a dead worker had for itself come back", async ()
   await world.until(() => permitsIn(world).length === 0);
 });
 
-test("limits: a lowered number holds for the permits of workers, too", async () => {
+test("limits: a lowered number holds for the permits of workers, too", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { task, now, starts } = countingTask(world.clock, { running: 40 });
   const app = await world.app([task]);

@@ -18,7 +18,9 @@ test("limits: of each key no more run at once than allowed, and no fewer", async
   expect(permitsIn(world)).toEqual([]);
 });
 
-test("limits: they hold across workers, and for tasks that are taken by hand", async () => {
+test("limits: they hold across workers, and for tasks that are taken by hand", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { task, most } = countingTask(world.clock, { key: byTenant, running: 2 });
   const apps = [await world.app([task]), await world.app([task]), await world.app([task])];
@@ -78,7 +80,9 @@ test("limits: one that waits for a retry or a time leaves its place to others", 
   expect(order).toEqual(["a1", "b1", "c1", "a2"]);
 });
 
-test("limits: a task needs all of its limits, and has none until it has all", async () => {
+test("limits: a task needs all of its limits, and has none until it has all", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { task, most } = countingTask(world.clock, [
     { key: byTenant, running: 2 },
@@ -125,7 +129,9 @@ test("limits: a handler that goes on after its time keeps its permit until it ha
   await world.until(() => permitsIn(world).length === 0);
 });
 
-test("limits: a changed number holds at once, and nothing starts while it is exceeded", async () => {
+test("limits: a changed number holds at once, and nothing starts while it is exceeded", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { task, now } = countingTask(world.clock, { key: byTenant, running: 5 });
   const app = await world.app([task]);

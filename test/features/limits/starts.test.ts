@@ -25,7 +25,7 @@ test("limits: in no stretch of the time start more than allowed, and hardly fewe
   expect(world.clock.now() - beganAt).toBeLessThan(6_000);
 });
 
-test("limits: a customer has a number at once and a service a rate", async () => {
+test("limits: a customer has a number at once and a service a rate", { tags: "long" }, async () => {
   await using world = createWorld();
   const { task, most, starts } = countingTask(world.clock, [
     { key: byTenant, running: 3 },

@@ -131,7 +131,7 @@ test("a try that waits for one budget is not charged to another", async () => {
 test.each([
   ["a budget with room", { ...LLM, starts: "1000/1m" }],
   ["a limit that is no budget", { across: "llm", starts: "1/1m" }],
-])("100 steps need one attempt under %s", async (_, limit) => {
+])("100 steps need one attempt under %s", { tags: "long" }, async (_, limit) => {
   await using t = await open(async (call) => {
     for (let n = 0; n < 100; n += 1) await call(`s${n}`, 20, 5);
   }, limit);
@@ -151,7 +151,7 @@ test.each([
   await expect(runHandler(task)).rejects.toThrow(message);
 });
 
-test("largeResult allows 1 MiB for its step alone", async () => {
+test("largeResult allows 1 MiB for its step alone", { tags: "long" }, async () => {
   const task = defineTask({
     name: "flow",
     async run({ size, largeResult }: { size: number; largeResult: boolean }, ctx) {
@@ -171,7 +171,9 @@ test("largeResult allows 1 MiB for its step alone", async () => {
   }
 });
 
-test("largeResult allows 1 MiB for its child alone, also after a manual retry", async () => {
+test("largeResult allows 1 MiB for its child alone, also after a manual retry", {
+  tags: "long",
+}, async () => {
   let isBroken = true;
   const child = defineTask({
     name: "child",

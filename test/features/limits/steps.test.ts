@@ -45,7 +45,7 @@ test("limits: a step cannot need what its task keeps until it has ended", async 
   expect(permitsIn(world)).toEqual([]);
 });
 
-test("limits: tasks of a schedule have them, too", async () => {
+test("limits: tasks of a schedule have them, too", { tags: "long" }, async () => {
   await using world = createWorld();
   const { task, most, order } = countingTask(world.clock, { key: byTenant, running: 1 });
   const app = await world.app([task]);

@@ -30,7 +30,9 @@ test("purge: removes what waits, leaves what runs, and what is delayed unless it
   ]);
 });
 
-test("purge: what becomes due meanwhile goes, too; what is enqueued meanwhile stays", async () => {
+test("purge: what becomes due meanwhile goes, too; what is enqueued meanwhile stays", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const held = createDeferred<void>();
   const app = await world.app([], {
@@ -61,7 +63,7 @@ test("purge: what becomes due meanwhile goes, too; what is enqueued meanwhile st
   expect(tasks.map(({ id }) => id)).toEqual(["late", "late-and-delayed"]);
 });
 
-test("purge: says how far it is, and ends early when it is told to", async () => {
+test("purge: says how far it is, and ends early when it is told to", { tags: "long" }, async () => {
   await using world = createWorld();
   const task = defineTask({ name: "any", queue: "q", run: () => {} });
   const app = await world.app([task]);

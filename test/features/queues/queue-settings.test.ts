@@ -56,7 +56,9 @@ test("pause: holds for a worker that has not heard of it; what it tried is taken
   expect(check.findings).toEqual([]);
 });
 
-test("pause: a copy of a refused take that arrives after the resume takes nothing", async () => {
+test("pause: a copy of a refused take that arrives after the resume takes nothing", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const quick = defineQuickTask("quick");
   const producer = await world.app([quick]);
@@ -252,7 +254,9 @@ function defineStep({ clock }: World, started: number[], msOf: (n: number) => nu
   });
 }
 
-test("order: strict starts tasks in order, whatever the number of workers; so it is at once", async () => {
+test("order: strict starts tasks in order, whatever the number of workers; so it is at once", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const started: number[] = [];
   const make = () => defineStep(world, started, () => world.random.next() * 20);
@@ -272,7 +276,9 @@ test("order: strict starts tasks in order, whatever the number of workers; so it
   expect(started).toHaveLength(300);
 });
 
-test("order: in a strict queue no worker takes tasks for which it has no place yet", async () => {
+test("order: in a strict queue no worker takes tasks for which it has no place yet", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const quick = 60;
   const started: number[] = [];

@@ -50,7 +50,9 @@ test("many: what was interrupted goes on behind its cursor", async () => {
   await expect(app.tasks.removeMany({ prefix: "" }, { signal: stopped })).rejects.toThrow("enough");
 });
 
-test("many: by age and error; what runs cannot be removed and is counted", async () => {
+test("many: by age and error; what runs cannot be removed and is counted", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const failing = defineTask({
     name: "failing",
@@ -121,7 +123,9 @@ test("many: a forgotten filter does not mean all tasks", async () => {
   expect((await app.tasks.list()).items[0]?.state).toBe("pending");
 });
 
-test("many: times are meant as of the beginning, however long it takes", async () => {
+test("many: times are meant as of the beginning, however long it takes", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { app, store } = await slowApp(world);
   const ids = Array.from({ length: 1_100 }, (_, n) => `t${n}`);

@@ -87,7 +87,9 @@ test("another input keeps the ids of read signals, and discards unread ones", as
   expect(new Set(credited)).toEqual(new Set(["a1", "b3"]));
 });
 
-test("a retry an hour later gets the signals of a run that has recorded no step", async () => {
+test("a retry an hour later gets the signals of a run that has recorded no step", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const task = defineTask({
     name: "approve",
@@ -208,7 +210,9 @@ test("a chunk with a corrected input starts over, and keeps its new steps", asyn
   expect(ran.filter((row) => row === "good")).toHaveLength(1);
 });
 
-test("a restart by the worker is one start, and keeps a permit whose key stays", async () => {
+test("a restart by the worker is one start, and keeps a permit whose key stays", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const ran: string[] = [];
   const ending = createDeferred<void>();

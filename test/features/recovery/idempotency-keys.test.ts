@@ -61,27 +61,31 @@ const STARTS = {
   canvas: (ctx: TaskContext, pay: ReturnType<typeof failing>) => ctx.run(chain(pay, pay), 5),
 };
 
-test.each(Object.entries(STARTS))("keys: a %s, through its workflow's runs", async (_, start) => {
-  const keys: string[] = [];
-  const pay = failing(keys);
-  const order = defineTask({
-    name: "order",
-    run: async (_input: string, ctx) => {
-      await ctx.step("first", () => 1);
-      await start(ctx, pay);
-    },
-  });
-  await using world = await started([order, pay]);
-  const handle = await order.delay("A", { id: "order-1" });
-  for (const options of [{}, { from: "first" }, {}, { input: "B" }, { input: "A" }]) {
+test.each(Object.entries(STARTS))(
+  "keys: a %s, through its workflow's runs",
+  { tags: "long" },
+  async (_, start) => {
+    const keys: string[] = [];
+    const pay = failing(keys);
+    const order = defineTask({
+      name: "order",
+      run: async (_input: string, ctx) => {
+        await ctx.step("first", () => 1);
+        await start(ctx, pay);
+      },
+    });
+    await using world = await started([order, pay]);
+    const handle = await order.delay("A", { id: "order-1" });
+    for (const options of [{}, { from: "first" }, {}, { input: "B" }, { input: "A" }]) {
+      await world.drive(handle.settle());
+      await world.drive(handle.retry(options));
+    }
     await world.drive(handle.settle());
-    await world.drive(handle.retry(options));
-  }
-  await world.drive(handle.settle());
-  await world.drive(world.tasks.remove("order-1"));
-  await world.drive((await order.delay("A", { id: "order-1" })).settle());
-  expect(pattern(keys)).toBe("aaaabbbbccddee");
-});
+    await world.drive(world.tasks.remove("order-1"));
+    await world.drive((await order.delay("A", { id: "order-1" })).settle());
+    expect(pattern(keys)).toBe("aaaabbbbccddee");
+  },
+);
 
 test("keys: a step gets none back with an earlier input of its workflow", async () => {
   const keys: string[] = [];

@@ -112,12 +112,16 @@ test.each(WAYS)("%s: the new run waits for old tasks and their undos", async (wa
   expect(await world.store.get("over/w")).toBeUndefined();
 });
 
-test.each(["retry", "again"] as const)("%s: totalTimeout and the wait", async (way) => {
-  await using world = createWorld();
-  const { app } = await runAgain(world, way, "15s");
-  const state = way === "again" ? "failed" : "succeeded";
-  expect(await world.drive(app.tasks.wait("w", { timeout: "5m" }))).toMatchObject({ state });
-});
+test.each(["retry", "again"] as const)(
+  "%s: totalTimeout and the wait",
+  { tags: "long" },
+  async (way) => {
+    await using world = createWorld();
+    const { app } = await runAgain(world, way, "15s");
+    const state = way === "again" ? "failed" : "succeeded";
+    expect(await world.drive(app.tasks.wait("w", { timeout: "5m" }))).toMatchObject({ state });
+  },
+);
 
 test("an edit does not let a deferred run start, and its time applies afterwards", async () => {
   await using world = createWorld();
@@ -135,7 +139,7 @@ test("an edit does not let a deferred run start, and its time applies afterwards
   });
 });
 
-test("a deferred run can be cancelled, and retried once more", async () => {
+test("a deferred run can be cancelled, and retried once more", { tags: "long" }, async () => {
   await using world = createWorld();
   const { app, log } = await runAgain(world, "retry from");
   expect(await world.drive(app.tasks.cancel("w"))).toMatchObject({ outcome: "cancelled" });
@@ -147,7 +151,9 @@ test("a deferred run can be cancelled, and retried once more", async () => {
   });
 });
 
-test("a deferred run starts although an older release has deleted its over key", async () => {
+test("a deferred run starts although an older release has deleted its over key", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { app } = await runAgain(world, "retry from");
   await world.store.commit([{ guards: [], writes: [{ op: "delete", key: "over/w" }] }]);

@@ -281,7 +281,9 @@ test("retryMany: goes on behind its cursor, and leaves alone what has failed aga
   }
 });
 
-test("retryMany: any number of calls at once retry each task once, also while they fail again", async () => {
+test("retryMany: any number of calls at once retry each task once, also while they fail again", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const errors = Array.from({ length: 40 }, () => ({ error: "E" }));
   const { app, ids } = await withFailures(world, errors);

@@ -108,7 +108,9 @@ test("retry plan: covers a canvas, and why refers from a step to its workflow", 
   expect(await retry()).toEqual(["after a"]);
 });
 
-test("retry plan: a task that succeeds in a retry is built on that retry's failure", async () => {
+test("retry plan: a task that succeeds in a retry is built on that retry's failure", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { start, step, job, broken } = createShop("card", "wallet");
   const { retry } = await start(world, async (ctx) => {
@@ -185,18 +187,22 @@ test("retry plan: rerun repeats the work that depends on an undone step, and no 
   expect(await retry({ rerun: ["install"] })).toEqual(["vm", "install", "dns"]);
 });
 
-test.for(["run", "map"])("retry plan: rerun reaches into the children of a %s", async (form) => {
-  await using world = createWorld();
-  const { start, tenant } = createShop("dns");
-  const { retry, plan } = await start(world, (ctx) =>
-    form === "run"
-      ? ctx.run(tenant, "dns")
-      : ctx.map(tenant, ["ok", "dns"], { failures: "collect" }),
-  );
-  expect((await plan()).warnings).toEqual([expect.stringMatching(/--rerun STEP[^.]*\.$/)]);
-  await expect(retry({ rerun: ["tenant/instal"] })).rejects.toThrow('no step "tenant/instal"');
-  expect(await retry({ rerun: ["tenant/install"] })).toEqual(["vm", "install", "dns"]);
-});
+test.for(["run", "map"])(
+  "retry plan: rerun reaches into the children of a %s",
+  { tags: "long" },
+  async (form) => {
+    await using world = createWorld();
+    const { start, tenant } = createShop("dns");
+    const { retry, plan } = await start(world, (ctx) =>
+      form === "run"
+        ? ctx.run(tenant, "dns")
+        : ctx.map(tenant, ["ok", "dns"], { failures: "collect" }),
+    );
+    expect((await plan()).warnings).toEqual([expect.stringMatching(/--rerun STEP[^.]*\.$/)]);
+    await expect(retry({ rerun: ["tenant/instal"] })).rejects.toThrow('no step "tenant/instal"');
+    expect(await retry({ rerun: ["tenant/install"] })).toEqual(["vm", "install", "dns"]);
+  },
+);
 
 test("retry plan: a resolve takes rerun too", async () => {
   await using world = createWorld();

@@ -111,7 +111,9 @@ describe.each([
     expect(new Set([...calls.values()].flat()).size).toBe(names.length);
   });
 
-  test("a child that comes back with another input has new keys, as has all below it", async () => {
+  test("a child that comes back with another input has new keys, as has all below it", {
+    tags: "long",
+  }, async () => {
     await using world = await upgradedWorld();
     const { inner, tasks, keyCounts } = defineShop();
     let price = 1;

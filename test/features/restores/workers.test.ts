@@ -64,7 +64,9 @@ describe.each(WAYS)("after %s", (_, way) => {
     expect(calls).toEqual(["load", "debit", "debit", "credit"]);
   });
 
-  test("a task whose end is lost runs again without blame, though its batch has ended", async () => {
+  test("a task whose end is lost runs again without blame, though its batch has ended", {
+    tags: "long",
+  }, async () => {
     await using world = createWorld();
     const gates = { short: gate(), long: gate() };
     const job = defineTask({
@@ -110,7 +112,7 @@ describe.each(WAYS)("after %s", (_, way) => {
     await world.drive(task.result());
   });
 
-  test("nor does it if that handler has outlived its attempt", async () => {
+  test("nor does it if that handler has outlived its attempt", { tags: "long" }, async () => {
     await using world = createWorld();
     const ends: (() => void)[] = [];
     const migrate = defineTask({
@@ -190,7 +192,7 @@ describe.each(WAYS)("after %s", (_, way) => {
     await expect(world.drive(task.result())).rejects.toMatchObject(failed);
   });
 
-  test("permits that were given back in the lost history are freed", async () => {
+  test("permits that were given back in the lost history are freed", { tags: "long" }, async () => {
     await using world = createWorld();
     const held = gate();
     const job = defineTask({

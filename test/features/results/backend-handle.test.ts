@@ -110,7 +110,7 @@ test("result: asked for long after the end is there at once, by the handle or it
   expect(await world.drive(app.handle(second.id).result())).toBe(2);
 });
 
-test("result: 500 waits of one app share one watch", async () => {
+test("result: 500 waits of one app share one watch", { tags: "long" }, async () => {
   await using world = createWorld();
   const echo = defineTask({ name: "echo", run: (input: number) => input });
   const worker = (await world.app([echo])).createWorker({ concurrency: 50 });

@@ -89,7 +89,9 @@ test("list: a page that ends exactly with the last task has no cursor", async ()
   });
 });
 
-test("list: by state finds the few among many, and names wrong options", async () => {
+test("list: by state finds the few among many, and names wrong options", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const task = echo();
   const other = defineTask({ name: "other", run: () => 1 });
@@ -125,7 +127,9 @@ test("list: keys of somebody else hide no task and stop no listing", async () =>
   expect(second.tasks.map(({ id }) => id)).toEqual(["z"]);
 });
 
-test("watch: shows every change of the history, and goes on behind any of them without a gap", async () => {
+test("watch: shows every change of the history, and goes on behind any of them without a gap", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const task = echo();
   const app = await world.app([task]);

@@ -73,17 +73,21 @@ test("an erasure that is cut off has not deleted the signals of a task that stay
   expect(await mail()).toEqual([]);
 });
 
-test.each(["delay", "delayMany", "signalOrStart"])("%s gets the id of such a task", async (how) => {
-  await using world = createWorld();
-  const { app, whole } = await halfRemoved(world, 2);
-  const { createRevision = 0 } = (await world.store.get("task/w#spec")) ?? {};
-  if (how === "delay") await world.drive(whole.delay(0, { id: "w" }));
-  if (how === "delayMany") await world.drive(whole.delayMany([0], () => ({ id: "w" })));
-  if (how === "signalOrStart")
-    await world.drive(whole.signalOrStart(0, defineSignal("go"), undefined, { id: "w" }));
-  expect((await world.store.get("task/w#spec"))?.createRevision).toBeGreaterThan(createRevision);
-  expect(await app.tasks.get("w")).toMatchObject({ generation: 1 });
-});
+test.each(["delay", "delayMany", "signalOrStart"])(
+  "%s gets the id of such a task",
+  { tags: "long" },
+  async (how) => {
+    await using world = createWorld();
+    const { app, whole } = await halfRemoved(world, 2);
+    const { createRevision = 0 } = (await world.store.get("task/w#spec")) ?? {};
+    if (how === "delay") await world.drive(whole.delay(0, { id: "w" }));
+    if (how === "delayMany") await world.drive(whole.delayMany([0], () => ({ id: "w" })));
+    if (how === "signalOrStart")
+      await world.drive(whole.signalOrStart(0, defineSignal("go"), undefined, { id: "w" }));
+    expect((await world.store.get("task/w#spec"))?.createRevision).toBeGreaterThan(createRevision);
+    expect(await app.tasks.get("w")).toMatchObject({ generation: 1 });
+  },
+);
 
 test("a watch sees a removal as one change", async () => {
   await using world = createWorld();

@@ -146,7 +146,9 @@ test("sweeper: chunks are bounded, only delete, and a pause follows each", async
   }
 });
 
-test("sweeper: one that is behind has more under way, so that what comes in goes out", async () => {
+test("sweeper: one that is behind has more under way, so that what comes in goes out", {
+  tags: "long",
+}, async () => {
   const { clock, ended, keys, store, during } = setup();
   let underWay = 0;
   const most = new Map<number, number>();

@@ -70,7 +70,9 @@ test("shared expiry: a task that was retried, removed or made anew is not swept 
   expect(keys("expire/")).toEqual([]);
 });
 
-test("shared expiry: tasks that end together and are kept for different times go at theirs", async () => {
+test("shared expiry: tasks that end together and are kept for different times go at theirs", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { quick, during, keys } = await setup(world);
   const handles = await quick.delayMany(inputs, ({ n }) => ({ retention: (n % 3) * 10 * MINUTE }));
@@ -85,7 +87,9 @@ test("shared expiry: tasks that end together and are kept for different times go
   expect([...keys("task/"), ...keys("expire/")]).toEqual([]);
 });
 
-test("shared expiry: a queue that may keep only so many keeps exactly those", async () => {
+test("shared expiry: a queue that may keep only so many keeps exactly those", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { app, quick, during, keys } = await setup(world);
   const run = async () => {

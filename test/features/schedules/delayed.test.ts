@@ -185,7 +185,7 @@ test("total timeout: a task that waits for too long has failed", async () => {
   expect(Number(view.finishedAt)).toBeGreaterThanOrEqual(begin + 70_000);
 });
 
-test("deadlines: two loops at once end each task once", async () => {
+test("deadlines: two loops at once end each task once", { tags: "long" }, async () => {
   await using world = createWorld();
   const { task } = defineNoting(world);
   await world.app([task]);
@@ -232,7 +232,9 @@ test.each([
   expect(world.storage.revision).toBe(before);
 });
 
-test("a task delayed and run for a hundred times a lease is delivered once", async () => {
+test("a task delayed and run for a hundred times a lease is delivered once", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const runs: number[] = [];
   const task = defineTask({

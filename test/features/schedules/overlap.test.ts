@@ -69,7 +69,9 @@ test("overlap: bufferOne starts one run as soon as the one before has ended", as
   expect(s.ticked("s")).toEqual([10, 20, 40]);
 });
 
-test("overlap: bufferAll runs them all, one after the other, and keeps a hundred at most", async () => {
+test("overlap: bufferAll runs them all, one after the other, and keeps a hundred at most", {
+  tags: "long",
+}, async () => {
   await using s = await setup("bufferAll");
   await s.world.clock.advance(35_000);
   for (let call = 0; call < 3; call += 1) await s.end(call);
@@ -232,6 +234,7 @@ test.each([
   ["cancelOther", true],
 ] as const)(
   "overlap: %s: no triggers hide a run (each ends at once: %s)",
+  { tags: "long" },
   async (overlap, ends) => {
     await using s = await setup(overlap);
     await s.world.clock.advance(11_000);
@@ -259,20 +262,24 @@ test.each([
   expect(ids.includes(s.idAt("s", 10))).toBe(overlap === "skip");
 });
 
-test.each(["skip", "allow"] as const)("overlap: %s: a retry of an old run", async (overlap) => {
-  await using s = await setup(overlap);
-  await s.world.clock.advance(11_000);
-  await s.end(0);
-  const [old = ""] = await trigger(s, 11, true);
-  for (const id of [old, s.idAt("s", 10)]) await s.world.drive(s.app.handle(id).retry());
-  await s.world.clock.advance(10_000);
-  const { runs } = await s.view();
-  const retried = runs.filter(({ id }) => id === old || id === s.idAt("s", 10));
-  expect(s.ticked("s")).toEqual(overlap === "skip" ? [10] : [10, 20]);
-  expect(retried.map(({ triggered }) => triggered)).toEqual(
-    overlap === "skip" ? [false, true] : [],
-  );
-});
+test.each(["skip", "allow"] as const)(
+  "overlap: %s: a retry of an old run",
+  { tags: "long" },
+  async (overlap) => {
+    await using s = await setup(overlap);
+    await s.world.clock.advance(11_000);
+    await s.end(0);
+    const [old = ""] = await trigger(s, 11, true);
+    for (const id of [old, s.idAt("s", 10)]) await s.world.drive(s.app.handle(id).retry());
+    await s.world.clock.advance(10_000);
+    const { runs } = await s.view();
+    const retried = runs.filter(({ id }) => id === old || id === s.idAt("s", 10));
+    expect(s.ticked("s")).toEqual(overlap === "skip" ? [10] : [10, 20]);
+    expect(retried.map(({ triggered }) => triggered)).toEqual(
+      overlap === "skip" ? [false, true] : [],
+    );
+  },
+);
 
 test("overlap: a retry counts although its run's end is just being stored", async () => {
   await using s = await setup("skip");

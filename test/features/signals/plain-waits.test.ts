@@ -151,7 +151,9 @@ test("plain waits: a step that begins while its task sleeps may have been asked 
   expect(await world.drive(handle.result())).toBe("shipped");
 });
 
-test("plain waits: nobody waits twice for a step that is not asked for any more", async () => {
+test("plain waits: nobody waits twice for a step that is not asked for any more", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { clock } = world;
   let isNew = false;

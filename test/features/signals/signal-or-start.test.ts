@@ -107,7 +107,9 @@ test("a failed run keeps its signals as a finding, and is not overwritten", asyn
   expect(await findings(world)).toEqual([]);
 });
 
-test("a run that reads no signal ends once, and is kept like a failure", async () => {
+test("a run that reads no signal ends once, and is kept like a failure", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   let runs = 0;
   const deaf = defineTask({ name: "deaf", run: () => ++runs });

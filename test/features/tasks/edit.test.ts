@@ -153,7 +153,9 @@ test("edit: a task that runs or has ended is refused, and the store is unchanged
   expect(world.storage.revision).toBe(revision);
 });
 
-test("edit: of any number of edits and a take, each wins whole or not at all", async () => {
+test("edit: of any number of edits and a take, each wins whole or not at all", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const echo = defineTask({ name: "echo", run: (input: { n: number }) => input.n });
   const app = await world.app([echo]);
@@ -227,31 +229,35 @@ test("update: 50 moves of one task at once all land, one after the other", async
   expect((await world.store.range(readyRange())).entries).toHaveLength(1);
 });
 
-test.each(["update", "remove"] as const)("%s: against a take, one of both wins", async (what) => {
-  for (let seed = 1; seed <= 20; seed += 1) {
-    await using world = createWorld(seed);
-    const task = echo();
-    const [app, other] = [await world.app([task]), await world.app([echo()])];
-    await task.delay(1, { id: "a" });
-    await other.broker.dequeue("none").catch(() => {});
-    const delayed = async <T>(turns: number, act: () => Promise<T>) => {
-      for (let turn = 0; turn < turns; turn += 1) await Promise.resolve();
-      return act();
-    };
-    const change = (): Promise<unknown> =>
-      what === "remove" ? app.broker.remove("a") : app.broker.update("a", { priority: 9 });
-    const [changed, taken] = await Promise.allSettled([
-      delayed(seed % 5, change),
-      delayed(seed % 7, () => other.broker.dequeue("a")),
-    ]);
-    const view = await app.backend.get("a");
-    const ready = (await world.store.range(readyRange())).entries.length;
-    const got = taken.status === "fulfilled" && taken.value !== undefined;
-    if (got) expect([view?.state, ready]).toEqual(["running", 0]);
-    else if (what === "remove") expect([view, ready]).toEqual([undefined, 0]);
-    else expect([view?.state, view?.priority, ready]).toEqual(["pending", 9, 1]);
-    if (got && changed.status === "rejected") {
-      expect(changed.reason).toMatchObject({ code: "TASK_RUNNING" });
+test.each(["update", "remove"] as const)(
+  "%s: against a take, one of both wins",
+  { tags: "long" },
+  async (what) => {
+    for (let seed = 1; seed <= 20; seed += 1) {
+      await using world = createWorld(seed);
+      const task = echo();
+      const [app, other] = [await world.app([task]), await world.app([echo()])];
+      await task.delay(1, { id: "a" });
+      await other.broker.dequeue("none").catch(() => {});
+      const delayed = async <T>(turns: number, act: () => Promise<T>) => {
+        for (let turn = 0; turn < turns; turn += 1) await Promise.resolve();
+        return act();
+      };
+      const change = (): Promise<unknown> =>
+        what === "remove" ? app.broker.remove("a") : app.broker.update("a", { priority: 9 });
+      const [changed, taken] = await Promise.allSettled([
+        delayed(seed % 5, change),
+        delayed(seed % 7, () => other.broker.dequeue("a")),
+      ]);
+      const view = await app.backend.get("a");
+      const ready = (await world.store.range(readyRange())).entries.length;
+      const got = taken.status === "fulfilled" && taken.value !== undefined;
+      if (got) expect([view?.state, ready]).toEqual(["running", 0]);
+      else if (what === "remove") expect([view, ready]).toEqual([undefined, 0]);
+      else expect([view?.state, view?.priority, ready]).toEqual(["pending", 9, 1]);
+      if (got && changed.status === "rejected") {
+        expect(changed.reason).toMatchObject({ code: "TASK_RUNNING" });
+      }
     }
-  }
-});
+  },
+);

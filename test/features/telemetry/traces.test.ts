@@ -183,7 +183,9 @@ test("traces: a failed attempt has its error, in the logs when there is somebody
   ]);
 });
 
-test("traces: the attempt's context goes on into threads, processes, agents, HTTP and commands", async () => {
+test("traces: the attempt's context goes on into threads, processes, agents, HTTP and commands", {
+  tags: "long",
+}, async () => {
   await using server = await HttpServer.open(({ headers }, response) => json(response, headers));
   const http = httpTask({ name: "http", url: server.url("/") });
   const command = commandTask({ name: "command", command: "env", result: "text" });

@@ -120,7 +120,7 @@ test.each<[string, (ctx: TaskContext) => unknown, unknown]>([
   ],
   ["a step without await", (ctx) => void ctx.step("a", () => 1), "STEP_MISUSED"],
   ["an ambiguous duration", (ctx) => ctx.sleep("p", "1 month" as never), "INVALID_OPTIONS"],
-])("runHandler treats %s as a worker does", async (_, run, expected) => {
+])("runHandler treats %s as a worker does", { tags: "long" }, async (_, run, expected) => {
   const flow = flowOf(run);
   const codeOf = (error: { code: string; failure?: { code?: string } }) =>
     error.failure?.code ?? error.code;

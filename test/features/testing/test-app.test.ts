@@ -172,7 +172,7 @@ describe("a test app says what to do", () => {
     told.mockRestore();
   });
 
-  test("when a handler runs and runs", async () => {
+  test("when a handler runs and runs", { tags: "long" }, async () => {
     const told = vi.spyOn(console, "warn").mockImplementation(() => {});
     const never = defineTask({ name: "never", run: () => new Promise(() => {}) });
     const t = await open({ tasks: [never] });

@@ -113,6 +113,7 @@ test("undo: a cancel ends the task only after the undo, and a second one changes
 
 test.each(["2s", "1m"])(
   "undo: totalTimeout %s undoes, for longer than itself",
+  { tags: "long" },
   async (totalTimeout) => {
     let tries = 0;
     await using t = await started(
@@ -130,6 +131,7 @@ test.each(["2s", "1m"])(
 
 test.each([0, 3_000])(
   "undo: totalTimeout takes no try from the undo of a loser that fails after %i ms",
+  { tags: "long" },
   async (ms) => {
     let tries = 0;
     await using t = await started(
@@ -232,6 +234,7 @@ test("undo: a child workflow undoes its steps before its parent does", async () 
 
 test.each(["cancel", "race"])(
   "undo: a child's failed undo is a dead letter after a %s",
+  { tags: "long" },
   async (cause) => {
     await using world = createWorld();
     const undone: string[] = [];
@@ -486,6 +489,7 @@ test("undo: it does not wait for code after the last step", async () => {
 
 test.each(["failure", "cancel", "crash", "race"])(
   "undoIfUnsure: it gets the ids of steps without a result after a %s",
+  { tags: "long" },
   async (end) => {
     const ids: string[] = [];
     const undone: unknown[] = [];
@@ -581,6 +585,7 @@ test("undoIfUnsure: runHandler undoes a step whose failure is given", async () =
 
 test.each(["cancel", "failure", "race"])(
   "undo: a child that returns after its parent's %s undoes itself",
+  { tags: "long" },
   async (end) => {
     await using world = createWorld();
     const undone: unknown[] = [];

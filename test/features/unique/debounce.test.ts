@@ -168,7 +168,9 @@ test("debounce: the times by which it must start and end move along", async () =
   expect(entries.map(({ key }) => key).filter((key) => key.endsWith(first.id))).toHaveLength(1);
 });
 
-test("debounce: of a hundred producers that race one creates the task, and all inputs count", async () => {
+test("debounce: of a hundred producers that race one creates the task, and all inputs count", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const apps = await Promise.all(Array.from({ length: 5 }, () => world.app()));
   const racing = apps.flatMap((app, a) =>
@@ -224,7 +226,9 @@ test("debounce: Beat removes the keys of tasks that wait no longer, and leaves n
   expect((await first.state()).state).toBe("running");
 });
 
-test("property: calls at any times make the runs that a model of debouncing makes", async () => {
+test("property: calls at any times make the runs that a model of debouncing makes", {
+  tags: "long",
+}, async () => {
   const calls = fc.array(
     fc.record({ after: fc.integer({ min: 1, max: 12 }), first: fc.boolean() }),
     { minLength: 1, maxLength: 15 },

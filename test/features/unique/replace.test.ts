@@ -83,13 +83,17 @@ test.each([
   ["obeys", ["A begins", "A ends", "C"]],
   ["undoes", ["reserved", "undo begins", "undo ends", "C"]],
   ["has a child", ["child begins", "child ends", "C"]],
-] as const)("replace: the last call waits for a holder that %s", async (how, log) => {
-  await using t = await setUp();
-  await t.begin(how, { retention: 0 }, "x".repeat(10_000));
-  await t.call({ text: "B" });
-  expect((await t.end(await t.call({ text: "C" })))?.state).toBe("succeeded");
-  expect(t.log).toEqual(log);
-});
+] as const)(
+  "replace: the last call waits for a holder that %s",
+  { tags: "long" },
+  async (how, log) => {
+    await using t = await setUp();
+    await t.begin(how, { retention: 0 }, "x".repeat(10_000));
+    await t.call({ text: "B" });
+    expect((await t.end(await t.call({ text: "C" })))?.state).toBe("succeeded");
+    expect(t.log).toEqual(log);
+  },
+);
 
 test.each(["deaf", "hangs", "fails to undo"] as const)(
   "replace: after a holder that %s, the task fails unstarted until a person retries it",
@@ -177,17 +181,21 @@ test.each([
   ["deaf", "failed"],
   ["undoes", "succeeded"],
   ["fails to undo", "failed"],
-] as const)("replace: waits for a holder with plain unique that %s", async (how, state) => {
-  await using t = await setUp();
-  const first = await t.begin(how, { unique: "post" });
-  if (how.includes("undo")) await t.world.drive(first.cancel());
-  const second = await t.call({ text: "B" }, { in: "1h" });
-  await t.end(first);
-  // That end has deleted the key's entry.
-  expect((await t.end(await t.call({ text: "C" })))?.state).toBe(state);
-  expect((await t.end(second))?.state).not.toBe("succeeded");
-  expect(t.log.filter((text) => text.length === 1)).toEqual(state === "failed" ? [] : ["C"]);
-});
+] as const)(
+  "replace: waits for a holder with plain unique that %s",
+  { tags: "long" },
+  async (how, state) => {
+    await using t = await setUp();
+    const first = await t.begin(how, { unique: "post" });
+    if (how.includes("undo")) await t.world.drive(first.cancel());
+    const second = await t.call({ text: "B" }, { in: "1h" });
+    await t.end(first);
+    // That end has deleted the key's entry.
+    expect((await t.end(await t.call({ text: "C" })))?.state).toBe(state);
+    expect((await t.end(second))?.state).not.toBe("succeeded");
+    expect(t.log.filter((text) => text.length === 1)).toEqual(state === "failed" ? [] : ["C"]);
+  },
+);
 
 test("replace: gets its key back after the end of a holder with plain unique", async () => {
   await using t = await setUp();
@@ -234,7 +242,9 @@ test("replace: the last call of a delayMany runs, also after resume", async () =
   expect(t.log).toEqual(["C"]);
 });
 
-test("replace: of twenty competing apps the last one runs, and other keys are left alone", async () => {
+test("replace: of twenty competing apps the last one runs, and other keys are left alone", {
+  tags: "long",
+}, async () => {
   await using t = await setUp();
   const long = (end: string) => ({ unique: { key: `${"k".repeat(60)}${end}`, replace: true } });
   const others = [

@@ -178,7 +178,9 @@ test("the key of a task whose worker dies is its until it is rescued and has end
   expect(findings(world)).toEqual([]);
 });
 
-test("no time passes over a unique task, and the sweep of an old one frees no key", async () => {
+test("no time passes over a unique task, and the sweep of an old one frees no key", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const held = defineHeldTask<number>("scan", { retention: "1m" });
   const app = await world.app([held.task]);
@@ -251,7 +253,9 @@ test("unique: an id that exists and a key that is taken are both joined", async 
   expect(await keys(world, "unique/")).toEqual(["unique/scan/sdb"]);
 });
 
-test("unique: delayMany makes one task of each key, whatever was there and in what order", async () => {
+test("unique: delayMany makes one task of each key, whatever was there and in what order", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const quick = defineQuickTask("scan");
   const app = await world.app([quick]);

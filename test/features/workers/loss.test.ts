@@ -78,7 +78,9 @@ test("lease lost: an outage shorter than the lease's time is survived, also by a
   expect(calls[0]?.ctx.signal.aborted).toBe(false);
 });
 
-test("all of a vanished worker's tasks are back at once, at their places, for others", async () => {
+test("all of a vanished worker's tasks are back at once, at their places, for others", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const held = defineHeldTask<{ n: number }>("t");
   const first = (await world.app([held.task])).createWorker({ concurrency: 100 });
@@ -258,7 +260,9 @@ test("another worker alone puts back what a lost one had, without a Beat or anyb
   for (const handle of handles) expect(await world.drive(handle.result())).toBe("done");
 });
 
-test("no two workers have one id, whatever their host, process and chance", async () => {
+test("no two workers have one id, whatever their host, process and chance", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const quick = defineQuickTask("quick");
   const app = await world.app([quick]);

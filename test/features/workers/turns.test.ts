@@ -61,7 +61,9 @@ test("turns: an idle task does not wait for an owner that would never run it", a
   }
 });
 
-test("turns: workers that gather a batch in their last slot do not race", async () => {
+test("turns: workers that gather a batch in their last slot do not race", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const index = batched({ name: "index" }, { size: 100, wait: "5s" }, (items: number[]) =>
     items.map(() => 1),
@@ -100,7 +102,9 @@ test("turns: an urgent task that cannot start here causes no further searches", 
   expect(costs().reads).toBeLessThan(20);
 });
 
-test("turns: many keys do not race for the one permit of a limit that they share", async () => {
+test("turns: many keys do not race for the one permit of a limit that they share", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const call = defineTask({
     name: "call",
@@ -179,7 +183,9 @@ test("turns: an idle task does not wait for an owner with one slot left in its q
   }
 });
 
-test("turns: an idle task does not wait for a candidate whose host has just got busy", async () => {
+test("turns: an idle task does not wait for a candidate whose host has just got busy", {
+  tags: "long",
+}, async () => {
   for (let seed = 1; seed <= 4; seed += 1) {
     await using world = createWorld(seed);
     const scrub = defineTask({ name: "scrub", when: "idle", run: () => {} });

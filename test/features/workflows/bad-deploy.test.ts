@@ -80,16 +80,20 @@ test("bad deploy: the pause is a finding, backs off, and ends at once with a ret
   expect(await world.drive(diagnose(world.store, world.clock))).toEqual([]);
 });
 
-test.each(["cancelled", "failed"])("bad deploy: an undo waits for the fix (%s)", async (state) => {
-  await using saga = await brokenAt("start", { totalTimeout: "30s" });
-  if (state === "cancelled") await saga.world.drive(saga.handle.cancel());
-  await saga.world.clock.advance("30s");
-  expect(await saga.view()).toMatchObject({ undoing: true, error: { name: "TypeError" } });
-  expect(saga.calls).toEqual(["charge"]);
-  saga.code.brokenAt = "";
-  expect(await saga.world.drive(saga.handle.settle())).toMatchObject({ state });
-  expect(saga.calls).toEqual(["charge", "refund"]);
-});
+test.each(["cancelled", "failed"])(
+  "bad deploy: an undo waits for the fix (%s)",
+  { tags: "long" },
+  async (state) => {
+    await using saga = await brokenAt("start", { totalTimeout: "30s" });
+    if (state === "cancelled") await saga.world.drive(saga.handle.cancel());
+    await saga.world.clock.advance("30s");
+    expect(await saga.view()).toMatchObject({ undoing: true, error: { name: "TypeError" } });
+    expect(saga.calls).toEqual(["charge"]);
+    saga.code.brokenAt = "";
+    expect(await saga.world.drive(saga.handle.settle())).toMatchObject({ state });
+    expect(saga.calls).toEqual(["charge", "refund"]);
+  },
+);
 
 test.each([
   ["a FinalError", "middle", new FinalError("withdrawn")],

@@ -125,7 +125,9 @@ test("cancel: a function that has snoozed is not called again", async () => {
   expect(calls).toBe(1);
 });
 
-test("cancel: tasks are cancelled at once, although a function still runs", async () => {
+test("cancel: tasks are cancelled at once, although a function still runs", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const elsewhere = defineTask({ name: "elsewhere", queue: "other", run: () => {} });
   const { app, handle, end } = await play(world, (ctx, pay) =>

@@ -41,7 +41,9 @@ describe.each(["1h", 0] as const)("functions, with awake %s", (awake) => {
     ]);
   });
 
-  test("ctx.attempt grows with each try, also across manual retries", async () => {
+  test("ctx.attempt grows with each try, also across manual retries", {
+    tags: "long",
+  }, async () => {
     await using world = createWorld();
     const attempts: number[] = [];
     const flow = defineTask({
@@ -78,7 +80,7 @@ describe.each(["1h", 0] as const)("functions, with awake %s", (awake) => {
     expect(await world.drive(task.result())).toBe(1);
   });
 
-  test("each of ten functions has its own tries", async () => {
+  test("each of ten functions has its own tries", { tags: "long" }, async () => {
     await using world = createWorld();
     using retries = noteEvents("etask:task:step-retry");
     const calls: number[] = Array(10).fill(0);
@@ -103,7 +105,7 @@ describe.each(["1h", 0] as const)("functions, with awake %s", (awake) => {
     expect(retries.seen).toHaveLength(10);
   });
 
-  test("a signal is heard while a function waits for its next try", async () => {
+  test("a signal is heard while a function waits for its next try", { tags: "long" }, async () => {
     await using world = createWorld();
     const stop = defineSignal("stop");
     let tries = 0;
@@ -151,7 +153,9 @@ describe.each(["1h", 0] as const)("functions, with awake %s", (awake) => {
     expect(await world.drive((await flow.delay(undefined)).result())).toEqual(["try 2", "slow"]);
   });
 
-  test("each further try needs a permit of the task's limit, and obeys its pause", async () => {
+  test("each further try needs a permit of the task's limit, and obeys its pause", {
+    tags: "long",
+  }, async () => {
     await using world = createWorld();
     const times: number[] = [];
     const flow = defineTask({

@@ -39,24 +39,28 @@ test("history: ctx.now() is the time of the last event, in every replay", async 
 test.each([
   ["50s", "in time"],
   ["70s", "timed out"],
-] as const)("history: a signal after %s of a downtime is %s", async (sentAfter, result) => {
-  await using world = createWorld();
-  const flow = defineTask({
-    name: "flow",
-    run: async (_: undefined, ctx) => (await ctx.waitFor(go, { timeout: "1m" })) ?? "timed out",
-  });
-  const app = await world.app([flow]);
-  const first = app.createWorker({ awake: 0 });
-  await first.start();
-  const task = await flow.delay(undefined);
-  await world.clock.settle();
-  await world.drive(first.stop());
-  await world.clock.advance(sentAfter);
-  await task.signal(go, "in time");
-  await world.clock.advance("5m");
-  await app.createWorker().start();
-  expect(await world.drive(task.result())).toBe(result);
-});
+] as const)(
+  "history: a signal after %s of a downtime is %s",
+  { tags: "long" },
+  async (sentAfter, result) => {
+    await using world = createWorld();
+    const flow = defineTask({
+      name: "flow",
+      run: async (_: undefined, ctx) => (await ctx.waitFor(go, { timeout: "1m" })) ?? "timed out",
+    });
+    const app = await world.app([flow]);
+    const first = app.createWorker({ awake: 0 });
+    await first.start();
+    const task = await flow.delay(undefined);
+    await world.clock.settle();
+    await world.drive(first.stop());
+    await world.clock.advance(sentAfter);
+    await task.signal(go, "in time");
+    await world.clock.advance("5m");
+    await app.createWorker().start();
+    expect(await world.drive(task.result())).toBe(result);
+  },
+);
 
 test("history: a signal with an id is accepted once, for each name and task", async () => {
   await using world = createWorld();

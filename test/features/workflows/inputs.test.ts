@@ -107,24 +107,30 @@ test("inputs: a race is decided as before when the step after its winner has beg
   expect(winners).toEqual(["first", "first"]);
 });
 
-test("inputs: the time to be started counts from when the input is there", async () => {
+test("inputs: the time to be started counts from when the input is there", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const soon = defineTask({ name: "soon", expiresIn: "10s", run: (given: number) => given });
   const { end } = await play(world, (ctx, wait) => ctx.run(soon, ctx.run(wait, 60_000)), [soon]);
   expect(end).toMatchObject({ state: "succeeded", result: 60_000 });
 });
 
-test.each([7, 40])("inputs: one result can be that of %i others", async (count) => {
-  await using world = createWorld();
-  const { end } = await play(world, async (ctx, wait) => {
-    const one = ctx.run(wait, 60_000);
-    const made = Array.from({ length: count }, (_, n) => ctx.run(increase, one, { as: `${n}` }));
-    const all = ctx.all(made);
-    await ctx.sleep("a while", "10s");
-    return all;
-  });
-  expect(end).toMatchObject({ state: "succeeded", result: Array(count).fill(60_001) });
-});
+test.each([7, 40])(
+  "inputs: one result can be that of %i others",
+  { tags: "long" },
+  async (count) => {
+    await using world = createWorld();
+    const { end } = await play(world, async (ctx, wait) => {
+      const one = ctx.run(wait, 60_000);
+      const made = Array.from({ length: count }, (_, n) => ctx.run(increase, one, { as: `${n}` }));
+      const all = ctx.all(made);
+      await ctx.sleep("a while", "10s");
+      return all;
+    });
+    expect(end).toMatchObject({ state: "succeeded", result: Array(count).fill(60_001) });
+  },
+);
 
 test("inputs: many steps can wait for one each", async () => {
   await using world = createWorld();
@@ -136,7 +142,9 @@ test("inputs: many steps can wait for one each", async () => {
   expect(end).toMatchObject({ state: "succeeded", result });
 });
 
-test("inputs: a step that its task must begin does not wait for others beside it", async () => {
+test("inputs: a step that its task must begin does not wait for others beside it", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { began } = await play(world, async (ctx, wait) => {
     const later = ctx.run(checked, ctx.run(increase, 0, { as: "0" }), { as: "later" });

@@ -73,7 +73,9 @@ test("lost workers: one fails that comes to the same step three times", async ()
   expect(killed).toBe(3);
 });
 
-test("lost workers: what was lost before a pause does not count after it", async () => {
+test("lost workers: what was lost before a pause does not count after it", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { hang, due } = defineHang();
   let calls = 0;
@@ -91,7 +93,7 @@ test("lost workers: what was lost before a pause does not count after it", async
   expect(killed).toBe(5);
 });
 
-test("lost workers: inputs of a chunk are steps, too", async () => {
+test("lost workers: inputs of a chunk are steps, too", { tags: "long" }, async () => {
   await using world = createWorld();
   const { hang, due } = defineHang();
   let left = 0;

@@ -37,7 +37,9 @@ test("places: what was begun is ended before what came later", async () => {
   expect(ran.filter((each) => each === "other").length).toBeLessThan(OTHERS / 10);
 });
 
-test("places: the steps of an urgent workflow are as urgent, unless they say otherwise", async () => {
+test("places: the steps of an urgent workflow are as urgent, unless they say otherwise", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const { ran, other, flow, inputs, step, tasks } = stage(world);
   const calm = defineTask({ name: "calm", priority: 1, run: () => void ran.push("calm") });
@@ -72,7 +74,9 @@ test("places: the tasks of one step run in the order of its inputs", async () =>
   expect(ran).toEqual(Array.from({ length: 40 }, (_, n) => `step ${n}`));
 });
 
-test("places: a workflow that goes on has not waited since it was enqueued, nor have its steps", async () => {
+test("places: a workflow that goes on has not waited since it was enqueued, nor have its steps", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const later = defineTask({ name: "later", queue: "late", run: () => undefined });
   const slow = defineTask({

@@ -61,7 +61,7 @@ test("steps: a task waits for others without holding a place", async () => {
   ]);
 });
 
-test("steps: it sleeps for days, and goes on where it was", async () => {
+test("steps: it sleeps for days, and goes on where it was", { tags: "long" }, async () => {
   await using world = createWorld();
   const task = defineTask({
     name: "late",
@@ -156,7 +156,7 @@ test("steps: a signal is not for the next task of the same id", async () => {
   expect(await world.drive(second.result())).toBe("nobody");
 });
 
-test("steps: a task waits for more at once than one write can hold", async () => {
+test("steps: a task waits for more at once than one write can hold", { tags: "long" }, async () => {
   await using world = createWorld();
   const go = defineSignal<number>("go");
   const task = defineTask({

@@ -118,14 +118,18 @@ const ENDS: [string, Run][] = [
 ];
 const one = (ctx: TaskContext, n: number) => ctx.step(`s${n}`, () => n);
 
-test.each(ENDS)("retention 0: without a Beat, a workflow that %s is removed", async (_, run) => {
-  await using world = createWorld();
-  const { app, task } = await start(world, run, 60_000, { retention: 0 });
-  await world.drive(task.settle());
-  await world.clock.advance(2_000);
-  const left = ["task/f", "step/", "expire/", "failed/"].map((each) => prefixRange(each));
-  expect(await Promise.all(left.map((range) => countIn(app.store, range)))).toEqual([0, 0, 0, 0]);
-});
+test.each(ENDS)(
+  "retention 0: without a Beat, a workflow that %s is removed",
+  { tags: "long" },
+  async (_, run) => {
+    await using world = createWorld();
+    const { app, task } = await start(world, run, 60_000, { retention: 0 });
+    await world.drive(task.settle());
+    await world.clock.advance(2_000);
+    const left = ["task/f", "step/", "expire/", "failed/"].map((each) => prefixRange(each));
+    expect(await Promise.all(left.map((range) => countIn(app.store, range)))).toEqual([0, 0, 0, 0]);
+  },
+);
 
 test("retention 0: the answer to the last signal reaches a caller that reads late", async () => {
   await using world = createWorld();

@@ -173,7 +173,9 @@ test("take next: among workers, a workflow keeps the steps that it awaits one by
   expect(commits.flatMap((part) => puts(part, "ready/"))).toEqual([]);
 });
 
-test("take next: steps that start one by one and run in parallel are spread", async () => {
+test("take next: steps that start one by one and run in parallel are spread", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const ran: string[] = [];
   const step = defineTask<void>({
@@ -203,7 +205,7 @@ test.each([
   ["chains leave a busy event loop for a new worker", 4, 50, 2],
   ["chains stay on an event loop that keeps up", 4, 1, 1],
   ["a single chain stays on a busy event loop", 1, 50, 1],
-])("take next: %s", async (_, chains, eventLoopDelayMs, workers) => {
+])("take next: %s", { tags: "long" }, async (_, chains, eventLoopDelayMs, workers) => {
   await using world = createWorld();
   const ran = new Set<string>();
   const step = defineTask<void>({
@@ -241,32 +243,36 @@ test.each([
 test.each([
   ["its worker", { concurrency: 1 }, { concurrency: 4 }],
   ["its queue", { concurrency: 4 }, { concurrency: 1 }],
-])("take next: a chain that fills %s lets tasks of all shards pass", async (_, options, limit) => {
-  await using world = createWorld();
-  const { task: held, calls } = defineHeldTask<void>("held");
-  const step = defineTask<void>({ name: "step", run: () => world.clock.sleep(170) });
-  const urgent = defineTask<void>({ name: "urgent", priority: 9, run: () => {} });
-  const endless = defineTask<void>({
-    name: "endless",
-    run: async (_, ctx) => {
-      for (let n = 0; ; n += 1) await ctx.run(step, undefined, { as: `${n}` });
-    },
-  });
-  const both = { ...options, queues: ["default", "other"], awake: 0 };
-  const { producer } = await startWorkers(world, [held, step, urgent, endless], [both, both]);
-  await producer.queues.set("default", limit);
-  await held.delay();
-  await world.until(() => calls.length === 1);
-  await endless.delay();
-  await world.clock.advance(5_000);
-  // One at a time, because a task in the worker's own shards would interrupt the chain.
-  for (const id of oneIdPerShard()) {
-    const handle = await urgent.delay(undefined, { id });
-    await world.clock.advance(3_000);
-    expect((await handle.state()).state).toBe("succeeded");
-  }
-  calls[0]?.end.resolve(undefined);
-});
+])(
+  "take next: a chain that fills %s lets tasks of all shards pass",
+  { tags: "long" },
+  async (_, options, limit) => {
+    await using world = createWorld();
+    const { task: held, calls } = defineHeldTask<void>("held");
+    const step = defineTask<void>({ name: "step", run: () => world.clock.sleep(170) });
+    const urgent = defineTask<void>({ name: "urgent", priority: 9, run: () => {} });
+    const endless = defineTask<void>({
+      name: "endless",
+      run: async (_, ctx) => {
+        for (let n = 0; ; n += 1) await ctx.run(step, undefined, { as: `${n}` });
+      },
+    });
+    const both = { ...options, queues: ["default", "other"], awake: 0 };
+    const { producer } = await startWorkers(world, [held, step, urgent, endless], [both, both]);
+    await producer.queues.set("default", limit);
+    await held.delay();
+    await world.until(() => calls.length === 1);
+    await endless.delay();
+    await world.clock.advance(5_000);
+    // One at a time, because a task in the worker's own shards would interrupt the chain.
+    for (const id of oneIdPerShard()) {
+      const handle = await urgent.delay(undefined, { id });
+      await world.clock.advance(3_000);
+      expect((await handle.state()).state).toBe("succeeded");
+    }
+    calls[0]?.end.resolve(undefined);
+  },
+);
 
 function oneIdPerShard(): Iterable<string> {
   const ids = Array.from({ length: 100 }, (_, n) => `urgent-${n}`);

@@ -84,7 +84,9 @@ test("tries: a record of 0.3.0 shows its last one", () => {
   ]);
 });
 
-test("actions: each is in the commit of its effect, is bounded, and goes with the task", async () => {
+test("actions: each is in the commit of its effect, is bounded, and goes with the task", {
+  tags: "long",
+}, async () => {
   await using world = createWorld();
   const app = await world.app([defineTask({ name: "other", queue: "other", run: () => {} })]);
   const { tasks, store } = app;
@@ -122,7 +124,9 @@ test("actions: each is in the commit of its effect, is bounded, and goes with th
   await world.until(async () => (await stored()).length === 0);
 });
 
-test("actions: commands record the system's user, also for many tasks", async () => {
+test("actions: commands record the system's user, also for many tasks", {
+  tags: "long",
+}, async () => {
   await using place = await makePlace();
   await place.within((app) => app.tasks.enqueue("x", 1, { id: "a" }));
   const run = (line: string) => withinAt(place.store, "tasks", ...line.split(" "));
@@ -140,7 +144,9 @@ test("actions: commands record the system's user, also for many tasks", async ()
   );
 });
 
-test("tries: the command lists them, and counts those that are not kept", async () => {
+test("tries: the command lists them, and counts those that are not kept", {
+  tags: "long",
+}, async () => {
   await using place = await makePlace();
   const often = { retry: { ...retry, attempts: 15, delay: 2 } };
   const flow = defineTask({

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { extent } from "../../support/extent.ts";
 import { Cluster, type Load } from "./cluster.ts";
 import { costsOf } from "./fleet.ts";
 
@@ -15,17 +16,22 @@ const LIGHT: Load = { tasks: 40, perSecond: 10, durationsMs: [50] };
 const BUSY: Load = { tasks: 150, perSecond: 0.7 * CAPACITY_PER_SECOND, durationsMs: MIXED_MS };
 const BACKLOG: Load = { tasks: 150, perSecond: Number.POSITIVE_INFINITY, durationsMs: MIXED_MS };
 
+const LOADS: [string, Load][] = [
+  ["at light load", LIGHT],
+  ["at 70 percent of the slots", BUSY],
+  ["under a backlog", BACKLOG],
+];
+
 describe.each(["plain", "limited"] as const)("16 workers, %s tasks", (kind) => {
-  test.each([
-    ["at light load", LIGHT],
-    ["at 70 percent of the slots", BUSY],
-    ["under a backlog", BACKLOG],
-  ])("a task costs at most 2.5 commits %s", async (_, load) => {
-    await using cluster = new Cluster();
-    const workers = await cluster.startWorkers(WORKERS, CONCURRENCY);
-    await cluster.run(kind, load);
-    expect(costsOf(workers, load.tasks).commits).toBeLessThanOrEqual(COMMITS_MAX);
-  });
+  test.each(extent(LOADS.slice(0, 1), LOADS))(
+    "a task costs at most 2.5 commits %s",
+    async (_, load) => {
+      await using cluster = new Cluster();
+      const workers = await cluster.startWorkers(WORKERS, CONCURRENCY);
+      await cluster.run(kind, load);
+      expect(costsOf(workers, load.tasks).commits).toBeLessThanOrEqual(COMMITS_MAX);
+    },
+  );
 
   test("a task costs at most 2.5 commits while 6 workers are full", async () => {
     await using cluster = new Cluster();
@@ -36,7 +42,9 @@ describe.each(["plain", "limited"] as const)("16 workers, %s tasks", (kind) => {
     expect(costsOf([...full, ...free], LIGHT.tasks).commits).toBeLessThanOrEqual(COMMITS_MAX);
   });
 
-  test("a task costs at most 2.5 commits when a commit takes 300 ms", async () => {
+  test("a task costs at most 2.5 commits when a commit takes 300 ms", {
+    tags: "long",
+  }, async () => {
     await using cluster = new Cluster();
     const workers = await cluster.startWorkers(WORKERS, CONCURRENCY);
     cluster.slowDown(300);

@@ -160,7 +160,7 @@ describe("input at enqueue", () => {
     }
   });
 
-  test("input may have 256 KiB, unless the app allows up to 8 MiB", async () => {
+  test("input may have 256 KiB, unless the app allows up to 8 MiB", { tags: "long" }, async () => {
     for (const [payloadBytesMax, most] of [
       [undefined, DEFAULT_BYTES],
       [100, 100],
@@ -247,16 +247,20 @@ describe("input and results at the worker", () => {
     await asynchronous.delay("yes");
   });
 
-  test.each(notJson)("a result with %s fails the task at once", async (_what, value, path) => {
-    const failure = await failureOf(
-      anyTask(() => value),
-      1,
-    );
-    expect(failure).toMatchObject({ state: "failed", attempt: 1, code: "NOT_JSON" });
-    expect(failure.message).toContain(
-      `${path.replace("input", "result")} cannot be stored as JSON`,
-    );
-  });
+  test.each(notJson)(
+    "a result with %s fails the task at once",
+    { tags: "long" },
+    async (_what, value, path) => {
+      const failure = await failureOf(
+        anyTask(() => value),
+        1,
+      );
+      expect(failure).toMatchObject({ state: "failed", attempt: 1, code: "NOT_JSON" });
+      expect(failure.message).toContain(
+        `${path.replace("input", "result")} cannot be stored as JSON`,
+      );
+    },
+  );
 
   test("a result that is too large fails the task at once", async () => {
     const failure = await failureOf(
@@ -276,7 +280,7 @@ describe("input and results at the worker", () => {
     expect(await handle.result({ timeout: "5s" })).toBe(jsonOf(MOST_BYTES));
   });
 
-  test("a task that returns nothing has no result", async () => {
+  test("a task that returns nothing has no result", { tags: "long" }, async () => {
     const task = anyTask(() => undefined);
     await using app = await openMemoryApp({ tasks: [task] });
     const handle = await task.delay(1);

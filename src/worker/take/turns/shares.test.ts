@@ -62,7 +62,9 @@ test("shares: the parts of a shard are about equal", () => {
   }
 });
 
-test("shares: a worker that comes or goes moves few shards besides its own", () => {
+test("shares: a worker that comes or goes moves few shards besides its own", {
+  tags: "long",
+}, () => {
   const random = createSeededRandom(1);
   for (let count = 2; count <= QUEUE_SHARDS; count += 1) {
     let moved = 0;
