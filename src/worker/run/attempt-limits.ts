@@ -4,11 +4,16 @@ import { unstartedParts } from "../../broker/moves/permits.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
-import type { QueueRecord } from "../../task/records/queue-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { PermitView } from "../take/limits/permit-view.ts";
 import type { AttemptRun } from "./attempt-run.ts";
-import { type Judged, timeoutVerdict, totalTimeoutVerdict } from "./verdict.ts";
+import {
+  type Judged,
+  type JudgingDeps,
+  judgedNow,
+  timeoutVerdict,
+  totalTimeoutVerdict,
+} from "./verdict.ts";
 
 /** Longest delay of a timer. Later times are checked again when it fires. */
 const TIMER_MS_MAX = 2_000_000_000;
@@ -18,13 +23,11 @@ const TIMER_MS_MAX = 2_000_000_000;
  * and the task's deadline end the attempt whatever the handler does. While it waits for steps, only
  * the deadline counts; each function of a step is timed by itself.
  */
-export function armLimits(
-  run: AttemptRun,
-  runtime: Runtime,
-  settings: QueueRecord,
-  judged: () => Judged,
-): void {
+export function armLimits(run: AttemptRun, deps: JudgingDeps): void {
+  const { runtime } = deps;
   const { spec, task } = run;
+  const settings = deps.settings.of(run.attempt.position.queue).record;
+  const judged = () => judgedNow(run, deps);
   const timeout =
     spec?.timeout ??
     (task?.timeout === undefined ? settings.timeout : resolveTimeout(task.timeout));

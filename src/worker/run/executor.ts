@@ -1,13 +1,15 @@
 /**
  * Runs attempts, one function call each, and records their outcomes.
  *
- * An attempt reads the spec (from the ready entry, or from the store if it is large), finds the
- * task, checks the input, calls the handler, decides the outcome and commits it, guarded by the
- * fence. The commit is repeated until the store answers, because the outcome exists only here. If
- * the store refuses it, the attempt had lost its task. This is reported as `etask:task:stale`;
- * whoever holds the task now records its outcome.
+ * An attempt goes through the stages of `attempt-stages.ts`, which call the handler and yield an
+ * outcome. The executor commits the outcome, guarded by the fence: the revision at which this
+ * worker took the task. The commit is repeated until the store answers, because the outcome exists
+ * only in this process. If the store refuses the commit, the attempt has lost its task. The
+ * executor reports that as `etask:task:stale`, and the worker that holds the task now records an
+ * outcome of its own.
  *
- * A signal tells handlers to stop. What follows depends on the reason:
+ * The executor tells a handler to stop by aborting `ctx.signal`. What follows depends on the
+ * reason:
  *
  * - The worker stops (`abortAll`): the task is given back when its handler ends, and the attempt
  *   does not count. Attempts from takes still in flight are given back without a start.
@@ -16,105 +18,72 @@
  * - A cancel or a time limit: this is the outcome if the handler throws. A handler that returns has
  *   succeeded all the same, except in `late-return.ts`.
  *
- * A handler that does not stop in time is a zombie (`zombies.ts`). A task that a node has is never
- * given back: it stays running, and this worker or the next continues the attempt.
+ * To give a task back is to make it pending again, with the outcome `released`. A task whose call
+ * an agent has accepted is never given back, because the agent still works on the call. Such a task
+ * stays running, and this worker or the next continues the attempt. A handler that does not stop in
+ * time is a zombie (`zombies.ts`).
  *
  * If the process dies before the commit, the lease expires and a rescuer gives the task back. If it
  * dies after the commit, the outcome stands.
  */
 
-import { createDeferred } from "../../base/async/deferred.ts";
 import { LinkedList } from "../../base/collections/linked-list.ts";
-import { isEtaskError, RecordMalformedError } from "../../base/errors.ts";
+import { isEtaskError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
-import { copyJson } from "../../base/values/json.ts";
-import { type BytesMax, enlarged } from "../../base/values/payload.ts";
 import { isBudget } from "../../broker/limits/budget-book.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
-import { heldByReplaced } from "../../broker/moves/earlier-holders.ts";
-import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { EpochStore } from "../../store/epoch-store.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { encodingStore } from "../../task/codec/encoding-store.ts";
 import { contextOf } from "../../task/codec/user-fields.ts";
-import { type Host, runFor } from "../../task/define/bindings.ts";
-import { addedHeaders } from "../../task/define/headers.ts";
-import {
-  type AttemptReport,
-  aroundAttempt,
-  type Middleware,
-  type MoreHeaders,
-} from "../../task/define/middleware.ts";
-import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import { runFor } from "../../task/define/bindings.ts";
+import type { Middleware } from "../../task/define/middleware.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import type { AbortReason } from "../../task/failure.ts";
-import { kindOf } from "../../task/keys/canvas-names.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
-import { resultOf } from "../../task/read/task-payloads.ts";
-import { isUndoing } from "../../task/records/current.ts";
-import type { CancelRecord, SpecRecord } from "../../task/records/records.ts";
-import type { Isolation } from "../isolation/isolation.ts";
+import type { CancelRecord } from "../../task/records/records.ts";
 import type { PendingCancel } from "../peers/inbox.ts";
 import { AttemptSteps } from "../steps/attempt-steps.ts";
 import { AwakeHandlers } from "../steps/awake-handlers.ts";
-import { mayHaveHistory } from "../steps/engine/journal.ts";
-import { pauseAfter } from "../steps/engine/pause.ts";
-import { readOut } from "../steps/map/map-results.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
-import { pauseLimit } from "../take/limits/pause-limit.ts";
 import type { PermitView } from "../take/limits/permit-view.ts";
-import type { QueueSettingsView } from "../take/queue-settings.ts";
 import { NO_SLOT, type SlotHandle } from "../take/slot-handle.ts";
 import type { Slots } from "../take/slots.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
 import { AbandonedHandlers } from "./abandoned-handlers.ts";
-import { keepLateResult, markBegun } from "./at-most-once.ts";
-import { AttemptContext } from "./attempt-context.ts";
-import { armLimits, isOver, startsLate } from "./attempt-limits.ts";
+import { keepLateResult } from "./at-most-once.ts";
+import { runStagesInMiddleware } from "./attempt-middleware.ts";
 import { AttemptRun } from "./attempt-run.ts";
-import { readSpec, specAtHand } from "./attempt-spec.ts";
+import { readSpec } from "./attempt-spec.ts";
+import { runStages, type StagesDeps } from "./attempt-stages.ts";
 import { definedSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
-import { callHandler, checkedInput } from "./call-handler.ts";
 import { KeyWaits } from "./key-waits.ts";
-import { lateReturn } from "./late-return.ts";
 import { storeForSteps } from "./missing-key.ts";
 import { OutcomeRecorder, type OutcomeRecorderDeps } from "./outcome-recorder.ts";
-import { keepLateEnd, noteExit } from "./program-end.ts";
-import { startOver } from "./start-over.ts";
+import { patienceOf, playsCanvas } from "./patience.ts";
+import { keepLateEnd } from "./program-end.ts";
 import { Suspicion } from "./strays.ts";
-import { needsResults, undoAttempt } from "./undo-attempt.ts";
-import {
-  type Judged,
-  judgedNow,
-  retryAtVerdict,
-  snoozeVerdict,
-  stepVerdict,
-  totalTimeoutVerdict,
-  verdictOf,
-} from "./verdict.ts";
+import { stepOutcome, unfinishedOutcome } from "./thrown-outcome.ts";
+import { needsResults } from "./undo-attempt.ts";
 import { awaitProgram, endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
-interface ExecutorDeps extends OutcomeRecorderDeps, Pick<StepsWorker, "rehearsal" | "leaseLost"> {
+interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker, "leaseLost"> {
   readonly registry: Pick<Registry, "find">;
-  readonly host: Host;
   readonly epoch: Pick<EpochStore, "ended" | "isEnd">;
   /** The worker's store, which outlasts the epoch. */
   readonly lastingStore: Store;
   /** The app's middleware, called around every attempt. */
   readonly middleware: readonly Middleware[];
   readonly leaseTtlMs: number;
-  readonly resultBytesMax: BytesMax;
   readonly streamBytesMax: number | undefined;
   readonly slots: Slots;
   readonly permits: Pick<PermitView, "late" | "back"> & StepsWorker["permits"];
-  readonly isolation: Isolation;
   /** How long a handler that waits for steps stays awake while nothing moves. */
   readonly awakeMs: number;
-  readonly tookByName?: ((spec: SpecRecord) => void) | undefined;
   /** The known cancel request for a task that is about to run. */
   cancelRequestOf(id: string): PendingCancel | undefined;
 }
@@ -319,33 +288,26 @@ export class Executor {
     });
   }
 
+  /** The outcome of the attempt: that of its handler, unless a cancel or a limit ends it first. */
   #decide(run: AttemptRun): Outcome | Promise<Outcome> {
     const cancelRequest = this.#deps.cancelRequestOf(run.attempt.id);
     // A request about an earlier attempt may still be remembered.
     if (cancelRequest && cancelRequest.revision >= run.attempt.fence)
       this.#cancel(run, cancelRequest.cancel);
     if (this.#ended) run.abort(this.#ended);
-    const begin = this.#deps.middleware.length === 0 ? this.#attempt : this.#surrounded;
-    const together = async (batch: TaskBatch) => {
-      if (!(await batch.gathered(run.attempt.id))) run.abort("shutdown");
-      return run.aborted ? unfinished(run, this.#deps, run.signal.reason) : begin.call(this, run);
-    };
-    if (!run.isCalledOff) {
-      const { batch } = run;
-      const start = () => (batch ? together(batch) : begin.call(this, run));
-      const decide = () => (mayLackDefinition(run) ? this.#defined(run, start) : start());
-      const suspicion = new Suspicion(run.attempt, batch !== undefined);
-      run.suspicion = suspicion;
-      return run.decided(() => runFor(this.#deps.host, () => suspicion.around(decide)));
+    if (run.isCalledOff) {
+      run.handlerEnded = true;
+      if (run.cancelRequest) return { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) };
+      return { kind: "released" };
     }
-    run.handlerEnded = true;
-    return run.cancelRequest
-      ? { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) }
-      : { kind: "released" };
+    const decide = () => (mayLackDefinition(run) ? this.#startIfDefined(run) : this.#start(run));
+    const suspicion = new Suspicion(run.attempt, run.batch !== undefined);
+    run.suspicion = suspicion;
+    return run.decided(() => runFor(this.#deps.host, () => suspicion.around(decide)));
   }
 
-  /** Gives a task back with its definition applied, or calls `start` if that changes nothing. */
-  async #defined(run: AttemptRun, start: () => Promise<Outcome>): Promise<Outcome> {
+  /** Gives a task back with its definition applied, or starts it if that changes nothing. */
+  async #startIfDefined(run: AttemptRun): Promise<Outcome> {
     try {
       const stored = await readSpec(run, this.#deps);
       if (stored.byName) this.#deps.tookByName?.(stored);
@@ -353,99 +315,25 @@ export class Executor {
       if (spec?.limits?.some(isBudget)) await requireBudgets(this.#deps, spec);
       if (spec) return { kind: "released", spec: await withRequestRevision(run, this.#deps, spec) };
     } catch (error) {
-      return unfinished(run, this.#deps, error);
+      return unfinishedOutcome(run, this.#deps, error);
     }
-    return start();
+    return this.#start(run);
   }
 
-  /** Runs an attempt within the app's middleware. */
-  async #surrounded(run: AttemptRun): Promise<Outcome> {
-    const { middleware } = this.#deps;
-    try {
-      const context = new AttemptContext(run, await readSpec(run, this.#deps), this.#deps);
-      // The time limits include the middleware.
-      this.#armLimits(run);
-      const pass = (headers: MoreHeaders) => {
-        const { traceparent: _before, tracestate: _too, ...own } = context.headers;
-        const added = addedHeaders(headers);
-        context.headers = { ...(added.traceparent ? own : context.headers), ...added };
-        if (added.traceparent) run.attempt = { ...run.attempt, trace: added.traceparent };
-      };
-      const { promise, resolve } = createDeferred<AttemptReport>();
-      run.ended = resolve;
-      const attempt = () => this.#attempt(run, context);
-      return await aroundAttempt(middleware, context, attempt, promise, pass);
-    } catch (error) {
-      return unfinished(run, this.#deps, error);
-    }
+  #start(run: AttemptRun): Promise<Outcome> {
+    return run.batch ? this.#startWithBatch(run, run.batch) : this.#runStages(run);
   }
 
-  /** Runs an attempt from its spec to its outcome. Errors of the handler become outcomes, too. */
-  async #attempt(run: AttemptRun, given?: AttemptContext): Promise<Outcome> {
-    const judged = () => judgedNow(run, this.#deps);
-    try {
-      const spec = specAtHand(run) ?? (await readSpec(run, this.#deps));
-      if (spec.byName) this.#deps.tookByName?.(spec);
-      const { task } = run;
-      if (!task)
-        throw new RecordMalformedError(`This worker does not know the task type ${spec.name}.`);
-      const { runtime, isolation, resultBytesMax } = this.#deps;
-      const max = spec.parent?.large ? enlarged(resultBytesMax) : resultBytesMax;
-      const held = spec.replace && (await heldByReplaced(run.attempt, spec, this.#deps));
-      if (held) return held;
-      // A runner checks the input itself.
-      using place = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
-      const input = place ? undefined : await checkedInput(task, spec, copyJson(spec.input));
-      if (!place && !run.batch && mayHaveHistory(run.attempt)) await run.recall();
-      if (run.attempt.state.logged) await run.recallStreams();
-      // An abort that came while the spec was read must keep the handler from starting.
-      if (run.isCalledOff) return unfinished(run, this.#deps, run.signal.reason);
-      if (isOver(spec, runtime.clock)) return totalTimeoutVerdict(judged());
-      if (startsLate(run.attempt, this.#deps)) return { kind: "released" };
-      run.attempt.costs?.begin();
-      // A task that calls an agent begins there, unless its handler runs in a runner.
-      if (run.isAtMostOnce && (place || !task.callsAgent)) await markBegun(run, this.#deps);
-      if (!given) this.#armLimits(run);
-      const context = given ?? new AttemptContext(run, spec, this.#deps);
-      if (isUndoing(run.attempt.state)) {
-        const call = async () => callHandler(run, input, context, undefined);
-        const judge = (error: unknown) => unfinished(run, this.#deps, error);
-        return await undoAttempt(AttemptContext.workflowOf(context), call, judge);
-      }
-      let result = await (place
-        ? place.run(spec, context, max)
-        : callHandler(run, input, context, this.#deps.rehearsal));
-      if (run.streams && !spec.chunk) await run.streams.requireHandled();
-      if (run.workflow) {
-        await run.workflow.returned();
-        const cancelled = await lateReturn(run.workflow, result);
-        // The results of its running functions are still recorded then, for their undos.
-        if (cancelled) return cancelled;
-        run.workflow.close(false);
-        result = await readOut(result);
-      }
-      if (isAgain(result)) return await startOver(task, run, result, this.#deps);
-      if (isSnooze(result)) return snoozeVerdict(judged(), result);
-      if (isRetryAt(result)) return retryAtVerdict(judged(), result);
-      // A runner has checked its result itself.
-      if (place) return { kind: "succeeded", result };
-      return { kind: "succeeded", result: resultOf(spec.name, result, max) };
-    } catch (error) {
-      const { store, runtime } = this.#deps;
-      noteExit(run, error);
-      if (run.spec?.limits) await pauseLimit(store, runtime, run.spec, error);
-      const paused = isReplay(run) && (await pausedAttempt(run, error));
-      if (paused) return paused;
-      const outcome = unfinished(run, this.#deps, run.workflow?.misuse ?? error);
-      if (outcome.kind === "failed") run.workflow?.failedBy(error);
-      return outcome;
-    }
+  /** Waits until the other tasks of the batch are there, too. */
+  async #startWithBatch(run: AttemptRun, batch: TaskBatch): Promise<Outcome> {
+    if (!(await batch.gathered(run.attempt.id))) run.abort("shutdown");
+    if (run.aborted) return unfinishedOutcome(run, this.#deps, run.signal.reason);
+    return this.#runStages(run);
   }
 
-  #armLimits(run: AttemptRun): void {
-    const { runtime, settings } = this.#deps;
-    const { record } = settings.of(run.attempt.position.queue);
-    armLimits(run, runtime, record, () => judgedNow(run, this.#deps));
+  #runStages(run: AttemptRun): Promise<Outcome> {
+    const deps = this.#deps;
+    return deps.middleware.length === 0 ? runStages(run, deps) : runStagesInMiddleware(run, deps);
   }
 
   #record(run: AttemptRun, outcome: Outcome): Promise<boolean> {
@@ -491,76 +379,4 @@ export class Executor {
   #stale({ id, state }: Attempt, what: string): void {
     publish("etask:task:stale", { id, attempt: state.attempt, worker: this.#deps.worker, what });
   }
-}
-
-/**
- * How long the handler of an attempt stays awake while it waits for steps and nothing moves.
- *
- * `awakeMs` by default, but not at all if others would wait for what it holds: a permit, one of the
- * few slots of a queue with a limit of its own, the slot of a batch, or a host that a suspect has
- * for itself. A canvas is code of our own that waits for nothing but steps. If a branch was left
- * behind before, its handler stays awake for long enough all the same.
- */
-function patienceOf(
-  { attempt, batch, spec }: AttemptRun,
-  { awakeMs, settings }: { readonly awakeMs: number; readonly settings: QueueSettingsView },
-): number {
-  const { state, lent, ready, position } = attempt;
-  const { concurrency, order } = settings.of(position.queue).record;
-  const holdsPermit = (state.permits ?? lent ?? []).length > 0;
-  const isCounted = concurrency !== undefined || order === "strict";
-  const isSingle = position.idle === true || isSuspect(ready);
-  const sharesSlot = batch !== undefined || spec?.chunk === true;
-  const holdsUp = holdsPermit || isCounted || isSingle || sharesSlot || playsCanvas(attempt);
-  return Math.max(state.awakeMs ?? 0, holdsUp ? 0 : awakeMs);
-}
-
-/** Whether the handler of an attempt is our own code, which plays a canvas. */
-function playsCanvas({ ready }: Attempt): boolean {
-  return kindOf(ready.name) !== ready.name;
-}
-
-/** Whether an attempt replays a workflow. */
-function isReplay({ attempt, spec, batch, workflow }: AttemptRun): boolean {
-  if (workflow) return workflow.history.records.size > 0;
-  return spec !== undefined && !spec.chunk && !batch && mayHaveHistory(attempt);
-}
-
-/** The outcome that pauses a replay, which may have thrown before its first step. Never rejects. */
-async function pausedAttempt(run: AttemptRun, error: unknown): Promise<Outcome | undefined> {
-  const { journal } = run.steps;
-  // The deploy may have changed the schema, which is applied before the history is read.
-  if (!journal.isLoaded && isEtaskError(error) && error.code === "INVALID_INPUT") {
-    await run.recall().catch(() => {});
-  }
-  if (!journal.isLoaded || journal.recordsOf("").size === 0) return undefined;
-  return pauseAfter(run.workflow ?? run.beginWorkflow("", false), error);
-}
-
-type JudgingDeps = Parameters<typeof judgedNow>[1];
-
-/** Reasons to stop a handler after which its task is given back as if it had not started. */
-const GIVEN_BACK: ReadonlySet<AbortReason> = new Set(["lease-lost", "shutdown", "preempted"]);
-
-/** The outcome of an attempt whose handler has thrown, or was not called. */
-function unfinished(run: AttemptRun, deps: JudgingDeps, thrown: unknown): Outcome {
-  if (run.aborted !== undefined && GIVEN_BACK.has(run.aborted)) return { kind: "released" };
-  if (run.cancelRequest) return { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) };
-  if (run.overall) return totalTimeoutVerdict(judgedNow(run, deps));
-  return verdictOf(judgedNow(run, deps), thrown, run.aborted === "timeout");
-}
-
-/** The same for the function of a step, or for one input of a chunk. */
-function stepOutcome(
-  run: AttemptRun,
-  deps: JudgingDeps,
-  end: unknown,
-  step: NonNullable<Judged["step"]>,
-): Outcome {
-  const timedOut = run.aborted === "timeout" && !run.overall;
-  // Rule 11: neither a cancel nor `totalTimeout` stops an undo.
-  const goesOn = timedOut || (step.isUndo && !GIVEN_BACK.has(run.aborted as AbortReason));
-  if (run.aborted !== undefined && !goesOn) return unfinished(run, deps, end);
-  // A function is timed by itself; the inputs of a chunk share the attempt's time.
-  return stepVerdict({ ...judgedNow(run, deps), step }, end, timedOut && run.spec?.chunk === true);
 }

@@ -58,6 +58,12 @@ export interface Judged {
   };
 }
 
+/** Dependencies of {@link judgedNow}. */
+export interface JudgingDeps {
+  readonly runtime: Runtime;
+  readonly settings: QueueSettingsView;
+}
+
 /** These facts about an attempt, as of now. */
 export function judgedNow(
   {
@@ -68,7 +74,7 @@ export function judgedNow(
     isSpent = false,
     agentCalls,
   }: Omit<Judged, "settings" | "now" | "chance" | "step">,
-  { runtime, settings }: { readonly runtime: Runtime; readonly settings: QueueSettingsView },
+  { runtime, settings }: JudgingDeps,
 ): Judged {
   return {
     attempt,

@@ -364,7 +364,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 13,
     bug: "a bad deploy fails a workflow",
-    edits: [edit("src/worker/run/executor.ts", "if (paused) return paused;", ";")],
+    edits: [edit("src/worker/run/attempt-stages.ts", "if (paused) return paused;", ";")],
     shownBy: { mode: "rollback", seeds: [2, 7] },
   },
   {

@@ -1,0 +1,41 @@
+/** Runs the stages of an attempt inside the app's middleware. */
+
+import { createDeferred } from "../../base/async/deferred.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
+import { addedHeaders } from "../../task/define/headers.ts";
+import {
+  type AttemptReport,
+  aroundAttempt,
+  type Middleware,
+  type MoreHeaders,
+} from "../../task/define/middleware.ts";
+import { AttemptContext } from "./attempt-context.ts";
+import { armLimits } from "./attempt-limits.ts";
+import type { AttemptRun } from "./attempt-run.ts";
+import { readSpec } from "./attempt-spec.ts";
+import { runStages, type StagesDeps } from "./attempt-stages.ts";
+import { unfinishedOutcome } from "./thrown-outcome.ts";
+
+/** Like {@link runStages}, inside the middleware. Errors of the middleware become outcomes, too. */
+export async function runStagesInMiddleware(
+  run: AttemptRun,
+  deps: StagesDeps & { readonly middleware: readonly Middleware[] },
+): Promise<Outcome> {
+  try {
+    const context = new AttemptContext(run, await readSpec(run, deps), deps);
+    // The time limits include the middleware.
+    armLimits(run, deps);
+    const addHeaders = (headers: MoreHeaders) => {
+      const { traceparent: _parent, tracestate: _state, ...untraced } = context.headers;
+      const added = addedHeaders(headers);
+      context.headers = { ...(added.traceparent ? untraced : context.headers), ...added };
+      if (added.traceparent) run.attempt = { ...run.attempt, trace: added.traceparent };
+    };
+    const report = createDeferred<AttemptReport>();
+    run.ended = report.resolve;
+    const stages = () => runStages(run, deps, context);
+    return await aroundAttempt(deps.middleware, context, stages, report.promise, addHeaders);
+  } catch (error) {
+    return unfinishedOutcome(run, deps, error);
+  }
+}

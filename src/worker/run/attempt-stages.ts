@@ -1,0 +1,180 @@
+/**
+ * The stages of one attempt, from its spec to its outcome. {@link runStages} lists them in order.
+ *
+ * Most tasks need few of the stages, and every `await` costs time. So the list tests whether a
+ * stage applies before it awaits that stage: a plain task awaits only its input and its handler.
+ */
+
+import { RecordMalformedError } from "../../base/errors.ts";
+import { copyJson } from "../../base/values/json.ts";
+import { type BytesMax, enlarged } from "../../base/values/payload.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
+import { heldByReplaced } from "../../broker/moves/earlier-holders.ts";
+import type { Host } from "../../task/define/bindings.ts";
+import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
+import { resultOf } from "../../task/read/task-payloads.ts";
+import { isUndoing } from "../../task/records/current.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import type { IsolatedPlace, Isolation } from "../isolation/isolation.ts";
+import { mayHaveHistory } from "../steps/engine/journal.ts";
+import { readOut } from "../steps/map/map-results.ts";
+import type { StepsWorker } from "../steps/steps-run.ts";
+import { pauseLimit } from "../take/limits/pause-limit.ts";
+import type { PermitView } from "../take/limits/permit-view.ts";
+import { markBegun } from "./at-most-once.ts";
+import { AttemptContext } from "./attempt-context.ts";
+import { armLimits, isOver, startsLate } from "./attempt-limits.ts";
+import type { AttemptRun } from "./attempt-run.ts";
+import { readSpec, specAtHand } from "./attempt-spec.ts";
+import { callHandler, checkedInput } from "./call-handler.ts";
+import { lateReturn } from "./late-return.ts";
+import { noteExit } from "./program-end.ts";
+import type { AttemptRunDeps } from "./run-deps.ts";
+import { startOver } from "./start-over.ts";
+import { isReplay, pausedReplay, thrownOutcome, unfinishedOutcome } from "./thrown-outcome.ts";
+import { undoAttempt } from "./undo-attempt.ts";
+import {
+  type JudgingDeps,
+  judgedNow,
+  retryAtVerdict,
+  snoozeVerdict,
+  totalTimeoutVerdict,
+} from "./verdict.ts";
+
+/** What the stages need of their worker. */
+export interface StagesDeps extends AttemptRunDeps, JudgingDeps, Pick<StepsWorker, "rehearsal"> {
+  readonly host: Host;
+  readonly resultBytesMax: BytesMax;
+  readonly permits: Pick<PermitView, "late">;
+  readonly isolation: Isolation;
+  readonly tookByName?: ((spec: SpecRecord) => void) | undefined;
+}
+
+/** The thread or process that runs the handler of an isolated task; `undefined` for other tasks. */
+type Runner = IsolatedPlace | undefined;
+
+/**
+ * Runs an attempt from its spec to its outcome. Errors of the handler become outcomes, too.
+ * Middleware passes the context that it has seen, and has started the time limits already.
+ */
+export async function runStages(
+  run: AttemptRun,
+  deps: StagesDeps,
+  middlewareContext?: AttemptContext,
+): Promise<Outcome> {
+  const { isolation } = deps;
+  try {
+    // 1. Find the task.
+    const spec = specAtHand(run) ?? (await readSpec(run, deps));
+    if (spec.byName) deps.tookByName?.(spec);
+    const task = requireTask(run, spec);
+
+    // 2. Wait for the tasks that this one replaces.
+    const held = spec.replace && (await heldByReplaced(run.attempt, spec, deps));
+    if (held) return held;
+
+    // 3. Load what the handler needs. A runner checks the input itself.
+    using runner = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
+    const input = runner ? undefined : await checkedInput(task, spec, copyJson(spec.input));
+    if (needsHistory(run, runner)) await run.recall();
+    if (run.attempt.state.logged) await run.recallStreams();
+
+    // 4. Begin, unless it is too late by now.
+    const refused = refusedStart(run, spec, deps);
+    if (refused) return refused;
+    run.attempt.costs?.begin();
+    if (needsBeginMark(run, task, runner)) await markBegun(run, deps);
+    if (!middlewareContext) armLimits(run, deps);
+    const context = middlewareContext ?? new AttemptContext(run, spec, deps);
+
+    // 5. Call the handler.
+    if (isUndoing(run.attempt.state)) return await undoSteps(run, input, context, deps);
+    let result = await (runner
+      ? runner.run(spec, context, resultLimit(spec, deps))
+      : callHandler(run, input, context, deps.rehearsal));
+
+    // 6. Finish its streams and steps.
+    if (run.streams && !spec.chunk) await run.streams.requireHandled();
+    if (run.workflow) {
+      await run.workflow.returned();
+      const cancelled = await lateReturn(run.workflow, result);
+      // The workflow stays open, so that its running functions record results for their undos.
+      if (cancelled) return cancelled;
+      run.workflow.close(false);
+      result = await readOut(result);
+    }
+
+    // 7. Turn what it returned into an outcome.
+    if (isAgain(result)) return await startOver(task, run, result, deps);
+    return returnedOutcome(run, spec, runner, result, deps);
+  } catch (error) {
+    // 8. Or turn what any stage threw into an outcome.
+    noteExit(run, error);
+    if (run.spec?.limits) await pauseLimit(deps.store, deps.runtime, run.spec, error);
+    const paused = isReplay(run) && (await pausedReplay(run, error));
+    if (paused) return paused;
+    return thrownOutcome(run, deps, error);
+  }
+}
+
+function requireTask({ task }: AttemptRun, { name }: SpecRecord): RegisteredTask {
+  if (task) return task;
+  throw new RecordMalformedError(`This worker does not know the task type ${name}.`);
+}
+
+/** Whether the steps of earlier attempts must be read before the handler is called. */
+function needsHistory(run: AttemptRun, runner: Runner): boolean {
+  return !runner && !run.batch && mayHaveHistory(run.attempt);
+}
+
+/**
+ * The outcome of an attempt whose handler must not start. While the earlier stages waited, the
+ * attempt may have been aborted, or the task's deadline or the permit for its start may have
+ * passed.
+ */
+function refusedStart(run: AttemptRun, spec: SpecRecord, deps: StagesDeps): Outcome | undefined {
+  if (run.isCalledOff) return unfinishedOutcome(run, deps, run.signal.reason);
+  if (isOver(spec, deps.runtime.clock)) return totalTimeoutVerdict(judgedNow(run, deps));
+  if (startsLate(run.attempt, deps)) return { kind: "released" };
+  return undefined;
+}
+
+/**
+ * Whether the store must record the begin of an `atMostOnce` task before its handler is called. A
+ * task that calls an agent begins when the agent accepts the call, unless it runs in a runner.
+ */
+function needsBeginMark(run: AttemptRun, task: RegisteredTask, runner: Runner): boolean {
+  return run.isAtMostOnce && (runner !== undefined || !task.callsAgent);
+}
+
+/** Replays the handler of a workflow that has failed or was cancelled, and runs its undos. */
+function undoSteps(
+  run: AttemptRun,
+  input: unknown,
+  context: AttemptContext,
+  deps: StagesDeps,
+): Promise<Outcome> {
+  const call = async () => callHandler(run, input, context, undefined);
+  const judge = (error: unknown) => unfinishedOutcome(run, deps, error);
+  return undoAttempt(AttemptContext.workflowOf(context), call, judge);
+}
+
+function resultLimit({ parent }: SpecRecord, { resultBytesMax }: StagesDeps): BytesMax {
+  return parent?.large ? enlarged(resultBytesMax) : resultBytesMax;
+}
+
+/** The outcome of a handler that has returned `snooze()`, `retryAt()` or a result. */
+function returnedOutcome(
+  run: AttemptRun,
+  spec: SpecRecord,
+  runner: Runner,
+  result: unknown,
+  deps: StagesDeps,
+): Outcome {
+  if (isSnooze(result)) return snoozeVerdict(judgedNow(run, deps), result);
+  if (isRetryAt(result)) return retryAtVerdict(judgedNow(run, deps), result);
+  // A runner has checked its result itself.
+  if (runner) return { kind: "succeeded", result };
+  return { kind: "succeeded", result: resultOf(spec.name, result, resultLimit(spec, deps)) };
+}

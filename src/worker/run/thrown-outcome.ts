@@ -1,0 +1,73 @@
+/**
+ * The outcome of an attempt whose handler did not return. The reason for which the handler was told
+ * to stop comes first; without one, `verdict.ts` applies the retry policy to the error.
+ */
+
+import { isEtaskError } from "../../base/errors.ts";
+import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
+import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
+import type { AbortReason } from "../../task/failure.ts";
+import { mayHaveHistory } from "../steps/engine/journal.ts";
+import { pauseAfter } from "../steps/engine/pause.ts";
+import type { AttemptRun } from "./attempt-run.ts";
+import {
+  type Judged,
+  type JudgingDeps,
+  judgedNow,
+  stepVerdict,
+  totalTimeoutVerdict,
+  verdictOf,
+} from "./verdict.ts";
+
+/** Whether an attempt replays a workflow whose earlier attempts may have recorded steps. */
+export function isReplay({ attempt, spec, batch, workflow }: AttemptRun): boolean {
+  if (workflow) return workflow.history.records.size > 0;
+  return spec !== undefined && !spec.chunk && !batch && mayHaveHistory(attempt);
+}
+
+/**
+ * The outcome that pauses a workflow whose replay has thrown, perhaps before its first step;
+ * `undefined` if the error is an ordinary failure. Never rejects.
+ */
+export async function pausedReplay(run: AttemptRun, error: unknown): Promise<Outcome | undefined> {
+  const { journal } = run.steps;
+  // The deploy may have changed the schema, which is applied before the history is read.
+  if (!journal.isLoaded && isEtaskError(error) && error.code === "INVALID_INPUT") {
+    await run.recall().catch(() => {});
+  }
+  if (!journal.isLoaded || journal.recordsOf("").size === 0) return undefined;
+  return pauseAfter(run.workflow ?? run.beginWorkflow("", false), error);
+}
+
+/** Reasons to stop a handler after which its task is given back as if it had not started. */
+const GIVEN_BACK: ReadonlySet<AbortReason> = new Set(["lease-lost", "shutdown", "preempted"]);
+
+/** The outcome of an attempt whose handler has thrown, or was not called. */
+export function unfinishedOutcome(run: AttemptRun, deps: JudgingDeps, thrown: unknown): Outcome {
+  if (run.aborted !== undefined && GIVEN_BACK.has(run.aborted)) return { kind: "released" };
+  if (run.cancelRequest) return { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) };
+  if (run.overall) return totalTimeoutVerdict(judgedNow(run, deps));
+  return verdictOf(judgedNow(run, deps), thrown, run.aborted === "timeout");
+}
+
+/** The outcome of an attempt that has thrown `error`. A misuse of steps replaces the error. */
+export function thrownOutcome(run: AttemptRun, deps: JudgingDeps, error: unknown): Outcome {
+  const outcome = unfinishedOutcome(run, deps, run.workflow?.misuse ?? error);
+  if (outcome.kind === "failed") run.workflow?.failedBy(error);
+  return outcome;
+}
+
+/** Like {@link unfinishedOutcome}, for the function of a step or for one input of a chunk. */
+export function stepOutcome(
+  run: AttemptRun,
+  deps: JudgingDeps,
+  end: unknown,
+  step: NonNullable<Judged["step"]>,
+): Outcome {
+  const timedOut = run.aborted === "timeout" && !run.overall;
+  // Rule 11: neither a cancel nor `totalTimeout` stops an undo.
+  const goesOn = timedOut || (step.isUndo && !GIVEN_BACK.has(run.aborted as AbortReason));
+  if (run.aborted !== undefined && !goesOn) return unfinishedOutcome(run, deps, end);
+  // A function is timed by itself; the inputs of a chunk share the attempt's time.
+  return stepVerdict({ ...judgedNow(run, deps), step }, end, timedOut && run.spec?.chunk === true);
+}
