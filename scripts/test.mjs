@@ -203,14 +203,15 @@ async function runTests({ filter, options, coverage, isFullSize, hasLongTests })
   return { passed: tests.filter((test) => test.result().state === "passed").length, failures };
 }
 
-/** Prints now and then how many test files have finished, for people who watch the log. */
+/** For people who watch the log: prints failures at once, and now and then the progress. */
 function createProgress() {
   let [ended, total] = [0, 0];
   return {
     onTestRunStart: (files) => {
       total = files.length;
     },
-    onTestModuleEnd: () => {
+    onTestModuleEnd: (file) => {
+      for (const failure of failuresOf(file)) say(`failed: ${failure}`);
       ended += 1;
       if (ended % PROGRESS_STEP === 0) say(`${ended} of ${total} files of tests have ended`);
     },
