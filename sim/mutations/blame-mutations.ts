@@ -58,8 +58,8 @@ export const BLAME_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/moves/task-rescue.ts",
-        find: "return steps === 1 && lost > 0;",
-        replace: "return steps === 1 && lost < 0;",
+        find: "return hasSteps(state) && lossesOf(state) > 0;",
+        replace: "return hasSteps(state) && lossesOf(state) < 0;",
       },
     ],
     caughtBy: ["I11"],

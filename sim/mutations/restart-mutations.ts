@@ -78,9 +78,9 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
       },
       {
         file: BEGIN_RUN,
-        find: "  const kept = hasSteps",
+        find: "  const kept = isWorkflow",
         replace: `  if (isAnew) await removeTree(store, { id, since, guards: taskAsRead(task) });
-  const kept = hasSteps`,
+  const kept = isWorkflow`,
       },
     ],
     caughtBy: ["R2"],

@@ -235,7 +235,7 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/broker/retry/begin-run.ts",
-        find: "hasSteps ? await notRemoved(store, task, isAnew) : NOTHING;",
+        find: "isWorkflow ? await notRemoved(store, task, isAnew) : NOTHING;",
         replace: "NOTHING;",
       },
       {
@@ -293,9 +293,9 @@ export const STEP_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/task/removal/remove-tree.ts",
-        find: `    if (below.task.state?.steps === 1) parents.push({ id: below.task.id, keys });
+        find: `    if (hasSteps(below.task.state)) parents.push({ id: below.task.id, keys });
     else yield keys;`,
-        replace: `    if (below.task.state?.steps === 1) yield* storedSteps(source, below.task.id);
+        replace: `    if (hasSteps(below.task.state)) yield* storedSteps(source, below.task.id);
     yield keys;`,
       },
     ],

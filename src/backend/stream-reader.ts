@@ -33,6 +33,7 @@ import {
 } from "../task/keys/stream-keys.ts";
 import { type LocateDeps, type Located, locateTask, notFound } from "../task/read/locate-task.ts";
 import { readTask, type StoredTask } from "../task/read/task-reader.ts";
+import { roundOf } from "../task/records/current.ts";
 import { malformed } from "../task/records/record-members.ts";
 import { type FinalState, isFinal } from "../task/records/state.ts";
 import { OrderedReads, ShownTask } from "../task/steps/shown-tasks.ts";
@@ -381,7 +382,7 @@ class StreamReading {
       // What was read may belong to a retry, whose worker does the resets.
       if ((await readTask(store, id))?.stateRevision !== stateRevision) return [];
       return [...parts].flatMap(([part, { name, round, reset, step, fence, once, input }]) => {
-        if (name !== this.#name || reset || round !== (spec.round ?? 1)) return [];
+        if (name !== this.#name || reset || round !== roundOf(spec)) return [];
         if (step === undefined) return once && input === "" ? part : [];
         const { is, hasLost } = fateOf(step, fence);
         return is === "succeeded" && !hasLost ? [] : part;

@@ -22,7 +22,7 @@ import { type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
 import { type ShownState, shownStateOf } from "../task/read/summary.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
 import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
-import { currentState } from "../task/records/current.ts";
+import { currentState, hasSteps } from "../task/records/current.ts";
 import { inOrder } from "../task/records/mail.ts";
 import type { SpecRecord, StateRecord } from "../task/records/records.ts";
 import { isFinal, type TaskState } from "../task/records/state.ts";
@@ -125,7 +125,7 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
   const root: Node = { stored: task, below: [], steps: new Map(), passed: {}, unread: [] };
   const nodes = new Map([[id, root]]);
   // Ids below a task without steps may belong to unrelated tasks.
-  const below = task.state?.steps === 1 ? tasksBelow(store, id, { revision }) : [];
+  const below = hasSteps(task.state) ? tasksBelow(store, id, { revision }) : [];
   const large = new Set<string>();
   for await (const { task: whole, entries } of below) {
     if (nodes.size > TASKS_MAX) break;
@@ -136,7 +136,7 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
     nodes.get(parentOf(stored))?.below.push(node);
     nodes.set(stored.id, node);
   }
-  const parents = [...nodes.values()].filter(({ stored }) => stored.state?.steps === 1);
+  const parents = [...nodes.values()].filter(({ stored }) => hasSteps(stored.state));
   await inLanes(parents, async (node) => {
     const { id } = node.stored;
     const [{ steps, passed }, unread, raced] = await Promise.all([

@@ -41,6 +41,7 @@ import {
   readRecords,
   type TaskRecords,
 } from "../task/read/task-reader.ts";
+import { hasSteps } from "../task/records/current.ts";
 import { decodeClaim } from "../task/records/decode.ts";
 import { isNewerRecord } from "../task/records/record-members.ts";
 import { isFinal } from "../task/records/state.ts";
@@ -90,7 +91,7 @@ async function judge(
   // here.
   const endsAt = Math.max(now, at + 1);
   if (overdue) return endOverdue(store, task, overdue, endsAt, find, [del(entry.key)]);
-  const ended = task?.state?.steps === 1 && isFinal(task.state.state) && task.state.at === at;
+  const ended = hasSteps(task?.state) && isFinal(task.state.state) && task.state.at === at;
   if (ended) return noteEnd(store, entry, read, at);
   const mailAt = mayHaveSteps(entry.key) ? await wakeForMail(store, read, now) : undefined;
   const [result] = await store.commit([passPart(entry, read, now, mailAt)]);

@@ -19,7 +19,7 @@ import type { Entry, Store } from "../store/store.ts";
 import { claimOf } from "../task/define/claim.ts";
 import type { FindPublished } from "../task/enqueue/published-definition.ts";
 import { readOr, readRecords, type StoredTask } from "../task/read/task-reader.ts";
-import { currentState, hasBegun } from "../task/records/current.ts";
+import { currentState, generationOf, hasBegun } from "../task/records/current.ts";
 import { decodeClaim } from "../task/records/decode.ts";
 import { isNewerRecord } from "../task/records/record-members.ts";
 import type { ClaimRecord } from "../task/records/records.ts";
@@ -78,5 +78,5 @@ async function advanced(
 function awaitsFirstStart({ spec, state }: StoredTask): boolean {
   const current = currentState(spec, state);
   const waits = current.state === "scheduled" || current.state === "pending";
-  return waits && !hasBegun(current) && (current.generation ?? 1) === 1;
+  return waits && !hasBegun(current) && generationOf(current) === 1;
 }

@@ -25,6 +25,7 @@ import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
+import { generationOf, hasSteps } from "../task/records/current.ts";
 import { isPaused } from "../task/steps/paused.ts";
 import { inboxFor } from "./enqueue/enqueue-in-transaction.ts";
 import { holdingPermits } from "./limits/held-permits.ts";
@@ -156,7 +157,7 @@ export class TaskEditor implements TaskControl {
     const { spec, state } = answer.task;
     for (const warning of warnings)
       publish("etask:task:retry-warning", { id, name: spec.name, warning });
-    const generation = (state?.generation ?? 1) + (isPaused(state) ? 0 : 1);
+    const generation = generationOf(state) + (isPaused(state) ? 0 : 1);
     return { id, revision, generation, warnings };
   }
 
@@ -164,9 +165,9 @@ export class TaskEditor implements TaskControl {
     const edit = this.#taken(given);
     const decide = async (task: StoredTask) => {
       requireWaiting(task);
-      const hasSteps = edit.input !== undefined && (await hasRunSteps(this.#store, task));
+      const hasRun = edit.input !== undefined && (await hasRunSteps(this.#store, task));
       const changed = await this.#withNewInput(task, edit, "edit");
-      const part = editPart(task, changed, this.#runtime.clock.now(), hasSteps);
+      const part = editPart(task, changed, this.#runtime.clock.now(), hasRun);
       return { part: await holdingPermits(this.#store, task, part), answer: undefined };
     };
     const { revision } = await this.#act("edit", id, edit, decide);
@@ -208,7 +209,7 @@ export class TaskEditor implements TaskControl {
 /** Whether a task has run steps since a retry last gave it another input. */
 async function hasRunSteps(store: Store, task: StoredTask): Promise<boolean> {
   const { spec, state } = task;
-  if (state?.steps !== 1) return false;
+  if (!hasSteps(state)) return false;
   if (spec.firstRound === undefined || spec.firstRound !== spec.round) return true;
   return (await readEndedRun(store, task)).records.size > 0;
 }

@@ -20,7 +20,7 @@ import { bellKey, mailRange } from "../../task/keys/step-keys.ts";
 import { type Acceptance, isUnderWay } from "../../task/nodes/acceptances.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
-import { isUndoing } from "../../task/records/current.ts";
+import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { removePart } from "../../task/removal/remove-part.ts";
@@ -97,7 +97,7 @@ export async function eraseTask(
 
 /** Commits `first`, and then removes the task together with as many of `writes` as fit. */
 async function removeWith(store: Store, root: StoredTask, first: Part[], writes: Write[]) {
-  const own = root.state?.steps === 1 ? undefined : removePart(root);
+  const own = hasSteps(root.state) ? undefined : removePart(root);
   const rest = writes.splice(own ? Math.max(0, PART_OPS_MAX - own.writes.length) : DELETIONS_MAX);
   const before = [
     ...first,
@@ -111,18 +111,18 @@ async function removeWith(store: Store, root: StoredTask, first: Part[], writes:
 
 async function* treeOf(store: Store, root: StoredTask): AsyncGenerator<StoredTask, void> {
   yield root;
-  if (root.state?.steps !== 1) return;
+  if (!hasSteps(root.state)) return;
   for await (const { task } of tasksBelow(store, root.id, { since: root.readRevision })) yield task;
 }
 
 /** An attempt that was cut off may have committed its first step without recording it. */
 function mayHaveCommitted({ state }: StoredTask): boolean {
-  return state?.steps === 1 || (Boolean(state?.attempt) && state?.state !== "succeeded");
+  return hasSteps(state) || (Boolean(state?.attempt) && state?.state !== "succeeded");
 }
 
 /** The signals of a task without steps would stay until the Beat checks them. */
 async function looseMail(store: Store, { id, state, readRevision }: StoredTask) {
-  if (state?.steps === 1) return [];
+  if (hasSteps(state)) return [];
   const since = new StoreSince(store, readRevision);
   const { entries } = await since.range(mailRange(id), { limit: PART_OPS_MAX });
   return entries.map(({ key }) => key);

@@ -16,7 +16,7 @@ import {
   replacedKey,
 } from "../../task/keys/claim-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../../task/read/task-reader.ts";
-import { isUndoing } from "../../task/records/current.ts";
+import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
 import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
@@ -45,7 +45,7 @@ export async function replacePart(
   const last = holder?.id === record?.id ? holder?.task : undefined;
   const { earlier, settled, inDoubt } = await inheritance(store, entry, record, last, now);
   const cancel = last && (await cancelPart(store, last, given, now));
-  if (last && (!cancel?.hasEnded || last.state?.steps === 1)) earlier.push(last.id);
+  if (last && (!cancel?.hasEnded || hasSteps(last.state))) earlier.push(last.id);
   const { key } = given.replace as { key: string };
   const spec = { ...given, replace: { key, ...(last && { of: last.id }) } };
   const own = enqueuePart(spec, formOf(spec).encode(spec), modRevision);

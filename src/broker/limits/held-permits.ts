@@ -29,7 +29,7 @@ import {
   readRecords,
   type StoredTask,
 } from "../../task/read/task-reader.ts";
-import { currentState, isUnstarted } from "../../task/records/current.ts";
+import { currentState, generationOf, hasSteps, isUnstarted } from "../../task/records/current.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import type { HoldRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord, type SpecRecord, type StateRecord } from "../../task/records/records.ts";
@@ -53,7 +53,7 @@ export async function holdingPermits(store: Store, owner: PermitOwner, part: Par
   // Another input may give a workflow other keys.
   const dropsKept = from?.kept !== undefined && to?.kept === undefined;
   // A permit that a handler has left behind may be freed after its workflow was retried or removed.
-  const steps = !to || (to.steps === 1 && (isFinal(to.state) || !written || dropsKept));
+  const steps = !to || (hasSteps(to) && (isFinal(to.state) || !written || dropsKept));
   const isCertain = calls === "at node" || (await stopsSiblings(store, spec, to, since));
   const mayBeAtNode = steps || calls !== "none";
   if (!isCertain && !(mayBeAtNode && (await hasNodes(store, since)))) return part;
@@ -154,7 +154,7 @@ async function stopsSiblings(
   const workflow = entry && readOr(entry, decodeState);
   if (entry && !workflow) return true;
   if (!workflow || hasClosed(workflow)) return false;
-  if ((workflow.generation ?? 1) !== parent.generation) return false;
+  if (generationOf(workflow) !== parent.generation) return false;
   const mapOf = (task: string) => task.slice(0, task.lastIndexOf("."));
   for await (const { task } of tasksBelow(store, parent.id, { since })) {
     const isSibling = task.id !== id && task.spec.parent?.id === parent.id;

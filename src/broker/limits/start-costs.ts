@@ -9,6 +9,7 @@ import { publish } from "../../base/events/events.ts";
 import type { AttemptCosts } from "../../task/attempts/attempt.ts";
 import { poolOf } from "../../task/keys/limit-keys.ts";
 import type { CostShare, Paid, Payment } from "../../task/records/budget-record.ts";
+import { hasSteps } from "../../task/records/current.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { ReadyRecord } from "../../task/records/records.ts";
 import type { Budget, Waiter } from "./budget.ts";
@@ -52,7 +53,7 @@ export class StartCosts implements AttemptCosts {
   /** `charges` are reserved in the writer's book. */
   constructor(writer: BudgetWriter, task: Partial<ReadyRecord>, charges: readonly BudgetLimit[]) {
     this.#writer = writer;
-    this.#hadSteps = task.steps === 1;
+    this.#hadSteps = hasSteps(task);
     this.#reserved = charges;
     this.#accounts = (task.limits ?? []).flatMap((own): Account[] => {
       const limit = charges.find(({ name }) => name === own.name);

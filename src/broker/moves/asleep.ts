@@ -11,6 +11,7 @@ import { type Attempt, withSteps } from "../../task/attempts/attempt.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { formOf } from "../../task/records/form.ts";
+import { afterSleep } from "../../task/records/next-counts.ts";
 import type {
   AsleepRecord,
   BriefTask,
@@ -64,8 +65,7 @@ export function asleep(
   const state: StateRecord = {
     ...waiting,
     ...acquitted({ ...attempt.state, steps: 1 }),
-    snoozed: (attempt.state.snoozed ?? 0) + 1,
-    slept: (attempt.state.slept ?? 0) + 1,
+    ...afterSleep(attempt.state),
     ...startsOf(attempt.state),
     ...withSteps(attempt),
     waitsFor,

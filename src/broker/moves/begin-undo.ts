@@ -11,7 +11,7 @@ import { failureOf } from "../../task/failure.ts";
 import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { PRIORITY_MAX } from "../../task/keys/names.ts";
 import type { ReadyPosition } from "../../task/keys/ready-keys.ts";
-import { isUndoing, UNDO } from "../../task/records/current.ts";
+import { generationOf, isUndoing, roundOf, UNDO } from "../../task/records/current.ts";
 import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import {
@@ -36,7 +36,8 @@ export function beginUndo(
   end: StateRecord,
   also: readonly Write[],
 ): { readonly spec: SpecRecord; readonly state: StateRecord; readonly also: readonly Write[] } {
-  const { at, generation = 1, error, reason, cancel } = end;
+  const { at, error, reason, cancel } = end;
+  const generation = generationOf(end);
   const ending = {
     ...(end.state === "failed" ? { error, reason } : { cancel: cancel ?? { at } }),
     ...{ at, generation, priority: positionOf(spec, from).priority },
@@ -52,7 +53,7 @@ export function beginUndo(
   const { hooks, waitsFor = "" } = from;
   const waiting = hooks && ({ ...ready, state: "scheduled", hooks, waitsFor } as const);
   return {
-    spec: { ...withoutDeadlines(spec), round: spec.round ?? 1, ending },
+    spec: { ...withoutDeadlines(spec), round: roundOf(spec), ending },
     state: waiting ? deferredState(waiting, undefined, at + DEFERRED_CHECK_MS) : ready,
     also: [...also, ...open.map(del), overWrite(spec.id, at)],
   };

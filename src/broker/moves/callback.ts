@@ -15,7 +15,7 @@ import { CallbackClosedError, type CallbackClosedReason } from "../../task/defin
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { mailRange, stepKey } from "../../task/keys/step-keys.ts";
 import { readOr, type StoredTask, type TaskRecords } from "../../task/read/task-reader.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, generationOf } from "../../task/records/current.ts";
 import {
   type CallbackPlace,
   callbackSignal,
@@ -126,7 +126,7 @@ async function whyClosed(
     readStep(store, task, wait),
     readRaces(new StoreSince(store, task.readRevision), task.id),
   ]);
-  const { done, result, until = Number.POSITIVE_INFINITY, generation = 1 } = record ?? {};
+  const { done, result, until = Number.POSITIVE_INFINITY } = record ?? {};
   if (done) return result === undefined ? "timed-out" : "completed";
   const races = new Map(steps);
   takeForgotten(task.spec, races);
@@ -136,7 +136,7 @@ async function whyClosed(
   if (now === undefined) return undefined;
   if (task.cancel) return "ended";
   // After a manual retry the timeout counts again.
-  return now > until && generation === (state.generation ?? 1) ? "timed-out" : undefined;
+  return now > until && generationOf(record) === generationOf(state) ? "timed-out" : undefined;
 }
 
 async function readStep(store: Store, { id, readRevision }: StoredTask, key: string) {

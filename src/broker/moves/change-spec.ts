@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { kindOf } from "../../task/keys/canvas-names.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { hasBegun } from "../../task/records/current.ts";
+import { hasBegun, hasSteps, roundOf } from "../../task/records/current.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
@@ -64,7 +64,7 @@ export function changedSpec(task: ChangedTask, change: SpecChange): SpecRecord {
   const counted = { ...rest, ...items, newInputs: (spec.newInputs ?? 0) + 1 };
   // A try that was interrupted has no record. Its key has the input, so it can only come back with
   // the second change. Until then, a task without steps keeps its ordinary form.
-  if (state.steps !== 1 && (spec.newInputs ?? spec.round) === undefined) return counted;
+  if (!hasSteps(state) && (spec.newInputs ?? spec.round) === undefined) return counted;
   const next = nextRound(counted);
   return { ...next, firstRound: next.round };
 }
@@ -84,8 +84,8 @@ function countNewItems({ input, newItems = [] }: SpecRecord, next: unknown): num
   });
 }
 
-function nextRound({ forgot: _steps, retried: _kept, round = 1, ...spec }: SpecRecord) {
-  return { ...spec, round: round + 1 };
+function nextRound({ forgot: _steps, retried: _kept, ...spec }: SpecRecord) {
+  return { ...spec, round: roundOf(spec) + 1 };
 }
 
 function withInput(spec: SpecRecord, input: NewInput): SpecRecord {

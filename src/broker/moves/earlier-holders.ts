@@ -16,7 +16,6 @@ import type { Entry, Revision, Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import { failureOf, ReplacedTooLateError, type TaskFailure } from "../../task/failure.ts";
-import { isInDoubt, mayHaveWorked } from "../../task/indexes/replaced-marks.ts";
 import { claimCopyKey, replacedKey } from "../../task/keys/claim-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
@@ -26,7 +25,7 @@ import {
   readRecords,
   type StoredTask,
 } from "../../task/read/task-reader.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, hasSteps, isInDoubt, mayHaveWorked } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
@@ -68,7 +67,7 @@ async function standingOf(
   const end = task && claimOf(task.spec) === claim && currentState(task.spec, task.state);
   if (end && !isFinal(end.state)) return "active";
   let hasDoubt = false;
-  if (end && end.steps === 1) {
+  if (end && hasSteps(end)) {
     for await (const below of tasksBelow(store, id, { since: readRevision })) {
       const step = currentState(below.task.spec, below.task.state);
       if (!isFinal(step.state)) return "active";
@@ -89,7 +88,7 @@ export async function heldByReplaced(
   { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
 ): Promise<Outcome | undefined> {
   // An earlier attempt has passed this check.
-  if (state.steps === 1 || accepted) return undefined;
+  if (hasSteps(state) || accepted) return undefined;
   const check = () => checkEarlier(store, spec, fence, runtime.clock.now());
   return untilAnswered(check, runtime, giveUp);
 }

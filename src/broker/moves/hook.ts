@@ -15,6 +15,7 @@ import { tagWrites, UNINDEXED } from "../../task/indexes/tag-index.ts";
 import { HOOK_ID_PREFIX, hookNameOf } from "../../task/keys/hook-names.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { SEQUENCE_LENGTH, sequenceFloor } from "../../task/keys/ready-keys.ts";
+import { generationOf } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import { firstEntry, type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import { positionOf, sequenceOf } from "../../task/records/position.ts";
@@ -67,7 +68,7 @@ export function hookFor(
     ...(tags && { tags }),
     ...(retention && { retention }),
     createdAt: end.at,
-    ...((seeds || task.seed !== undefined) && seedOfHook(task, end.generation)),
+    ...((seeds || task.seed !== undefined) && seedOfHook(task, generationOf(end))),
     hookOf: { id, ...failure },
   };
 }

@@ -10,7 +10,7 @@ import { taskAsRead } from "../../task/changes/change.ts";
 import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, isUndoing } from "../../task/records/current.ts";
+import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import type { StateRecord } from "../../task/records/records.ts";
@@ -62,7 +62,7 @@ export function movePart(
   const to = hook ? { ...end, hooks: [...(end.hooks ?? []), hook.id] } : end;
   const of = isFinal(to.state) ? spec.parent : undefined;
   const news = of && parentNews(id, to, required(parent), of.wakes === 1);
-  const leavesSteps = isFinal(to.state) && to.steps === 1 && !stepsEnded;
+  const leavesSteps = isFinal(to.state) && hasSteps(to) && !stepsEnded;
   const writes = [
     ...(spec === task ? [] : [put(taskKey(id, "spec"), formOf(spec).encode(spec))]),
     ...moveWrites(task, leavesPermits ? withoutPermits(from, to) : from, to, spec),

@@ -18,7 +18,7 @@ import {
 } from "../../task/nodes/acceptances.ts";
 import { listRestarts } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";
-import { editionOf } from "../../task/records/current.ts";
+import { editionOf, hasSteps } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { releaseHolds } from "../limits/held-permits.ts";
 import { withOwnLimits } from "./change-spec.ts";
@@ -80,6 +80,6 @@ async function disinherit(store: Store, id: string): Promise<void> {
   const task = await readTask(store, id);
   const state = task?.state;
   const waits = state?.state === "pending" || state?.state === "scheduled";
-  if (!task?.spec.inherited || !waits || state.steps || state.kept) return;
+  if (!task?.spec.inherited || !waits || hasSteps(state) || state.kept) return;
   await store.commit([move(task, state, { spec: withOwnLimits(task.spec) })]);
 }

@@ -19,6 +19,8 @@ import { taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
 import { NO_TASKS, stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import { lossesOf } from "../../task/records/current.ts";
+import { afterLoss } from "../../task/records/next-counts.ts";
 import { positionOf } from "../../task/records/position.ts";
 import {
   type AttemptRecord,
@@ -80,12 +82,10 @@ export function rescuePart(
     { lost: losses.length, accused: gotOn ? 0 : (state.accused ?? 0) },
     facts.remains,
   );
-  const spent = (state.spent ?? 0) + (state.lost ?? 0) + 1 - lost;
   // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.
   const counts = {
-    lost,
+    ...afterLoss(state, lost),
     ...((accused > 0 || state.accused) && { accused }),
-    ...(spent > 0 && { spent }),
     ...(state.attemptAt && { attemptAt: 0 }),
     logged: 1,
   };
@@ -125,13 +125,13 @@ export function rescuePart(
  * counts like one that is equally long ago.
  */
 function countedLosses(
-  { lost = 0 }: StateRecord,
+  state: StateRecord,
   attempts: readonly AttemptRecord[],
   now: number,
 ): readonly AttemptRecord[] {
   const losses = attempts.filter(({ outcome }) => outcome === "worker-lost");
   return losses
-    .slice(Math.max(0, losses.length - lost))
+    .slice(Math.max(0, losses.length - lossesOf(state)))
     .filter(({ endedAt }) => Math.abs(now - endedAt) < LOSS_COUNTS_MS);
 }
 

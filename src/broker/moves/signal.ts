@@ -34,7 +34,7 @@ import { sequenceFloor, sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { bellKey, mailKey, mailRange, sentKey } from "../../task/keys/step-keys.ts";
 import { inputOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, hasSteps } from "../../task/records/current.ts";
 import { NEWEST, WITH_STEPS } from "../../task/records/form.ts";
 import type { MailRecord } from "../../task/records/mail.ts";
 import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
@@ -177,7 +177,7 @@ export function signalWrites(
   if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));
   else if (state.state === "running") writes.push(bellWrite(id, at));
   // An older Beat would delete the mail of a task that it can no longer read by then.
-  if (state.steps !== 1) writes.push(deadlineWrite(at + POLL_MS, id, NEWEST));
+  if (!hasSteps(state)) writes.push(deadlineWrite(at + POLL_MS, id, NEWEST));
   if (signal.id !== undefined) {
     writes.push(put(keyOfSent(id, signal), WITH_STEPS.encode({ at, key })));
   }
@@ -195,7 +195,7 @@ export async function wakeForMail(
 ): Promise<number | undefined> {
   const { id, task } = read;
   const state = task && currentState(task.spec, task.state);
-  if (state?.steps === 1) return undefined;
+  if (hasSteps(state)) return undefined;
   const own = [mailRange(id), keyRange(bellKey(id))];
   const found = await Promise.all(own.map((range) => store.range(range, { limit: 1 })));
   if (found.every(({ entries }) => entries.length === 0)) return undefined;

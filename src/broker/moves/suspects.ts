@@ -29,6 +29,9 @@
  * Workers of a version without suspects start them beside other tasks and accuse none, so finding
  * the culprit only takes longer.
  */
+
+import { hasSteps, lossesOf } from "../../task/records/current.ts";
+import { afterAcquittal } from "../../task/records/next-counts.ts";
 import type { Counts } from "../../task/records/records.ts";
 
 /** Losses that make a task a suspect. */
@@ -92,13 +95,13 @@ export function blameFor(
 }
 
 /** Whether a task starts alone. */
-export function isSuspect({ lost = 0 }: Partial<Counts>): boolean {
-  return lost >= SUSPECT_FROM;
+export function isSuspect(counts: Partial<Counts>): boolean {
+  return lossesOf(counts) >= SUSPECT_FROM;
 }
 
 /** How long a worker starts nothing else after a suspect. */
-export function aloneMs({ lost = 0 }: Partial<Counts>): number {
-  return Math.min(ALONE_MS_MAX, ALONE_MS * 2 ** (lost - SUSPECT_FROM));
+export function aloneMs(counts: Partial<Counts>): number {
+  return Math.min(ALONE_MS_MAX, ALONE_MS * 2 ** (lossesOf(counts) - SUSPECT_FROM));
 }
 
 /** The leading tasks of a list that a worker with `places` slots may start together. */
@@ -120,12 +123,12 @@ export function startedTogether<Task extends Partial<Counts>>(
  * 0 for no suspect, then one level for suspects that start in groups and one for those that start
  * alone.
  */
-function levelOf({ lost = 0 }: Partial<Counts> = {}): number {
+function levelOf(counts?: Partial<Counts>): number {
+  const lost = lossesOf(counts);
   return lost < SUSPECT_FROM ? 0 : Math.min(lost, SUSPECT_FROM + 1);
 }
 
 /** Changes to the counts of a task that has ended an attempt itself. */
-export function acquitted({ lost = 0, spent = 0, steps }: Partial<Counts>): Partial<Counts> {
-  const kept = steps ? 0 : Math.min(lost, SUSPECT_FROM - 1);
-  return kept === lost ? {} : { lost: kept, spent: spent + lost - kept, accused: 0 };
+export function acquitted(counts: Partial<Counts>): Partial<Counts> {
+  return afterAcquittal(counts, hasSteps(counts) ? 0 : SUSPECT_FROM - 1);
 }

@@ -13,6 +13,7 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
+import { hasSteps, lossesOf } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { RetentionRecord, StateRecord } from "../../task/records/records.ts";
 import { hasStoredStepSince } from "../../task/steps/step-record.ts";
@@ -158,8 +159,8 @@ export class TaskRescue {
 }
 
 /** Whether the steps of the lost attempt matter: only for a workflow that was lost before. */
-function hasCounted({ steps, lost = 0 }: StateRecord): boolean {
-  return steps === 1 && lost > 0;
+function hasCounted(state: StateRecord): boolean {
+  return hasSteps(state) && lossesOf(state) > 0;
 }
 
 /** Reads the queue's settings only for tasks that may end now, which are few. */

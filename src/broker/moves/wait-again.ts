@@ -22,8 +22,9 @@ import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
 import { forgottenNodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { agentIn } from "../../task/read/live-agents.ts";
-import { isFirstTry } from "../../task/records/current.ts";
+import { hasSteps, isFirstTry } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
+import { afterFailedTry, afterSnooze } from "../../task/records/next-counts.ts";
 import {
   type AttemptOutcome,
   type AttemptRecord,
@@ -90,7 +91,7 @@ export function retried(
   const also = [history, ...facts.also];
   if (step) {
     also.push(step, ...deadlinesWithSteps(attempt, facts.spec));
-    Object.assign(state, withSteps(attempt), { spent: (state.spent ?? 0) + 1 });
+    Object.assign(state, withSteps(attempt), afterFailedTry(state));
   }
   const dueAt = delayMs === 0 ? undefined : at + delayMs;
   return waitsAgain(attempt, waitingState(state, dueAt, at, dated), { ...facts, also });
@@ -99,7 +100,7 @@ export function retried(
 /** The task waits as if it had not been taken. */
 export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
   const waits = waiting(attempt, attempt.state.attempt - 1, facts.at);
-  const starts = attempt.state.steps === 1 && startsOf(attempt.state);
+  const starts = hasSteps(attempt.state) && startsOf(attempt.state);
   return waitsAgain(attempt, { ...waits, ...starts }, withExpiry(attempt, facts));
 }
 
@@ -145,7 +146,7 @@ type Snoozed = Outcome & { kind: "snoozed" };
 export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts): FinishPart {
   const { delayMs, waitsFor, calls, stopped, unbegun, unguarded, pausedBy } = outcome;
   const { at } = facts;
-  const { refused = 0, snoozed = 0 } = attempt.state;
+  const { refused = 0 } = attempt.state;
   const waits = waiting(attempt, attempt.state.attempt - 1, at);
   const state = {
     ...(unbegun && isFirstTry(attempt.state) ? neverBegun(waits) : waits),
@@ -153,7 +154,7 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
     ...(!lacksKey(outcome) &&
       (unbegun
         ? { refused: refused + 1 }
-        : { snoozed: snoozed + 1, ...firstStartOf(attempt.state) })),
+        : { ...afterSnooze(attempt.state), ...firstStartOf(attempt.state) })),
     ...(waitsFor === undefined ? undefined : { waitsFor }),
     ...(pausedBy && { error: pausedBy, pausedAt: attempt.state.pausedAt ?? at }),
     ...(calls && { calls: calls.choice }),

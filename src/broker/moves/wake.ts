@@ -2,7 +2,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import type { Store } from "../../store/store.ts";
 import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { currentState } from "../../task/records/current.ts";
+import { currentState, generationOf } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { wakeWrites } from "./parent-news.ts";
@@ -24,7 +24,7 @@ export async function wake(
 ): Promise<Woken> {
   const { answer } = await changeTask<Woken>(store, id, (task) => {
     const state = currentState(task.spec, task.state);
-    const isOther = (state.generation ?? 1) !== generation || isFinal(state.state);
+    const isOther = generationOf(state) !== generation || isFinal(state.state);
     // Another branch, or another attempt, has asked for more.
     if (isOther || (state.awakeMs ?? 0) >= awakeMs) return { answer: "over" };
     if (!state.asleep) return { answer: "later" };

@@ -4,10 +4,11 @@ import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
+import { hasBegunThisRun, mayHaveCalls } from "../../task/records/current.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { amendedTask } from "./amendment.ts";
 import { type EndedRun, readEndedRun, undoneSteps } from "./ended-run.ts";
-import { type LateCalls, mayHaveCalls } from "./late-calls.ts";
+import type { LateCalls } from "./late-calls.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
 import { NAMES_SHOWN, namesInPlan } from "./warnings.ts";
 
@@ -115,7 +116,6 @@ export function wasInterrupted(task: TaskAtEnd): boolean {
   if (isOnce(task) && state.state === "failed" && state.error?.signal) return true;
   const isTimeout = state.reason?.endsWith("timeout") || state.error?.code === "ATTEMPT_TIMEOUT";
   if (!isOnce(task) || (state.state !== "cancelled" && !isTimeout)) return false;
-  const { attempt, spent = 0, unbegun = 0 } = state;
   const wasCalled = spec.agent === undefined || open?.state === "running" || mayHaveCalls(state);
-  return attempt > Math.max(spent, unbegun) && wasCalled;
+  return hasBegunThisRun(state) && wasCalled;
 }

@@ -17,7 +17,7 @@ import { heldKey, parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import { listHolds, type PermitHold } from "../../task/nodes/node-permits.ts";
 import { isBeingRemoved, type StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, editionOf, isUndoing } from "../../task/records/current.ts";
+import { currentState, editionOf, hasSteps, isUndoing } from "../../task/records/current.ts";
 import type { AttemptOutcome } from "../../task/records/entry-records.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
@@ -65,15 +65,15 @@ export async function beginRun(
   const way = keepingTime(task, given, clock.now());
   const { id, stateRevision: since } = task;
   const last = { ...task, state: currentState(task.spec, task.state) };
-  const hasSteps = last.state.steps === 1;
+  const isWorkflow = hasSteps(last.state);
   const isOther = way.is === "retry" && isOtherInput(task.spec, way.edit.input);
-  const isAnew = isOther && hasSteps;
-  const kept = hasSteps ? await notRemoved(store, task, isAnew) : NOTHING;
+  const isAnew = isOther && isWorkflow;
+  const kept = isWorkflow ? await notRemoved(store, task, isAnew) : NOTHING;
   const claimant = (way.is === "restart" && way.call) || task.spec;
   const free = await requireFree(store, claimant, clock.now());
   const discards = isOther && (await discardedSignals(store, id, since, since)).entries.length > 0;
   const needs = {
-    hasOpenSteps: hasSteps && !dryRun && (await openSteps(store, id, since, 1)).length > 0,
+    hasOpenSteps: isWorkflow && !dryRun && (await openSteps(store, id, since, 1)).length > 0,
     discardsSignals: isAnew && discards,
     isAnew,
     barsSteps: way.is !== "retry" || way.edit.dueAt !== undefined || keepsPermit(task.spec),

@@ -9,6 +9,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
+import { generationOf, roundOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { attachedKey, isUndoKey, ownKey, stepOfRecord } from "../../task/steps/forgotten-steps.ts";
 import { compare, END, eventPosition, latest, START } from "../../task/steps/history-position.ts";
@@ -72,7 +73,7 @@ interface Failure {
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) if `from` or `rerun` names no suitable step. */
 export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
   const { spec, state } = run.task;
-  const generation = (state.generation ?? 1) + 1;
+  const generation = generationOf(state) + 1;
   const runs = spec.chunk ? inputsOfChunk(run) : [run];
   const histories = runs.map((each) => decideSteps(each, choice, generation));
   const below = histories.flatMap((decision) => rerunBelow(decision, choice));
@@ -100,7 +101,7 @@ export function decideRetry(run: EndedRun, choice: RetryChoice): RetryDecision {
     ...(below.length > 0 && { below }),
   };
   const forgets = spec.forgot !== undefined || Object.keys(forgot).length > 0;
-  return { histories, spec: { retried, ...(forgets && { round: spec.round ?? 1, forgot }) } };
+  return { histories, spec: { retried, ...(forgets && { round: roundOf(spec), forgot }) } };
 }
 
 /** The keys of all steps. A function that was cut off has only the record of its undo. */

@@ -5,7 +5,7 @@ import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { TaskFailure } from "../../task/failure.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
-import { UNDO } from "../../task/records/current.ts";
+import { generationOf, hasSteps, UNDO } from "../../task/records/current.ts";
 import { isCallbackSeed } from "../../task/steps/callback-token.ts";
 import { attachedKey, takeForgotten } from "../../task/steps/forgotten-steps.ts";
 import { compare, endOf, eventPosition } from "../../task/steps/history-position.ts";
@@ -56,7 +56,7 @@ export async function readEndedRun(
   const tasks = new Map<string, TaskAtEnd & StepTask>();
   const wasStopped = state.state !== "succeeded" && !hasThrown;
   const run = { task, tasks, error: state.error, wasStopped, amendment };
-  if (state.steps !== 1) return { ...run, records: new Map(), fatal: {} };
+  if (!hasSteps(state)) return { ...run, records: new Map(), fatal: {} };
   const { records, passed } = await readAllSteps(store, id, stateRevision);
   if (amendment) amendSteps(id, records, amendment);
   takeForgotten(spec, records);
@@ -98,7 +98,8 @@ export function undoneSteps({ records }: Pick<EndedRun, "records">): string[] {
 
 /** Each input of a chunk has its own history. Returns those of the inputs that run again. */
 export function inputsOfChunk(run: EndedRun): EndedRun[] {
-  const { state, generation = 1 } = run.task.state;
+  const { state } = run.task.state;
+  const generation = generationOf(run.task.state);
   const progress = run.records.get(chunkKey(run.task.spec))?.record;
   const { items = [] } = (progress?.result ?? {}) as { items?: readonly unknown[] };
   const inputs = new Map<number, Map<string, StoredStep>>();

@@ -6,7 +6,7 @@ import type { Store } from "../../store/store.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { isUndoing } from "../../task/records/current.ts";
+import { generationOf, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { attachedKey, stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { compare, eventPosition } from "../../task/steps/history-position.ts";
@@ -43,7 +43,7 @@ export async function readFailedWorkflow(store: Store, task: StoredTask): Promis
     .map(([key, stored]) => {
       return { key, stored, name: stored.record.name ?? key, tasks: children.get(key) ?? [] };
     });
-  const generation = spec.ending?.generation ?? state?.generation ?? 1;
+  const generation = spec.ending?.generation ?? generationOf(state);
   const causes = steps
     .filter(({ stored: { record }, tasks }) => record.error || (record.kind === "task" && tasks[0]))
     .filter(({ key }) => wasFatal(run, key, generation));
@@ -115,9 +115,9 @@ async function failedChildren(
     tasks.push({ ...task, spec: { ...task.spec, input: undefined } });
     children.set(key, tasks);
   }
-  const generationOf = ({ spec }: StoredTask) => spec.parent?.generation ?? 0;
+  const askedIn = ({ spec }: StoredTask) => spec.parent?.generation ?? 0;
   for (const tasks of children.values()) {
-    tasks.sort((a, b) => generationOf(b) - generationOf(a) || a.stateRevision - b.stateRevision);
+    tasks.sort((a, b) => askedIn(b) - askedIn(a) || a.stateRevision - b.stateRevision);
   }
   return children;
 }

@@ -25,9 +25,9 @@ import {
 } from "../../task/nodes/acceptances.ts";
 import { readRestart } from "../../task/read/live-agents.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
-import { editionOf } from "../../task/records/current.ts";
+import { editionOf, mayHaveCalls } from "../../task/records/current.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
-import { encodeRecord, type StateRecord } from "../../task/records/records.ts";
+import { encodeRecord } from "../../task/records/records.ts";
 
 const NOTHING: Part = { guards: [], writes: [] };
 
@@ -100,11 +100,4 @@ export async function lateCallsPart(
     guards: [...clear.guards, ...calls.map(acceptanceAsRead)],
     writes: [...clear.writes, ...writes],
   };
-}
-
-/** The state counts the calls, unless an attempt was ended by another process than its worker. */
-export function mayHaveCalls(state: StateRecord): boolean {
-  const { accepted, agent, by, lost, spent, cancel, reason } = state;
-  const wasTakenAway = by || lost || spent || cancel?.forced || reason === "total-timeout";
-  return Boolean(accepted || agent || wasTakenAway);
 }

@@ -20,7 +20,7 @@ import type { TakenInput } from "../../task/define/taken-input.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { unreadKey } from "../../task/keys/signal-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
-import { isUndoing, UNDO } from "../../task/records/current.ts";
+import { generationOf, hasSteps, isUndoing, roundOf, UNDO } from "../../task/records/current.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { Counts, SpecRecord, StateRecord } from "../../task/records/records.ts";
 import { countsOf } from "../../task/records/records.ts";
@@ -104,7 +104,7 @@ export function nextRunWrites(task: LastRun, way: Way, { spec, state }: NextRun)
   const past = [
     // A cancel that came too late for the last run does not affect this one.
     ...(hasEnded ? [taskKey(id, "cancel")] : []),
-    ...(hasEnded && state.steps === 1 && !state.deferred ? [overKey(id)] : []),
+    ...(hasEnded && hasSteps(state) && !state.deferred ? [overKey(id)] : []),
     ...(way.is === "restart" ? [taskKey(id, "progress"), unreadKey(id)] : []),
   ];
   return [...(state.deferred ? [overWrite(id, state.at)] : []), ...past.map(del)];
@@ -138,7 +138,7 @@ function nextSpec(task: LastRun, way: Way, readyAt: number): SpecRecord {
 
 /** Whether a retry keeps none of the steps, because they belong to another input. */
 export function beginsAnew({ spec, state }: ChangedTask, { input }: Edit): boolean {
-  return state?.steps === 1 && isOtherInput(spec, input);
+  return hasSteps(state) && isOtherInput(spec, input);
 }
 
 /** Drops what was only valid for one run. Of its claims, `unique` stays. */
@@ -171,16 +171,18 @@ function withCosts({ limits, limitsGiven }: SpecRecord, computed: TakenInput["li
 
 /** The counts of the new run; no failure of the last one counts against it. */
 function nextCounts({ spec, state: last }: LastRun, way: Way, next: SpecRecord): Counts {
-  const { logged = 0, steps = 0, accepted = 0, awakeMs = 0, generation = 0, trace, kept } = last;
+  const { logged = 0, steps = 0, accepted = 0, awakeMs = 0, trace, kept } = last;
   const { told = 0, toldAt = 0, undo = 0 } = last;
   // An attempt that starts its task over is not used up.
   const hasEnded = isFinal(last.state);
   const attempt = hasEnded ? last.attempt : last.attempt - 1;
-  const keepsSteps = (next.round ?? 1) === (spec.round ?? 1);
+  const keepsSteps = roundOf(next) === roundOf(spec);
   const isSameWork = way.is !== "restart";
   return countsOf({
     ...{ attempt, spent: attempt, logged, steps, accepted, awakeMs },
-    ...(hasEnded ? { generation: (generation || 1) + 1 } : { generation, snoozed: 1, slept: 1 }),
+    ...(hasEnded
+      ? { generation: generationOf(last) + 1 }
+      : { generation: last.generation ?? 0, snoozed: 1, slept: 1 }),
     ...(keepsSteps && { told, toldAt, undo: isUndoing(last) ? undo : undo && UNDO.declared }),
     ...(isSameWork && (last.attempt > 0 || last.firstAt) && firstStartOf(last)),
     ...(isSameWork && trace !== undefined && { trace }),

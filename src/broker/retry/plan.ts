@@ -17,7 +17,7 @@ import { forgottenNodeKey } from "../../task/keys/node-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { isUndoing, loopRound } from "../../task/records/current.ts";
+import { hasSteps, isUndoing, loopRound } from "../../task/records/current.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { chunkKey } from "../../task/steps/step-record.ts";
@@ -111,7 +111,7 @@ async function aboutFailedUndos(
   { id, state }: StoredTask,
   amendment: Amendment | undefined,
 ): Promise<string[]> {
-  if (state?.steps !== 1 || isUndoing(state)) return [];
+  if (!hasSteps(state) || isUndoing(state)) return [];
   const { entries } = await store.range(findingRange(`${id}/`), { limit: LATE_RESULTS_MAX });
   const found = await findingsIn(store, entries, ({ root }) => root === id);
   const ids = found.flatMap(({ task }) =>
@@ -166,7 +166,7 @@ async function planHistory(
   const { path, above } = place;
   const children = await childrenOf(store, decision);
   const tasks = children.map(({ task }) => task);
-  const plain = tasks.filter(({ state }) => state.steps !== 1);
+  const plain = tasks.filter(({ state }) => !hasSteps(state));
   // The call of a task that still runs is about to be stopped.
   const { lateResults, prospects } = await lateCallsOf(
     store,
@@ -180,7 +180,7 @@ async function planHistory(
       reruns.filter((key) => forgets.has(key)),
     )),
   ];
-  const flows = children.filter(({ task }) => task.state.steps === 1);
+  const flows = children.filter(({ task }) => hasSteps(task.state));
   const plans = await inLanes(flows, (child) =>
     planChild(store, decision, child, choiceBelow(retried, child.key), place),
   );
@@ -245,7 +245,7 @@ function earliestExpiry(all: readonly { readonly expiresAt?: number }[]): number
 
 /** The warning, if any, that a workflow may be taken by a worker that ignores its plan. */
 export async function olderWorkersWarning(store: Store, { state }: StoredTask): Promise<string[]> {
-  if (state?.steps !== 1) return [];
+  if (!hasSteps(state)) return [];
   const older = (await readWorkers(store)).filter(({ version }) => /^0\.[0-3]\./.test(version));
   if (older.length === 0) return [];
   const ids = older.map(({ id }) => id);

@@ -10,7 +10,7 @@ import { TaskNotFoundError } from "../../task/failure.ts";
 import { isRaceKey, recordKey, removingKey } from "../../task/keys/step-keys.ts";
 import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, isUndoing } from "../../task/records/current.ts";
+import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
 import { WITH_STEPS } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { ResolvedRecord } from "../../task/records/records.ts";
@@ -152,7 +152,7 @@ function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Wri
 /** A method may continue after its task has failed, and then fail or return another result. */
 async function runningCallWarnings(store: Store, task: StoredTask): Promise<string[]> {
   const isOwn = (id: string) =>
-    id === task.id || (task.state?.steps === 1 && id.startsWith(`${task.id}/`));
+    id === task.id || (hasSteps(task.state) && id.startsWith(`${task.id}/`));
   const calls = await listAcceptances(store, { since: task.stateRevision });
   return calls
     .filter((call) => isOwn(call.id) && isUnderWay(call))

@@ -19,7 +19,7 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, hookOfEnd, isUndoing } from "../../task/records/current.ts";
+import { currentState, hasSteps, hookOfEnd, isUndoing } from "../../task/records/current.ts";
 import { encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
@@ -46,7 +46,7 @@ export async function stopHooks(store: Store, task: StoredTask, at: number): Pro
     const state = currentState(hook.spec, hook.state);
     const unchanged = { guards: [stateAsRead(hook)], writes: [] };
     const runs = state.state === "running";
-    if (runs || (state.steps && (await isOpen(store, hook)))) open.push(hook.id);
+    if (runs || (hasSteps(state) && (await isOpen(store, hook)))) open.push(hook.id);
     if (state.state === "failed") {
       const mark = put(taskKey(hook.id, "cancel"), encodeRecord({ ...cancel, graceMs: 0 }));
       parts.push({ ...unchanged, writes: [mark, del(findingKey(hook.id, state.at))] });
@@ -131,7 +131,9 @@ async function readHooks(store: Store, ids: readonly string[] = [], since: Revis
 
 async function isOpen(store: Store, { id, state, stateRevision }: StoredTask): Promise<boolean> {
   if (!state || !isFinal(state.state)) return true;
-  for await (const below of state.steps ? tasksBelow(store, id, { since: stateRevision }) : []) {
+  for await (const below of hasSteps(state)
+    ? tasksBelow(store, id, { since: stateRevision })
+    : []) {
     if (!stepEnded(below)) return true;
   }
   return false;

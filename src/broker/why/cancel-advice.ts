@@ -3,6 +3,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Store } from "../../store/store.ts";
 import { readOutline } from "../../task/read/outline.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import { hasSteps } from "../../task/records/current.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 
 /** If the cancel may run undos, which cannot be taken back, the command only shows the steps. */
@@ -14,7 +15,7 @@ export async function cancelAdvice(
   const cancel = `etask tasks cancel ${id}`;
   const above = tasksAbove(spec);
   const cautions = [
-    ...(state?.steps === 1 ? [`Cancelling ${id} also stops its unfinished steps`] : []),
+    ...(hasSteps(state) ? [`Cancelling ${id} also stops its unfinished steps`] : []),
     ...(above[0] ? [`Cancelling ${id} fails workflow ${above[0]}, unless that handles it`] : []),
   ];
   const tree = [...(await inLanes(above, (each) => readOutline(store, each))), task];

@@ -11,7 +11,7 @@ import {
   type UsualTime,
   usualTime,
 } from "../../task/read/usual-times.ts";
-import { loopRound } from "../../task/records/current.ts";
+import { generationOf, loopRound, roundOf, snoozesOf, waitOf } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { cancelAdvice } from "./cancel-advice.ts";
@@ -43,7 +43,7 @@ export function allowanceOf(task: StoredTask, types: TimesByType): Allowance | u
   const { warnAt, warnMs } = state?.asleep ?? {};
   const ofWait = warnAt && warnMs ? declared("steps", warnAt - warnMs, warnMs) : undefined;
   if (spec.warnMs === undefined) return ofWait ?? learnedOf(task, types);
-  const isRerun = state && ((state.generation ?? 1) > 1 || (spec.round ?? 1) > 1);
+  const isRerun = state && (generationOf(state) > 1 || roundOf(spec) > 1);
   const since = isRerun ? state.attemptAt || state.at : (spec.dueAt ?? spec.createdAt);
   const own = declared(state?.state === "running" ? "running" : "late", since, spec.warnMs);
   return ofWait && ofWait.until < own.until ? ofWait : own;
@@ -61,15 +61,15 @@ function learnedOf(task: StoredTask, types: TimesByType): Allowance | undefined 
     return learned("running", lastProgressAt(task), ran, spec.timeout?.hardMs);
   }
   // A loop is meant to go on, and a call is judged by its agent.
-  if (loopRound(spec) > 1 || state.calls !== undefined) return undefined;
+  if (loopRound(spec) > 1 || waitOf(state) === "agent") return undefined;
   const lasted = usualTime(types, spec.name, "lasted");
-  const { asleep, snoozed = 0, slept = 0 } = state;
+  const { asleep } = state;
   if (asleep) {
     const mayExpire = asleep.until !== undefined && lasted.count < TIMED_SAMPLES_MIN;
     if (!asleep.signals || asleep.on.length > 0 || asleep.failing || mayExpire) return undefined;
     return learned("steps", state.at, lasted);
   }
-  if (state.error || snoozed - slept - (state.refused ?? 0) < SNOOZES_MIN) return undefined;
+  if (state.error || snoozesOf(state) - (state.refused ?? 0) < SNOOZES_MIN) return undefined;
   const since = state.firstAt ?? spec.dueAt ?? spec.createdAt;
   return learned("put-off", since, lasted.count > 0 ? lasted : ran, spec.totalMs);
 }

@@ -4,14 +4,15 @@ import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
+import { hasYielded, waitOf } from "../../task/records/current.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { isNodeDown, listNodes, type NodeView } from "../nodes/list.ts";
 import { because, type WhyReason } from "./reason.ts";
 
 /** Whether a task has been postponed before its call, and not for want of an agent. */
 export function isHeldCall({ state }: StoredTask): boolean {
-  if (state?.state !== "scheduled" || !state.refused || state.calls !== undefined) return false;
-  return !state.asleep && !state.snoozed && !isPaused(state) && state.waitsFor !== undefined;
+  if (!state?.refused || waitOf(state) !== "time") return false;
+  return !hasYielded(state) && !isPaused(state) && state.waitsFor !== undefined;
 }
 
 /** The reason of the snooze, and the nodes that are down: those are what a rollout waits for. */

@@ -8,6 +8,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Store } from "../../store/store.ts";
 import { mailRange } from "../../task/keys/step-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import { generationOf, hasSteps } from "../../task/records/current.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
 import { racesIn, readAllSteps, type StepRecord } from "../../task/steps/step-record.ts";
@@ -25,7 +26,7 @@ export async function whyOpenWaits(
   reasons: readonly WhyReason[],
 ): Promise<readonly WhyReason[]> {
   const has = (code: WhyReason["code"]) => reasons.some((reason) => reason.code === code);
-  if (state?.steps !== 1 || cancel || spec.ending || has("parent-ended")) return [];
+  if (!hasSteps(state) || cancel || spec.ending || has("parent-ended")) return [];
   // Reading all steps is costly, and a workflow that is only queued will soon sleep again.
   const isUnserved = state.state === "pending" && has("no-worker");
   if (!isUnserved && !has("worker-gone")) return [];
@@ -35,7 +36,7 @@ export async function whyOpenWaits(
   const open = [...records]
     .filter(([key]) => !lost.has(key) && !Object.hasOwn(passed.steps, key))
     .map(([key, { record }]) => ({ name: key, ...record }))
-    .filter((step) => isOpenWait(step, state.generation ?? 1, now))
+    .filter((step) => isOpenWait(step, generationOf(state), now))
     .sort((a, b) => (a.until ?? Number.MAX_VALUE) - (b.until ?? Number.MAX_VALUE));
   const texts = await inLanes(open.slice(0, WAITS_MAX), (step) => waitText(store, id, step, now));
   // With a signal that has arrived, the workflow may continue at once.
@@ -46,7 +47,7 @@ export async function whyOpenWaits(
 
 function isOpenWait(step: StepRecord, generation: number, now: number): boolean {
   // After a manual retry, only a sleep is sure to keep its deadline.
-  if (step.done || (step.kind !== "time" && (step.generation ?? 1) !== generation)) return false;
+  if (step.done || (step.kind !== "time" && generationOf(step) !== generation)) return false;
   return step.until === undefined ? step.kind === "signal" : step.until > now;
 }
 

@@ -7,7 +7,7 @@ import { TaskNotUniqueError } from "../../task/failure.ts";
 import { lostByRetry } from "../../task/indexes/refused.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { isUndoing } from "../../task/records/current.ts";
+import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
@@ -61,7 +61,7 @@ async function adviceFor(store: Store, now: number, task: StoredTask, retry: str
 
 async function adviceByPlan(store: Store, now: number, task: StoredTask, retry: string) {
   const { id, spec, state } = task;
-  if (state?.error?.code === "INVALID_INPUT" && state.steps !== 1) {
+  if (state?.error?.code === "INVALID_INPUT" && !hasSteps(state)) {
     const sentences = ["A retry needs a valid input, unless the task's schema has changed"];
     return { sentences, remedy: template(`${retry} --input JSON`, `etask tasks get ${id}`) };
   }

@@ -7,6 +7,7 @@ import { readWorkers } from "../../task/read/live-workers.ts";
 import { summaryOf } from "../../task/read/summary.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
+import { hasSteps } from "../../task/records/current.ts";
 import type { FailingStep } from "../../task/records/records.ts";
 import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
@@ -23,7 +24,7 @@ export async function readRefusal(
   now: number,
   { id, state }: StoredTask,
 ): Promise<Pick<FailingStep, "at" | "error"> | undefined> {
-  if (state?.state !== "running" || state.steps !== 1) return undefined;
+  if (state?.state !== "running" || !hasSteps(state)) return undefined;
   for (const { record } of (await readJournal(store, id)).steps.values()) {
     const { refusal, at, until = at } = record;
     if (refusal && now < until + RENEWED_MS) return { at, error: refusal };
@@ -92,7 +93,7 @@ export async function whyRunning(
     const where = `on ${placeText(worker)}`;
     const agent = seen.agent === undefined ? "" : `, on agent ${seen.agent}`;
     const text = `Attempt ${state?.attempt} has been running${since} ${where}${agent}`;
-    const look = state?.steps === 1 ? `etask tasks tree ${id}` : `etask tasks log ${id} --follow`;
+    const look = hasSteps(state) ? `etask tasks tree ${id}` : `etask tasks log ${id} --follow`;
     reasons.push(because("running", text, look));
   }
   return worker ? [...reasons, ...atNode] : [...atNode, ...reasons];

@@ -7,7 +7,7 @@ import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
 import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../../task/read/view.ts";
-import { currentState, isDeferred, isUndoing } from "../../task/records/current.ts";
+import { currentState, hasYielded, isDeferred, isUndoing } from "../../task/records/current.ts";
 import { decodeLeader } from "../../task/records/decode-members.ts";
 import { mayTouch, newestFeature } from "../../task/records/may-touch.ts";
 import { isFinal } from "../../task/records/state.ts";
@@ -183,7 +183,7 @@ function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: stri
     const text = `Attempt ${state.attempt + 1} starts in ${left}${error}`;
     return because("retry-later", text, remedy);
   }
-  if (state?.snoozed) {
+  if (hasYielded(state)) {
     const what = seen.waitsFor ? `: ${seen.waitsFor}` : "";
     return because("put-off", `Its handler postponed it; it continues in ${left}${what}`, remedy);
   }

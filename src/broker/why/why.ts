@@ -18,7 +18,7 @@ import { type LocateDeps, locateTask, type Patience } from "../../task/read/loca
 import { missingWhenDue } from "../../task/read/missing-worker.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
-import { currentState, isUndoing } from "../../task/records/current.ts";
+import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { stoppedBy } from "../../task/steps/above.ts";
 import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
@@ -146,7 +146,7 @@ async function whyNoWorker(store: Store, task: StoredTask): Promise<readonly Why
 
 /** Finished steps that the handler no longer asks for, because others have taken their places. */
 async function whyPassed(store: Store, { id, state }: StoredTask): Promise<readonly WhyReason[]> {
-  if (state?.steps !== 1) return [];
+  if (!hasSteps(state)) return [];
   const { steps } = await readPassed(store, id);
   const renamed = Object.entries(steps).flatMap(([name, { instead }]) =>
     instead === undefined ? [] : [`${name} (replaced by ${instead})`],
@@ -190,7 +190,7 @@ async function whyUnknown(store: Store, task: StoredTask): Promise<readonly WhyR
   const parent = task.spec.parent && (await readTask(store, task.spec.parent.id));
   if (parent && parent.state?.state !== "failed") return [];
   if (state.error?.code === "OUTCOME_UNKNOWN") {
-    return [state.steps === 1 ? workflowAdvice(id) : advice(id, id)];
+    return [hasSteps(state) ? workflowAdvice(id) : advice(id, id)];
   }
   const workflow = await readFailedWorkflow(store, task);
   const step = workflow.causes.find(({ tasks }) => isOutcomeUnknown(tasks[0]?.state?.error));

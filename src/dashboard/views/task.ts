@@ -8,6 +8,7 @@ import { readActions } from "../../task/changes/actions.ts";
 import { type Located, locateTask } from "../../task/read/locate-task.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
+import { hasSteps } from "../../task/records/current.ts";
 import { requireUnredacted } from "../redaction.ts";
 import { NotFound } from "../refusal.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
@@ -49,7 +50,7 @@ function taskAnswer(stored: StoredTask, why: object, deps: ViewDeps): TaskAnswer
     cut: { input: input.cut, result: result.cut },
     inputRedacted,
     why: why as never,
-    hasSteps: stored.state?.steps === 1,
+    hasSteps: hasSteps(stored.state),
     ...momentOf(deps),
   };
 }

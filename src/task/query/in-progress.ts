@@ -15,6 +15,7 @@ import { currentRevision } from "../read/current-revision.ts";
 import { KEYS_READ_MAX } from "../read/read-tasks.ts";
 import { listHeld, listRunning } from "../read/running-view.ts";
 import { readOr, readTask, type StoredTask } from "../read/task-reader.ts";
+import { hasSteps } from "../records/current.ts";
 import { decodeDue, decodeReady } from "../records/decode.ts";
 import { isFinal } from "../records/state.ts";
 import {
@@ -53,7 +54,7 @@ export async function* longestRunningFirst(listing: Listing): Parts {
 
 /** Whether a task is a top-level workflow that has begun and not ended. */
 export function isOpenWorkflow({ spec, state }: StoredTask): boolean {
-  return state?.steps === 1 && !spec.parent && !isFinal(state.state);
+  return hasSteps(state) && !spec.parent && !isFinal(state.state);
 }
 
 /** Workflows in progress, the oldest first. */
@@ -129,7 +130,7 @@ async function* readyWithSteps(store: Store, { start, end }: KeyRange): Candidat
     );
     yield* entriesIn(store, range, (entry) => {
       const ready = readOr(entry, decodeReady);
-      return ready?.steps === 1 && !ready.parent ? ready.id : undefined;
+      return hasSteps(ready) && !ready.parent ? ready.id : undefined;
     });
     from = range.end;
   }

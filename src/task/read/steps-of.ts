@@ -4,6 +4,7 @@ import { sizeOf } from "../../store/range.ts";
 import { readingSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { TASK_KEYS_MAX, tasksRange } from "../keys/keyspace.ts";
+import { hasSteps } from "../records/current.ts";
 import { readTasks, type TasksRead } from "./read-tasks.ts";
 import { joinTask, type StoredTask } from "./task-reader.ts";
 
@@ -63,7 +64,7 @@ export function* amongThese(
   for (const { entries } of groups) {
     const task = joinTask(entries, revision);
     if (!task?.spec.parent || !parents.has(task.spec.parent.id)) continue;
-    if (task.state?.steps === 1) parents.add(task.id);
+    if (hasSteps(task.state)) parents.add(task.id);
     yield { task, entries };
   }
 }

@@ -2,7 +2,7 @@
  * What a task waits for, and until when. Views, `why` and the task feed all ask here, and the SQL
  * view `tasks` repeats the rule for `until`.
  */
-import { currentState, isUndoing, loopRound, ownDueAt } from "../records/current.ts";
+import { currentState, hasShownWork, isUndoing, ownDueAt } from "../records/current.ts";
 import { type AwakeRecord, isAwakeRecord } from "../records/entry-records.ts";
 import type {
   AsleepRecord,
@@ -74,7 +74,7 @@ function statusOf(
   steps: StepWait | undefined,
   until: number | undefined,
 ): TaskStatus {
-  const { state, snoozed = 0, slept = 0 } = current;
+  const { state } = current;
   if (isFinal(state)) return state;
   if (current.cancel ?? cancel ?? spec.ending?.cancel) return "cancelling";
   if (isUndoing(current)) return "undoing";
@@ -86,7 +86,7 @@ function statusOf(
   if (state === "running") return "working";
   if (current.error) return "retrying";
   const hasReported = progress !== undefined && !progress.silent;
-  const hasBegun = current.steps === 1 || snoozed > slept || loopRound(spec) > 1 || hasReported;
-  if (state === "scheduled" && until !== undefined) return hasBegun ? "sleeping" : "planned";
-  return hasBegun ? "working" : "queued";
+  const isUnderWay = hasShownWork(spec, current) || hasReported;
+  if (state === "scheduled" && until !== undefined) return isUnderWay ? "sleeping" : "planned";
+  return isUnderWay ? "working" : "queued";
 }

@@ -4,7 +4,16 @@ import type { TaskFailure } from "../failure.ts";
 import { shownFailure } from "../failure.ts";
 import { keyText } from "../keys/key-text.ts";
 import type { AgentChoice } from "../keys/names.ts";
-import { currentState, deadlineOf, hookOfEnd, isUndoing, loopRound } from "../records/current.ts";
+import {
+  currentState,
+  deadlineOf,
+  generationOf,
+  hookOfEnd,
+  isUndoing,
+  loopRound,
+  snoozesOf,
+  waitOf,
+} from "../records/current.ts";
 import type { FailReason, LateExit, LateResult } from "../records/entry-records.ts";
 import type {
   AttemptOutcome,
@@ -208,12 +217,12 @@ export function viewOf({ spec, state, progress, cancel, ...rest }: ViewedRecords
     state: current.state,
     ...settingsView(spec),
     attempt: current.attempt,
-    generation: current.generation ?? 1,
+    generation: generationOf(current),
     ...(loopRound(spec) > 1 && { round: loopRound(spec) }),
     ...(isUndoing(current) && !isFinal(current.state) && { undoing: true as const }),
-    snoozed: (current.snoozed ?? 0) - (current.slept ?? 0),
+    snoozed: snoozesOf(current),
     waitsFor,
-    ...(current.state === "scheduled" && current.asleep && { asleep: true as const }),
+    ...(waitOf(current) === "steps" && { asleep: true as const }),
     ...(steps?.stopping && { stopping: true as const }),
     attempts: attemptViews(rest.attempts ?? [], current, lateExit),
     input: shownPayload(spec.input),

@@ -1,3 +1,23 @@
+/**
+ * Answers the questions about a task's state: what it waits for, whether it has begun, and which
+ * run this is. Only this file and `next-counts.ts` read the counters `lost`, `spent`, `unbegun`,
+ * `snoozed` and `slept`, and know what an absent `steps`, `generation` or `round` means.
+ *
+ * "Has it begun?" has several answers, because callers risk different things by a wrong one:
+ *
+ * | function | question | decides |
+ * |---|---|---|
+ * | `isUnstarted` | Has no worker had it? | whether a step can be cancelled without a trace |
+ * | `hasBegun` | May a handler have run, in any run? | expiry, debounce, undo, new keys |
+ * | `hasBegunThisRun` | Is an attempt counted for this run? | whether an end interrupted it |
+ * | `hasShownWork` | Would a person say that it is under way? | only the status that is shown |
+ * | `mayHaveCalls` | May an agent have a record of a call? | whether to search for one |
+ * | `mayHaveWorked` | May an ended task have had its effect? | whether its replacement starts |
+ *
+ * A task that a worker took and gave back is neither unstarted nor begun. One whose handler failed
+ * or obeyed a cancel has begun, but has not worked.
+ */
+import { isOutcomeUnknown } from "../failure.ts";
 import type { Counts, ReadyRecord, SpecRecord, StateRecord } from "./records.ts";
 import { isFinal } from "./state.ts";
 
@@ -9,58 +29,26 @@ export function currentState(spec: SpecRecord, state: StateRecord | undefined): 
   return { state: "scheduled", attempt: 0, at, dueAt };
 }
 
-/** Whether any work on the task has been done, even if that used up no attempt. */
-export function hasBegun(counts: Partial<Counts>): boolean {
-  const { attempt = 0, unbegun = 0, snoozed = 0, steps = 0 } = counts;
-  return attempt - unbegun + snoozed + steps > 0;
-}
-
-/** Changes when a task with this id is created again: by a retry, by `again`, or after removal. */
-export function editionOf(spec: SpecRecord | undefined, { generation = 1 }: Counts): string {
-  const { createdAt, round = 1 } = spec ?? {};
-  return `${createdAt}.${generation}${round > 1 ? `.${round}` : ""}`;
-}
+// What does it wait for?
 
 /**
- * The number of a running attempt among those of its generation that count: snoozes do, lost
- * workers do not.
+ * `"steps"`: it is asleep until a step ends, be that a task, a signal or a timer. `"tasks"`: it is
+ * deferred until tasks that are not its current steps have ended.
  */
-export function outcomesOf({ attempt, lost = 0, spent = 0, snoozed = 0 }: Counts): number {
-  return attempt - lost - spent + snoozed;
-}
+export type Wait = "worker" | "time" | "steps" | "agent" | "tasks";
 
-/** Whether no earlier attempt of a running task's generation has come to anything. */
-export function isFirstTry(counts: Counts): boolean {
-  return outcomesOf(counts) === 1 && !counts.steps;
-}
-
-/** Whether the task has steps or is a step, also after its end. */
-export function hasFamily(
-  { parent }: Pick<ReadyRecord, "parent">,
-  { steps }: Partial<Counts> = {},
-): boolean {
-  return parent !== undefined || steps === 1;
-}
-
-/** Whether a task waits, and no worker has taken it yet, or no agent has accepted it. */
-export function isUnstarted(state: StateRecord | undefined): boolean {
-  if (!state) return true;
-  if (state.state === "running" || isFinal(state.state)) return false;
-  if (state.takenAt === undefined) return true;
-  return Boolean(state.refused) && outcomesOf(state) === 0 && !state.steps;
-}
-
-/** The values of `undo` in a task's state. A task that ends with `running` was not fully undone. */
-export const UNDO = { declared: 1, running: 2, done: 3 } as const;
-
-/** Whether a task that has not ended does nothing but undo its steps. */
-export function isUndoing({ undo }: Partial<Counts> = {}): boolean {
-  return undo === UNDO.running;
+/** What a task waits for; `undefined` if it runs or has ended. */
+export function waitOf(state: StateRecord): Wait | undefined {
+  if (state.state === "pending") return "worker";
+  if (state.state !== "scheduled") return undefined;
+  if (state.deferred) return "tasks";
+  if (state.asleep) return "steps";
+  return state.calls === undefined ? "time" : "agent";
 }
 
 /** Whether a new run waits until the tasks of earlier ones have ended. */
 export function isDeferred(state: StateRecord | undefined): boolean {
-  return state?.state === "scheduled" && state.deferred !== undefined;
+  return state !== undefined && waitOf(state) === "tasks";
 }
 
 /** The time for which a task waits, unless its `dueAt` only says when the Beat checks it. */
@@ -72,15 +60,134 @@ export function ownDueAt(state: StateRecord): number | undefined {
   return deferred && deferred.checkAt === dueAt ? deferred.dueAt : dueAt;
 }
 
+/** When a task fails if it has not ended. The total timeout of a deferred run has not begun. */
+export function deadlineOf(spec: SpecRecord, state: StateRecord): number | undefined {
+  return isDeferred(state) && !state.deferred?.loop ? undefined : spec.deadlineAt;
+}
+
+/** Whether the task has snoozed, slept or started over since it was enqueued or retried by hand. */
+export function hasYielded({ snoozed = 0 }: Partial<Counts> = {}): boolean {
+  return snoozed > 0;
+}
+
+/** How often the handler has snoozed the task. Sleeps and new rounds are not counted. */
+export function snoozesOf({ snoozed = 0, slept = 0 }: Partial<Counts>): number {
+  return snoozed - slept;
+}
+
+// Has it begun?
+
+/** Whether a task waits, and no worker has taken it yet, or no agent has accepted it. */
+export function isUnstarted(state: StateRecord | undefined): boolean {
+  if (!state) return true;
+  if (state.state === "running" || isFinal(state.state)) return false;
+  if (state.takenAt === undefined) return true;
+  return Boolean(state.refused) && outcomesOf(state) === 0 && !hasSteps(state);
+}
+
+/** Whether any work on the task has been done, even if that used up no attempt. */
+export function hasBegun(counts: Partial<Counts>): boolean {
+  const { attempt = 0, unbegun = 0, snoozed = 0, steps = 0 } = counts;
+  return attempt - unbegun + snoozed + steps > 0;
+}
+
+/** Whether an attempt has begun that still counts. Those before a retry by hand do not. */
+export function hasBegunThisRun({ attempt, spent = 0, unbegun = 0 }: Counts): boolean {
+  return attempt > Math.max(spent, unbegun);
+}
+
+/** Whether a waiting task is under way. An attempt that was lost has left nothing to show. */
+export function hasShownWork(spec: SpecRecord, counts: Counts): boolean {
+  return hasSteps(counts) || snoozesOf(counts) > 0 || loopRound(spec) > 1;
+}
+
+/** The state counts the calls, unless an attempt was ended by another process than its worker. */
+export function mayHaveCalls(state: StateRecord): boolean {
+  const { accepted, agent, by, lost, spent, cancel, reason } = state;
+  const wasTakenAway = by || lost || spent || cancel?.forced || reason === "total-timeout";
+  return Boolean(accepted || agent || wasTakenAway);
+}
+
+/** Whether a task with this end may have done its work. `began`: under `atMostOnce`. */
+export function mayHaveWorked(end: StateRecord, began: boolean): boolean {
+  if (end.state === "succeeded" || isInDoubt(end)) return true;
+  // A handler that ignores its cancel goes on, and one with `atMostOnce` was lost with its worker.
+  return Boolean(end.cancel?.forced || (began && end.by));
+}
+
+/** Whether an end leaves open what the task has done. */
+export function isInDoubt(end: StateRecord): boolean {
+  return end.state === "failed" && (isUndoing(end) || isOutcomeUnknown(end.error));
+}
+
+/** Whether the task may have records of steps, and tasks that are its steps. */
+export function hasSteps<Given extends Partial<Counts>>(
+  counts: Given | undefined,
+): counts is Given & { readonly steps: 1 } {
+  return counts?.steps === 1;
+}
+
+/** Whether the task has steps or is a step, also after its end. */
+export function hasFamily(
+  { parent }: Pick<ReadyRecord, "parent">,
+  counts?: Partial<Counts>,
+): boolean {
+  return parent !== undefined || hasSteps(counts);
+}
+
+/** The values of `undo` in a task's state. A task that ends with `running` was not fully undone. */
+export const UNDO = { declared: 1, running: 2, done: 3 } as const;
+
+/** Whether a task that has not ended does nothing but undo its steps. */
+export function isUndoing({ undo }: Partial<Counts> = {}): boolean {
+  return undo === UNDO.running;
+}
+
+// Which run is this?
+
+/** The generation of a state, or the one that wrote a step's record: 1, plus the manual retries. */
+export function generationOf(record: Pick<Counts, "generation"> | undefined): number {
+  return record?.generation ?? 1;
+}
+
+/** 1, plus the number of times that the task has started over. It never falls. */
+export function roundOf(record: { readonly round?: number | undefined } | undefined): number {
+  return record?.round ?? 1;
+}
+
 /** The round of a loop as people count it: from 1, since it was last given an input. */
 export function loopRound({ round = 1, firstRound = 1 }: SpecRecord): number {
   // A release before 0.5.0 may have reset `round`.
   return round >= firstRound ? round - firstRound + 1 : round;
 }
 
-/** When a task fails if it has not ended. The total timeout of a deferred run has not begun. */
-export function deadlineOf(spec: SpecRecord, state: StateRecord): number | undefined {
-  return isDeferred(state) && !state.deferred?.loop ? undefined : spec.deadlineAt;
+/** Changes when a task with this id is created again: by a retry, by `again`, or after removal. */
+export function editionOf(spec: SpecRecord | undefined, counts: Counts): string {
+  const round = roundOf(spec);
+  return `${spec?.createdAt}.${generationOf(counts)}${round > 1 ? `.${round}` : ""}`;
+}
+
+/** The attempts that count against the retry policy, including a running one. */
+export function countedAttempts({ attempt, lost = 0, spent = 0 }: Counts): number {
+  return attempt - lost - spent;
+}
+
+/**
+ * The number of a running attempt among those of its generation that count: snoozes do, lost
+ * workers do not.
+ */
+export function outcomesOf(counts: Counts): number {
+  return countedAttempts(counts) + (counts.snoozed ?? 0);
+}
+
+/** Whether no earlier attempt of a running task's generation has come to anything. */
+export function isFirstTry(counts: Counts): boolean {
+  return outcomesOf(counts) === 1 && !hasSteps(counts);
+}
+
+/** How many lost workers count against the task; see `broker/moves/suspects.ts`. */
+export function lossesOf({ lost = 0 }: Partial<Counts> = {}): number {
+  return lost;
 }
 
 /** The id of the hook that the task's failure has started, while the task is failed or expired. */

@@ -23,7 +23,7 @@ import { callOrder, expectedKey } from "../keys/call-keys.ts";
 import { claimKey } from "../keys/claim-keys.ts";
 import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
 import { lineKey, lineOf, poolOf } from "../keys/limit-keys.ts";
-import { isUndoing } from "./current.ts";
+import { hasSteps, hasYielded, isUndoing } from "./current.ts";
 import { type Form, formOf } from "./form.ts";
 import type { LimitRecord } from "./limit-record.ts";
 import { positionOf } from "./position.ts";
@@ -161,9 +161,9 @@ export function openLimits(
   { limits = NO_LIMITS }: Pick<ReadyRecord, "limits">,
   counts: Partial<Counts> = {},
 ): readonly LimitRecord[] {
-  const { kept, steps, paid } = counts;
+  const { kept, paid } = counts;
   const open = kept === undefined ? limits : limits.filter(({ kind }) => kind !== "unfinished");
-  if (!steps || !(paid || isUndoing(counts))) return open;
+  if (!hasSteps(counts) || !(paid || isUndoing(counts))) return open;
   return open.map((limit) => {
     const isFree = paid?.[poolOf(limit)] || (limit.cost !== undefined && isUndoing(counts));
     return isFree && limit.kind === "starts"
@@ -240,7 +240,7 @@ function dueValue(
 /** The entry is written together with the state, so it holds the same counters. */
 function readyValue(task: IndexedTask, state: StateRecord, form: Form): Uint8Array {
   // Tasks with steps, steps themselves and snoozed tasks keep an older place.
-  const since = (task.parent || state.steps === 1 || state.snoozed !== undefined) && {
+  const since = (task.parent || hasSteps(state) || hasYielded(state)) && {
     since: state.at,
   };
   const counted = { ...countsOf(state), ...since, reserved: state.reserved };

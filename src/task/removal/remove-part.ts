@@ -7,7 +7,7 @@ import { attemptKeys, taskKey } from "../keys/keyspace.ts";
 import { logKeys } from "../keys/log-keys.ts";
 import { overKey, removingKey } from "../keys/step-keys.ts";
 import type { StoredTask } from "../read/task-reader.ts";
-import { currentState } from "../records/current.ts";
+import { currentState, hasSteps } from "../records/current.ts";
 import { entriesOf } from "../records/index-entries.ts";
 
 /** Deletes the records of a task that has begun this many attempts, and its log. */
@@ -43,7 +43,7 @@ export function removePart(task: StoredTask): Part {
       ...recordDeletes(id, state.attempt, Boolean(state.logged)),
       ...entriesOf(spec, state).map(({ key }) => del(key)),
       ...deadlineDeletes(task),
-      ...(state.steps === 1 ? intentDeletes(id) : []),
+      ...(hasSteps(state) ? intentDeletes(id) : []),
     ],
   };
 }

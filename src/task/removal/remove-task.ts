@@ -12,7 +12,7 @@ import { cleanUpTrees } from "../indexes/cleanup.ts";
 import { dismissFindings, mayHaveFinding } from "../indexes/lasting-findings.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import { readRecords } from "../read/task-reader.ts";
-import { currentState } from "../records/current.ts";
+import { currentState, hasSteps } from "../records/current.ts";
 import { isFinal } from "../records/state.ts";
 import { removePart } from "./remove-part.ts";
 import { removalOf, removeTree } from "./remove-tree.ts";
@@ -34,11 +34,11 @@ export async function removeTask(
   const decide = async (task: StoredTask): Promise<Decision<StoredTask>> => {
     const { parent } = task.spec;
     if (parent) throw new TaskHasParentError(id, parent.id);
-    const { state, steps } = currentState(task.spec, task.state);
+    const { state } = currentState(task.spec, task.state);
     if (state === "running") {
       throw new TaskRunningError(`Task ${id} is running; a running task cannot be removed.`);
     }
-    if (steps !== 1) return { part: removePart(task), answer: task };
+    if (!hasSteps(task.state)) return { part: removePart(task), answer: task };
     const revision = isFinal(state) ? await removeWorkflow(store, task) : undefined;
     if (revision !== undefined) return { answer: { ...task, readRevision: revision } };
     const undoes = task.state?.undo ? " and undo the finished ones, for every tenant" : "";
@@ -50,14 +50,14 @@ export async function removeTask(
   try {
     const { answer: task, revision } = await changeTask(store, id, decide, options);
     const state = currentState(task.spec, task.state);
-    const mayLeaveKeys = task.spec.tags ?? state.steps ?? state.logged;
+    const mayLeaveKeys = task.spec.tags || hasSteps(state) || state.logged;
     const goneAt = Math.max(revision, task.readRevision);
     // The task is gone in any case, and after a failure the Beat cleans up.
     if (mayLeaveKeys) await cleanUpTrees(store, new Map([[id, goneAt]])).catch(() => {});
     if (findings === "keep") return true;
     // After a failure a finding stays, and says how to dismiss it.
     if (mayHaveFinding(task.spec, state)) await dismissFindings(store, id).catch(() => {});
-    if (state.steps) await dismissFindings(store, id, "steps").catch(() => {});
+    if (hasSteps(state)) await dismissFindings(store, id, "steps").catch(() => {});
     return true;
   } catch (error) {
     if (error instanceof TaskNotFoundError) return false;

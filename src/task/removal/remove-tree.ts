@@ -25,7 +25,7 @@ import { bellKey, removingKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "../read/steps-of.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import { isBeingRemoved } from "../read/task-reader.ts";
-import { currentState } from "../records/current.ts";
+import { currentState, hasSteps } from "../records/current.ts";
 import { WITH_STEPS } from "../records/form.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { overWrite } from "../steps/over.ts";
@@ -138,7 +138,7 @@ async function* keysInOrder(
   const parents: { readonly id: string; readonly keys: readonly string[] }[] = [];
   for await (const below of tasksBelow(store, id, { since })) {
     const keys = keysOf(below);
-    if (below.task.state?.steps === 1) parents.push({ id: below.task.id, keys });
+    if (hasSteps(below.task.state)) parents.push({ id: below.task.id, keys });
     else yield keys;
   }
   for (const parent of parents.reverse()) {

@@ -3,12 +3,16 @@
  * keys of its steps, so one write of the spec makes any number of them new. A record under another
  * key belongs to a forgotten step, and a later attempt removes it.
  */
+
+import { roundOf } from "../records/current.ts";
 import type { SpecRecord } from "../records/records.ts";
 
 type Forgetting = Pick<SpecRecord, "round" | "forgot" | "chunk">;
 
 /** The key of a step now, given the one that follows from its name; that never starts with `_`. */
-export function currentKey({ round = 1, forgot }: Forgetting, own: string): string {
+export function currentKey(spec: Forgetting, own: string): string {
+  const { forgot } = spec;
+  const round = roundOf(spec);
   const since = forgot && Object.hasOwn(forgot, own) ? `-${forgot[own]}` : "";
   return round === 1 && since === "" ? own : `_${round}${since}_${own}`;
 }

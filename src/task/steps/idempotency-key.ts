@@ -13,6 +13,7 @@
  * Processes of 0.4.0 derive the keys of steps and rows too, so those two formulas must not change.
  */
 import { digestOf } from "../../base/values/digest.ts";
+import { roundOf } from "../records/current.ts";
 import type { SpecRecord } from "../records/records.ts";
 
 /** The fields of a spec from which keys are derived. */
@@ -38,7 +39,8 @@ const ROWS_MAX = 16;
 
 /** The key of a piece of work: a UUID of version 8, for a row 32 hexadecimal digits. */
 export function idempotencyKeyOf(spec: KeySource, work: Work): string {
-  const { input, round = 1, newInputs, newItems } = spec;
+  const { input, newInputs, newItems } = spec;
+  const round = roundOf(spec);
   const identity = identityOf(spec);
   const task = spec.seed === undefined ? identity : [...identity, spec.parentInputs];
   switch (work.is) {

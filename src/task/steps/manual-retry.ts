@@ -5,6 +5,7 @@
  */
 import { isRaceKey } from "../keys/step-keys.ts";
 import type { StoredTask } from "../read/task-reader.ts";
+import { generationOf } from "../records/current.ts";
 import type { SpecRecord, StateRecord } from "../records/records.ts";
 import { type PassedSteps, raceIn, type StoredStep } from "./step-record.ts";
 
@@ -36,7 +37,7 @@ export function hasSucceeded({ record }: StoredStep, task: StepTask | undefined)
 
 /** The generation of the workflow in which a step failed; `undefined` if it has not failed. */
 export function failedIn({ record }: StoredStep, task: StepTask | undefined): number | undefined {
-  if (record.error) return record.generation ?? 1;
+  if (record.error) return generationOf(record);
   return task?.failed && (task.failed.spec.parent?.generation ?? 0);
 }
 

@@ -11,6 +11,7 @@
  * Neither changes during the life of a task. These formulas must never change.
  */
 import { digestOf } from "../../base/values/digest.ts";
+import { roundOf } from "../records/current.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { identityOf } from "./idempotency-key.ts";
 
@@ -36,8 +37,8 @@ export function seedOfTick(salt: string, id: string, name: string): Seed {
 }
 
 /** The seed of the hook for one failure of a task. The spec may be encoded. */
-export function seedOfHook(failed: SpecRecord, generation = 1): Seed {
-  const { round = 1, newInputs = 0, parentInputs } = failed;
-  const seed = digestOf(["hook", identityOf(failed), round, newInputs, generation]);
+export function seedOfHook(failed: SpecRecord, generation: number): Seed {
+  const { newInputs = 0, parentInputs } = failed;
+  const seed = digestOf(["hook", identityOf(failed), roundOf(failed), newInputs, generation]);
   return parentInputs === undefined ? { seed } : { seed, parentInputs };
 }

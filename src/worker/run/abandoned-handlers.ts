@@ -14,6 +14,7 @@ import { wake, wakeAfter } from "../../broker/moves/wake.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
+import { generationOf } from "../../task/records/current.ts";
 
 /** Pause while the task is awake for another reason. */
 const AGAIN_MS = 1_000;
@@ -53,7 +54,8 @@ export class AbandonedHandlers {
   }
 
   /** Wakes the task of this attempt, unless it is over. Never rejects. */
-  async wake({ id, state: { generation = 1 } }: Attempt, awakeMs: number): Promise<void> {
+  async wake({ id, state }: Attempt, awakeMs: number): Promise<void> {
+    const generation = generationOf(state);
     const { store, runtime, giveUp } = this.#deps;
     const again = () => wake(store, runtime.clock, id, { generation, awakeMs });
     try {

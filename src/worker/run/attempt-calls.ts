@@ -30,7 +30,7 @@ import {
   isUnderWay,
   readAcceptance,
 } from "../../task/nodes/acceptances.ts";
-import { isFirstTry } from "../../task/records/current.ts";
+import { generationOf, isFirstTry } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
 import { markBegun, type OnceRun } from "./at-most-once.ts";
@@ -106,8 +106,8 @@ export class AttemptCalls implements AgentCalls {
   }
 
   get isRepeat(): boolean {
-    const { attempt, generation = 1, accepted } = this.#run.attempt.state;
-    return attempt > 1 || generation > 1 || accepted !== undefined;
+    const { state } = this.#run.attempt;
+    return state.attempt > 1 || generationOf(state) > 1 || state.accepted !== undefined;
   }
 
   get agents(): string[] {

@@ -15,7 +15,7 @@ import { realCostOf } from "../../task/define/limit-options.ts";
 import type { AttemptCall } from "../../task/define/middleware.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
 import { requireStreamName } from "../../task/define/stream.ts";
-import { editionOf, outcomesOf } from "../../task/records/current.ts";
+import { editionOf, generationOf, outcomesOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { idempotencyKeyOf } from "../../task/steps/idempotency-key.ts";
 import { stepMethods } from "../steps/engine/methods.ts";
@@ -126,7 +126,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   }
 
   get generation(): number {
-    return this.#run.attempt.state.generation ?? 1;
+    return generationOf(this.#run.attempt.state);
   }
 
   get edition(): string {

@@ -3,15 +3,17 @@ import { holdingPermits, releaseHolds } from "../../broker/limits/held-permits.t
 import type { EndingCommit } from "../../broker/moves/finish.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Revision } from "../../store/store.ts";
+import { hasSteps } from "../../task/records/current.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 
 /** False for an attempt that has no permits, or nothing that could need them after it. */
 export function mayHoldPermits({ attempt, spec, agentCalls, workflow }: AttemptRun): boolean {
-  const { permits, kept, steps, accepted } = attempt.state;
+  const { permits, kept, accepted } = attempt.state;
   if (spec?.inherited) return true;
   if (!permits && !kept) return false;
-  return Boolean(agentCalls || accepted || workflow || steps || attempt.ready.parent?.stops);
+  const isWorkflow = workflow || hasSteps(attempt.state);
+  return Boolean(agentCalls || accepted || isWorkflow || attempt.ready.parent?.stops);
 }
 
 /** Commits an outcome so that it frees no permit which is still needed. */

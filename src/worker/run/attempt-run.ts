@@ -9,7 +9,7 @@ import { stepInBatch } from "../../task/define/batch.ts";
 import type { AttemptReport } from "../../task/define/middleware.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import type { AbortReason, TaskFailure } from "../../task/failure.ts";
-import { isUndoing } from "../../task/records/current.ts";
+import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import type { CancelRecord, SpecRecord, TimeoutRecord } from "../../task/records/records.ts";
 import type { Killable } from "../isolation/isolation.ts";
 import type { AttemptSteps } from "../steps/attempt-steps.ts";
@@ -163,8 +163,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** Whether it also goes on if the store has lost writes; see `worker/survivors.ts`. */
   get outlivesEpoch(): boolean {
-    const { began, steps } = this.attempt.state;
-    return this.outlivesLease && began !== undefined && !steps && !this.workflow;
+    const { state } = this.attempt;
+    return this.outlivesLease && state.began !== undefined && !hasSteps(state) && !this.workflow;
   }
 
   /** Tells the handler to stop, because its worker has lost the task along with its lease. */
@@ -184,10 +184,10 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** Reads what earlier attempts have recorded, before the handler is called. */
   async recall(): Promise<void> {
     const { journal } = this.steps;
-    const { logged, steps } = this.attempt.state;
+    const { state } = this.attempt;
     await Promise.all([
       journal.load(),
-      logged && steps && journal.patiently(() => this.output.recall()),
+      state.logged && hasSteps(state) && journal.patiently(() => this.output.recall()),
     ]);
   }
 

@@ -12,6 +12,7 @@ import type { Revision } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempts/attempt.ts";
 import { readLogRecords, requireLogText } from "../../task/attempts/log.ts";
 import type { RealCost } from "../../task/define/limit-options.ts";
+import { generationOf, roundOf } from "../../task/records/current.ts";
 import type { LogRecord, SpecRecord, StateRecord } from "../../task/records/records.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { type LogDeps, LogWriter } from "./log-writer.ts";
@@ -96,8 +97,8 @@ export class HandlerOutput {
   async recall(): Promise<void> {
     const { id, state } = this.#run.attempt;
     const last = (await readLogRecords(this.#deps.store, id)).at(-1)?.told;
-    if (last?.generation !== (state.generation ?? 1) || last.told <= this.#before.told) return;
-    if ((last.round ?? 1) !== (this.#run.spec?.round ?? 1)) return;
+    if (last?.generation !== generationOf(state) || last.told <= this.#before.told) return;
+    if (roundOf(last) !== roundOf(this.#run.spec)) return;
     this.#before = { told: last.told, toldAt: last.toldAt };
   }
 

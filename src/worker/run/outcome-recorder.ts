@@ -46,7 +46,7 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { bellKey } from "../../task/keys/step-keys.ts";
 import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
-import { isDeferred, loopRound } from "../../task/records/current.ts";
+import { hasSteps, hasYielded, isDeferred, loopRound } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
@@ -354,7 +354,7 @@ export class OutcomeRecorder {
 /** The workflow that may have to go now: this one without retention, or a parent that has ended. */
 function unkeptBy(attempt: Attempt, { kind, parent }: Ended, { retention }: FinishFacts) {
   if (parent) return parent.state && isFinal(parent.state.state) ? parent.id : undefined;
-  if (attempt.state.steps !== 1) return undefined;
+  if (!hasSteps(attempt.state)) return undefined;
   const hasFailed = kind === "failed" || kind === "cancelled";
   const keepMs = kind === "succeeded" ? retention.succeededMs : hasFailed && retention.failedMs;
   return keepMs === 0 ? attempt.id : undefined;
@@ -412,10 +412,9 @@ function lastedMs(
   ending: AttemptEnding,
   endedAt: number,
 ): number | undefined {
-  const hasSteps = workflow !== undefined || spec?.chunk || attempt.state.steps === 1;
+  const isWorkflow = workflow !== undefined || spec?.chunk || hasSteps(attempt.state);
   const isOver = ending === "succeeded" || ending === "failed" || ending === "cancelled";
-  const { snoozed = 0, refused = 0 } = attempt.state;
-  return (hasSteps || snoozed > refused) && isOver && spec
+  return (isWorkflow || hasYielded(attempt.state)) && isOver && spec
     ? Math.max(0, endedAt - spec.createdAt)
     : undefined;
 }

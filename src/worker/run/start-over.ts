@@ -13,6 +13,7 @@ import { untilReleased } from "../../task/changes/loop-hold.ts";
 import type { Again } from "../../task/define/outcome.ts";
 import { takeInput } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
+import { hasSteps, roundOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { refuseAsks } from "../../task/steps/open-asks.ts";
 import type { AttemptRun } from "./attempt-run.ts";
@@ -30,7 +31,7 @@ export async function startOver(
 ): Promise<Outcome> {
   const taken = takeInput(task, input, resultBytesMax);
   const again = typeof taken === "function" ? await taken() : taken;
-  if ((run.spec?.round ?? 1) % HOLD_ROUNDS === 0) {
+  if (roundOf(run.spec) % HOLD_ROUNDS === 0) {
     // The handler has returned, so the wait does not count against its time limits.
     run.stopTimers();
     // With a store in memory, nothing else would let the event loop turn.
@@ -65,7 +66,7 @@ export async function endWithNextRun(
   // The journal knows the direct children, also those whose start is still in flight.
   const readDeeper = async () => (await openSteps(store, id, since, 1)).length > 0;
   const hasOpenSteps =
-    state.steps === 1 &&
+    hasSteps(state) &&
     (!facts.stepsEnded ||
       (run.journal?.mayHaveGrandchildren === true &&
         (await untilAnswered(readDeeper, runtime, giveUp))));

@@ -28,6 +28,7 @@ import { publish } from "../../base/events/events.ts";
 import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
+import { lossesOf } from "../../task/records/current.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 
 const LAST_MS = 500;
@@ -70,7 +71,7 @@ export class Suspicion {
 
   constructor(attempt: Attempt, isShared: boolean) {
     this.#attempt = attempt;
-    this.#isKnown = !isShared && (IS_CHEAP || (attempt.state.lost ?? 0) > 0 || known > 0);
+    this.#isKnown = !isShared && (IS_CHEAP || lossesOf(attempt.state) > 0 || known > 0);
     this.#mayIdentify = !isShared;
     this.#remove = running.add(attempt);
     if (this.#isKnown) known += 1;

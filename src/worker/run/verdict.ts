@@ -24,6 +24,7 @@ import {
   TimeoutError,
   warnOfInvalidRetryAfter,
 } from "../../task/failure.ts";
+import { countedAttempts } from "../../task/records/current.ts";
 import type { FailReason } from "../../task/records/entry-records.ts";
 import type { QueueRecord } from "../../task/records/queue-record.ts";
 import type {
@@ -183,8 +184,7 @@ function again(
   timedOut: boolean,
   pauseAfter: (failures: number) => number | undefined,
 ): Outcome {
-  const { attempt, lost = 0, spent = 0 } = judged.attempt.state;
-  const delayMs = pauseAfter(judged.step?.tries ?? attempt - lost - spent);
+  const delayMs = pauseAfter(judged.step?.tries ?? countedAttempts(judged.attempt.state));
   if (delayMs === undefined) return failed(error, timedOut ? "timeout" : "error");
   // No further attempt if the task's time would run out before it.
   if (isOverAfter(judged, delayMs)) return failed(error, "total-timeout");

@@ -24,7 +24,7 @@ import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { ADMISSION_KEY, handKey, taskKey } from "../../task/keys/keyspace.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { UNDO } from "../../task/records/current.ts";
+import { hasSteps, UNDO } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { HandRecord, SpecRecord } from "../../task/records/records.ts";
@@ -110,7 +110,7 @@ export class StepCommits implements HostCommits {
     while (this.#marking) await this.#marking;
     const { attempt } = this.#run;
     const held = { ...part, guards: [attemptHolds(attempt), ...part.guards] };
-    if (attempt.state.steps === 1 && (attempt.state.undo || !this.#hasUndo)) {
+    if (hasSteps(attempt.state) && (attempt.state.undo || !this.#hasUndo)) {
       if (part.writes.length === 0) return attempt.heldAt ?? attempt.fence;
       const { applied, revision } = await send(held);
       if (applied) return revision;

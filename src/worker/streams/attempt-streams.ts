@@ -14,7 +14,13 @@ import { StepMisusedError } from "../../task/define/steps.ts";
 import type { StreamWriter } from "../../task/define/stream.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
 import { isRaceKey } from "../../task/keys/step-keys.ts";
-import { isUndoing, loopRound } from "../../task/records/current.ts";
+import {
+  generationOf,
+  hasSteps,
+  isUndoing,
+  loopRound,
+  roundOf,
+} from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isForgotten, isUndoKey } from "../../task/steps/forgotten-steps.ts";
 import { compare, START } from "../../task/steps/history-position.ts";
@@ -104,7 +110,7 @@ export class AttemptStreams implements HostStreams {
     this.#deps = deps;
     this.#run = run;
     this.#spec = run.spec as SpecRecord;
-    this.#round = this.#spec.round ?? 1;
+    this.#round = roundOf(this.#spec);
     this.#bytesMax = deps.streamBytesMax ?? STREAM_BYTES_DEFAULT;
     this.#clock = deps.runtime.clock;
     this.#log = new StreamLog(deps, run);
@@ -125,10 +131,11 @@ export class AttemptStreams implements HostStreams {
   async load(): Promise<boolean> {
     const [log, round] = [this.#log, this.#round];
     if (!(await log.load())) return false;
-    const { steps, generation = 1 } = this.#run.attempt.state;
+    const { state } = this.#run.attempt;
+    const generation = generationOf(state);
     const firstRound = round - loopRound(this.#spec) + 1;
     // A manual retry that keeps neither steps nor rounds begins at the start.
-    const keepsNothing = generation > 1 && !steps && round === firstRound;
+    const keepsNothing = generation > 1 && !hasSteps(state) && round === firstRound;
     const isVoid = ({ record }: { readonly record: { round: number; generation: number } }) =>
       record.round < firstRound || (keepsNothing && record.generation < generation);
     if (keepsNothing || [...log.parts].some(isVoid)) {
@@ -339,7 +346,7 @@ export class AttemptStreams implements HostStreams {
       place?.isLate &&
       place.scope === work.place?.scope &&
       name === work.name &&
-      generation === (this.#run.attempt.state.generation ?? 1);
+      generation === generationOf(this.#run.attempt.state);
     const same = parts.get(identityOf(work));
     const part =
       same && skips.has(same) ? same : work.place?.isLate && [...skips.keys()].find(hasMoved);
@@ -359,7 +366,7 @@ export class AttemptStreams implements HostStreams {
     let part = parts.get(identity);
     if (part?.state !== "counts") {
       const { fence, state } = this.#run.attempt;
-      const { generation = 1 } = state;
+      const generation = generationOf(state);
       part = this.#log.begin({ ...work, input, fence, generation, round: this.#round });
       parts.set(identity, part);
     }
@@ -414,7 +421,7 @@ export class AttemptStreams implements HostStreams {
     const { fence, state } = this.#run.attempt;
     const fate = fateOfTries(this.#spec, this.#records)(child, fence);
     if (hasEnded || this.#isVoid(child, fate)) return;
-    const { generation = 1 } = state;
+    const generation = generationOf(state);
     addLink(this.#log, { child, as, input, fence, generation, round: this.#round });
   }
 
@@ -464,9 +471,9 @@ export class AttemptStreams implements HostStreams {
 
   /** Whether a manual retry has forgotten a step, or its failure. */
   #runsAgain(step: string): boolean {
-    const { error, generation = 1 } = this.#records.get(step)?.record ?? {};
+    const record = this.#records.get(step)?.record;
     if (step !== "" && this.#spec.round && isForgotten(this.#spec, step)) return true;
-    return Boolean(error && this.#run.journal?.retry?.forgets(step, generation));
+    return Boolean(record?.error && this.#run.journal?.retry?.forgets(step, generationOf(record)));
   }
 
   /** Whether a step has lost a race in the list form, and the handler has not awaited it since. */

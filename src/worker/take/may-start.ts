@@ -15,6 +15,7 @@ import { startedTogether } from "../../broker/moves/suspects.ts";
 import { isPreemptible, isTooLate, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
+import { lossesOf } from "../../task/records/current.ts";
 import type { ObstacleCode } from "../../task/records/member-records.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "../worker-options.ts";
 import type { EndedTrees } from "./ended-trees.ts";
@@ -218,8 +219,8 @@ function placeFor(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undef
   return idle && slots.free - fit.places <= spare ? SPARE_PLACE : undefined;
 }
 
-function besideSuspect({ id, lost = 0 }: NonNullable<Probation["suspect"]>): StartObstacle {
-  const what = `task ${id}, which was lost with ${counted(lost, "worker")}`;
+function besideSuspect(suspect: NonNullable<Probation["suspect"]>): StartObstacle {
+  const what = `task ${suspect.id}, which was lost with ${counted(lossesOf(suspect), "worker")}`;
   return obstacle("beside-suspect", () => `starts no other task alongside ${what}`);
 }
 

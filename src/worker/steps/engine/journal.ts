@@ -20,7 +20,7 @@ import { AttemptStaleError } from "../../../task/failure.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { recordKey } from "../../../task/keys/step-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
-import { isUndoing } from "../../../task/records/current.ts";
+import { generationOf, hasSteps, isUndoing } from "../../../task/records/current.ts";
 import { decodeState } from "../../../task/records/decode.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { StateRecord } from "../../../task/records/records.ts";
@@ -80,7 +80,7 @@ interface Queued {
 
 /** Whether a task may have recorded steps. A version without steps may have retried it. */
 export function mayHaveHistory({ state }: Attempt): boolean {
-  return state.steps === 1 || (state.generation ?? 1) > 1;
+  return hasSteps(state) || generationOf(state) > 1;
 }
 
 /** The history of one task, for one attempt. */
@@ -108,7 +108,7 @@ export class Journal {
 
   constructor(host: StepsHost) {
     this.#host = host;
-    this.generation = host.attempt.state.generation ?? 1;
+    this.generation = generationOf(host.attempt.state);
     this.revision = host.attempt.fence;
     this.isLoaded = !mayHaveHistory(host.attempt);
   }
@@ -222,8 +222,9 @@ export class Journal {
     if (task?.failed && isUndoing(this.#host.attempt.state)) return false;
     if (task?.failed) return (task.failed.spec.parent?.generation ?? 0) < this.generation;
     if (task) return !task.state || !isFinal(task.state.state);
-    const { kind, done, error, failed, generation = 1 } = this.get(key)?.record ?? {};
-    const mayRerun = Boolean(failed && this.retry?.redoes(key, generation));
+    const record = this.get(key)?.record;
+    const { kind, done, error, failed } = record ?? {};
+    const mayRerun = Boolean(failed && this.retry?.redoes(key, generationOf(record)));
     return kind === "tasks" && (!done || error !== undefined || mayRerun);
   }
 
@@ -246,7 +247,7 @@ export class Journal {
   /** Whether a child may have steps of its own, which can outlast it. */
   get mayHaveGrandchildren(): boolean {
     const hasMap = [...this.#records.values()].some(({ record }) => record.kind === "tasks");
-    return hasMap || [...this.tasks.values()].some(({ state }) => state?.steps === 1);
+    return hasMap || [...this.tasks.values()].some(({ state }) => hasSteps(state));
   }
 
   /** Whether any recorded race satisfies `matches`. */

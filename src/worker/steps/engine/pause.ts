@@ -6,6 +6,7 @@ import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import { failureOf, hintsOf } from "../../../task/failure.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, reachedBy } from "../../../task/steps/history-position.ts";
 import { CODE_FIX, pauseDelayMs } from "../../../task/steps/paused.ts";
@@ -81,7 +82,7 @@ function comparableRecords({
   open,
 }: PausableWorkflow): [string, StoredStep][] {
   const { generation } = host.spec.ending ?? journal;
-  const isCurrent = ({ record }: StoredStep) => (record.generation ?? 1) >= generation;
+  const isCurrent = ({ record }: StoredStep) => generationOf(record) >= generation;
   const hasRerun = open.size > 0 || [...journal.recordsOf("").values()].some(isCurrent);
   const mayDiffer = history.turn > 0 && hasRerun;
   return [...history.records].filter(([, stored]) => !mayDiffer || isCurrent(stored));

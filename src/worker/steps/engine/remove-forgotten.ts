@@ -15,7 +15,7 @@ import { taskAsRead } from "../../../task/changes/change.ts";
 import { inputsRange, mailRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import { isUndoing } from "../../../task/records/current.ts";
+import { generationOf, hasSteps, isUndoing, roundOf } from "../../../task/records/current.ts";
 import { stepEnded } from "../../../task/removal/belongings.ts";
 import { removePart } from "../../../task/removal/remove-part.ts";
 import { removeTree } from "../../../task/removal/remove-tree.ts";
@@ -52,7 +52,7 @@ export async function removeForgotten(
       await deleteRange(store, mailRange(attempt.id, record.of), guards);
     if (!left.has(key)) keys.push(recordKey(attempt.id, key));
   }
-  if ((spec.round ?? 1) % SENT_ROUNDS === 0) {
+  if (roundOf(spec) % SENT_ROUNDS === 0) {
     const { entries } = await listAll(store, sentRange(attempt.id));
     const newestFirst = entries.toSorted((one, other) => other.modRevision - one.modRevision);
     for (const { key } of newestFirst.slice(SENT_KEPT)) keys.push(key);
@@ -92,7 +92,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   for (const { key, task } of children) {
     const guards = [attemptHolds(attempt), ...taskAsRead(task)];
     const ended = { id: task.id, since: task.readRevision, guards };
-    const isEmpty = async () => task.state?.steps !== 1 || (await removeTree(store, ended)).isEmpty;
+    const isEmpty = async () => !hasSteps(task.state) || (await removeTree(store, ended)).isEmpty;
     if (!staying.has(task.id) && (await isEmpty())) removals.push({ key, part: removePart(task) });
     else left.add(key);
   }
@@ -111,7 +111,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
 async function hooksEnded(host: StepsHost, task: StoredTask): Promise<boolean> {
   const { store, runtime, attempt } = host;
   const { id, generation } = task.spec.parent ?? {};
-  if (id === attempt.id && generation !== (attempt.state.generation ?? 1)) {
+  if (id === attempt.id && generation !== generationOf(attempt.state)) {
     const { guards, writes } = await stopHooks(store, task, runtime.clock.now());
     if (writes.length > 0) await commitAll(host, [{ guards, writes }]);
   }

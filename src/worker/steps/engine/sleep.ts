@@ -3,6 +3,7 @@ import type { Sleep } from "../../../broker/moves/asleep.ts";
 import { partBytes, TOGETHER_BYTES_MAX } from "../../../store/limits.ts";
 import { keyUnchanged } from "../../../store/part.ts";
 import { bellKey } from "../../../task/keys/step-keys.ts";
+import { hasYielded } from "../../../task/records/current.ts";
 import { startTasks, TaskWork } from "../kinds/task.ts";
 import type { Engine } from "./step.ts";
 import { UNREAD } from "./step-state.ts";
@@ -24,7 +25,7 @@ export async function planSleep(engine: Engine): Promise<Sleep | undefined> {
   }
   await Promise.all(waiting.map((task) => task.prepare()));
   if (waiting.some(({ step }) => step.hasEnded)) return undefined;
-  const waits = new Waits(open, true, attempt.state.snoozed ? runtime.random : undefined);
+  const waits = new Waits(open, true, hasYielded(attempt.state) ? runtime.random : undefined);
   const bytes = [...waits.starts].reduce((sum, { part }) => sum + partBytes(part), 0);
   if (bytes > TOGETHER_BYTES_MAX) return void (await startTasks(engine, ready));
   if (journal.queued > RECORDS_MAX) await journal.flush();

@@ -10,6 +10,7 @@ import { causesOf } from "../../../base/values/causes.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { RACE_MARK } from "../../../task/keys/step-keys.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import { currentKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { keyOfStep } from "../../../task/steps/step-names.ts";
 import type { StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
@@ -337,7 +338,7 @@ export class Workflow implements Engine {
     const { journal, history } = this;
     const event = journal.get(this.lastDelivered)?.record;
     const { record, revision } = history.records.get(key) as StoredStep;
-    const isEarlierRun = (record.generation ?? 1) < journal.generation;
+    const isEarlierRun = generationOf(record) < journal.generation;
     return isEarlierRun && event?.position !== undefined && revision < event.fence;
   }
 
@@ -365,7 +366,7 @@ function retriedBefore(
   record: StepRecord | undefined,
   current: number,
 ): Pick<StepRecord, "retried"> {
-  const { retried: before = 0, tries = 1, generation = 1 } = record ?? {};
-  const retried = before + (generation < current ? Math.max(0, tries - 1) : 0);
+  const { retried: before = 0, tries = 1 } = record ?? {};
+  const retried = before + (generationOf(record) < current ? Math.max(0, tries - 1) : 0);
   return retried > 0 ? { retried } : {};
 }

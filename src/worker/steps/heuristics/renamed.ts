@@ -9,6 +9,7 @@ import { publish } from "../../../base/events/events.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { StepMisusedError } from "../../../task/define/steps.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import { failedIn, hasSucceeded } from "../../../task/steps/manual-retry.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import { otherEachTime } from "../engine/misuse.ts";
@@ -59,7 +60,7 @@ export function reportRenamed(
     const { record, created } = stored;
     const passed = new Map(Object.entries(journal.passed.steps));
     // A step that followed a failure may be needless after a retry, although the code is unchanged.
-    const isKept = (record.generation ?? 1) < journal.generation;
+    const isKept = generationOf(record) < journal.generation;
     const mayBeNeedless = isKept && created > failedAt;
     // A step that a retry repeats is newer than those it keeps, so their order shows nothing.
     const mayComeLater = isKept && !isOver && host.spec.forgot !== undefined;
@@ -102,7 +103,7 @@ function countLap(
 function firstRetriedFailure({ journal, history }: ReviewedWorkflow): Revision {
   const failed = [...history.records].filter(([key, stored]) => {
     const task = journal.tasks.get(key);
-    const { generation = 1 } = task?.state ?? stored.record;
+    const generation = generationOf(task?.state ?? stored.record);
     return generation > 1 || stored.record.failed || failedIn(stored, task) !== undefined;
   });
   return Math.min(...failed.map(([, { created }]) => created));

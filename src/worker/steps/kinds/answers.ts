@@ -8,6 +8,7 @@ import { StepMisusedError } from "../../../task/define/steps.ts";
 import { failureOf } from "../../../task/failure.ts";
 import { sentKey } from "../../../task/keys/step-keys.ts";
 import { answerOf } from "../../../task/read/task-payloads.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import type { SentRecord } from "../../../task/records/mail.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
@@ -61,7 +62,8 @@ export class SignalAnswers {
     const current = (host.spec.ending ?? journal).generation;
     return this.#received.some(({ step }) => {
       const stored = history.records.get(attachedKey(step.key, "answer"));
-      const { answeredAfter, generation = 1 } = stored?.record ?? {};
+      const { answeredAfter } = stored?.record ?? {};
+      const generation = generationOf(stored?.record);
       if (!answeredAfter || generation < current || this.#answered.has(step)) return false;
       return compare(answeredAfter, history.last) >= 0;
     });

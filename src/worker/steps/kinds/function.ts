@@ -12,6 +12,7 @@ import type { StepContext, StepOptions, UndoOptions } from "../../../task/define
 import { resolveTimeout } from "../../../task/define/timeout.ts";
 import { type AbortReason, briefFailure, type TaskFailure } from "../../../task/failure.ts";
 import { resultOf } from "../../../task/read/task-payloads.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import type { FailingStep } from "../../../task/records/records.ts";
 import { isUndoKey } from "../../../task/steps/forgotten-steps.ts";
 import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
@@ -95,7 +96,8 @@ export class FunctionWork implements StepWork {
     this.effect = effect;
     this.step = step;
     const { stored, engine, key } = step;
-    const { done, error, generation = 1 } = stored?.record ?? {};
+    const { done, error } = stored?.record ?? {};
+    const generation = generationOf(stored?.record);
     this.#work = work;
     this.#isLarge = largeResult;
     this.#tries = new Tries(step);

@@ -17,6 +17,7 @@ import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import { keyText } from "../../../task/keys/key-text.ts";
 import { limitKey, parsePermitKey, poolOf } from "../../../task/keys/limit-keys.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { SchemaVersionError } from "../../../task/records/meta.ts";
 import type { ParentRecord } from "../../../task/records/records.ts";
@@ -31,7 +32,7 @@ export function parentRecord(host: StepsHost, repeated?: ParentRecord): ParentRe
   const isKeyed = repeated ? repeated.keyed : !host.hasOlderPeers;
   const { parent, atMostOnce = parent?.atMostOnce } = spec;
   const { id, state } = attempt;
-  const { generation = 1 } = state;
+  const generation = generationOf(state);
   const own = (state.kept ?? []).map((key) => [key, id]);
   const held = { ...parent?.held, ...Object.fromEntries(own) };
   return {

@@ -21,6 +21,7 @@ import { type TakenInput, takeInput } from "../../../task/define/taken-input.ts"
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { failureOf, type TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import type { Joined } from "../../../task/records/records.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import { ownTags, tagsFollowInput } from "../../../task/tags.ts";
@@ -102,7 +103,8 @@ export class TaskWork implements StepWork {
       this.#around = new AsyncResource("etask.step");
       if (!source) this.#given = madeNow(() => takeInput(task, input, this.#inputBytesMax));
     }
-    const { error, generation = 1 } = stored?.record ?? {};
+    const { error } = stored?.record ?? {};
+    const generation = generationOf(stored?.record);
     if (!stored || (error && journal.retry?.forgets(key, generation))) this.#awaitInput();
     else if (error) step.end(stored);
     else this.#saw(journal.tasks.get(key) as TaskRead);

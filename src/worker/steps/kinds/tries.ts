@@ -12,6 +12,7 @@ import {
   type TaskFailure,
   TimeoutError,
 } from "../../../task/failure.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import type { RetryRecord, TimeoutRecord } from "../../../task/records/records.ts";
 import { isUndoKey } from "../../../task/steps/forgotten-steps.ts";
 import type { FailedTry, StepRecord } from "../../../task/steps/step-record.ts";
@@ -114,7 +115,7 @@ export class Tries {
 
   /** The state in which it continues after a record that has no result. */
   resumed(record: StepRecord | undefined): StepState {
-    const isCurrent = (record?.generation ?? 1) === this.#step.engine.journal.generation;
+    const isCurrent = generationOf(record) === this.#step.engine.journal.generation;
     const failedTries = record?.kind === "function" ? failedTriesIn(record) : [];
     const firstAt = record?.firstAt ?? failedTries[0]?.since;
     if (firstAt !== undefined) this.past = { firstAt, failedTries };

@@ -16,7 +16,7 @@ import {
 } from "../../../task/define/steps.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
-import { hasBegun, isUndoing, UNDO } from "../../../task/records/current.ts";
+import { generationOf, hasBegun, isUndoing, UNDO } from "../../../task/records/current.ts";
 import { decodeSpec } from "../../../task/records/decode.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
@@ -208,7 +208,8 @@ export class Undos implements StepUndos {
   #request(key: string): Step {
     const { host, journal } = this.#flow;
     const last = this.#recordOf(key) as StoredStep;
-    const { name = key, askedAfter = START, error, generation = 1, unsure } = last.record;
+    const { name = key, askedAfter = START, error, unsure } = last.record;
+    const generation = generationOf(last.record);
     // A manual retry runs a failed undo again; a replay needs its failure first.
     const runsAgain = error && generation < journal.generation && this.phase !== "replay";
     const seed = {

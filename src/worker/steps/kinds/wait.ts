@@ -6,6 +6,7 @@ import type { Entry, RangePage, Revision } from "../../../store/store.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { mailRange } from "../../../task/keys/step-keys.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import { decodeMail, inOrder } from "../../../task/records/mail.ts";
 import type { Position } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "../engine/host.ts";
@@ -56,7 +57,7 @@ export class WaitWork implements StepWork {
     this.kind = signal === undefined ? "time" : "signal";
     this.#signal = signal;
     const record = stored?.record;
-    const isCurrent = (record?.generation ?? 1) === journal.generation;
+    const isCurrent = generationOf(record) === journal.generation;
     const keeps =
       record && (isCurrent || signal === undefined || journal.retry?.keepsDeadline(key));
     this.#since = keeps ? (record.since ?? record.at) : host.runtime.clock.now();

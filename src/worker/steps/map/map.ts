@@ -18,6 +18,7 @@ import type { TakenInput } from "../../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../../task/define/task.ts";
 import { type AbortReason, failureOf, type TaskFailure } from "../../../task/failure.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
+import { generationOf } from "../../../task/records/current.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepFacts } from "../engine/journal.ts";
 import type { Reading, Step, StepWork } from "../engine/step.ts";
@@ -88,7 +89,8 @@ export class MapWork implements StepWork {
     const { engine, stored, key } = step;
     const { host, journal } = engine;
     const record = stored?.record;
-    const { done, error, failed, generation = 1, tally } = record ?? {};
+    const { done, error, failed, tally } = record ?? {};
+    const generation = generationOf(record);
     childId(host.attempt.id, nameOfOne(key, 0));
     this.#inputs = new MapInputs(engine, step);
     this.#tries = new Tries(step);
