@@ -3,12 +3,14 @@
  *
  * The claim is checked often while earlier holders are active, and records how they have ended. If
  * one may have done the work, a task that still waits fails now, and not days later when it is
- * due. The claim is removed with its marks once no task needs it.
+ * due, unless it has `replace: "always"`. The claim is removed with its marks once no task
+ * needs it.
  */
 import { holderOf, restoredClaim } from "../broker/moves/claim-holder.ts";
 import { claimWrites, earlyCheck, nextCheck } from "../broker/moves/claim-part.ts";
 import {
-  failedAhead,
+  endOfDoubt,
+  refuses,
   staleMarkDeletes,
   standingsOf,
   tooLate,
@@ -59,17 +61,19 @@ async function advanced(
   find: FindPublished,
 ) {
   const { id } = record;
-  const { earlier, inDoubt } = await standingsOf(store, found, record.earlier ?? [], record);
+  const { earlier, doubt } = await standingsOf(store, found, record.earlier ?? [], record);
   const read = await readRecords(store, id);
   const task = read.task && claimOf(read.task.spec) === found.key ? read.task : undefined;
-  const next = { id, earlier, ...(inDoubt && { inDoubt }) };
+  const next = { id, earlier, ...doubt };
   if (earlier.length > 0) return { ...next, checkAt: earlyCheck(now, task?.spec.createdAt) };
-  if (inDoubt && task && awaitsFirstStart(task)) {
+  if (task && refuses(doubt, task.spec) && awaitsFirstStart(task)) {
     const why = "a task that it replaces may have done the work";
-    await endOverdue(store, task, { to: "failed", why, facts: tooLate(id, inDoubt) }, now, find);
+    const facts = tooLate(id, doubt.inDoubt);
+    await endOverdue(store, task, { to: "failed", why, facts }, now, find);
     return { ...next, checkAt: earlyCheck(now) };
   }
-  if (task && failedAhead(task, now)) return { ...next, checkAt: nextCheck(now, task.spec.dueAt) };
+  const doubtUntil = (doubt && endOfDoubt(doubt, task)) ?? now;
+  if (doubtUntil > now) return { ...next, checkAt: nextCheck(now, doubtUntil) };
   if (!(await holderOf(store, found, now))) return undefined;
   return { ...next, checkAt: nextCheck(now, task && currentState(task.spec, task.state).dueAt) };
 }

@@ -104,7 +104,7 @@ function mayReplace({ registry }: App, input: OperationInput): boolean {
     const call = { ...input, ...item };
     const hasOwn = CLAIM_KINDS.some((kind) => (call[kind] ?? undefined) !== undefined);
     return [input.unique, call.unique, !hasOwn && defined].some(
-      (each) => Object(each).replace === true,
+      (each) => Boolean(Object(each).replace),
     );
   });
 }

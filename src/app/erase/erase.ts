@@ -40,8 +40,7 @@ import { isFinal } from "../../task/records/state.ts";
 import { markErasure } from "../../task/removal/erasures.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import { requireTag } from "../../task/tags.ts";
-import { isolatedTask } from "../../worker/isolation/in-runner.ts";
-import { attemptHere } from "../../worker/run/strays.ts";
+import { callingTask } from "../../task/attempts/calling-task.ts";
 import { refusedWithTag, requestsWithTag, type TaggedRequest } from "./erase-requests.ts";
 import { type Calls, eraseTask, whyKept } from "./erase-task.ts";
 import { otherWorkflowAdvice } from "./other-workflow.ts";
@@ -78,7 +77,7 @@ export async function erase(
   await store.upkeep?.requireOwnName?.();
   const erasure = new Erasure(store, clock, { ...options, tag, dryRun });
   const report = await erasure
-    .run(attemptHere()?.id ?? isolatedTask.id, timeoutMs)
+    .run(callingTask(), timeoutMs)
     .finally(() => dryRun || markErasure(store, tag));
   const keptMs = await historyMsMax(store, beat);
   return {

@@ -157,6 +157,8 @@ export interface Events {
   "etask:task:options-missing": { name: string; missing: object; message: string };
   /** A call with another input has joined a cancelled task by its id, so nothing runs. */
   "etask:task:joined-cancelled": { id: string; name: string };
+  /** A handler has enqueued with the `unique` key of its own task, so no task was created. */
+  "etask:task:joined-itself": { id: string; name: string };
   /** An error's `retryAfterMs` is not a duration. Agents publish this without `id`. */
   "etask:task:retry-after-invalid": { id?: string; given: string };
   /** The leading Beat has found something that needs attention, or that it is `resolved`. */

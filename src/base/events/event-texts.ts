@@ -113,7 +113,13 @@ export const LOG_LINES: {
   "etask:task:joined-cancelled": ({ id, name }) => [
     "warn",
     `${name} was enqueued with the id of the cancelled task ${id}, so its new input will not ` +
-      "run. To replace a task, use unique: { key, replace: true } and a new id, or none.",
+      'run. To replace a task, use unique: { key, replace: "always" } and a new id, or none.',
+  ],
+  "etask:task:joined-itself": ({ id, name }) => [
+    "warn",
+    `task ${id} enqueued ${name} with its own unique key, so it joined itself and no task was ` +
+      "created. To run it once more, return again(input). For a timer that other calls reset, " +
+      "use debounce instead of unique.",
   ],
   "etask:beat:elected": ["info", "this process is now the Beat leader"],
   "etask:beat:finding": ({ severity, finding, resolved, cause }) =>

@@ -1,4 +1,5 @@
 import { inLanes } from "../../base/async/lanes.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { TurnByKey } from "../../base/async/turn-by-key.ts";
 import { commitBulk } from "../../coordination/commit-bulk.ts";
 import type { BoundedStore } from "../../store/bounded-store.ts";
@@ -18,6 +19,9 @@ import {
   receiptOf,
 } from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
+
+/** After these errors, the task has certainly not been stored. */
+const REFUSALS = [TaskCancellingError, TagMismatchError, InvalidOptionsError];
 
 /** The environment of an {@link EnqueueBatch}. */
 export interface EnqueueBatchDeps {
@@ -133,7 +137,7 @@ export class EnqueueBatch {
         this.#unknown.delete(index);
       } catch (error) {
         failure ??= { error };
-        if (error instanceof TaskCancellingError || error instanceof TagMismatchError) return;
+        if (REFUSALS.some((refusal) => error instanceof refusal)) return;
         this.#note(index, error instanceof StoreError ? error.applied : "unknown");
       }
     };

@@ -20,6 +20,7 @@ import type { Entry, PartResult, Store } from "../../store/store.ts";
 import { asUnknown, StoreBusyError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import { requireJoinableById } from "../../task/enqueue/cancelling.ts";
+import { checkOwnKey } from "../../task/enqueue/own-key.ts";
 import { requireSameName } from "../../task/enqueue/same-name.ts";
 import { ADMISSION_KEY } from "../../task/keys/keyspace.ts";
 import { holderOf, requireJoinable, restoredClaim } from "../moves/claim-holder.ts";
@@ -48,7 +49,7 @@ export async function enqueueClaimed(
   let held: Entry | undefined;
   const enqueue = async () => {
     const part = held
-      ? await replacePart(store, spec, held, clock.now())
+      ? await replacePart(store, encoded, held, clock.now())
       : enqueuePart(spec, bytes, seen);
     const [result] = await commitWith(store, [part], ofEffect?.(spec.id), ofNew());
     const { applied, revision, reads, resent = false } = result as PartResult;
@@ -84,7 +85,7 @@ export async function enqueueClaimed(
 async function join(
   store: Store,
   now: number,
-  { spec, debounce }: EncodedSpec,
+  { spec, debounce, caller }: EncodedSpec,
   { entry, revision }: { readonly entry: Entry; readonly revision: number },
   extras: ExtrasFor | undefined,
 ): Promise<EnqueueReceipt | typeof AGAIN | undefined> {
@@ -92,6 +93,7 @@ async function join(
   if (!holder) return undefined;
   await requireJoinable(store, holder, spec);
   const { id, task } = holder;
+  if (id === caller) checkOwnKey(spec, id, task?.state);
   if (!debounce || !task) {
     const part = task && raisedPart(task, spec.priority, now);
     if (!part) return { id, revision, created: false };

@@ -23,17 +23,20 @@ import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/reco
 import { decideCancel } from "../moves/cancel.ts";
 import { holderOf, requireReadable } from "../moves/claim-holder.ts";
 import { claimWrites, earlyCheck, firstClaim } from "../moves/claim-part.ts";
-import { failedAhead, standingsOf } from "../moves/earlier-holders.ts";
+import { endOfDoubt, standingsOf } from "../moves/earlier-holders.ts";
 import { enqueuePart } from "./enqueue.ts";
+import type { EncodedSpec } from "./spec.ts";
+import { checkOwnKey } from "../../task/enqueue/own-key.ts";
 
 /**
  * The part that replaces whichever task holds `entry`. It reads like {@link enqueuePart}.
  *
  * @throws TagMismatchError (`TAG_MISMATCH`) when the holder may be another tenant's.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the holder's own handler makes the call.
  */
 export async function replacePart(
   store: Store,
-  given: SpecRecord,
+  { spec: given, caller }: EncodedSpec,
   entry: Entry,
   now: number,
 ): Promise<Part> {
@@ -43,21 +46,22 @@ export async function replacePart(
   if (holder?.task) requireReplaceable(given, holder.task.spec);
   const record = readOr(entry, decodeClaim);
   const last = holder?.id === record?.id ? holder?.task : undefined;
-  const { earlier, settled, inDoubt } = await inheritance(store, entry, record, last, now);
+  if (last && last.id === caller) checkOwnKey(given, last.id, last.state);
+  const { earlier, settled, doubt } = await inheritance(store, entry, record, last, now);
   const cancel = last && (await cancelPart(store, last, given, now));
   if (last && (!cancel?.hasEnded || hasSteps(last.state))) earlier.push(last.id);
-  const { key } = given.replace as { key: string };
-  const spec = { ...given, replace: { key, ...(last && { of: last.id }) } };
+  const replace = given.replace as NonNullable<SpecRecord["replace"]>;
+  const spec = last ? { ...given, replace: { ...replace, of: last.id } } : given;
   const own = enqueuePart(spec, formOf(spec).encode(spec), modRevision);
-  const soon = (earlier.length > 0 || inDoubt) && { checkAt: earlyCheck(now) };
+  const soon = (earlier.length > 0 || doubt) && { checkAt: firstCheck(record, now) };
   const writes = [
     ...(record?.checkAt ? [del(claimDeadlineKey(record.checkAt, claim))] : []),
     // The holder may be about to read the mark of the doubt; `staleMarkDeletes` removes it later.
-    ...settled.filter((id) => id !== inDoubt).map((id) => del(replacedKey(claim, id))),
+    ...settled.filter((id) => id !== doubt?.inDoubt).map((id) => del(replacedKey(claim, id))),
     ...own.writes.filter(({ key }) => parseClaimDeadlineKey(key) === undefined),
     ...(cancel?.writes ?? []),
     ...(last && !cancel?.hasEnded ? [put(replacedKey(claim, last.id), encodeRecord({}))] : []),
-    ...claimWrites(claim, { ...firstClaim(spec), ...soon, earlier, ...(inDoubt && { inDoubt }) }),
+    ...claimWrites(claim, { ...firstClaim(spec), ...soon, earlier, ...doubt }),
   ];
   return {
     ...own,
@@ -66,7 +70,15 @@ export async function replacePart(
   };
 }
 
-/** What the new task takes over. A doubt passes from a task that waits, or would still wait. */
+/** Calls in quick succession must not postpone the check, or the first refusal would never come. */
+function firstCheck(record: ClaimRecord | undefined, now: number): number {
+  return Math.min(record?.checkAt ?? Infinity, earlyCheck(now));
+}
+
+/**
+ * What the new task takes over. Until a doubt has refused a task, it passes from each holder to the
+ * task that replaces it, so that it cannot end unnoticed. Then it passes until its end.
+ */
 async function inheritance(
   store: Store,
   entry: Entry,
@@ -76,9 +88,11 @@ async function inheritance(
 ) {
   const ids = [...(record?.earlier ?? []), ...(record && !last ? [record.id] : [])];
   const found = await standingsOf(store, entry, ids, record);
-  if (last || !record || !found.inDoubt) return found;
-  const { task } = await readRecords(store, record.id);
-  return task && failedAhead(task, now) ? found : { ...found, inDoubt: undefined };
+  if (!record || !found.doubt) return found;
+  const { task } = last ? { task: last } : await readRecords(store, record.id);
+  const doubtUntil = endOfDoubt(found.doubt, task);
+  if (doubtUntil === undefined) return last ? found : { ...found, doubt: undefined };
+  return { ...found, doubt: now < doubtUntil ? { ...found.doubt, doubtUntil } : undefined };
 }
 
 /** Cancels the holder, unless it is stopping already. */

@@ -12,6 +12,7 @@ import { formOf } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isInUndo } from "../../task/steps/in-undo.ts";
 import type { Seed } from "../../task/steps/seeds.ts";
+import { callingTask } from "../../task/attempts/calling-task.ts";
 import { withTags } from "../../task/tags.ts";
 
 /** A task's spec, and its encoded record. */
@@ -20,6 +21,8 @@ export interface EncodedSpec {
   readonly bytes: Buffer;
   /** How the call joins the task of an earlier one. */
   readonly debounce?: ResolvedDebounce | undefined;
+  /** As in the request. */
+  readonly caller?: string | undefined;
 }
 
 type SpecDraft = { -readonly [Field in keyof SpecRecord]: SpecRecord[Field] };
@@ -48,7 +51,9 @@ export function takenRequest(
 ): EnqueueRequest {
   requireRequest(request, at);
   const input = inputOf(request.input, payloadBytesMax, request.name, at);
-  return isInUndo() ? { ...request, input, byUndo: true } : { ...request, input };
+  if (isInUndo()) return { ...request, input, byUndo: true };
+  const caller = request.claim?.kind === "unique" ? callingTask() : undefined;
+  return caller === undefined ? { ...request, input } : { ...request, input, caller };
 }
 
 /** Users may pass `app.broker` a request that they have built themselves. */
@@ -134,7 +139,8 @@ export function encodeSpec(request: EnqueueRequest, facts: SpecFacts, seed?: See
   if (request.chunk) spec.chunk = true;
   if (request.absent) spec.absent = request.absent;
   if (request.agent !== undefined) spec.agent = request.agent;
-  return { spec, bytes: formOf(spec).encode(spec), debounce: debounceOf(request) };
+  const bytes = formOf(spec).encode(spec);
+  return { spec, bytes, debounce: debounceOf(request), caller: request.caller };
 }
 
 /** Whether a time was given as a date; those of schedules count from their instants anyway. */
@@ -165,7 +171,8 @@ function claimMembers(
   const { kind, key } = claim;
   switch (kind) {
     case "unique":
-      return claim.replace ? { replace: { key } } : { unique: key };
+      if (!claim.replace) return { unique: key };
+      return { replace: claim.always ? { key, always: 1 } : { key } };
     case "throttle":
       return { throttle: { key, until: now + claim.perMs } };
     case "debounce":

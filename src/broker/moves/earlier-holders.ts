@@ -18,6 +18,9 @@ import { claimOf } from "../../task/define/claim.ts";
 import { failureOf, ReplacedTooLateError, type TaskFailure } from "../../task/failure.ts";
 import { claimCopyKey, replacedKey } from "../../task/keys/claim-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
+import { stepKey } from "../../task/keys/step-keys.ts";
+import { attachedKey } from "../../task/steps/forgotten-steps.ts";
+import { decodeStep } from "../../task/steps/step-record.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import {
   mustKeepEntries,
@@ -37,20 +40,46 @@ const POLL_MS = 1_000;
 /** Most marks that one commit deletes. A key has one or two. */
 const MARKS_MAX = 16;
 
-/** Sorts earlier holders of a claim into those that are active and those that have stopped. */
+/** An earlier holder may have done the work. The fields are those of the key's entry. */
+export interface Doubt {
+  readonly inDoubt: string;
+  readonly doubtUntil?: number;
+}
+
+/**
+ * Sorts earlier holders of a claim into those that are active and those that have stopped. A new
+ * doubt takes the place of the recorded one, which may be about to end.
+ */
 export async function standingsOf(
   store: Store,
   { key, modRevision }: Pick<Entry, "key" | "modRevision">,
   ids: readonly string[],
-  { inDoubt }: Pick<ClaimRecord, "inDoubt"> = {},
-): Promise<{ earlier: string[]; settled: string[]; inDoubt: string | undefined }> {
-  const found = { earlier: [] as string[], settled: [] as string[], inDoubt };
+  recorded: Partial<Doubt> = {},
+): Promise<{ earlier: string[]; settled: string[]; doubt: Doubt | undefined }> {
+  const earlier: string[] = [];
+  const settled: string[] = [];
+  let doubt: Doubt | undefined;
   for (const id of ids) {
     const standing = await standingOf(store, key, id, modRevision);
-    (standing === "active" ? found.earlier : found.settled).push(id);
-    if (standing === "in-doubt") found.inDoubt ??= id;
+    (standing === "active" ? earlier : settled).push(id);
+    if (standing === "in-doubt" && id !== recorded.inDoubt) doubt ??= { inDoubt: id };
   }
-  return found;
+  return { earlier, settled, doubt: doubt ?? doubtIn(recorded) };
+}
+
+function doubtIn({ inDoubt, doubtUntil }: Partial<Doubt>): Doubt | undefined {
+  if (inDoubt === undefined) return undefined;
+  return doubtUntil === undefined ? { inDoubt } : { inDoubt, doubtUntil };
+}
+
+/**
+ * Until when further calls inherit a doubt: until the first task that it has refused would have
+ * been due. `undefined` if it has refused none, or is settled. The key's entry names `newest`.
+ */
+export function endOfDoubt(doubt: Doubt, newest: StoredTask | undefined): number | undefined {
+  // A person has resolved it, or it has run with `"always"`.
+  if (newest?.state?.state === "succeeded") return undefined;
+  return doubt.doubtUntil ?? (newest && isRefused(newest) ? (newest.spec.dueAt ?? 0) : undefined);
 }
 
 /** Whether an earlier holder or a task below it is active, or else may have done the work. */
@@ -68,17 +97,36 @@ async function standingOf(
   if (end && !isFinal(end.state)) return "active";
   let hasDoubt = false;
   if (end && hasSteps(end)) {
-    for await (const below of tasksBelow(store, id, { since: readRevision })) {
-      const step = currentState(below.task.spec, below.task.state);
+    for await (const { task: child } of tasksBelow(store, id, { since: readRevision })) {
+      const step = currentState(child.spec, child.state);
       if (!isFinal(step.state)) return "active";
-      // An earlier failure was for the workflow to handle.
-      hasDoubt ||= isInDoubt(step) && step.at >= (end.cancel?.at ?? end.at);
+      // An earlier end was for the workflow to handle. Revisions decide where clocks disagree.
+      const isLate =
+        step.at >= (end.cancel?.at ?? end.at) || child.stateRevision > task.stateRevision;
+      hasDoubt ||= isLate && (isInDoubt(step) || (await hasLastingEffect(store, child, id)));
     }
   }
   const isPlain = end && task.spec.unique !== undefined;
   if (isPlain && !hasDoubt && !mayHaveWorked(end, task.spec.atMostOnce === 1)) return "stopped";
   const mark = await getSince(store, replacedKey(claim, id), readRevision);
   return hasDoubt || mark ? "in-doubt" : "stopped";
+}
+
+/**
+ * Whether an ended task below `root` has `atMostOnce` and may have done its work, and neither its
+ * step nor one above it was undone.
+ */
+async function hasLastingEffect(store: Store, child: StoredTask, root: string): Promise<boolean> {
+  const { spec, state, readRevision } = child;
+  if (spec.atMostOnce !== 1 || !state || !mayHaveWorked(state, true)) return false;
+  for (let id = child.id; id.length > root.length; ) {
+    const parent = id.slice(0, id.lastIndexOf("/"));
+    const key = stepKey(parent, attachedKey(id.slice(parent.length + 1), "undo"));
+    const undo = await getSince(store, key, readRevision);
+    if (undo && readOr(undo, decodeStep)?.result === "undone") return false;
+    id = parent;
+  }
+  return true;
 }
 
 /** The outcome of an attempt that must not begin, because of the tasks that its task replaces. */
@@ -103,13 +151,18 @@ async function checkEarlier(store: Store, spec: SpecRecord, fence: Revision, now
     return request && ({ kind: "snoozed", delayMs: 0 } as const);
   }
   const seen = { key: claim, modRevision: Math.max(fence, entry?.modRevision ?? 0) };
-  const { earlier, inDoubt } = await standingsOf(store, seen, record.earlier ?? [], record);
+  const { earlier, doubt } = await standingsOf(store, seen, record.earlier ?? [], record);
   if (earlier.length > 0) {
     const waitsFor = `task ${earlier[0]}, which it replaces, to stop`;
     return { kind: "snoozed", delayMs: POLL_MS, waitsFor } as const;
   }
-  if (inDoubt === undefined) return undefined;
-  return { kind: "failed", ...tooLate(spec.id, inDoubt) } as const;
+  if (!refuses(doubt, spec)) return undefined;
+  return { kind: "failed", ...tooLate(spec.id, doubt.inDoubt) } as const;
+}
+
+/** Whether a task must fail with {@link tooLate}. With `replace: "always"`, none does. */
+export function refuses(doubt: Doubt | undefined, { replace }: SpecRecord): doubt is Doubt {
+  return doubt !== undefined && !replace?.always;
 }
 
 /** The failure of a task whose earlier holder `inDoubt` may have done the work. */
@@ -119,9 +172,13 @@ export function tooLate(id: string, inDoubt: string): { error: TaskFailure; reas
 }
 
 /** Whether a task has failed with {@link tooLate}, and its time has not come yet. */
-export function failedAhead({ spec, state }: StoredTask, now: number): boolean {
+export function failedAhead(task: StoredTask, now: number): boolean {
+  return isRefused(task) && (task.spec.dueAt ?? now) > now;
+}
+
+function isRefused({ spec, state }: StoredTask): boolean {
   const hasFailed = state?.state === "failed" && state.error?.code === "REPLACED_TOO_LATE";
-  return hasFailed && spec.replace !== undefined && (spec.dueAt ?? now) > now;
+  return hasFailed && spec.replace !== undefined;
 }
 
 /** Deletes what a claim has under `replaced/`, except what `record` still needs. */

@@ -9,7 +9,10 @@ import { requireKey } from "../../task/codec/codec.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { clashWith, joiningCall, PRESUMES_TAGS } from "../../task/enqueue/same-name.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { joinTask } from "../../task/read/task-reader.ts";
+import { claimOf } from "../../task/define/claim.ts";
+import { checkOwnKey } from "../../task/enqueue/own-key.ts";
+import { decodeClaim, decodeState } from "../../task/records/decode.ts";
+import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { TaskState } from "../../task/records/state.ts";
@@ -38,9 +41,11 @@ export async function requestTasks(
   tx: unknown,
   calls: readonly Call[],
 ): Promise<EnqueueReceipt[]> {
-  await requireOwnIds(readerIn(store, inbox, tx), calls);
+  const reader = readerIn(store, inbox, tx);
+  await requireOwnIds(reader, calls);
+  for (const call of calls) await checkCaller(reader, call);
   const deposits = calls.map(({ request, spec: { id, name, tags, createdAt: at }, signal }) => {
-    const { tx: _tx, signal: _signal, ...task } = request;
+    const { tx: _tx, signal: _signal, caller: _caller, ...task } = request;
     const sent = signal && { signal: signal.name, value: signal.value, options: { id: signal.id } };
     const op = signal ? "signalOrStart" : "enqueue";
     return requestDeposit({ op, id, at, name, tags, task, ...sent }, limitsOf(store));
@@ -66,6 +71,16 @@ async function requireOwnIds(reader: TransactionReader, calls: readonly Call[]):
     const clash = there && (await clashWith(reader, spec, there));
     if (clash instanceof TagMismatchError) throw clash;
   }
+}
+
+/** After the commit, nobody could tell a handler that it has used the key of its own task. */
+async function checkCaller(reader: TransactionReader, call: Call): Promise<void> {
+  const { caller } = call.request;
+  if (caller === undefined || call.signal) return;
+  const claim = await reader.get(claimOf(call.spec) as string);
+  if (!claim || readOr(claim, decodeClaim)?.id !== caller) return;
+  const state = await reader.get(taskKey(caller, "state"));
+  checkOwnKey(call.spec, caller, state && readOr(state, decodeState));
 }
 
 /** Requests a signal or a cancel. Returns the task's state as the transaction sees it. */

@@ -5,7 +5,7 @@ import { decodeAnswer, encodeJson, fieldsIn } from "../../base/values/json.ts";
 import { type BytesMax, PayloadTooLargeError } from "../../base/values/payload.ts";
 import { type Deposit, type NewValue, REQUEST_PREFIX } from "../../store/inbox.ts";
 import type { AllLimits } from "../../store/limits.ts";
-import { cancelsHolder } from "../../task/define/claim.ts";
+import { cancelsHolder, type UniqueOptions } from "../../task/define/claim.ts";
 import { requestOf } from "../../task/define/enqueue-request.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { requireId, requireTaskName } from "../../task/keys/names.ts";
@@ -37,6 +37,8 @@ export interface RequestRecord {
   readonly given?: object;
   /** The SQL function has found that the caller's role may cancel tasks. */
   readonly mayCancel?: boolean;
+  /** A call from SQL had `unique.replace: "always"`, which its `options` have as `true`. */
+  readonly replacesAlways?: boolean;
   /** The payloads of a call from SQL, which are neither checked nor encoded. */
   readonly sql?: { readonly input?: unknown; readonly value?: unknown };
 }
@@ -91,7 +93,11 @@ export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord 
   if (op === "signal" || op === "cancel") return { ...record, value };
   const { signalId = parseRequestKey(entry.key).place, ...options } = record.options as {
     signalId?: string;
+    unique?: UniqueOptions;
   };
+  if (record.replacesAlways && options.unique) {
+    options.unique = { ...options.unique, replace: "always" };
+  }
   const name = requireTaskName(record.name);
   const task = requestOf(name, inputOf(sql.input, bytesMax, name), bytesMax, options);
   if (cancelsHolder((task as EnqueueRequest).claim) && !record.mayCancel) {

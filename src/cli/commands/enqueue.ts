@@ -45,9 +45,14 @@ export function addEnqueue(program: Command, cli: Cli): void {
     "--each <file>",
     "enqueue one task per array item or line of JSON; - for stdin",
   );
+  const replace = new Option(
+    "--replace",
+    "like --replace-always, but fail if the cancelled task may have done its work",
+  );
   command
     .addOption(each.conflicts(["input", "id", "unique"]))
-    .option("--replace", "with --unique: cancel the task that has the key, and start after it")
+    .option("--replace-always", "with --unique: cancel the key's task, and start once it has ended")
+    .addOption(replace.conflicts("replaceAlways"))
     .option("--wait", "wait for the task to finish and print its result")
     .option("--wait-timeout <duration>", "with --wait: maximum time to wait (default: no limit)")
     .addHelpText("after", EXAMPLES)
@@ -55,7 +60,8 @@ export function addEnqueue(program: Command, cli: Cli): void {
       const given = command.optsWithGlobals();
       const wait = waitOptionsOf(given);
       const flags = { ...(await readOptions(given, cli)), ...(await readFields(given, cli)) };
-      const input = given.replace ? { ...flags, unique: replacing(given.unique) } : flags;
+      const how = given.replaceAlways ? "always" : given.replace;
+      const input = how ? { ...flags, unique: replacing(given.unique, how) } : flags;
       const list = given.each === undefined ? undefined : await readEach(given.each, cli.stdin);
       await runWithApp({ cli, given, input }, "tasks.enqueue", async (run) => {
         if (given.app !== undefined) run.app.registry.get(name);
@@ -69,9 +75,10 @@ export function addEnqueue(program: Command, cli: Cli): void {
     });
 }
 
-function replacing(key: string | undefined) {
-  if (key !== undefined) return { key, replace: true };
-  throw new InvalidOptionsError("--replace needs a key. Add --unique KEY.");
+function replacing(key: string | undefined, replace: true | "always") {
+  if (key !== undefined) return { key, replace };
+  const flag = replace === true ? "--replace" : "--replace-always";
+  throw new InvalidOptionsError(`${flag} needs a key. Add --unique KEY.`);
 }
 
 /** Errors name a task by its index in the list; the user needs its line or item number. */

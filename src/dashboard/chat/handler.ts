@@ -18,9 +18,8 @@ import { requireChatId, requireUserMessage, type UserMessage } from "./message.t
 import {
   type ChatKey,
   cancelTurns,
-  endEarlierTurns,
   newestTurn,
-  retryIfReplacedTooLate,
+  startTurn,
   type TurnOptions,
   tagOf,
   turnOptions,
@@ -168,8 +167,7 @@ async function send({ app, chat, request, options: given, token }: Scene): Promi
   if (later.some(({ role }) => role === "user")) {
     throw new FeedRefusal(409, "Only the last answer can be regenerated. Send a new message.");
   }
-  await endEarlierTurns(app, chat, id);
-  await guarded(() => given.start({ chat, message, options, body, regenerate }));
-  await retryIfReplacedTooLate(app, id);
+  const start = () => guarded(() => given.start({ chat, message, options, body, regenerate }));
+  await startTurn(app, chat, id, start);
   return { id, token };
 }

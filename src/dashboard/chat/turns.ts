@@ -5,6 +5,8 @@ import { isEtaskError } from "../../base/errors.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import type { OpenedChat } from "../../client/chat-requests.ts";
 import { CHAT_STREAM } from "../../client/chat-stream.ts";
+import { isOlderVersion } from "../../base/version.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { approvalChunks } from "../feed/approval.ts";
 
@@ -19,7 +21,7 @@ export interface ChatKey {
 export interface TurnOptions {
   readonly id: string;
   readonly tags: string[];
-  readonly unique: { readonly key: string; readonly replace: true };
+  readonly unique: { readonly key: string; readonly replace: true | "always" };
 }
 
 /** Only the newest turn runs, but those that it has replaced may still be stopping. */
@@ -36,7 +38,7 @@ export function tagOf({ owner, id }: ChatKey): string {
 export function turnOptions(chat: ChatKey, ids: readonly string[]): TurnOptions {
   const tag = tagOf(chat);
   const id = `turn-${digestOf([tag, ...ids])}`;
-  return { id, tags: [tag], unique: { key: tag, replace: true } };
+  return { id, tags: [tag], unique: { key: tag, replace: "always" } };
 }
 
 /** The turn that a page should show. */
@@ -60,10 +62,24 @@ export async function cancelTurns(app: App, chat: ChatKey, except?: string): Pro
 }
 
 /**
- * Ends the turns before this one. `unique.replace` alone would fail the new turn if the old one
- * succeeded in spite of the cancel, which in a chat does no harm.
+ * Calls `start`, which enqueues the turn `id`. compat(live, 0.5): a worker of 0.5.0 reads
+ * `replace: "always"` as `true`, and fails a turn if the one before succeeds in spite of its cancel.
  */
-export async function endEarlierTurns(app: App, chat: ChatKey, id: string): Promise<void> {
+export async function startTurn(
+  app: App,
+  chat: ChatKey,
+  id: string,
+  start: () => Promise<unknown>,
+): Promise<void> {
+  const workers = await readWorkers(app.store);
+  const hasOlder = workers.some(({ version }) => isOlderVersion(version, "0.6.0"));
+  if (hasOlder) await endEarlierTurns(app, chat, id);
+  await start();
+  if (hasOlder) await retryIfReplacedTooLate(app, id);
+}
+
+/** Ends the turns before this one, so that it replaces none. */
+async function endEarlierTurns(app: App, chat: ChatKey, id: string): Promise<void> {
   const ends = (await cancelTurns(app, chat, id)).map((earlier) =>
     app.tasks.handle(earlier).settle({ timeout: END_WAIT_MS }),
   );
@@ -74,7 +90,7 @@ export async function endEarlierTurns(app: App, chat: ChatKey, id: string): Prom
  * Another send may have started a turn after {@link endEarlierTurns}. If that one succeeds in spite
  * of its cancel, this one fails without starting, and is retried before its page reads it.
  */
-export async function retryIfReplacedTooLate(app: App, id: string): Promise<void> {
+async function retryIfReplacedTooLate(app: App, id: string): Promise<void> {
   if (!(await app.tasks.get(id))?.replaces) return;
   const late = new AbortController();
   const { signal } = late;

@@ -12,7 +12,7 @@
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
-import { requireBoolean, requireKnownKeys, requireOneOf } from "../../base/values/options.ts";
+import { requireBoolean, requireKnownKeys, requireOneOf, shown } from "../../base/values/options.ts";
 import { del, type Write } from "../../store/part.ts";
 import { CLAIM_KINDS, type ClaimKind, claimKey } from "../keys/claim-keys.ts";
 import { LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
@@ -34,10 +34,11 @@ export interface UniqueOptions<In = never> {
    */
   readonly again?: boolean;
   /**
-   * A call cancels the task that has the key, and creates one that starts when that has stopped. If
-   * the earlier task may have done its work, the new one fails instead. Default false.
+   * A call cancels the task that has the key, and creates one that starts when that has ended. With
+   * `"always"`, it starts however that has ended. With `true`, it fails instead if the earlier task
+   * may have done its work. Default false.
    */
-  readonly replace?: boolean;
+  readonly replace?: boolean | "always";
 }
 
 /** At most one task in a period. */
@@ -79,9 +80,15 @@ export interface ClaimOptions<In = never> {
 
 /** A claim of one enqueue, checked and with every default filled in. */
 export type ResolvedClaim =
-  | { readonly kind: "unique"; readonly key: string; readonly replace?: true }
+  | ({ readonly kind: "unique"; readonly key: string } & ResolvedReplace)
   | { readonly kind: "throttle"; readonly key: string; readonly perMs: number }
   | ({ readonly kind: "debounce"; readonly key: string } & ResolvedDebounce);
+
+/** `unique.replace`. Requests store it, and 0.5.0 reads only `replace`: compat(live, 0.5). */
+interface ResolvedReplace {
+  readonly replace?: true;
+  readonly always?: true;
+}
 
 /** {@link DebounceOptions} in milliseconds. */
 export interface ResolvedDebounce {
@@ -189,11 +196,11 @@ function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKin
       if (typeof unique !== "object") return { kind, key: unique as KeyOf<never> };
       const { key, again = false, replace = false } = known("unique", unique, UNIQUE_MEMBERS);
       requireBoolean("unique.again", again);
-      if (!requireBoolean("unique.replace", replace))
-        return again ? { ...ONCE_MORE, key } : { kind, key };
+      if (replace === false) return again ? { ...ONCE_MORE, key } : { kind, key };
+      const replacing = resolveReplace(replace);
       if (again)
         throw new InvalidOptionsError("Set either unique.again or unique.replace, not both.");
-      return { kind, key, replace: true };
+      return { kind, key, ...replacing };
     }
     case "throttle": {
       const { key, per } = known("throttle", throttle, ["key", "per"]);
@@ -213,6 +220,14 @@ function settingsOf({ unique, throttle, debounce }: ClaimOptions, kind: ClaimKin
       };
     }
   }
+}
+
+function resolveReplace(given: unknown): ResolvedReplace {
+  if (given === true) return { replace: true };
+  if (given === "always") return { replace: true, always: true };
+  throw new InvalidOptionsError(
+    `unique.replace must be "always", true or false; got ${shown(given)}.`,
+  );
 }
 
 function known<T extends object>(what: string, given: T | undefined, members: string[]): T {

@@ -24,6 +24,8 @@ export interface EnqueueRequest {
   readonly absent?: readonly number[];
   /** The caller is the undo of a step. */
   readonly byUndo?: true;
+  /** With `unique`: the id of the task whose handler makes the call. It is not stored. */
+  readonly caller?: string;
   /** The caller's transaction, as it was given. */
   readonly tx?: unknown;
   /** The signal of `signalOrStart`. */

@@ -67,7 +67,7 @@ const GUARDS: Guards<TaskKinds> = {
   paid: isPaid,
   permits: (value) => isListOf(value, isPermitKey),
   schedule: fitting(COMMON, { tick: "number" }),
-  replace: fitting(COMMON, { key: "id", of: "id?" }),
+  replace: fitting(COMMON, { key: "id", of: "id?", always: "number?" }),
   throttle: fitting(COMMON, { key: "id", until: "number" }),
   debounce: fitting(COMMON, { key: "id", latestAt: "number" }),
   parent: fitting(COMMON, PARENT),

@@ -223,6 +223,8 @@ const CLAIM = {
   earlier: "texts?",
   /** Replace: one that had ended by then, and may have done the work. */
   inDoubt: "id?",
+  /** Replace: when the first task that was refused for `inDoubt` would have been due. */
+  doubtUntil: "number?",
 } as const;
 
 /** `unique/…`, `throttle/…`, `debounce/…`: the task that holds the key. */

@@ -40,7 +40,7 @@ export interface TaskKinds extends Kinds {
   readonly permits: readonly string[];
   readonly paid: Paid;
   readonly schedule: { readonly name: string; readonly tick: number };
-  readonly replace: { readonly key: string; readonly of?: string };
+  readonly replace: { readonly key: string; readonly of?: string; readonly always?: number };
   readonly throttle: { readonly key: string; readonly until: number };
   readonly debounce: { readonly key: string; readonly latestAt: number };
   readonly parent: ParentRecord;
@@ -125,7 +125,10 @@ export const SPEC = {
   schedule: "schedule?",
   /** Held under `unique/` while it waits or runs. */
   unique: "id?",
-  /** In place of `unique`, for `unique.replace`: the key, and the task that its call cancelled. */
+  /**
+   * In place of `unique`, for `unique.replace`: the key, the task that its call cancelled, and
+   * `always: 1` if it starts however the earlier ones have ended.
+   */
   replace: "replace?",
   /** Held under `throttle/` until that time. */
   throttle: "throttle?",

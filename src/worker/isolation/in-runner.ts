@@ -1,11 +1,7 @@
-import { processWide } from "../../base/process/process-wide.ts";
 import { NotInRunnerError } from "./isolation-errors.ts";
 
 /** Shared by all copies of the package. */
 const MARK = Symbol.for("etask.runner");
-
-/** In a runner, which has one task at a time: that task. */
-export const isolatedTask: { id?: string } = processWide("isolated-task", () => ({}));
 
 /** Marks this thread or process as a runner. */
 export function markRunner(): void {

@@ -21,7 +21,8 @@ import { type FailureHints, failureOf, hintsOf, invalidRetryAfter } from "../../
 import { inputOf, resultOf } from "../../task/read/task-payloads.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 import { findTask } from "./find-task.ts";
-import { isolatedTask, markRunner } from "./in-runner.ts";
+import { isolatedTask } from "../../task/attempts/calling-task.ts";
+import { markRunner } from "./in-runner.ts";
 import type {
   FromRunner,
   ReturnedValue,

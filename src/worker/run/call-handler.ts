@@ -38,9 +38,10 @@ export function callHandler(
     }
   };
   const { suspicion } = run;
-  // If the handler erases its own tag, `erase` must be able to identify the calling task.
+  // `erase` and `delay` must recognize a handler that uses its own tag or its own key.
+  const needsId = spec.tags ?? spec.unique ?? spec.replace;
   const call =
-    spec.tags && suspicion ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
+    needsId && suspicion ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
   if (spec.chunk) {
     const inputs = [...(input as unknown[])];
     for (const index of spec.absent ?? []) if (inputs[index] === null) inputs[index] = undefined;

@@ -12,23 +12,23 @@
  * the store, so that no other task is blamed for the loss. An `AsyncLocalStorage` identifies the
  * task. If tasks share a promise, a timer or a connection, that is the task that created it. Before
  * Node 24 such a storage makes every promise of the process slower, and a short task allocates a
- * third more. On those versions it is used only for tasks that have tags or have lost a worker
- * before, and for any task that starts while it is in use. Without it, the log names all possible
- * tasks, and the loss counts against each running one. That is harmless: the next time, the storage
- * is in use.
+ * third more. On those versions it is used only for tasks that have tags or a `unique` key, or
+ * have lost a worker before, and for any task that starts while it is in use. Without it, the log
+ * names all possible tasks, and the loss counts against each running one. That is harmless: the
+ * next time, the storage is in use.
  *
  * The thread that renews the lease writes the record, because the main thread gets no further turn;
  * this may take {@link LAST_MS} at most. All workers of a process die together, so each of them
  * writes one. Other copies of etask in this process have listeners of their own, which recognize
  * each other by {@link OURS}.
  */
-import { AsyncLocalStorage } from "node:async_hooks";
 import { LinkedList } from "../../base/collections/linked-list.ts";
 import { publish } from "../../base/events/events.ts";
 import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { lossesOf } from "../../task/records/current.ts";
+import { HANDLERS } from "../../task/attempts/calling-task.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 
 const LAST_MS = 500;
@@ -43,7 +43,6 @@ const OURS = Symbol.for("etask.strayListener");
 const DECIDED = /--unhandled[-_]rejections[= ](strict|warn|none)(?!\S)/;
 const IS_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
 
-const handlers = new AsyncLocalStorage<Attempt | undefined>();
 const ENDED_MAX = 10;
 
 const running = new LinkedList<Attempt>();
@@ -79,10 +78,10 @@ export class Suspicion {
 
   /** Calls the handler. */
   around<Out>(handler: () => Out): Out {
-    return known > 0 ? handlers.run(this.#isKnown ? this.#attempt : undefined, handler) : handler();
+    return known > 0 ? HANDLERS.run(this.#isKnown ? this.#attempt : undefined, handler) : handler();
   }
 
-  /** Calls the handler so that {@link attemptHere} works inside it, even before Node 24. */
+  /** Calls the handler so that `callingTask` works inside it, even before Node 24. */
   identified<Out>(handler: () => Out): Out {
     if (this.#mayIdentify && !this.#isKnown) {
       this.#isKnown = true;
@@ -96,17 +95,12 @@ export class Suspicion {
     this.#mayIdentify = false;
     if (this.#isKnown) {
       known -= 1;
-      if (known === 0 && !IS_CHEAP) handlers.disable();
+      if (known === 0 && !IS_CHEAP) HANDLERS.disable();
     }
     this.#remove();
     ended.push(this.#attempt);
     if (ended.length > ENDED_MAX) ended.shift();
   }
-}
-
-/** The attempt to which the running code belongs, if that is known. */
-export function attemptHere(): Attempt | undefined {
-  return handlers.getStore();
 }
 
 /** Calls `witness` when such an error ends the process, until the returned function is called. */
@@ -177,7 +171,7 @@ function onException(error: unknown): void {
 }
 
 /** Reports the task whose error may end the process. */
-function name(error: unknown, source = handlers.getStore()): void {
+function name(error: unknown, source = HANDLERS.getStore()): void {
   report(error, source);
   named = source && { source, at: systemClock.monotonic() };
 }

@@ -127,9 +127,20 @@ function admitSql(s: string): string {
   end if;`;
 }
 
-/** PL/pgSQL that lets a call replace a task only if its role could call `cancel`. */
+/**
+ * PL/pgSQL that lets a call replace a task only if its role could call `cancel`. compat(live, 0.5):
+ * 0.5.0 would refuse `"always"`, so the request has `true`, and says the rest outside its options.
+ */
 function admitReplaceSql(s: string): string {
   return `
+  if options->'unique'->'replace' not in ('"always"', 'true', 'false') then
+    raise 'unique.replace must be "always", true or false; got %.',
+      left((options->'unique'->'replace')::text, 100) ${INVALID};
+  end if;
+  if options->'unique'->'replace' = '"always"' then
+    options := jsonb_set(options, '{unique,replace}', 'true');
+    target := target || '{"replacesAlways": true}';
+  end if;
   if options->'unique'->'replace' = 'true' then
     if op = 'signalOrStart' then
       raise 'signal_or_start cannot be used with unique.replace. Pass a key without replace.'
