@@ -227,7 +227,9 @@ export class HistoryCheck {
     const before = this.#holders.get(key);
     this.#holders.delete(key);
     if (before !== undefined) this.#held.delete(before);
-    const holder = event.type === "put" ? decodeClaim(event.entry.value).id : undefined;
+    const claim = event.type === "put" ? decodeClaim(event.entry.value) : undefined;
+    // The entry of a task with `replace` outlives it; `sim/replace` checks what that is for.
+    const holder = claim?.checkAt === undefined ? claim?.id : undefined;
     if (holder !== undefined) {
       this.#holders.set(key, holder);
       this.#held.set(holder, key);

@@ -103,8 +103,8 @@ function mayReplace({ registry }: App, input: OperationInput): boolean {
   return items.some((item) => {
     const call = { ...input, ...item };
     const hasOwn = CLAIM_KINDS.some((kind) => (call[kind] ?? undefined) !== undefined);
-    return [input.unique, call.unique, !hasOwn && defined].some(
-      (each) => Boolean(Object(each).replace),
+    return [input.unique, call.unique, !hasOwn && defined].some((each) =>
+      Boolean(Object(each).replace),
     );
   });
 }

@@ -179,7 +179,10 @@ export const DELAY_FIELDS: Readonly<Record<OptionFor<"remote">, Field>> = {
   timeout: field("json", "time limit per attempt: a duration, or { soft, hard }"),
   retry: field("json", "{ attempts, backoff, delay, max, jitter, noRetry }"),
   retention: field("json", "how long it is kept: a duration, or { succeeded, failed }"),
-  unique: field("json", 'deduplication: a key, or { key, again, replace: "always" or true }; false means none'),
+  unique: field(
+    "json",
+    'deduplication: a key, or { key, again, replace: "always" or true }; false means none',
+  ),
   throttle: field("json", "{ key, per }: at most one task per period"),
   debounce: field("json", "{ key, wait, maxWait, payload }: one task after the last call"),
   limit: field("json", "replaces the limits of the definition; false means none"),

@@ -1,6 +1,6 @@
 import { inLanes } from "../../base/async/lanes.ts";
-import { InvalidOptionsError } from "../../base/errors.ts";
 import { TurnByKey } from "../../base/async/turn-by-key.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
 import { commitBulk } from "../../coordination/commit-bulk.ts";
 import type { BoundedStore } from "../../store/bounded-store.ts";
 import type { PartResult } from "../../store/store.ts";

@@ -9,6 +9,7 @@
 import { del, lastWrites, type Part, put } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
+import { checkOwnKey } from "../../task/enqueue/own-key.ts";
 import { requireReplaceable } from "../../task/enqueue/same-name.ts";
 import {
   claimDeadlineKey,
@@ -26,7 +27,6 @@ import { claimWrites, earlyCheck, firstClaim } from "../moves/claim-part.ts";
 import { endOfDoubt, standingsOf } from "../moves/earlier-holders.ts";
 import { enqueuePart } from "./enqueue.ts";
 import type { EncodedSpec } from "./spec.ts";
-import { checkOwnKey } from "../../task/enqueue/own-key.ts";
 
 /**
  * The part that replaces whichever task holds `entry`. It reads like {@link enqueuePart}.

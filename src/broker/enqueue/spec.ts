@@ -2,6 +2,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { TEN_YEARS_MS } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
+import { callingTask } from "../../task/attempts/calling-task.ts";
 import type { ResolvedClaim, ResolvedDebounce } from "../../task/define/claim.ts";
 import type { ResolvedDelayOptions } from "../../task/define/enqueue-options.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
@@ -12,7 +13,6 @@ import { formOf } from "../../task/records/form.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isInUndo } from "../../task/steps/in-undo.ts";
 import type { Seed } from "../../task/steps/seeds.ts";
-import { callingTask } from "../../task/attempts/calling-task.ts";
 import { withTags } from "../../task/tags.ts";
 
 /** A task's spec, and its encoded record. */

@@ -19,8 +19,6 @@ import { failureOf, ReplacedTooLateError, type TaskFailure } from "../../task/fa
 import { claimCopyKey, replacedKey } from "../../task/keys/claim-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { stepKey } from "../../task/keys/step-keys.ts";
-import { attachedKey } from "../../task/steps/forgotten-steps.ts";
-import { decodeStep } from "../../task/steps/step-record.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import {
   mustKeepEntries,
@@ -32,6 +30,8 @@ import { currentState, hasSteps, isInDoubt, mayHaveWorked } from "../../task/rec
 import { decodeClaim } from "../../task/records/decode.ts";
 import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { attachedKey } from "../../task/steps/forgotten-steps.ts";
+import { decodeStep } from "../../task/steps/step-record.ts";
 import type { Outcome } from "./attempt-outcome.ts";
 import { restoredClaim } from "./claim-holder.ts";
 

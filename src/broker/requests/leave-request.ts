@@ -6,14 +6,14 @@ import { REQUEST_PREFIX, type StoreInbox, unwritten } from "../../store/inbox.ts
 import { LARGE_LIMITS, limitsOf } from "../../store/limits.ts";
 import type { Revision } from "../../store/store.ts";
 import { requireKey } from "../../task/codec/codec.ts";
+import { claimOf } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { checkOwnKey } from "../../task/enqueue/own-key.ts";
 import { clashWith, joiningCall, PRESUMES_TAGS } from "../../task/enqueue/same-name.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { claimOf } from "../../task/define/claim.ts";
-import { checkOwnKey } from "../../task/enqueue/own-key.ts";
-import { decodeClaim, decodeState } from "../../task/records/decode.ts";
 import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
+import { decodeClaim, decodeState } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { TaskState } from "../../task/records/state.ts";
 import { TagMismatchError } from "../../task/tags.ts";

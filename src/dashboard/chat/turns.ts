@@ -3,9 +3,9 @@
 import type { App } from "../../app/app.ts";
 import { isEtaskError } from "../../base/errors.ts";
 import { digestOf } from "../../base/values/digest.ts";
+import { isOlderVersion } from "../../base/version.ts";
 import type { OpenedChat } from "../../client/chat-requests.ts";
 import { CHAT_STREAM } from "../../client/chat-stream.ts";
-import { isOlderVersion } from "../../base/version.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { approvalChunks } from "../feed/approval.ts";

@@ -12,7 +12,12 @@
 
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
-import { requireBoolean, requireKnownKeys, requireOneOf, shown } from "../../base/values/options.ts";
+import {
+  requireBoolean,
+  requireKnownKeys,
+  requireOneOf,
+  shown,
+} from "../../base/values/options.ts";
 import { del, type Write } from "../../store/part.ts";
 import { CLAIM_KINDS, type ClaimKind, claimKey } from "../keys/claim-keys.ts";
 import { LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";

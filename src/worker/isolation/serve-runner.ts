@@ -11,6 +11,7 @@
 import { systemClock } from "../../base/time/clock.ts";
 import { copyJson } from "../../base/values/json.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
+import { isolatedTask } from "../../task/attempts/calling-task.ts";
 import { failureWithFields } from "../../task/attempts/error-fields.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
@@ -21,7 +22,6 @@ import { type FailureHints, failureOf, hintsOf, invalidRetryAfter } from "../../
 import { inputOf, resultOf } from "../../task/read/task-payloads.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 import { findTask } from "./find-task.ts";
-import { isolatedTask } from "../../task/attempts/calling-task.ts";
 import { markRunner } from "./in-runner.ts";
 import type {
   FromRunner,

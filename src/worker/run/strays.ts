@@ -27,8 +27,8 @@ import { publish } from "../../base/events/events.ts";
 import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
-import { lossesOf } from "../../task/records/current.ts";
 import { HANDLERS } from "../../task/attempts/calling-task.ts";
+import { lossesOf } from "../../task/records/current.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 
 const LAST_MS = 500;

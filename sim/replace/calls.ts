@@ -1,0 +1,77 @@
+/** What users do in the worlds of this folder. */
+import type { App } from "../../src/app/app.ts";
+import { type Chance, chanceFor } from "../engine/chance.ts";
+import type { Scheduler } from "../engine/scheduler.ts";
+import type { Actor } from "../world/actor.ts";
+import { NOTE, type Post, STAGES, WORKS } from "./tasks.ts";
+
+/** For how long users make calls. */
+export const CALLS_MS = 8_000;
+const POSTS = 18;
+/** Calls come in bursts, so that they compete. */
+const BURST_MS = 500;
+
+/** Makes a call after `ms`, in one of the producers. */
+type Later = (ms: number, call: (app: App) => Promise<unknown>) => void;
+
+/** Plans the calls of a seed. Each may be refused, or fail with the store. */
+export function planCalls(seed: number, scheduler: Scheduler, producers: readonly Actor[]): void {
+  const chance = chanceFor(seed, "calls");
+  const later: Later = (ms, call) => {
+    const producer = chance.pick(producers);
+    scheduler.after(ms, () => void (producer.app && call(producer.app).catch(() => {})));
+  };
+  // The key "b" has both kinds of `replace`.
+  const kindOfA = chance.pick([true, true, "always"] as const);
+  for (let index = 0; index < POSTS; index += 1) {
+    const id = `post-${index}`;
+    const at = BURST_MS * chance.below(CALLS_MS / BURST_MS);
+    const key = chance.pick(["a", "a", "b"]);
+    const replace = key === "a" ? kindOfA : chance.pick([true, "always"] as const);
+    const input = { ...postOf(chance), key };
+    const options = { id, unique: { key, replace }, in: chance.pick([0, 0, 0, 2_000]) };
+    const enqueue = (app: App) => app.tasks.enqueue("post", input, options);
+    later(at, enqueue);
+    if (chance.happens(0.2)) later(at + 900, enqueue);
+    for (let count = chance.pick([0, 0, 1, 2]); count > 0; count -= 1) {
+      later(at + chance.pick([200, 1_000, 2_500]), changeOf(chance, id));
+    }
+  }
+  for (let count = 0; count < 4; count += 1) {
+    const input = postOf(chance);
+    const unique = { key: "c", again: true };
+    later(chance.between(0, CALLS_MS), (app) => app.tasks.enqueue("post", input, { unique }));
+    later(chance.between(0, CALLS_MS), signalOf(chance, "inbox"));
+  }
+  later(chance.between(0, CALLS_MS), changeOf(chance, "inbox"));
+}
+
+function postOf(chance: Chance): Post {
+  if (chance.happens(0.5)) return workflowOf(chance, []);
+  return { n: 0, ms: chance.pick([20, 400, 1_500]), work: chance.pick(WORKS) };
+}
+
+function workflowOf(chance: Chance, first: NonNullable<Post["stages"]>): Post {
+  const more = Array.from({ length: 1 + chance.below(2) }, () => chance.pick(STAGES));
+  const ms = chance.pick([20, 400, 1_500]);
+  return { n: 0, ms, stages: [...first, ...more], laps: chance.pick([0, 0, 1]) };
+}
+
+/** Signals the task with this id, or starts it, also again after its end. */
+function signalOf(chance: Chance, id: string): (app: App) => Promise<unknown> {
+  const input = workflowOf(chance, ["listens"]);
+  return (app) => app.registry.get("post").signalOrStart(input as never, NOTE, id, { id });
+}
+
+function changeOf(chance: Chance, id: string): (app: App) => Promise<unknown> {
+  const signal = signalOf(chance, id);
+  const resolved = chance.pick([id, `${id}/s0`]);
+  return chance.pick<(app: App) => Promise<unknown>>([
+    signal,
+    signal,
+    ({ tasks }) => tasks.cancel(id),
+    ({ tasks }) => tasks.retry(id),
+    ({ tasks }) => tasks.retry(id),
+    ({ tasks }) => tasks.resolve(resolved, { result: null }),
+  ]);
+}
