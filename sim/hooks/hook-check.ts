@@ -2,8 +2,9 @@
 import { fieldsIn } from "../../src/base/values/json.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
-import type { SpecRecord, StateRecord } from "../../src/task/records/records.ts";
+import type { SpecRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { HistoryCheck } from "../oracle/history-check.ts";
 

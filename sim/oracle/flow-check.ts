@@ -7,8 +7,8 @@
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
-import type { StateRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 import { currentKey, ownKey } from "../../src/task/steps/forgotten-steps.ts";
 import { decodeStep, PASSED_STEPS, type StepRecord } from "../../src/task/steps/step-record.ts";
 import type { FlowInput, Row } from "../world/flows.ts";

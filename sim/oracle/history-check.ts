@@ -23,8 +23,8 @@ import {
 import { decodeWorker } from "../../src/task/records/decode-members.ts";
 import type { WorkerRecord } from "../../src/task/records/member-records.ts";
 import { decodeQueue } from "../../src/task/records/queue-record.ts";
-import type { StateRecord } from "../../src/task/records/records.ts";
 import { isFinal, mayFollow } from "../../src/task/records/state.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 import type { Finding, Invariant } from "./finding.ts";
 import { isNoted, type TaskNow, type TaskStep, undoes } from "./task-step.ts";
 

@@ -1,6 +1,7 @@
 /** What the checks of a history get to see of a task. */
 import type { Revision } from "../../src/store/store.ts";
-import type { SpecRecord, StateRecord } from "../../src/task/records/records.ts";
+import type { SpecRecord } from "../../src/task/records/records.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 
 /** One task as of a revision. */
 export interface TaskNow {

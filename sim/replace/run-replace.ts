@@ -5,8 +5,9 @@
 import { prefixRange } from "../../src/store/range.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import { defineTask } from "../../src/task/define/task.ts";
-import type { SpecRecord, StateRecord } from "../../src/task/records/records.ts";
+import type { SpecRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 import { chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";

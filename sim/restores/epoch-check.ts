@@ -17,7 +17,7 @@ import {
   workerOfHandKey,
 } from "../../src/task/keys/keyspace.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
-import type { StateRecord } from "../../src/task/records/records.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 import type { Link } from "./link.ts";
 import type { RestoredWorld, Restores } from "./restores.ts";
 

@@ -3,8 +3,9 @@ import { isDeepStrictEqual } from "node:util";
 import type { Revision, WatchBatch } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
-import type { SpecRecord, StateRecord } from "../../src/task/records/records.ts";
+import type { SpecRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 import type { HistoryCheck } from "../oracle/history-check.ts";
 import { isNoted, type TaskStep, undoes } from "../oracle/task-step.ts";
 

@@ -48,8 +48,8 @@ import {
   type StoredTask,
 } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
-import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
+import type { StateRecord } from "../task/records/state-record.ts";
 import { answerUnder } from "./answer.ts";
 import type { Attendance } from "./attendance.ts";
 import { undecidedTask, untilDecided } from "./deposited.ts";

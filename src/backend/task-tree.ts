@@ -24,7 +24,8 @@ import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-rea
 import { type ResolvedView, resolvedOf, type TaskView, viewOf } from "../task/read/view.ts";
 import { currentState } from "../task/records/current.ts";
 import { inOrder } from "../task/records/mail.ts";
-import type { SpecRecord, StateRecord } from "../task/records/records.ts";
+import { amendedEnd } from "../task/records/next-state.ts";
+import type { SpecRecord } from "../task/records/records.ts";
 import { isFinal, type TaskState } from "../task/records/state.ts";
 import { isCallbackSeed } from "../task/steps/callback-token.ts";
 import { isDiscarded } from "../task/steps/discarded-signals.ts";
@@ -185,8 +186,8 @@ async function unreadOf(
 
 function withoutPayloads({ spec, state, ...task }: StoredTask): StoredTask {
   const { input: _input, ...restOfSpec } = spec;
-  const { result: _result, ...restOfState } = state ?? {};
-  return { ...task, spec: restOfSpec, state: state && (restOfState as StateRecord) };
+  const brief = state?.state === "succeeded" ? amendedEnd(state, { result: undefined }) : state;
+  return { ...task, spec: restOfSpec, state: brief };
 }
 
 async function withPayloads(

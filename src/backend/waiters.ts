@@ -44,8 +44,8 @@ import { parseTaskKey, specAndStateRange, taskKey, tasksRange } from "../task/ke
 import { currentRevision } from "../task/read/current-revision.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeState } from "../task/records/decode.ts";
-import type { StateRecord } from "../task/records/records.ts";
 import { isFinal } from "../task/records/state.ts";
+import type { StateRecord } from "../task/records/state-record.ts";
 import type { OwnWrites } from "./own-writes.ts";
 import { RecentStates } from "./recent-states.ts";
 

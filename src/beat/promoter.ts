@@ -27,7 +27,9 @@ import { DEFAULT_PRIORITY, isId } from "../task/keys/names.ts";
 import { readOr, readRecords } from "../task/read/task-reader.ts";
 import { currentState, isDeferred } from "../task/records/current.ts";
 import { decodeDue } from "../task/records/decode.ts";
-import type { SpecRecord, StateRecord } from "../task/records/records.ts";
+import { NEVER_TAKEN, toScheduled } from "../task/records/next-state.ts";
+import type { SpecRecord } from "../task/records/records.ts";
+import type { StateRecord } from "../task/records/state-record.ts";
 import type { BeatDeps } from "./leadership.ts";
 import { runTimedIndex } from "./timed-index.ts";
 
@@ -93,12 +95,7 @@ async function partOf(
   const { task, unreadable } = read;
   if (unreadable === "newer" || unreadable === "damaged-state") return true;
   // A task without a state has never moved, so its entry says what it waits for.
-  const unmoved = {
-    state: "scheduled",
-    attempt: 0,
-    at: now,
-    dueAt: dueTime(due.key) ?? 0,
-  } as const;
+  const unmoved = toScheduled(NEVER_TAKEN, now, { dueAt: dueTime(due.key) ?? 0 });
   const state = read.state ?? (unreadable && unmoved);
   if (!waitsFor(due, task ? currentState(task.spec, task.state) : state)) {
     return dropDuePart(due, read);

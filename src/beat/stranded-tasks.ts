@@ -26,6 +26,7 @@ import { currentState } from "../task/records/current.ts";
 import { decodeReady } from "../task/records/decode.ts";
 import { formOf } from "../task/records/form.ts";
 import { entriesOf } from "../task/records/index-entries.ts";
+import { NEVER_TAKEN, toScheduled } from "../task/records/next-state.ts";
 import { type OrphanedTask, orphansIn, searchRanges } from "./orphaned-tasks.ts";
 
 const PAGE_KEYS = 200;
@@ -100,7 +101,7 @@ async function checkReadable(
 async function checkDamaged(store: Store, read: TaskRecords, now: number): Promise<StrandedTask[]> {
   if (await hasChanged(store, read)) return [];
   const missing = { key: dueKey(now, read.id), modRevision: 0 };
-  const state = { state: "scheduled", attempt: 0, at: now, dueAt: now } as const;
+  const state = toScheduled(NEVER_TAKEN, now, { dueAt: now });
   const facts = { at: now, failedMs: DEFAULT_RETENTION.failedMs };
   return [{ id: read.id, state: "failed", repair: failDuePart(missing, read, state, facts) }];
 }

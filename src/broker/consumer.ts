@@ -20,7 +20,7 @@ import { untilAnswered } from "../coordination/until-answered.ts";
 import { del } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
-import type { Attempt } from "../task/attempts/attempt.ts";
+import { type Attempt, attemptWith } from "../task/attempts/attempt.ts";
 import { clampPercent, detailOf, progressPart } from "../task/attempts/progress.ts";
 import { requireKey } from "../task/codec/codec.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
@@ -237,7 +237,7 @@ export class Consumer {
     attempt: Attempt,
     ...facts: TakenFacts
   ): Promise<TakenTask | "again" | undefined> {
-    const { start, costs, state } = attempt;
+    const { start, costs } = attempt;
     const [spec, , giveUp] = facts;
     const deps = { store: this.#store, runtime: this.#runtime, giveUp };
     const held = spec.replace && (await heldByReplaced(attempt, spec, deps));
@@ -246,8 +246,8 @@ export class Consumer {
       return undefined;
     }
     if (!start || this.#runtime.clock.now() <= start.by) return this.#heldTask(attempt, ...facts);
-    const refunded = costs ? { ...state, paid: await costs.close() } : state;
-    await this.#heldTask({ ...attempt, state: refunded }, ...facts).release();
+    const refunded = costs ? attemptWith(attempt, { paid: await costs.close() }) : attempt;
+    await this.#heldTask(refunded, ...facts).release();
     return "again";
   }
 

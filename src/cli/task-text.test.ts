@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import type { TaskView } from "../index.ts";
 import { viewOf } from "../task/read/view.ts";
+import type { StateRecord } from "../task/records/state-record.ts";
 import { Output } from "./output.ts";
 import { noneText, printTask, taskTable } from "./task-text.ts";
 
@@ -19,7 +20,13 @@ function taskIn(state: TaskView["state"], more: object = {}): TaskView {
   return {
     ...viewOf({
       spec: { ...spec, id: state, input: { from: "a" } },
-      state: { state, attempt: 2, at: NOW - 60_000, takenAt: NOW - 90_000, worker: "w1" },
+      state: {
+        state,
+        attempt: 2,
+        at: NOW - 60_000,
+        takenAt: NOW - 90_000,
+        worker: "w1",
+      } as StateRecord,
       revision: 7,
     }),
     ...more,

@@ -33,11 +33,11 @@ import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import { formOf } from "../../task/records/form.ts";
+import { toEnded } from "../../task/records/next-state.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { withPublishedHook } from "../moves/hook.ts";
 import { movePart } from "../moves/move.ts";
-import { finalState } from "../moves/next-state.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { type EnqueueReceipt, enqueuePart } from "./enqueue.ts";
 import type { EncodedSpec, SpecFacts } from "./spec.ts";
@@ -178,7 +178,7 @@ export async function failedAtOncePart(
 ): Promise<Part> {
   const { failedMs } = await readRetention(store, failed, failed.queue);
   const from = currentState(failed, undefined);
-  const state = finalState(from, "failed", now, failedMs, { error: failureOf(failure) });
+  const state = toEnded(from, "failed", now, failedMs, { error: failureOf(failure) });
   const key = taskKey(failed.id, "spec");
   const also = [put(key, formOf(failed).encode(failed)), ...tagWrites(failed)];
   const { spec } = await withPublishedHook(store, { spec: failed });

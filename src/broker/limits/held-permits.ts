@@ -32,8 +32,9 @@ import {
 import { currentState, isUnstarted } from "../../task/records/current.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import type { HoldRecord } from "../../task/records/limit-record.ts";
-import { encodeRecord, type SpecRecord, type StateRecord } from "../../task/records/records.ts";
+import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import { isFinal, type TaskState } from "../../task/records/state.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { hasClosed } from "../../task/steps/undo.ts";
 
 /** A task that gives up permits. Reads must be as of `stateRevision` or later. */

@@ -11,8 +11,10 @@ import { type Acceptance, decides, isDown, isUnderWay } from "../../task/nodes/a
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { editionOf, outcomesOf } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
+import { toRunning } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
-import { countsOf, encodeRecord, type StateRecord } from "../../task/records/records.ts";
+import { countsOf, encodeRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { encodeState } from "./move-writes.ts";
 import { permitsIn } from "./permits.ts";
 
@@ -71,7 +73,7 @@ export function adoption(
   const adopted = accepted.some(isUnderWay) ? undefined : { adopted: (before.adopted ?? 0) + 1 };
   const agent = accepted[0] && { agent: accepted[0].agent };
   // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.
-  const state: StateRecord = { ...before, worker, hand, at, logged: 1, ...agent, ...adopted };
+  const state = toRunning(before, at, { worker, hand, logged: 1, ...agent, ...adopted });
   const position = positionOf(spec, state);
   const [stateKey, cancelKey] = [taskKey(id, "state"), taskKey(id, "cancel")];
   const form = formOf(spec, state);

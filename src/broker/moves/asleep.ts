@@ -11,13 +11,15 @@ import { type Attempt, withSteps } from "../../task/attempts/attempt.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { formOf } from "../../task/records/form.ts";
-import type {
-  AsleepRecord,
-  BriefTask,
-  SpecRecord,
-  StateRecord,
-} from "../../task/records/records.ts";
-import { startsOf, waitingState } from "./next-state.ts";
+import {
+  type SharedChanges,
+  startsOf,
+  toRunning,
+  toScheduled,
+} from "../../task/records/next-state.ts";
+import type { AsleepRecord, BriefTask, SpecRecord } from "../../task/records/records.ts";
+import { countsOf } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { acquitted } from "./suspects.ts";
 
 /** Delay of Beat's first check of a sleeping task; see `forgotten.ts`. */
@@ -55,15 +57,15 @@ export interface Sleep extends Omit<AsleepRecord, "task"> {
 export function asleep(
   attempt: Attempt,
   spec: SpecRecord,
-  waiting: StateRecord,
   sleep: Sleep,
+  at: number,
+  waiting: SharedChanges,
 ): { readonly state: StateRecord; readonly guards: readonly Guard[]; readonly also: Write[] } {
   const { on, failures, signals, until, next, share, failing, waitsFor, starts } = sleep;
   const { warnAt, warnMs, stopping } = sleep;
-  const { at } = waiting;
-  const state: StateRecord = {
+  const state = toScheduled(attempt.state, at, {
     ...waiting,
-    ...acquitted({ ...attempt.state, steps: 1 }),
+    ...acquitted({ ...countsOf(attempt.state), steps: 1 }),
     snoozed: (attempt.state.snoozed ?? 0) + 1,
     slept: (attempt.state.slept ?? 0) + 1,
     ...startsOf(attempt.state),
@@ -81,9 +83,10 @@ export function asleep(
       ...(warnAt && warnMs ? { warnAt, warnMs } : undefined),
       task: briefTask(spec),
     },
-  };
+    dueAt: until ?? at + POLL_MS,
+  });
   return {
-    state: waitingState(state, until ?? at + POLL_MS, at),
+    state,
     guards: [
       ...sleep.guards,
       ...(starts.length === 0 ? [] : [keyAbsent(ADMISSION_KEY)]),
@@ -106,14 +109,17 @@ export function deadlinesWithSteps(
   spec: SpecRecord | undefined,
 ): Write[] {
   if (!spec) return [];
-  const form = formOf(spec, { ...state, steps: 1 });
+  const form = formOf(spec, toRunning(state, state.at, { steps: 1 }));
   return form === formOf(spec, state) ? [] : deadlineWrites(spec, form);
 }
 
 function briefTask(spec: SpecRecord): BriefTask {
   const { id, name, queue, priority, sequence, when, unique, parent, preempt, limits } = spec;
   return {
-    ...{ id, name, queue, priority },
+    id,
+    name,
+    queue,
+    priority,
     ...(sequence === undefined ? undefined : { sequence }),
     ...(when === undefined ? undefined : { when }),
     ...(unique === undefined ? undefined : { unique }),

@@ -11,8 +11,8 @@ import type {
   CancelFacts,
   RetentionRecord,
   SpecRecord,
-  StateRecord,
 } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import type { Sleep } from "./asleep.ts";
 import type { Ending } from "./expiry.ts";
 import type { Parents } from "./parents.ts";

@@ -13,16 +13,19 @@ import { PRIORITY_MAX } from "../../task/keys/names.ts";
 import type { ReadyPosition } from "../../task/keys/ready-keys.ts";
 import { isUndoing, UNDO } from "../../task/records/current.ts";
 import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
-import { positionOf, sequenceOf } from "../../task/records/position.ts";
 import {
-  type Counts,
-  countsOf,
-  type SpecRecord,
-  type StateRecord,
-} from "../../task/records/records.ts";
+  amended,
+  amendedEnd,
+  DEFERRED_CHECK_MS,
+  deferredUntil,
+  toPending,
+  toScheduled,
+} from "../../task/records/next-state.ts";
+import { positionOf, sequenceOf } from "../../task/records/position.ts";
+import { type Counts, countsOf, type SpecRecord } from "../../task/records/records.ts";
 import { isFinal, type TaskState } from "../../task/records/state.ts";
+import type { EndedState, StateRecord } from "../../task/records/state-record.ts";
 import { overWrite } from "../../task/steps/over.ts";
-import { DEFERRED_CHECK_MS, deferredState } from "./next-state.ts";
 
 /** Whether a task with these counts undoes its steps before it ends in that state. */
 export function undoesFirst({ undo }: Counts, end: TaskState | string): boolean {
@@ -39,21 +42,26 @@ export function beginUndo(
   const { at, generation = 1, error, reason, cancel } = end;
   const ending = {
     ...(end.state === "failed" ? { error, reason } : { cancel: cancel ?? { at } }),
-    ...{ at, generation, priority: positionOf(spec, from).priority },
+    at,
+    generation,
+    priority: positionOf(spec, from).priority,
   };
   // The undo continues the last attempt, with all retries of the task's policy.
   const attempt = from.state === "running" ? end.attempt - 1 : end.attempt;
   const fresh = { attempt, spent: attempt, lost: 0, accused: 0, undo: UNDO.running };
-  const counts = countsOf({ ...end, ...fresh, ...(from.kept && { kept: from.kept }) });
+  const counts = countsOf({ ...countsOf(end), ...fresh, ...(from.kept && { kept: from.kept }) });
   const answered = [taskKey(spec.id, "cancel"), signalKey(from.worker ?? "", spec.id)];
   const open = answered.filter((key) => !also.some((write) => write.key === key));
-  const ready: StateRecord = { ...counts, state: "pending", at, ...positionOf(spec, from) };
+  const position = positionOf(spec, from);
   // A deferred run keeps waiting for the hook of an earlier failure.
   const { hooks, waitsFor = "" } = from;
-  const waiting = hooks && ({ ...ready, state: "scheduled", hooks, waitsFor } as const);
+  const deferral = deferredUntil(undefined, at + DEFERRED_CHECK_MS);
+  const state = hooks
+    ? toScheduled(counts, at, { ...position, hooks, waitsFor, ...deferral })
+    : toPending(counts, at, position);
   return {
     spec: { ...withoutDeadlines(spec), round: spec.round ?? 1, ending },
-    state: waiting ? deferredState(waiting, undefined, at + DEFERRED_CHECK_MS) : ready,
+    state,
     also: [...also, ...open.map(del), overWrite(spec.id, at)],
   };
 }
@@ -64,9 +72,9 @@ export function beginUndo(
  */
 export function placedForUndo(task: IndexedTask, from: StateRecord, to: StateRecord): StateRecord {
   if (!to.undo || !isWhole(task) || task.ending?.priority === undefined) return to;
-  if (isFinal(to.state)) return { ...to, priority: task.ending.priority };
+  if (isFinal(to.state)) return amended(to, { priority: task.ending.priority });
   const begins = !isUndoing(from) || isFinal(from.state);
-  return begins ? { ...to, priority: PRIORITY_MAX, sequence: sequenceOf(task) } : to;
+  return begins ? amended(to, { priority: PRIORITY_MAX, sequence: sequenceOf(task) }) : to;
 }
 
 /** The place of an ended task. A 0.3.0 worker ends an undo without giving the priority back. */
@@ -82,9 +90,9 @@ export function withoutDeadlines(spec: SpecRecord): SpecRecord {
 }
 
 /** The end of a task whose undo was not completed, whatever has stopped that. */
-export function undoFailed(id: string, end: StateRecord): StateRecord {
+export function undoFailed(id: string, end: EndedState): EndedState {
   const { error: cause } = end;
   if (cause?.code === "UNDO_FAILED") return end;
   const { stack: _ours, ...error } = failureOf(new UndoFailedError(id, "its steps", cause));
-  return { ...end, state: "failed", reason: end.reason ?? "error", error };
+  return amendedEnd(end, { reason: end.reason ?? "error", error }, "failed");
 }

@@ -31,14 +31,11 @@ import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
+import { toEnded } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
-import {
-  type CancelFacts,
-  type CancelRecord,
-  encodeRecord,
-  type StateRecord,
-} from "../../task/records/records.ts";
+import { type CancelFacts, type CancelRecord, encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { UNDOS_GIVEN_UP, waitsForKey } from "../../task/steps/paused.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
@@ -46,7 +43,6 @@ import { readRetention } from "../queues/queue-settings.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { withPublishedHook } from "./hook.ts";
 import { move } from "./move.ts";
-import { finalState } from "./next-state.ts";
 import { type ParentSeen, readParent } from "./parent-news.ts";
 
 const GRACE_MS_DEFAULT = 10_000;
@@ -212,8 +208,8 @@ async function failUndos(
 ): Promise<Decision<Answer>> {
   const { id, spec } = task;
   const { failedMs } = await readRetention(store, spec, positionOf(spec, current).queue);
-  const failed = { ...current, error: UNDOS_GIVEN_UP, reason: "no-retry" } as const;
-  const final = finalState(failed, "failed", at, failedMs);
+  const failed = { error: UNDOS_GIVEN_UP, reason: "no-retry" } as const;
+  const final = toEnded(current, "failed", at, failedMs, failed);
   const parent = await readParent(store, spec);
   const seeds = usesSeeds(store);
   const part = move(await withPublishedHook(store, task), final, { parent, seeds });
@@ -230,7 +226,7 @@ export function cancelledPart(
   cancel: CancelFacts,
   { failedMs, parent }: { readonly failedMs: number; readonly parent: ParentSeen | undefined },
 ): Part {
-  const final = finalState({ ...current, cancel }, "cancelled", cancel.at, failedMs);
+  const final = toEnded(current, "cancelled", cancel.at, failedMs, { cancel });
   return move(task, final, { parent });
 }
 

@@ -5,12 +5,12 @@ import type { ResolvedDebounce } from "../../task/define/claim.ts";
 import { deadlineDeletes, deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import { waitingState } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { type Tagged, tagsAfter } from "../../task/tags.ts";
 import { specWith } from "./change-spec.ts";
 import { move } from "./move.ts";
-import { waitingState } from "./next-state.ts";
 
 /** A call that finds the task of an earlier one waiting. */
 export interface DebouncedCall {
@@ -44,12 +44,11 @@ export function debouncePart(
       ? task.spec
       : { ...specWith(rest, input), ...(limits && { limits }), ...tagsAfter(rest, tagged) };
   const spec = dueSpec(given, due);
-  const { kept, ...counts } = current;
   // With another input, permits that the task has kept may belong to another key.
-  const keeps = kept && isDeepStrictEqual(spec.limits, task.spec.limits) ? { kept } : undefined;
+  const kept = isDeepStrictEqual(spec.limits, task.spec.limits) ? current.kept : undefined;
   const before = positionOf(task.spec, task.state);
   const place = { ...before, priority: Math.max(before.priority, priority) };
-  const next = waitingState({ ...counts, ...keeps, ...place }, due > at ? due : undefined, at);
+  const next = waitingState(current, at, { dueAt: due > at ? due : undefined }, { ...place, kept });
   const deadlines = deadlineWrites(spec);
   const written = new Set(deadlines.map(({ key }) => key));
   const gone = deadlineDeletes(task).filter(({ key }) => !written.has(key));

@@ -14,14 +14,15 @@ import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { requirePriority, requireQueue } from "../../task/keys/names.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, deadlineOf, ownDueAt } from "../../task/records/current.ts";
+import { toPending, toScheduled, waitingState } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
-import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import type { RetryChoice } from "../../task/steps/manual-retry.ts";
 import { whoAndWhy } from "./cancel.ts";
 import type { NewInput } from "./change-spec.ts";
 import { changedSpec, isOtherInput } from "./change-spec.ts";
 import { move } from "./move.ts";
-import { waitingState } from "./next-state.ts";
 
 /** The new queue and priority of a waiting task; fields left out stay. */
 export interface MoveOptions {
@@ -110,21 +111,21 @@ export function editPart(task: StoredTask, edit: Edit, at: number, hasSteps = fa
   const readyAt = moves ? Math.max(edit.dueAt, at) : undefined;
   const spec = changedSpec(task, { input: edit.input, readyAt });
   const place = { ...positionOf(spec, task.state), ...movedTo(edit) };
-  const { paid: _forOldInput, ...unpaid } = current;
-  const { calls, kept, ...counts } = isOtherInput(task.spec, edit.input) ? unpaid : current;
+  const { calls, kept } = current;
   // Permits that the task has kept may belong to another key now, or to the node of its old input.
   const leavesNode = current.accepted && spec.inputSince !== task.spec.inputSince;
   const keeps = kept && !leavesNode && isDeepStrictEqual(spec.limits, task.spec.limits);
-  const rest = keeps ? { ...counts, kept } : counts;
   if (calls && edit.dueAt === undefined && edit.input === undefined) {
-    return move(task, waitingState({ ...current, ...place }, current.dueAt, at, true), { spec });
+    const due = { dueAt: current.dueAt, dated: true };
+    return move(task, waitingState(current, at, due, place), { spec });
   }
   // Another input may need another agent.
-  const { waitsFor: _agent, ...released } = rest;
-  const waits: StateRecord = calls ? { ...released, state: "pending" } : rest;
+  const waits = calls ? toPending(current, at, { waitsFor: undefined }) : current;
   const dueAt = requireInTime(spec, current, dueAfter(waits, edit.dueAt, at));
   const dated = edit.dueAt === undefined || edit.dated;
-  const state = waitingState({ ...waits, ...place }, dueAt, at, dated);
+  const paid = isOtherInput(task.spec, edit.input) ? undefined : current.paid;
+  const changes = { ...place, paid, kept: keeps ? kept : undefined };
+  const state = waitingState(waits, at, { dueAt, dated }, changes);
   const isSame = !moves && spec.round === task.spec.round;
   const also = isSame ? [] : deadlinesMoved([task.spec, current], [spec, state]);
   return move(task, state, { spec, also });
@@ -143,8 +144,11 @@ export function raisedPart(task: StoredTask, priority: number, at: number): Part
   const current = currentState(task.spec, task.state);
   const waits = current.state === "pending" || current.state === "scheduled";
   if (!waits || priority <= positionOf(task.spec, task.state).priority) return undefined;
-  const dated = current.state === "scheduled" && { dated: 1 };
-  return move(task, { ...current, priority, at, ...dated });
+  const raised =
+    current.state === "scheduled"
+      ? toScheduled(current, at, { priority, dueAt: current.dueAt, dated: 1 })
+      : toPending(current, at, { priority, reserved: current.reserved });
+  return move(task, raised);
 }
 
 /** The fields that are defined. */

@@ -10,22 +10,28 @@
 
 import { del, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry, PartResult } from "../../store/store.ts";
-import { type Attempt, attemptHolds, indexedTask } from "../../task/attempts/attempt.ts";
+import {
+  type Attempt,
+  attemptHolds,
+  attemptWith,
+  indexedTask,
+} from "../../task/attempts/attempt.ts";
 import { uniqueDeletes } from "../../task/define/claim.ts";
 import { ADMISSION_KEY, expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasFamily, UNDO } from "../../task/records/current.ts";
 import { decodeCancel } from "../../task/records/decode.ts";
 import { expectedEntry, expireRecord } from "../../task/records/index-entries.ts";
+import { toEnded } from "../../task/records/next-state.ts";
 import { type CancelFacts, encodeRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
+import type { EndedState } from "../../task/records/state-record.ts";
 import { deadlinesWithSteps, type Sleep, type StepStart, sleepUntilRoom } from "./asleep.ts";
 import type { FinishFacts, FinishPart, Outcome } from "./attempt-outcome.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { type Ending, expiryWrite } from "./expiry.ts";
 import { movePart } from "./move.ts";
-import { type AttemptEnd, finalState } from "./next-state.ts";
 import { blockingKeys, othersOf } from "./next-steps.ts";
 import type { ParentSeen } from "./parent-news.ts";
 import { permitDeletes } from "./permits.ts";
@@ -110,7 +116,7 @@ export async function endAttempt(
         const also = [...facts.also, ...records, ...deadlinesWithSteps(attempt, spec)];
         facts = { ...facts, also };
         // The next attempt must know that the task has steps.
-        attempt = { ...attempt, state: { ...attempt.state, steps: 1 } };
+        attempt = attemptWith(attempt, { steps: 1 });
         outcome = { kind: "released" };
         break;
       }
@@ -172,6 +178,9 @@ function factsIn(entry: Entry, now: number): CancelFacts {
   return cancelRequest ? cancelFacts(cancelRequest) : { at: now };
 }
 
+/** The fields of a state that describe how the last attempt ended. */
+type AttemptEnd = Pick<EndedState, "result" | "error" | "reason" | "cancel" | "undo">;
+
 function ended(
   attempt: Attempt,
   outcome: AttemptEnd,
@@ -182,7 +191,7 @@ function ended(
   const { id, state } = attempt;
   const task = indexedTask(attempt, spec);
   const keepMs = to === "succeeded" ? retention.succeededMs : retention.failedMs;
-  const final = finalState(state, to, at, keepMs, outcome);
+  const final = toEnded(state, to, at, keepMs, outcome);
   const answers = acknowledge ? acknowledgeWrites(id, state.worker) : [];
   const part = movePart(task, state, final, {
     guards: [attemptHolds(attempt)],
@@ -207,7 +216,7 @@ function succeeded(attempt: Attempt, result: unknown, facts: FinishFacts): Finis
   const { id, state } = attempt;
   const task = indexedTask(attempt, spec);
   const keepMs = retention.succeededMs;
-  const final = finalState(state, "succeeded", at, keepMs, { result });
+  const final = toEnded(state, "succeeded", at, keepMs, { result });
   const encoded = encodeRecord(final);
   const earlier = state.attempt - 1;
   const bytes = facts.specBytes === undefined ? undefined : facts.specBytes + encoded.byteLength;

@@ -14,6 +14,7 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { mailRange } from "../../task/keys/step-keys.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
+import { toScheduled } from "../../task/records/next-state.ts";
 import type { AsleepRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { movePart } from "./move.ts";
@@ -44,7 +45,8 @@ export async function sleepOnPart(
   }
   const sleptMs = Math.min(Math.max(now - state.at, POLL_MS_MIN), POLL_MS_MAX);
   const guards = [keyUnchanged(due.key, due.modRevision), stateAsRead(task)];
-  return movePart(spec, state, { ...state, dueAt: now + sleptMs }, { guards });
+  const later = toScheduled(state, state.at, { dueAt: now + sleptMs, dated: state.dated });
+  return movePart(spec, state, later, { guards });
 }
 
 /** The revision of an event that should wake the task; `undefined` if there is none. */

@@ -18,7 +18,8 @@ import { SEQUENCE_LENGTH, sequenceFloor } from "../../task/keys/ready-keys.ts";
 import { formOf } from "../../task/records/form.ts";
 import { firstEntry, type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import { positionOf, sequenceOf } from "../../task/records/position.ts";
-import type { SpecRecord, StateRecord } from "../../task/records/records.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { seedOfHook } from "../../task/steps/seeds.ts";
 
 /** Callers add writes to the part, such as those for held permits and agent calls. */

@@ -4,15 +4,14 @@ import { markDeletes } from "../../task/indexes/replaced-marks.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { formOf } from "../../task/records/form.ts";
 import { entriesOf, type IndexedTask } from "../../task/records/index-entries.ts";
-import { encodeRecord, type StateRecord } from "../../task/records/records.ts";
+import { encodeRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 
 /** Encodes the state of a task. Every version can read that of an ended task. */
 export function encodeState(task: IndexedTask, state: StateRecord): Uint8Array {
   const encode = isFinal(state.state) ? encodeRecord : formOf(task, state).encode;
-  if (state.permits === undefined || state.state === "running") return encode(state);
-  const { permits: _past, ...rest } = state;
-  return encode(rest);
+  return encode(state);
 }
 
 /**

@@ -7,13 +7,14 @@ import type { Attempt } from "../../task/attempts/attempt.ts";
 import { parseReadyKey, readyRange } from "../../task/keys/ready-keys.ts";
 import { currentState } from "../../task/records/current.ts";
 import { decodeReady } from "../../task/records/decode.ts";
-import { encodeRecord, type SpecRecord, type StateRecord } from "../../task/records/records.ts";
+import { toEnded } from "../../task/records/next-state.ts";
+import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
+import type { RunningState } from "../../task/records/state-record.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { enqueuePart } from "../enqueue/enqueue.ts";
 import { withOwnExpiry } from "./expiry.ts";
 import { finishPart } from "./finish.ts";
 import { movePart } from "./move.ts";
-import { finalState } from "./next-state.ts";
 import { takeBatch } from "./take.ts";
 
 const retention = { succeededMs: 60_000, failedMs: 90_000 };
@@ -80,7 +81,7 @@ test("move: an attempt that succeeded leaves what a move to its end would", () =
   fc.assert(
     fc.property(specs, fc.nat(3), fc.boolean(), (spec, earlier, logged) => {
       const { storage, attempt } = taken(spec);
-      const state: StateRecord = {
+      const state: RunningState = {
         ...attempt.state,
         attempt: earlier + 1,
         ...(logged && { logged: 1 }),
@@ -90,7 +91,7 @@ test("move: an attempt that succeeded leaves what a move to its end would", () =
       const ending = withOwnExpiry(finishPart({ ...attempt, state }, outcome, facts));
       const before = held(storage);
       storage.commit([ending]);
-      const final = finalState(state, "succeeded", 9, retention.succeededMs, {
+      const final = toEnded(state, "succeeded", 9, retention.succeededMs, {
         result: { disks: 2 },
       });
       const other = taken(spec).storage;

@@ -13,8 +13,9 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import { amendedEnd } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { isEnded, type StateRecord } from "../../task/records/state-record.ts";
 import { overWrites } from "../../task/steps/over.ts";
 import { beginUndo, placedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
 import { hookFor, hookWrites } from "./hook.ts";
@@ -57,9 +58,9 @@ export function movePart(
     return movePart(task, from, state, { ...facts, ...undoing });
   }
   const placed = placedForUndo(spec, from, wanted);
-  const end = isUndoing(placed) && isFinal(placed.state) ? undoFailed(id, placed) : placed;
+  const end = isUndoing(placed) && isEnded(placed) ? undoFailed(id, placed) : placed;
   const hook = isFinal(from.state) ? undefined : hookFor(spec, end, facts.seeds);
-  const to = hook ? { ...end, hooks: [...(end.hooks ?? []), hook.id] } : end;
+  const to = hook ? withHook(end, hook.id) : end;
   const of = isFinal(to.state) ? spec.parent : undefined;
   const news = of && parentNews(id, to, required(parent), of.wakes === 1);
   const leavesSteps = isFinal(to.state) && to.steps === 1 && !stepsEnded;
@@ -79,6 +80,11 @@ export function movePart(
     ...(otherwise && { otherwise }),
     witness: taskKey(id, "state"),
   };
+}
+
+/** The end of a task whose failure starts a hook. */
+function withHook(end: StateRecord, hook: string): StateRecord {
+  return isEnded(end) ? amendedEnd(end, { hooks: [...(end.hooks ?? []), hook] }) : end;
 }
 
 /**

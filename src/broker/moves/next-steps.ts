@@ -17,7 +17,8 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { formOf, WITH_STEPS } from "../../task/records/form.ts";
 import { firstEntry } from "../../task/records/index-entries.ts";
-import type { Joined, NextStep, StateRecord } from "../../task/records/records.ts";
+import type { Joined, NextStep } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 
 /** Largest spec of a step that is created this way; for larger ones, the parent is woken. */
 const INPUT_BYTES_MAX = 65_536;

@@ -17,16 +17,16 @@ import type { TaskFailure } from "../../task/failure.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, deadlineOf, hasBegun, isUndoing } from "../../task/records/current.ts";
+import { toEnded } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
-import type { StateRecord } from "../../task/records/records.ts";
 import type { FinalState } from "../../task/records/state.ts";
+import type { EndedState } from "../../task/records/state-record.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
 import { withPublishedHook } from "./hook.ts";
 import { type MoveFacts, move } from "./move.ts";
-import { finalState } from "./next-state.ts";
 import { readParent } from "./parent-news.ts";
 
 /** How long after a missed deadline the worker has to end a running task itself. */
@@ -37,7 +37,7 @@ export interface Overdue {
   readonly to: FinalState;
   readonly why: string;
   /** Further fields of the final state. */
-  readonly facts: Pick<StateRecord, "error" | "reason" | "cancel">;
+  readonly facts: Pick<EndedState, "error" | "reason" | "cancel">;
 }
 
 /** How to end the task at `now`; `undefined` if it has missed no deadline. */
@@ -123,7 +123,7 @@ function overduePart(
   // Only the worker knows whether a running attempt has written a log, so this assumes that it has.
   const running = current.state === "running";
   const logged = running ? { logged: 1 } : undefined;
-  const final = finalState({ ...current, ...facts, ...logged }, to, at, failedMs);
+  const final = toEnded(current, to, at, failedMs, { ...facts, ...logged });
   if (!running) return move(task, final, { also, parent, seeds });
   const answers = acknowledgeWrites(task.spec.id, current.worker);
   const guards = [stateAsRead(task)];

@@ -22,9 +22,10 @@ import { bellKey } from "../../task/keys/step-keys.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { WITH_STEPS } from "../../task/records/form.ts";
-import type { AsleepRecord, StateRecord } from "../../task/records/records.ts";
+import { toPending } from "../../task/records/next-state.ts";
+import type { AsleepRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { moveWrites } from "./move-writes.ts";
-import { waitingState } from "./next-state.ts";
 import { beginNext, type Sleeper, type StateSeen, stepsAfter } from "./next-steps.ts";
 
 /** A parent as it was read. Its state is `undefined` if it is gone. */
@@ -79,7 +80,7 @@ export function parentNews(
 
 /** Makes a task that sleeps on its steps ready, at its old place in the queue. */
 export function wakeWrites(state: StateRecord, { task }: AsleepRecord, at: number): Write[] {
-  return moveWrites(task, state, waitingState(state, undefined, at));
+  return moveWrites(task, state, toPending(state, at));
 }
 
 /** Tells a running task to read again before it sleeps. */

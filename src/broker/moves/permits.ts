@@ -22,8 +22,10 @@ import { readOr } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import type { Form } from "../../task/records/form.ts";
-import type { ParentRecord, StateRecord } from "../../task/records/records.ts";
+import { amended, toRunning } from "../../task/records/next-state.ts";
+import type { ParentRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { givesBack } from "./take.ts";
 
@@ -34,8 +36,9 @@ export function permitDeletes(state: StateRecord): Write[] {
 
 /** The state from which a task moves, without the permits that stay taken. */
 export function withoutPermits(from: StateRecord, to: StateRecord): StateRecord {
-  const { permits: _left, kept, ...rest } = from;
-  return isFinal(to.state) || kept === undefined ? rest : { ...rest, kept };
+  const kept = isFinal(to.state) ? undefined : from.kept;
+  if (from.state !== "running") return amended(from, { kept });
+  return toRunning(from, from.at, { permits: undefined, kept });
 }
 
 /** The keys of all permits that an attempt has. */

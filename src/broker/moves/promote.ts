@@ -3,10 +3,10 @@ import type { Entry } from "../../store/store.ts";
 import { stateAsRead, taskAsRead } from "../../task/changes/change.ts";
 import type { StoredTask, TaskRecords } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
+import { toEnded, toPending, waitingState } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { movePart } from "./move.ts";
-import { finalState, waitingState } from "./next-state.ts";
 import { specDamaged, unknownTask } from "./rescue.ts";
 
 /**
@@ -21,8 +21,8 @@ export function promotePart(
 ): Part {
   const { spec, state } = task;
   const waits = currentState(spec, state);
-  const pending = waitingState({ ...waits, ...positionOf(spec, state) }, undefined, at);
-  const ready = reserved ? { ...pending, reserved } : pending;
+  const pending = waitingState(waits, at, { dueAt: undefined }, positionOf(spec, state));
+  const ready = reserved ? toPending(pending, at, { reserved }) : pending;
   const guards = [keyUnchanged(due.key, due.modRevision), stateAsRead(task)];
   return movePart(spec, waits, ready, { guards });
 }
@@ -37,8 +37,8 @@ export function failDuePart(
   state: StateRecord,
   { at, failedMs }: { at: number; failedMs: number },
 ): Part {
-  const failing: StateRecord = { ...state, error: specDamaged(read.id), reason: "invalid" };
-  const failed = finalState(failing, "failed", at, failedMs);
+  const failing = { error: specDamaged(read.id), reason: "invalid" } as const;
+  const failed = toEnded(state, "failed", at, failedMs, failing);
   return movePart(unknownTask(read.id, state), state, failed, { guards: asRead(due, read) });
 }
 

@@ -16,7 +16,8 @@ import { decodeHand } from "../../task/records/decode.ts";
 import { formOf, NEWEST } from "../../task/records/form.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { isNewerRecord } from "../../task/records/record-members.ts";
-import { encodeRecord, type StateRecord } from "../../task/records/records.ts";
+import { encodeRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { unknownTask } from "./rescue.ts";
 
 /** The key of the entry that should list a running task. */

@@ -19,18 +19,14 @@ import { taskKey, workerKey } from "../../task/keys/keyspace.ts";
 import { DEFAULT_PRIORITY, DEFAULT_QUEUE } from "../../task/keys/names.ts";
 import { NO_TASKS, stoppingKey, strayKey } from "../../task/processes/stopping-key.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import { toEnded, toPending } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
-import {
-  type AttemptRecord,
-  type BriefTask,
-  encodeRecord,
-  type StateRecord,
-} from "../../task/records/records.ts";
+import { type AttemptRecord, type BriefTask, encodeRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { acknowledgeWrites } from "./finish.ts";
 import { movePart } from "./move.ts";
-import { finalState } from "./next-state.ts";
 import type { ParentSeen } from "./parent-news.ts";
 import { blameFor, type Remains } from "./suspects.ts";
 import { attemptWrite } from "./wait-again.ts";
@@ -73,7 +69,7 @@ export function rescuePart(
   facts: RescueFacts,
 ): { part: Part; state: "pending" | "failed" | "cancelled" } {
   const from = state.worker as string;
-  const { parent, seeds, gotOn = false } = facts;
+  const { at, failedMs, parent, seeds, gotOn = false } = facts;
   const losses = gotOn ? [] : countedLosses(state, attempts, facts.at);
   const { lost, accused, guilty } = blameFor(
     spec.id,
@@ -82,14 +78,14 @@ export function rescuePart(
   );
   const spent = (state.spent ?? 0) + (state.lost ?? 0) + 1 - lost;
   // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.
-  const counts = {
+  const changes = {
     lost,
     ...((accused > 0 || state.accused) && { accused }),
     ...(spent > 0 && { spent }),
     ...(state.attemptAt && { attemptAt: 0 }),
     logged: 1,
+    by: facts.by,
   };
-  const next: StateRecord = { ...state, ...counts, at: facts.at, by: facts.by };
   const cancelKey = taskKey(spec.id, "cancel");
   const guards = [
     facts.from,
@@ -98,8 +94,8 @@ export function rescuePart(
   ];
   const ends = (as: "failed" | "cancelled") => (undoesFirst(state, as) ? "pending" : as);
   if (cancel) {
-    const ending: StateRecord = { ...next, cancel: cancelFacts(cancel) };
-    const final = finalState(ending, "cancelled", facts.at, facts.failedMs);
+    const ending = { ...changes, cancel: cancelFacts(cancel) };
+    const final = toEnded(state, "cancelled", at, failedMs, ending);
     const also = acknowledgeWrites(spec.id, from);
     return {
       part: movePart(spec, state, final, { guards, also, parent, seeds }),
@@ -110,11 +106,12 @@ export function rescuePart(
     const error = state.began
       ? outcomeUnknown(spec, `its worker ${from} was lost`)
       : workerLost([...losses.map(({ worker }) => worker), from], lost);
-    const failing: StateRecord = { ...next, error, reason: "worker-lost" };
-    const final = finalState(failing, "failed", facts.at, facts.failedMs);
+    const failing = { ...changes, error, reason: "worker-lost" } as const;
+    const final = toEnded(state, "failed", at, failedMs, failing);
     return { part: movePart(spec, state, final, { guards, parent, seeds }), state: ends("failed") };
   }
-  const pending: StateRecord = { ...next, state: "pending", ...positionOf(spec, state) };
+  const place = { ...positionOf(spec, state), reserved: state.reserved };
+  const pending = toPending(state, at, { ...changes, ...place });
   const outcome = facts.remains.stopping ? "shutdown" : "worker-lost";
   const also = [attemptWrite(spec.id, state, facts.at, outcome)];
   return { part: movePart(spec, state, pending, { guards, also }), state: "pending" };
@@ -200,8 +197,8 @@ export function orphanPart(
   state: StateRecord,
   facts: RescueFacts,
 ): Part {
-  const failing: StateRecord = { ...state, logged: 1, error: specDamaged(id), reason: "invalid" };
-  const failed = finalState(failing, "failed", facts.at, facts.failedMs);
+  const failing = { logged: 1, error: specDamaged(id), reason: "invalid" } as const;
+  const failed = toEnded(state, "failed", facts.at, facts.failedMs, failing);
   const guards = [facts.from, keyUnchanged(stateEntry.key, stateEntry.modRevision)];
   return movePart(unknownTask(id, state), state, failed, { guards });
 }

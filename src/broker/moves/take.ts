@@ -26,13 +26,14 @@ import { decodePermit } from "../../task/records/decode-limit.ts";
 import { type Form, formOf } from "../../task/records/form.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
 import type { LimitKind } from "../../task/records/limit-record.ts";
+import { NEVER_TAKEN, toRunning } from "../../task/records/next-state.ts";
 import {
   countsOf,
   encodeRecord,
   type HandRecord,
   type ReadyRecord,
-  type StateRecord,
 } from "../../task/records/records.ts";
+import type { RunningState } from "../../task/records/state-record.ts";
 import { stoppedBy } from "../../task/steps/above.ts";
 import type { Waiter } from "../limits/budget.ts";
 import type { Permits } from "../limits/permit-book.ts";
@@ -159,7 +160,10 @@ export function takeBatch(
   const states = entries.map((entry) => {
     const state = entry.record.attempt === undefined ? fresh.state : stateAgain(fresh.state, entry);
     const { costs } = entry.permits ?? {};
-    const permitted = withPermits(costs ? { ...state, paid: costs.paid } : state, entry);
+    const permitted = withPermits(
+      costs ? toRunning(state, at, { paid: costs.paid }) : state,
+      entry,
+    );
     return permitted === fresh.state ? fresh : running(permitted, form);
   });
   const hand = {
@@ -250,7 +254,7 @@ function formIn(entry: ReadyEntry | undefined): Form {
 
 function attemptOf(
   { record, position, bytes, permits }: ReadyEntry,
-  state: StateRecord,
+  state: RunningState,
   fence: Revision,
 ): Attempt {
   const { id } = record;
@@ -293,39 +297,37 @@ function handOf(entries: readonly ReadyEntry[]): HandRecord {
 
 /** The state of a taken task, and its record, which most tasks of a batch share. */
 interface Running {
-  readonly state: StateRecord;
+  readonly state: RunningState;
   readonly record: Uint8Array;
 }
 
-function running(state: StateRecord, form: Form): Running {
+function running(state: RunningState, form: Form): Running {
   return { state, record: form.encode(state) };
 }
 
 /** The state of a task that is taken for the first time. Its position is that of its spec. */
-function freshState({ worker, release, began }: TakerFacts, hand: number, at: number): StateRecord {
-  const taken = { state: "running", attempt: 1, worker, hand, takenAt: at, at } as const;
-  const state = began === undefined ? taken : { ...taken, began };
-  return release === undefined ? state : { ...state, release };
+function freshState(taker: TakerFacts, hand: number, at: number): RunningState {
+  const { worker, release, began } = taker;
+  return toRunning(NEVER_TAKEN, at, { attempt: 1, worker, hand, takenAt: at, began, release });
 }
 
 /** The state of any other task, with its counts and its position. */
-function stateAgain(fresh: StateRecord, { record, position }: ReadyEntry): StateRecord {
+function stateAgain(fresh: RunningState, { record, position }: ReadyEntry): RunningState {
   const counts = countsOf(record);
-  const state = { ...fresh, ...counts, attempt: counts.attempt + 1, ...position };
-  return record.reserved === undefined ? state : { ...state, reserved: record.reserved };
+  const own = { attempt: counts.attempt + 1, reserved: record.reserved };
+  return toRunning(fresh, fresh.at, Object.assign(counts, own, position));
 }
 
 /** The state with the permits that the task gets. */
-function withPermits(state: StateRecord, { record, permits }: ReadyEntry): StateRecord {
+function withPermits(state: RunningState, { record, permits }: ReadyEntry): RunningState {
   if (record.limits === undefined) return state;
   if (!permits && openLimits(record, record).some(({ kind }) => kind !== "ready")) {
     throw new Error(`Task ${record.id} must not be taken without permits.`);
   }
   const running = keysOf(permits, "running");
   const kept = keysOf(permits, "unfinished");
-  if (running && kept) return { ...state, permits: running, kept };
-  if (running) return { ...state, permits: running };
-  return kept ? { ...state, kept } : state;
+  if (!running && !kept) return state;
+  return toRunning(state, state.at, { permits: running, kept: kept ?? state.kept });
 }
 
 function keysOf(permits: Permits | undefined, kind: LimitKind): readonly string[] | undefined {

@@ -25,25 +25,32 @@ import { agentIn } from "../../task/read/live-agents.ts";
 import { isFirstTry } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
 import {
+  firstStartOf,
+  type SharedChanges,
+  startsOf,
+  toPending,
+  toScheduled,
+  waitingState,
+} from "../../task/records/next-state.ts";
+import {
   type AttemptOutcome,
   type AttemptRecord,
   encodeRecord,
   type SpecRecord,
-  type StateRecord,
 } from "../../task/records/records.ts";
+import type { SharedFields, StateRecord } from "../../task/records/state-record.ts";
 import { MISSING_KEY } from "../../task/steps/paused.ts";
 import { attemptWithExit } from "../../task/stopped-program.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
 import type { FinishFacts, FinishPart, Outcome, StartOver } from "./attempt-outcome.ts";
 import { movePart } from "./move.ts";
-import { firstStartOf, startsOf, waitingState } from "./next-state.ts";
 import { permitsMoved } from "./permits.ts";
 import { acquitted } from "./suspects.ts";
 
 /** Records an attempt that did not end its task. */
 export function attemptWrite(
   id: string,
-  state: StateRecord & Pick<AttemptRecord, "lateExit">,
+  state: SharedFields & Pick<AttemptRecord, "lateExit">,
   endedAt: number,
   outcome: AttemptOutcome,
   error?: TaskFailure,
@@ -77,8 +84,8 @@ export function retried(
   facts: FinishFacts,
 ): FinishPart {
   const { at, nextSequence } = facts;
-  const state = {
-    ...waiting(attempt, attempt.state.attempt, at),
+  const changes = {
+    ...waiting(attempt, attempt.state.attempt),
     ...acquitted(attempt.state),
     sequence: placeAgain(attempt, nextSequence()),
     error,
@@ -90,24 +97,28 @@ export function retried(
   const also = [history, ...facts.also];
   if (step) {
     also.push(step, ...deadlinesWithSteps(attempt, facts.spec));
-    Object.assign(state, withSteps(attempt), { spent: (state.spent ?? 0) + 1 });
+    const spent = changes.spent ?? attempt.state.spent ?? 0;
+    Object.assign(changes, withSteps(attempt), { spent: spent + 1 });
   }
   const dueAt = delayMs === 0 ? undefined : at + delayMs;
-  return waitsAgain(attempt, waitingState(state, dueAt, at, dated), { ...facts, also });
+  const state = waitingState(attempt.state, at, { dueAt, dated }, changes);
+  return waitsAgain(attempt, state, { ...facts, also });
 }
 
 /** The task waits as if it had not been taken. */
 export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
-  const waits = waiting(attempt, attempt.state.attempt - 1, facts.at);
+  const waits = waiting(attempt, attempt.state.attempt - 1);
   const starts = attempt.state.steps === 1 && startsOf(attempt.state);
-  return waitsAgain(attempt, { ...waits, ...starts }, withExpiry(attempt, facts));
+  const state = toPending(attempt.state, facts.at, { ...waits, ...starts });
+  return waitsAgain(attempt, state, withExpiry(attempt, facts));
 }
 
 /** The task waits as if it had not been taken, with a spec that may have more limits and times. */
 export function redefined(attempt: Attempt, spec: SpecRecord, facts: FinishFacts): FinishPart {
   // Kept permits would pass for those of all its limits, so it takes them again.
-  const { kept: _some, ...waits } = waiting(attempt, attempt.state.attempt - 1, facts.at);
-  return waitsWith(attempt, { spec, state: waits, writes: [] }, facts);
+  const changes = { ...waiting(attempt, attempt.state.attempt - 1), kept: undefined };
+  const state = toPending(attempt.state, facts.at, changes);
+  return waitsWith(attempt, { spec, state, writes: [] }, facts);
 }
 
 /** The task waits with another spec, as it does when it starts over (`retry/next-run.ts`). */
@@ -146,9 +157,10 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
   const { delayMs, waitsFor, calls, stopped, unbegun, unguarded, pausedBy } = outcome;
   const { at } = facts;
   const { refused = 0, snoozed = 0 } = attempt.state;
-  const waits = waiting(attempt, attempt.state.attempt - 1, at);
-  const state = {
-    ...(unbegun && isFirstTry(attempt.state) ? neverBegun(waits) : waits),
+  const earlier = attempt.state.attempt - 1;
+  const state = toScheduled(attempt.state, at, {
+    ...waiting(attempt, earlier),
+    ...(unbegun && isFirstTry(attempt.state) && neverBegun(earlier)),
     ...acquitted(attempt.state),
     ...(!lacksKey(outcome) &&
       (unbegun
@@ -158,11 +170,12 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
     ...(pausedBy && { error: pausedBy, pausedAt: attempt.state.pausedAt ?? at }),
     ...(calls && { calls: calls.choice }),
     ...(stopped && { stopped: (attempt.state.stopped ?? 0) + 1 }),
-  };
+    dueAt: at + delayMs,
+  });
   const guards = calls && !unguarded ? agentAsSeen(calls) : [];
   const otherwise = [taskKey(attempt.id, "cancel"), ...guards.map(({ key }) => key)];
   const all = unbegun || lacksKey(outcome) ? withExpiry(attempt, facts) : facts;
-  return waitsAgain(attempt, waitingState(state, at + delayMs, at), all, guards, otherwise);
+  return waitsAgain(attempt, state, all, guards, otherwise);
 }
 
 /**
@@ -174,8 +187,8 @@ export function lacksKey(outcome: Outcome): boolean {
 }
 
 /** A task that no agent has accepted keeps no permit, and may expire. */
-function neverBegun({ kept: _returned, ...state }: StateRecord): StateRecord {
-  return state.attempt > 0 ? { ...state, unbegun: state.attempt } : state;
+function neverBegun(attempts: number): SharedChanges {
+  return { kept: undefined, ...(attempts > 0 && { unbegun: attempts }) };
 }
 
 /** Holds while nothing has happened to the agent that would release or cancel the task. */
@@ -215,18 +228,16 @@ export function snoozeAgain(
 
 /** The task sleeps; its handler is called again when its steps have ended. */
 export function sleeps(attempt: Attempt, sleep: Sleep, facts: FinishFacts): FinishPart {
-  const waits = waiting(attempt, attempt.state.attempt - 1, facts.at);
-  const { state, guards, also } = asleep(attempt, requireSpec(attempt, facts), waits, sleep);
+  const waits = waiting(attempt, attempt.state.attempt - 1);
+  const spec = requireSpec(attempt, facts);
+  const { state, guards, also } = asleep(attempt, spec, sleep, facts.at, waits);
   const keys = sleepRefusalKeys(attempt, sleep);
   return waitsAgain(attempt, state, { ...facts, also: [...also, ...facts.also] }, guards, keys);
 }
 
-/** The state of a task that waits again, at its old position unless the caller changes it. */
-function waiting({ state, position }: Attempt, attempt: number, at: number): StateRecord {
-  // An older version may have left the agent for which the task had waited.
-  const { calls: _past, reserved: _used, began: _over, adopted: _too, ...paused } = state;
-  const { pausedAt: _resumed, ...rest } = paused;
-  return { ...rest, state: "pending", attempt, at, ...position };
+/** What changes in every task that waits again: it has its old position, and its pause is over. */
+function waiting({ position }: Attempt, attempt: number): SharedChanges {
+  return { attempt, pausedAt: undefined, ...position };
 }
 
 /** Builds the part, which applies only if no cancellation was requested. */

@@ -3,8 +3,9 @@ import type { Store } from "../../store/store.ts";
 import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { currentState } from "../../task/records/current.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import { amended } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { wakeWrites } from "./parent-news.ts";
 
 /** What became of a {@link wake}. `later`: the task is awake now, and may sleep again. */
@@ -28,7 +29,7 @@ export async function wake(
     // Another branch, or another attempt, has asked for more.
     if (isOther || (state.awakeMs ?? 0) >= awakeMs) return { answer: "over" };
     if (!state.asleep) return { answer: "later" };
-    const writes = wakeWrites({ ...state, awakeMs }, state.asleep, clock.now());
+    const writes = wakeWrites(amended(state, { awakeMs }), state.asleep, clock.now());
     const part = { guards: taskAsRead(task), writes, witness: taskKey(id, "state") };
     return { part, answer: "woken" };
   });

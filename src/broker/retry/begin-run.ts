@@ -21,7 +21,8 @@ import { currentState, editionOf, isUndoing } from "../../task/records/current.t
 import type { AttemptOutcome } from "../../task/records/entry-records.ts";
 import { formOf } from "../../task/records/form.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
-import { encodeRecord, type SpecRecord, type StateRecord } from "../../task/records/records.ts";
+import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import { discardedSignals } from "../../task/steps/discarded-signals.ts";
 import { isOtherInput, withOwnLimits } from "../moves/change-spec.ts";

@@ -22,12 +22,18 @@ import { overKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { ownDueAt } from "../../task/records/current.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import {
+  DEFERRED_CHECK_MS,
+  deferredUntil,
+  toPending,
+  toScheduled,
+  waitingState,
+} from "../../task/records/next-state.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { changedSpec } from "../moves/change-spec.ts";
 import { move } from "../moves/move.ts";
-import { DEFERRED_CHECK_MS, deferredState, waitingState } from "../moves/next-state.ts";
 import { openHooks } from "./stop-hooks.ts";
 
 const CHECK_MS_MAX = 3_600_000;
@@ -66,13 +72,15 @@ export async function startDeferred(
 const OPEN_MAX = 100;
 
 function startPart(task: StoredTask, at: number): Part {
-  const { deferred = {}, waitsFor: _steps, hooks: _ended, ...last } = task.state as StateRecord;
-  const wanted = ownDueAt(task.state as StateRecord) ?? at;
+  const waits = task.state as StateRecord;
+  const { deferred = {} } = waits;
+  const wanted = ownDueAt(waits) ?? at;
   const dueAt = wanted > at ? wanted : undefined;
-  const state = waitingState(last, dueAt, at, true);
+  const ready = toPending(waits, at, { waitsFor: undefined });
+  const state = waitingState(ready, at, { dueAt, dated: true });
   const counts = !deferred.loop && task.spec.deadlineAt !== undefined;
   const spec = counts ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;
-  const deadlines = deadlinesMoved([task.spec, last], [spec, state]);
+  const deadlines = deadlinesMoved([task.spec, ready], [spec, state]);
   return move(task, state, { spec, also: [del(overKey(task.id)), ...deadlines] });
 }
 
@@ -85,5 +93,6 @@ export async function stayDeferredPart(store: Store, task: StoredTask, now: numb
   const waitedMs = Math.min(Math.max(now - state.at, DEFERRED_CHECK_MS), CHECK_MS_MAX);
   const over = await getSince(store, overKey(task.id), task.readRevision);
   const also = over ? [] : [overWrite(task.id, now)];
-  return move(task, deferredState(state, ownDueAt(state), now + waitedMs), { also });
+  const deferral = deferredUntil(ownDueAt(state), now + waitedMs, state.deferred?.loop);
+  return move(task, toScheduled(state, state.at, { ...deferral, dated: state.dated }), { also });
 }

@@ -6,6 +6,7 @@ import type { Revision, Store } from "../../store/store.ts";
 import type { TaskFailure } from "../../task/failure.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { UNDO } from "../../task/records/current.ts";
+import { amendedEnd } from "../../task/records/next-state.ts";
 import { isCallbackSeed } from "../../task/steps/callback-token.ts";
 import { attachedKey, takeForgotten } from "../../task/steps/forgotten-steps.ts";
 import { compare, endOf, eventPosition } from "../../task/steps/history-position.ts";
@@ -81,7 +82,7 @@ function afterUndos(run: EndedRun): EndedRun {
     const { error, ...undo } = stored.record;
     // A failed undo of an earlier generation is being retried.
     if (error && undo.generation === task.state.generation) {
-      task = { ...task, state: { ...task.state, state: "failed", undo: UNDO.running } };
+      task = { ...task, state: amendedEnd(task.state, { undo: UNDO.running }, "failed") };
     } else if (error || !undo.done) {
       const result = resultOfUndo(undo, records.get(key)?.record, run.tasks.get(key));
       records.set(attachedKey(key, "undo"), { ...stored, record: { ...undo, done: 1, result } });

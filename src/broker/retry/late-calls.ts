@@ -27,7 +27,8 @@ import { readRestart } from "../../task/read/live-agents.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { editionOf } from "../../task/records/current.ts";
 import { decodeProgress } from "../../task/records/decode.ts";
-import { encodeRecord, type StateRecord } from "../../task/records/records.ts";
+import { encodeRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 
 const NOTHING: Part = { guards: [], writes: [] };
 

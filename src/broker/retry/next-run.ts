@@ -21,10 +21,18 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { unreadKey } from "../../task/keys/signal-keys.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { isUndoing, UNDO } from "../../task/records/current.ts";
+import {
+  DEFERRED_CHECK_MS,
+  deferredUntil,
+  firstStartOf,
+  toScheduled,
+  waitingState,
+} from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
-import type { Counts, SpecRecord, StateRecord } from "../../task/records/records.ts";
+import type { Counts, SpecRecord } from "../../task/records/records.ts";
 import { countsOf } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { tagsAfter } from "../../task/tags.ts";
 import { ownPosition, withoutDeadlines } from "../moves/begin-undo.ts";
@@ -32,7 +40,6 @@ import type { ChangedTask, NewInput } from "../moves/change-spec.ts";
 import { changedSpec, isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
 import type { Edit } from "../moves/edit.ts";
 import { movedTo } from "../moves/edit.ts";
-import { firstStartOf, waitingState } from "../moves/next-state.ts";
 
 /** A way of running a task again. */
 export type Way =
@@ -81,17 +88,23 @@ export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
   const call = way.is === "restart" ? way.call : undefined;
   const wanted = edit.dueAt ?? call?.dueAt ?? at;
   const spec = nextSpec(task, way, Math.max(wanted, at));
-  const state: StateRecord = {
-    ...nextCounts(task, way, spec),
-    state: hasOpenSteps || hooks.length > 0 ? "scheduled" : "pending",
-    at,
+  const counts = nextCounts(task, way, spec);
+  const place = {
     ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
     ...movedTo(edit),
-    ...(hooks.length > 0 && { waitsFor: OLD_HOOK, deferred: {}, hooks }),
-    ...(hasOpenSteps && { waitsFor: OLD_STEPS, deferred: way.is === "again" ? { loop: 1 } : {} }),
   };
-  const dated = edit.dated ?? call?.dated === 1;
-  return { spec, state: waitingState(state, wanted > at ? wanted : undefined, at, dated) };
+  const dueAt = wanted > at ? wanted : undefined;
+  if (!hasOpenSteps && hooks.length === 0) {
+    const dated = edit.dated ?? call?.dated === 1;
+    return { spec, state: waitingState(counts, at, { dueAt, dated }, place) };
+  }
+  const state = toScheduled(counts, at, {
+    ...place,
+    waitsFor: hasOpenSteps ? OLD_STEPS : OLD_HOOK,
+    hooks: hooks.length > 0 ? hooks : undefined,
+    ...deferredUntil(dueAt, at + DEFERRED_CHECK_MS, hasOpenSteps && way.is === "again"),
+  });
+  return { spec, state };
 }
 
 const OLD_HOOK = "an onFailed hook to stop";
@@ -179,7 +192,12 @@ function nextCounts({ spec, state: last }: LastRun, way: Way, next: SpecRecord):
   const keepsSteps = (next.round ?? 1) === (spec.round ?? 1);
   const isSameWork = way.is !== "restart";
   return countsOf({
-    ...{ attempt, spent: attempt, logged, steps, accepted, awakeMs },
+    attempt,
+    spent: attempt,
+    logged,
+    steps,
+    accepted,
+    awakeMs,
     ...(hasEnded ? { generation: (generation || 1) + 1 } : { generation, snoozed: 1, slept: 1 }),
     ...(keepsSteps && { told, toldAt, undo: isUndoing(last) ? undo : undo && UNDO.declared }),
     ...(isSameWork && (last.attempt > 0 || last.firstAt) && firstStartOf(last)),

@@ -4,14 +4,14 @@
  */
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasBegun, UNDO } from "../../task/records/current.ts";
-import type { StateRecord } from "../../task/records/records.ts";
-import { isFinal } from "../../task/records/state.ts";
+import { toEnded } from "../../task/records/next-state.ts";
+import { type EndedState, isEnded, type StateRecord } from "../../task/records/state-record.ts";
 import type { StepRecord } from "../../task/steps/step-record.ts";
 import type { UndoResult } from "../../task/steps/undo.ts";
 
 /** A task as it has ended, or as it will. */
 export interface TaskAtEnd extends StoredTask {
-  readonly state: StateRecord;
+  readonly state: EndedState;
   /** Its real state, if it has not ended yet. */
   readonly open?: StateRecord;
 }
@@ -19,14 +19,13 @@ export interface TaskAtEnd extends StoredTask {
 /** An open task ends as cancelled, unless it is undoing its steps after a failure. */
 export function asEnded(task: StoredTask): TaskAtEnd {
   const open = currentState(task.spec, task.state);
-  if (isFinal(open.state)) return { ...task, state: open };
+  if (isEnded(open)) return { ...task, state: open };
   const { error, reason } = task.spec.ending ?? {};
-  const { error: _ofLastAttempt, ...rest } = open;
-  const state: StateRecord = {
-    ...rest,
-    ...(error && reason ? { state: "failed", error, reason } : { state: "cancelled" }),
-    ...(open.undo && { undo: UNDO.done }),
-  };
+  const undone = open.undo ? { undo: UNDO.done } : undefined;
+  const state =
+    error && reason
+      ? toEnded(open, "failed", open.at, 0, { ...undone, error, reason })
+      : toEnded(open, "cancelled", open.at, 0, { ...undone, error: undefined });
   return { ...task, state, stateRevision: task.readRevision, open };
 }
 

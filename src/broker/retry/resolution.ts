@@ -12,13 +12,13 @@ import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { WITH_STEPS } from "../../task/records/form.ts";
+import { toEnded } from "../../task/records/next-state.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { ResolvedRecord } from "../../task/records/records.ts";
 import { attachedKey, isUndoKey, takeForgotten } from "../../task/steps/forgotten-steps.ts";
 import { START } from "../../task/steps/history-position.ts";
 import { raceIn, readAllSteps, type StepRecord } from "../../task/steps/step-record.ts";
 import { moveWrites } from "../moves/move-writes.ts";
-import { finalState } from "../moves/next-state.ts";
 import { readRetention } from "../queues/queue-settings.ts";
 import { lastAttempt } from "./begin-run.ts";
 import { nameOfStep, undoneSteps } from "./ended-run.ts";
@@ -56,11 +56,11 @@ export async function taskResolution(
     );
   }
   if (await store.get(removingKey(id))) throw new TaskNotFoundError(id);
-  const { error: _error, reason: _reason, cancel: _cancel, ...rest } = ended;
   const { succeededMs } = await readRetention(store, spec, positionOf(spec, ended).queue);
   // A step keeps its time, so that no timer which has fired since wins a race against it.
   const at = spec.parent ? ended.at : given.resolved.at;
-  const state = finalState({ ...rest, ...given }, "succeeded", at, succeededMs);
+  const noFailure = { error: undefined, reason: undefined, cancel: undefined };
+  const state = toEnded(ended, "succeeded", at, succeededMs, { ...noFailure, ...given });
   const run = await runAgain(store, spec, { isResolve: true });
   const hooks = await stopHooks(store, task, given.resolved.at);
   return {

@@ -6,7 +6,9 @@ import type { Acceptance } from "../nodes/acceptances.ts";
 import type { Paid } from "../records/budget-record.ts";
 import { briefOf, type IndexedTask } from "../records/index-entries.ts";
 import type { LimitRecord } from "../records/limit-record.ts";
-import type { ReadyRecord, StateRecord } from "../records/records.ts";
+import { type Changes, toRunning } from "../records/next-state.ts";
+import type { ReadyRecord } from "../records/records.ts";
+import type { RunningState, StateRecord } from "../records/state-record.ts";
 
 /** One attempt at a task, held by one worker since the revision `fence`. */
 export interface Attempt {
@@ -18,7 +20,7 @@ export interface Attempt {
    */
   readonly heldAt?: Revision;
   /** The state record by which it was taken, or the one that replaced it. */
-  readonly state: StateRecord;
+  readonly state: RunningState;
   /**
    * When the handler must start at the latest, so that the permits for its start, with these keys,
    * count long enough.
@@ -64,6 +66,11 @@ export interface LentPermit {
   readonly number: number;
   /** The revision at which it was written. */
   readonly revision: Revision;
+}
+
+/** The attempt with these changes to its state, which the caller has yet to write. */
+export function attemptWith(attempt: Attempt, changes: Changes<RunningState>): Attempt {
+  return { ...attempt, state: toRunning(attempt.state, attempt.state.at, changes) };
 }
 
 /** Fields that a task's state has from its first step on. */

@@ -10,8 +10,7 @@ import { TaskEndedError, TaskNotFoundError, TaskRunningError } from "../failure.
 import { taskKey } from "../keys/keyspace.ts";
 import { readTask, type StoredTask, type TaskRecords } from "../read/task-reader.ts";
 import { currentState } from "../records/current.ts";
-import type { StateRecord } from "../records/records.ts";
-import { isFinal } from "../records/state.ts";
+import type { WaitingState } from "../records/state-record.ts";
 import { type IfRevision, requireUnchanged } from "./if-revision.ts";
 import { LoopHold } from "./loop-hold.ts";
 
@@ -86,14 +85,14 @@ export async function changeTask<T>(
  *
  * @throws TaskRunningError (`TASK_RUNNING`) or TaskEndedError (`TASK_ENDED`) when it does not.
  */
-export function requireWaiting({ spec, state }: StoredTask): StateRecord {
+export function requireWaiting({ spec, state }: StoredTask): WaitingState {
   const current = currentState(spec, state);
   if (current.state === "running") {
     throw new TaskRunningError(
       `Task ${spec.id} is running; only a waiting task can be edited. Nothing was changed.`,
     );
   }
-  if (!isFinal(current.state)) return current;
+  if (current.state === "scheduled" || current.state === "pending") return current;
   throw new TaskEndedError(
     `Task ${spec.id} has already ended (${current.state}); only a waiting task can be edited. ` +
       "Nothing was changed.",

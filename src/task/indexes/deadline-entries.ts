@@ -4,7 +4,8 @@ import { del, put, type Write } from "../../store/part.ts";
 import { deadlineKeyAt } from "../keys/keyspace.ts";
 import type { StoredTask } from "../read/task-reader.ts";
 import { type Form, formOf } from "../records/form.ts";
-import type { SpecRecord, StateRecord } from "../records/records.ts";
+import type { SpecRecord } from "../records/records.ts";
+import type { StateRecord } from "../records/state-record.ts";
 
 /** The entries by which the Beat finds a task that has not started or ended in time. */
 export function deadlineWrites(spec: SpecRecord, form?: Form): Write[] {

@@ -15,7 +15,8 @@ import { isUndoing } from "../records/current.ts";
 import { type IndexedTask, isWhole } from "../records/index-entries.ts";
 import { positionOf } from "../records/position.ts";
 import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";
-import { encodeRecord, type StateRecord } from "../records/records.ts";
+import { encodeRecord } from "../records/records.ts";
+import type { StateRecord } from "../records/state-record.ts";
 
 const FINDING = {
   code: "text",

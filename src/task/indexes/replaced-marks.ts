@@ -4,8 +4,8 @@ import { isOutcomeUnknown } from "../failure.ts";
 import { claimKey, replacedKey } from "../keys/claim-keys.ts";
 import { isUndoing } from "../records/current.ts";
 import type { IndexedTask } from "../records/index-entries.ts";
-import type { StateRecord } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
+import type { StateRecord } from "../records/state-record.ts";
 
 /** Deletes the mark of a task that ends without having done its work. */
 export function markDeletes(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {

@@ -5,8 +5,9 @@ import { acceptanceKey } from "../keys/call-keys.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { readRecords } from "../read/task-reader.ts";
 import { currentState, editionOf, outcomesOf } from "../records/current.ts";
-import { encodeRecord, type StateRecord } from "../records/records.ts";
+import { encodeRecord } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
+import type { StateRecord } from "../records/state-record.ts";
 import type { Acceptance, AcceptanceRecord } from "./acceptances.ts";
 
 /** What the agent knows of a call. The rest of its record follows from the task. */

@@ -1,5 +1,6 @@
 /** Keeps readers of many tasks within bounds when inputs and results are large. */
 import type { Store } from "../../store/store.ts";
+import { amendedEnd } from "../records/next-state.ts";
 import { readTask, type StoredTask } from "./task-reader.ts";
 
 /** A page of tasks or changes ends with the one that brings it to this size. */
@@ -31,6 +32,9 @@ export async function readOutline(store: Store, id: string): Promise<StoredTask 
   return {
     ...task,
     spec: isLarge(spec.input) ? { ...spec, input: undefined } : spec,
-    state: state && isLarge(state.result) ? { ...state, result: undefined } : state,
+    state:
+      state?.state === "succeeded" && isLarge(state.result)
+        ? amendedEnd(state, { result: undefined })
+        : state,
   };
 }

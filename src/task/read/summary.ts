@@ -4,14 +4,9 @@
  */
 import { currentState, isUndoing, loopRound, ownDueAt } from "../records/current.ts";
 import { type AwakeRecord, isAwakeRecord } from "../records/entry-records.ts";
-import type {
-  AsleepRecord,
-  CancelRecord,
-  ProgressRecord,
-  SpecRecord,
-  StateRecord,
-} from "../records/records.ts";
+import type { AsleepRecord, CancelRecord, ProgressRecord, SpecRecord } from "../records/records.ts";
 import { isFinal, type TaskState, type TaskStatus } from "../records/state.ts";
+import type { StateRecord } from "../records/state-record.ts";
 
 /** The records of one task, where they exist. */
 export interface SummedRecords {

@@ -17,9 +17,9 @@ import type {
   CancelRecord,
   ProgressRecord,
   SpecRecord,
-  StateRecord,
 } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
+import type { StateRecord } from "../records/state-record.ts";
 
 /** The records of one task, as of one revision. */
 export interface StoredTask {

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
-import type { ProgressRecord, SpecRecord, StateRecord } from "../records/records.ts";
+import type { ProgressRecord, SpecRecord } from "../records/records.ts";
 import type { TaskState } from "../records/state.ts";
+import type { StateRecord } from "../records/state-record.ts";
 import { viewOf } from "./view.ts";
 
 const spec: SpecRecord = {
@@ -14,7 +15,7 @@ const spec: SpecRecord = {
 const reported: ProgressRecord = { percent: 40, detail: { step: "copy" }, attempt: 1, at: 7 };
 
 function progressOf(state: TaskState, progress?: ProgressRecord) {
-  const record: StateRecord = { state, attempt: 1, worker: "w", takenAt: 5, at: 9 };
+  const record = { state, attempt: 1, worker: "w", takenAt: 5, at: 9 } as StateRecord;
   return viewOf({ spec, state: record, progress, revision: 1 }).progress;
 }
 

@@ -13,10 +13,10 @@ import type {
   ProgressRecord,
   ResolvedRecord,
   SpecRecord,
-  StateRecord,
   TaskSettings,
 } from "../records/records.ts";
 import { isFinal, type TaskState } from "../records/state.ts";
+import type { StateRecord } from "../records/state-record.ts";
 import { withLateExit } from "../stopped-program.ts";
 import { type SummedRecords, summaryOf } from "./summary.ts";
 import { nodeFieldsOf } from "./task-agent.ts";

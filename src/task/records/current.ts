@@ -1,12 +1,14 @@
-import type { Counts, ReadyRecord, SpecRecord, StateRecord } from "./records.ts";
+import { NEVER_TAKEN, toPending, toScheduled } from "./next-state.ts";
+import type { Counts, ReadyRecord, SpecRecord } from "./records.ts";
 import { isFinal } from "./state.ts";
+import type { StateRecord } from "./state-record.ts";
 
 /** A task's state; without a state record the task waits as its spec says. */
 export function currentState(spec: SpecRecord, state: StateRecord | undefined): StateRecord {
   if (state) return state;
   const { createdAt: at, dueAt } = spec;
-  if (dueAt === undefined) return { state: "pending", attempt: 0, at };
-  return { state: "scheduled", attempt: 0, at, dueAt };
+  if (dueAt === undefined) return toPending(NEVER_TAKEN, at);
+  return toScheduled(NEVER_TAKEN, at, { dueAt });
 }
 
 /** Whether any work on the task has been done, even if that used up no attempt. */

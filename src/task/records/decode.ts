@@ -36,8 +36,6 @@ import {
   SETTINGS,
   SPEC,
   type SpecRecord,
-  STATE,
-  type StateRecord,
   type TaskKinds,
   TIMEOUT,
 } from "./records.ts";
@@ -54,6 +52,8 @@ export {
   decodeLog,
   decodeProgress,
 } from "./entry-records.ts";
+
+import { STATE, type StateRecord } from "./state-record.ts";
 
 const GUARDS: Guards<TaskKinds> = {
   ...COMMON,
@@ -87,7 +87,7 @@ const READY_MEMBERS: ReadonlySet<string> = new Set(Object.keys({ ...READY, ...RE
 const isAsleep = fitting(GUARDS, ASLEEP);
 const isNextStep = fitting(GUARDS, NEXT_STEP);
 const asSpecMembers: (record: unknown) => SpecRecord = checked(GUARDS, { ...SPEC, ...SETTINGS });
-const asState: (record: unknown) => StateRecord = checked(GUARDS, { ...COUNTED, ...STATE });
+const asState = checked(GUARDS, { ...COUNTED, ...STATE });
 const asReady = checked(GUARDS, { ...READY, ...READY_COUNTS });
 const asReadySpec = checked(GUARDS, { ...SPEC, ...SETTINGS, ...READY_COUNTS });
 const asDue = checked(GUARDS, { id: "id", name: "text" });
@@ -132,7 +132,7 @@ export function decodeDue(bytes: Uint8Array): DueRecord {
 
 /** @throws RecordMalformedError (`RECORD_MALFORMED`) when the bytes are not a state. */
 export function decodeState(bytes: Uint8Array): StateRecord {
-  const state = asState(decodeObject(bytes));
+  const state = asState(decodeObject(bytes)) as StateRecord;
   if (state.state === "running" && state.worker === undefined) throw malformed("worker");
   return state;
 }

@@ -38,9 +38,9 @@ import {
   type FailedRecord,
   type ReadyRecord,
   type SpecRecord,
-  type StateRecord,
 } from "./records.ts";
 import { isFinal } from "./state.ts";
+import type { StateRecord } from "./state-record.ts";
 
 /**
  * An entry of an index. The value is created only when it is written, because often only the key is

@@ -1,5 +1,6 @@
 import { type ReadyPosition, SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
-import type { SpecRecord, StateRecord } from "./records.ts";
+import type { SpecRecord } from "./records.ts";
+import type { StateRecord } from "./state-record.ts";
 
 /** The fields of a task that determine its place in the queue. */
 export type PlacedTask = Pick<SpecRecord, "id" | "queue" | "priority"> &

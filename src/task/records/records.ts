@@ -1,5 +1,4 @@
 import type { TaskFailure } from "../failure.ts";
-import type { AgentChoice } from "../keys/names.ts";
 import type { Paid } from "./budget-record.ts";
 import type { CancelFacts, FailReason } from "./entry-records.ts";
 import type { LimitRecord } from "./limit-record.ts";
@@ -387,71 +386,6 @@ export interface DueRecord extends Pick<SpecRecord, "id" | "name"> {
   /** For the counts of queues; absent before 0.5.0. */
   readonly queue?: string;
   readonly spec?: SpecRecord;
-}
-
-/** The checked fields of {@link StateRecord}, besides {@link COUNTED}. */
-export const STATE = {
-  state: "state",
-  /** The worker that runs the task, or ran the last attempt. */
-  worker: "text?",
-  /** The release of that worker. */
-  release: "text?",
-  /** The batch in which that worker took it. Worker and batch together are the record's nonce. */
-  hand: "number?",
-  /** When the running or last attempt was taken, by the worker's clock. */
-  takenAt: "number?",
-  /** Running: the keys of permits that it holds while it runs. */
-  permits: "permits?",
-  /** Running: once an attempt with `atMostOnce` has begun, its worker's lease time in ms, or 1. */
-  began: "number?",
-  /** Running: how often it has changed its worker since its method ended at an agent. */
-  adopted: "number?",
-  /** When this record was written, by the writer's clock. */
-  at: "number",
-  /** Why the task failed, or why its last attempt did. */
-  error: "failure?",
-  /** Cancelled: by whom, and why. */
-  cancel: "cancel?",
-  /** Waiting again, or moved: its place, where that differs from the spec. */
-  queue: "queue?",
-  priority: "priority?",
-  sequence: "sequence?",
-  /** Scheduled: when it becomes ready. */
-  dueAt: "number?",
-  /** 1: `dueAt` was given as a date, or is older than `at`, and so does not count from `at`. */
-  dated: "number?",
-  /** Pending or running: the agent for whose free slot the Beat has released a task with labels. */
-  reserved: "text?",
-  /** Asleep between two of its steps: what wakes it. */
-  asleep: "asleep?",
-  /** Scheduled: a new run that waits until the tasks of earlier ones have ended. */
-  deferred: "deferred?",
-  /** Ended or deferred: the hooks that may not have ended. That of its own failure is the last. */
-  hooks: "ids?",
-  /** Ended: when its retention is over; its entry under `expire/` has the same time. */
-  expireAt: "number?",
-} as const;
-
-/**
- * `task/{id}#state`: the authoritative state of a task. Absent: it waits as its spec says, and was
- * never taken.
- */
-export interface StateRecord extends Counts, RecordOf<typeof STATE, TaskKinds> {
-  /** The last agent that had an attempt of it. */
-  readonly agent?: string;
-  /** The worker that requeued or failed it, after `worker` had vanished. */
-  readonly by?: string;
-  readonly result?: unknown;
-  /** Succeeded: a person has given the result. */
-  readonly resolved?: ResolvedRecord;
-  /** Failed: the kind of reason. */
-  readonly reason?: FailReason;
-  /** As `queue`, `priority` and `sequence`. */
-  readonly idle?: true;
-  /** Snoozed by its handler: the reason given. */
-  readonly waitsFor?: string;
-  /** Scheduled until an agent has room: the agent. */
-  readonly calls?: AgentChoice;
 }
 
 /** Who has resolved a task or a step, when and why. */

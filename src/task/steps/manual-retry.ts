@@ -5,7 +5,8 @@
  */
 import { isRaceKey } from "../keys/step-keys.ts";
 import type { StoredTask } from "../read/task-reader.ts";
-import type { SpecRecord, StateRecord } from "../records/records.ts";
+import type { SpecRecord } from "../records/records.ts";
+import type { StateRecord } from "../records/state-record.ts";
 import { type PassedSteps, raceIn, type StoredStep } from "./step-record.ts";
 
 /** What the caller of a retry says about steps, by their names. */

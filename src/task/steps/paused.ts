@@ -3,7 +3,7 @@
  * stored like a snooze with an error, so every version can replay, cancel and time it out.
  */
 import type { Runtime } from "../../base/async/loop.ts";
-import type { StateRecord } from "../records/records.ts";
+import type { StateRecord } from "../records/state-record.ts";
 
 /** The `waitsFor` of a workflow whose replay has thrown. */
 export const CODE_FIX = "a fix of its code";

@@ -1,8 +1,8 @@
 /** What a task stores about the undo of its steps (rule 11). */
 
 import { isDeferred, isUndoing } from "../records/current.ts";
-import type { StateRecord } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
+import type { StateRecord } from "../records/state-record.ts";
 import { isUndoKey, stepOfRecord } from "./forgotten-steps.ts";
 import type { StoredStep } from "./step-record.ts";
 

@@ -14,7 +14,12 @@ import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { put } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
-import { type Attempt, attemptHolds, indexedTask } from "../../task/attempts/attempt.ts";
+import {
+  type Attempt,
+  attemptHolds,
+  attemptWith,
+  indexedTask,
+} from "../../task/attempts/attempt.ts";
 import { changeTask, taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
@@ -50,7 +55,7 @@ async function marked(
   { attempt, spec }: OnceRun,
   { store, runtime, giveUp, leaseTtlMs = 1 }: AttemptRunDeps,
 ): Promise<Attempt | undefined> {
-  const state = { ...attempt.state, began: leaseTtlMs };
+  const { state } = attemptWith(attempt, { began: leaseTtlMs });
   const witness = taskKey(attempt.id, "state");
   const writes = [put(witness, encodeState(indexedTask(attempt, spec), state))];
   const part = { guards: [attemptHolds(attempt)], writes, witness };

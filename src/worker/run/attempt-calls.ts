@@ -31,7 +31,7 @@ import {
   readAcceptance,
 } from "../../task/nodes/acceptances.ts";
 import { isFirstTry } from "../../task/records/current.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
 import { markBegun, type OnceRun } from "./at-most-once.ts";
 import type { HandlerOutput } from "./handler-output.ts";

@@ -3,7 +3,12 @@ import type { Runtime } from "../../base/async/loop.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Write } from "../../store/part.ts";
-import { type Attempt, type HeldAttempt, withSteps } from "../../task/attempts/attempt.ts";
+import {
+  type Attempt,
+  attemptWith,
+  type HeldAttempt,
+  withSteps,
+} from "../../task/attempts/attempt.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import { stepInBatch } from "../../task/define/batch.ts";
 import type { AttemptReport } from "../../task/define/middleware.ts";
@@ -310,7 +315,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const agent = this.agentCalls?.facts;
     if (!output && !this.#keeps && !agent) return attempt;
     const steps = this.#keeps ? withSteps(attempt) : undefined;
-    return { ...attempt, state: { ...attempt.state, ...output, ...agent, ...steps } };
+    return attemptWith(attempt, { ...output, ...agent, ...steps });
   }
 
   /**

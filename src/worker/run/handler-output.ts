@@ -12,7 +12,8 @@ import type { Revision } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempts/attempt.ts";
 import { readLogRecords, requireLogText } from "../../task/attempts/log.ts";
 import type { RealCost } from "../../task/define/limit-options.ts";
-import type { LogRecord, SpecRecord, StateRecord } from "../../task/records/records.ts";
+import type { LogRecord, SpecRecord } from "../../task/records/records.ts";
+import type { SharedFields, StateRecord } from "../../task/records/state-record.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { type LogDeps, LogWriter } from "./log-writer.ts";
 import { ProgressReporter } from "./progress-reporter.ts";
@@ -136,7 +137,7 @@ export class HandlerOutput {
   }
 
   /** What the task's state notes with the outcome; `undefined`: nothing. */
-  get facts(): Partial<StateRecord> | undefined {
+  get facts(): Partial<SharedFields> | undefined {
     const { workflow } = this.#run;
     const told = workflow && this.#count > 0 && this.#outputCountUpTo(workflow.history.revision);
     return told || this.#log ? { ...(this.#log && { logged: 1 }), ...told } : undefined;

@@ -36,6 +36,7 @@ import { InvalidCommitError, isUnavailable, StoreBusyError } from "../../store/s
 import {
   type Attempt,
   attemptHolds,
+  attemptWith,
   indexedTask,
   type LentPermit,
 } from "../../task/attempts/attempt.ts";
@@ -48,6 +49,7 @@ import type { Acceptance } from "../../task/nodes/acceptances.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
 import { isDeferred, loopRound } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
+import { toRunning } from "../../task/records/next-state.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
@@ -129,8 +131,8 @@ export class OutcomeRecorder {
     const paid = costs && (await costs.close(isUnbegun, decided.kind === "released"));
     const ending = run.ending();
     let facts = this.#facts(run, writes);
-    const state = paid && { ...ending.state, paid: paysAgain(run, decided) ? {} : paid };
-    const attempt = state ? { ...ending, state } : ending;
+    const charged = paid && { paid: paysAgain(run, decided) ? {} : paid };
+    const attempt = charged ? attemptWith(ending, charged) : ending;
     this.#deps.retries.ending(attempt, decided);
     for (let outcome = decided; ; ) {
       let ended: Ended | undefined;
@@ -434,7 +436,7 @@ async function handOver(
   // A first step would have to move the task to another batch. The replay finds it again.
   if (formOf(task, attempt.state) !== formOf(task, run.attempt.state)) return run.attempt;
   const witness = taskKey(attempt.id, "state");
-  const state = { ...attempt.state, at: runtime.clock.now() };
+  const state = toRunning(attempt.state, runtime.clock.now());
   const part = {
     guards: [attemptHolds(attempt)],
     writes: [put(witness, encodeState(task, state)), ...writes],

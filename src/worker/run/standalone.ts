@@ -13,6 +13,7 @@ import { withoutCodec } from "../../store/views.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
+import { NEVER_TAKEN, toRunning } from "../../task/records/next-state.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { HostSlot, Pause, StepsHost } from "../steps/engine/host.ts";
 import { Journal } from "../steps/engine/journal.ts";
@@ -90,8 +91,12 @@ function hostOf(
 ): StepsHost {
   const { id, name, queue, priority, createdAt: at } = spec;
   const attempt: Attempt = {
-    ...{ id, fence: 0, bytes: 0, ready: { id, name }, position: { queue, priority, sequence: "" } },
-    state: { state: "running", attempt: 1, at, takenAt: at },
+    id,
+    fence: 0,
+    bytes: 0,
+    ready: { id, name },
+    position: { queue, priority, sequence: "" },
+    state: toRunning(NEVER_TAKEN, at, { attempt: 1, takenAt: at }),
   };
   const nothing = () => {};
   const unused = () => {

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { del } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import type { TaskView } from "../../../src/task/read/view.ts";
-import type { StateRecord } from "../../../src/task/records/records.ts";
+import type { StateRecord } from "../../../src/task/records/state-record.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { troubledApp } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";

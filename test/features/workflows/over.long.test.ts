@@ -7,8 +7,8 @@ import { defineTask } from "../../../src/task/define/task.ts";
 import { parseTaskKey, taskKey } from "../../../src/task/keys/keyspace.ts";
 import { OVER_RANGE, overKey } from "../../../src/task/keys/step-keys.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
-import type { StateRecord } from "../../../src/task/records/records.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
+import type { StateRecord } from "../../../src/task/records/state-record.ts";
 import { overWrite } from "../../../src/task/steps/over.ts";
 import { createWorld, type World } from "../../support/world.ts";
 

@@ -2,7 +2,7 @@ import type { App } from "../../../src/index.ts";
 import type { Revision } from "../../../src/store/store.ts";
 import { parseTaskKey, tasksRange } from "../../../src/task/keys/keyspace.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
-import type { StateRecord } from "../../../src/task/records/records.ts";
+import type { StateRecord } from "../../../src/task/records/state-record.ts";
 
 /** A state that a task had from a revision on. */
 export interface PastState {

@@ -23,8 +23,8 @@ import { readOr, readRecords, type StoredTask } from "../../../task/read/task-re
 import { isUndoing } from "../../../task/records/current.ts";
 import { decodeState } from "../../../task/records/decode.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
-import type { StateRecord } from "../../../task/records/records.ts";
 import { isFinal } from "../../../task/records/state.ts";
+import type { StateRecord } from "../../../task/records/state-record.ts";
 import { deleteDiscarded } from "../../../task/steps/discarded-signals.ts";
 import { isForgotten, takeForgotten } from "../../../task/steps/forgotten-steps.ts";
 import { START } from "../../../task/steps/history-position.ts";

@@ -15,7 +15,7 @@ import { expiredFailure, type TaskFailure } from "../../../task/failure.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { ID_LENGTH_MAX, isId } from "../../../task/keys/names.ts";
 import { usesSeeds } from "../../../task/processes/known-layout.ts";
-import type { StateRecord } from "../../../task/records/records.ts";
+import type { StateRecord } from "../../../task/records/state-record.ts";
 import { seedOfChild } from "../../../task/steps/seeds.ts";
 import { tagsFollowInput, withParentTags, withTags } from "../../../task/tags.ts";
 import type { NewTask, StepsHost } from "../engine/host.ts";

@@ -1,0 +1,185 @@
+/**
+ * Makes every state of a task; `broker/moves/move.ts` writes it.
+ *
+ * Each of the four constructors carries over the shared fields of the last state, and those that it
+ * names. It also carries over fields that this release does not know, because a newer one may need
+ * them. A change to `undefined` removes a field.
+ */
+import type { Counts } from "./records.ts";
+import type { FinalState, TaskState } from "./state.ts";
+import {
+  type EndedState,
+  FIELDS_OF,
+  type OwnField,
+  type PendingState,
+  type RunningState,
+  type ScheduledState,
+  type SharedFields,
+  type StateRecord,
+  type WaitingState,
+} from "./state-record.ts";
+
+/** What a state is made from: the last one, or only counters if nothing else is to last. */
+type Origin = StateRecord | (Counts & { readonly [Field in OwnField | "state"]?: never });
+
+/** New values for fields of a state. */
+export type Changes<State extends SharedFields> = {
+  readonly [Field in Exclude<keyof State, "state" | "attempt" | "at">]?: State[Field] | undefined;
+} & { readonly attempt?: number };
+
+/** New values for the fields that every state may have. */
+export type SharedChanges = Changes<SharedFields>;
+
+/** The origin of a task's first state. */
+export const NEVER_TAKEN: Counts = { attempt: 0 };
+
+/** The fields that a constructor drops, given those that it carries over. */
+function allBut(...carried: readonly OwnField[]): ReadonlySet<string> {
+  const own = Object.values(FIELDS_OF).flat();
+  return new Set(own.filter((field) => !carried.includes(field)));
+}
+
+const NOT_TO_SCHEDULED = allBut("asleep", "deferred", "hooks", "calls", "waitsFor");
+const NOT_TO_PENDING = allBut();
+const NOT_TO_PAUSED = allBut("waitsFor");
+const NOT_TO_RUNNING = allBut("reserved", "permits", "began", "adopted");
+const NOT_TO_ENDED = new Set([
+  ...allBut("result", "resolved", "reason", "cancel", "hooks", "began"),
+  "kept",
+]);
+
+/** The task waits until `dueAt`. What it has waited for so far stays. */
+export function toScheduled(
+  from: Origin,
+  at: number,
+  changes: Changes<ScheduledState> & { readonly dueAt: number },
+): ScheduledState {
+  return made("scheduled", from, NOT_TO_SCHEDULED, at, changes);
+}
+
+/** The task waits for a worker. A paused one keeps the reason for its pause. */
+export function toPending(from: Origin, at: number, changes?: Changes<PendingState>): PendingState {
+  const dropped = from.pausedAt === undefined ? NOT_TO_PENDING : NOT_TO_PAUSED;
+  return made("pending", from, dropped, at, changes);
+}
+
+/** A worker takes the task, or its attempt notes something. What the attempt holds stays. */
+export function toRunning(from: Origin, at: number, changes?: Changes<RunningState>): RunningState {
+  return made("running", from, NOT_TO_RUNNING, at, changes);
+}
+
+/** The state of an ended task whose removal is planned. */
+export type FinalRecord = EndedState & { readonly expireAt: number };
+
+/** The task ends and is kept for `keepMs`, or its end is amended. It gives up all permits. */
+export function toEnded(
+  from: Origin,
+  state: FinalState,
+  at: number,
+  keepMs: number,
+  changes?: Changes<EndedState>,
+): FinalRecord {
+  const ended = made<EndedState & { expireAt: number }>(state, from, NOT_TO_ENDED, at, changes);
+  ended.expireAt = at + keepMs;
+  return ended;
+}
+
+function made<State extends StateRecord>(
+  state: TaskState,
+  from: Origin,
+  dropped: ReadonlySet<string>,
+  at: number,
+  changes: object | undefined,
+): State {
+  // An object built by spreads, or with deleted fields, is slow to serialize as JSON.
+  const next: Record<string, unknown> = Object.assign({}, STATE_FIRST, from as object);
+  for (const field in from) if (dropped.has(field)) next[field] = undefined;
+  Object.assign(next, changes);
+  next.state = state;
+  next.at = at;
+  return next as unknown as State;
+}
+
+const STATE_FIRST = { state: undefined };
+
+/** The same state with other values in its shared fields. */
+export function amended(state: StateRecord, changes: SharedChanges): StateRecord {
+  const { at } = state;
+  switch (state.state) {
+    case "scheduled":
+      return toScheduled(state, at, { ...changes, dueAt: state.dueAt, dated: state.dated });
+    case "pending":
+      return toPending(state, at, { ...changes, reserved: state.reserved });
+    case "running":
+      return toRunning(state, at, changes);
+    default:
+      return amendedEnd(state, { ...changes, kept: undefined });
+  }
+}
+
+/** An end with other facts, at the same time and with the same retention. */
+export function amendedEnd(
+  end: EndedState,
+  changes: Changes<EndedState>,
+  state = end.state,
+): EndedState {
+  return toEnded(end, state, end.at, (end.expireAt ?? end.at) - end.at, changes);
+}
+
+/** Delay of the Beat's first check of a deferred run. An older Beat starts the run then. */
+export const DEFERRED_CHECK_MS = 10_000;
+
+/** When a waiting task becomes ready. */
+export interface Due {
+  /** `undefined`: at once. */
+  readonly dueAt: number | undefined;
+  /** The due time does not count from the time of the move. */
+  readonly dated?: boolean | undefined;
+}
+
+/**
+ * A waiting state: scheduled if the task has a due time, else pending. A deferred run stays
+ * deferred, and only notes that time.
+ */
+export function waitingState(
+  from: Origin,
+  at: number,
+  { dueAt, dated }: Due,
+  changes?: SharedChanges,
+): WaitingState {
+  if (from.state === "scheduled" && from.deferred) {
+    const deferral = deferredUntil(dueAt, at + DEFERRED_CHECK_MS, from.deferred.loop);
+    return toScheduled(from, at, { ...changes, ...deferral });
+  }
+  if (dueAt === undefined) return toPending(from, at, changes);
+  // A Beat before 0.5.0 leaves `deferred` in a run that it starts.
+  const due = { dueAt, dated: dated ? 1 : undefined, deferred: undefined };
+  return toScheduled(from, at, { ...changes, ...due });
+}
+
+/**
+ * The fields of a deferred run whose own due time is `dueAt`. The Beat checks it at the later of
+ * both times. `loop`: it is the next round of a loop.
+ */
+export function deferredUntil(
+  dueAt: number | undefined,
+  check: number,
+  loop?: number | boolean,
+): Required<Pick<ScheduledState, "dueAt" | "deferred">> {
+  const checkAt = Math.max(dueAt ?? 0, check);
+  const deferred = { checkAt, ...(dueAt && { dueAt }), ...(loop && { loop: 1 }) };
+  return { dueAt: checkAt, deferred };
+}
+
+/** The time of a task's first start, which the next take would otherwise overwrite. */
+export function firstStartOf({
+  takenAt,
+  firstAt = takenAt,
+}: Partial<SharedFields>): Pick<Counts, "firstAt"> {
+  return firstAt ? { firstAt } : {};
+}
+
+/** The same, with the start of an attempt that a later take continues. */
+export function startsOf(state: StateRecord): Pick<Counts, "firstAt" | "attemptAt"> {
+  return { ...firstStartOf(state), attemptAt: state.attemptAt || (state.takenAt ?? 0) };
+}

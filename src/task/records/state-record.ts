@@ -1,0 +1,135 @@
+/**
+ * `task/{id}#state`: the authoritative state of a task. Absent: it waits as its spec says, and was
+ * never taken.
+ *
+ * Each state has the shared fields and some of its own. `next-state.ts` makes all states. A record
+ * of 0.5.0 or earlier may still have fields of the state before it; the next move drops them.
+ */
+import type { AgentChoice } from "../keys/names.ts";
+import type { FailReason } from "./entry-records.ts";
+import type { RecordOf } from "./record-members.ts";
+import type { Counts, ResolvedRecord, TaskKinds } from "./records.ts";
+import { type FinalState, isFinal } from "./state.ts";
+
+/** The checked fields that every state may have, besides its counters. */
+const SHARED = {
+  /** When this record was written, by the writer's clock. */
+  at: "number",
+  /** The worker that runs the task, or ran the last attempt. */
+  worker: "text?",
+  /** The release of that worker. */
+  release: "text?",
+  /** The batch in which that worker took it. Worker and batch together are the record's nonce. */
+  hand: "number?",
+  /** When the running or last attempt was taken, by the worker's clock. */
+  takenAt: "number?",
+  /** Why the task failed, or why its last attempt did. */
+  error: "failure?",
+  /** Waiting again, or moved: its place, where that differs from the spec. */
+  queue: "queue?",
+  priority: "priority?",
+  sequence: "sequence?",
+} as const;
+
+/** The fields that every state may have. They last from one state to the next. */
+export interface SharedFields extends Counts, RecordOf<typeof SHARED, TaskKinds> {
+  /** The last agent that had an attempt of it. */
+  readonly agent?: string;
+  /** The worker that requeued or failed it, after `worker` had vanished. */
+  readonly by?: string;
+  /** As `queue`, `priority` and `sequence`. */
+  readonly idle?: true;
+}
+
+/** The checked fields of {@link OwnFields}. */
+const OWN = {
+  /** When it becomes ready. */
+  dueAt: "number?",
+  /** 1: `dueAt` was given as a date, or is older than `at`, and so does not count from `at`. */
+  dated: "number?",
+  /** It sleeps between two of its steps: what wakes it. */
+  asleep: "asleep?",
+  /** It is a new run that waits until the tasks of earlier ones have ended. */
+  deferred: "deferred?",
+  /** Ended or deferred: the hooks that may not have ended. That of its own failure is the last. */
+  hooks: "ids?",
+  /** The agent for whose free slot the Beat has released a task with labels. */
+  reserved: "text?",
+  /** The keys of permits that it holds while it runs. */
+  permits: "permits?",
+  /**
+   * Once an attempt with `atMostOnce` has begun: its worker's lease time in ms, or 1. After the end
+   * it tells a retry that the task had `atMostOnce`, even if its spec does not say so.
+   */
+  began: "number?",
+  /** How often it has changed its worker since its method ended at an agent. */
+  adopted: "number?",
+  /** Who cancelled it, and why. */
+  cancel: "cancel?",
+  /** When its retention is over; its entry under `expire/` has the same time. */
+  expireAt: "number?",
+} as const;
+
+/** The fields that only some states have; {@link FIELDS_OF} says which. */
+interface OwnFields extends RecordOf<typeof OWN, TaskKinds> {
+  /** The agent that must have room for it. */
+  readonly calls?: AgentChoice;
+  /** What it waits for, in words. A pending task has this only while it is paused. */
+  readonly waitsFor?: string;
+  readonly result?: unknown;
+  /** A person has given the result. */
+  readonly resolved?: ResolvedRecord;
+  /** The kind of reason why it failed. */
+  readonly reason?: FailReason;
+}
+
+/** The name of a field that only some states have. */
+export type OwnField = keyof OwnFields;
+
+/** The fields that each state may have besides {@link SharedFields}. */
+export const FIELDS_OF = {
+  scheduled: ["dueAt", "dated", "asleep", "deferred", "hooks", "calls", "waitsFor"],
+  pending: ["reserved", "waitsFor"],
+  running: ["reserved", "permits", "began", "adopted"],
+  ended: ["expireAt", "result", "resolved", "reason", "cancel", "hooks", "began"],
+} as const satisfies Record<string, readonly OwnField[]>;
+
+/** The checked fields of {@link StateRecord}, besides its counters. */
+export const STATE = { state: "state", ...SHARED, ...OWN } as const;
+
+/** The fields of other states are `never`, so that a reader need not test the state first. */
+type With<Own extends OwnField> = SharedFields &
+  Pick<OwnFields, Own> & { readonly [Other in Exclude<OwnField, Own>]?: never };
+
+/** The task waits for a time, its steps, an agent or other tasks. */
+export interface ScheduledState extends With<(typeof FIELDS_OF.scheduled)[number]> {
+  readonly state: "scheduled";
+  readonly dueAt: number;
+}
+
+/** The task waits for a worker. */
+export interface PendingState extends With<(typeof FIELDS_OF.pending)[number]> {
+  readonly state: "pending";
+}
+
+/** A worker has the task. */
+export interface RunningState extends With<(typeof FIELDS_OF.running)[number]> {
+  readonly state: "running";
+}
+
+/** The task has ended, and holds no permits. */
+export interface EndedState extends With<(typeof FIELDS_OF.ended)[number]> {
+  readonly state: FinalState;
+  readonly kept?: never;
+}
+
+/** The state of a task that waits. */
+export type WaitingState = ScheduledState | PendingState;
+
+/** The state of a task. */
+export type StateRecord = WaitingState | RunningState | EndedState;
+
+/** Whether it is the state of a task that has ended. */
+export function isEnded(state: StateRecord): state is EndedState {
+  return isFinal(state.state);
+}
