@@ -11,6 +11,7 @@ import { type Attempt, withSteps } from "../../task/attempts/attempt.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { formOf } from "../../task/records/form.ts";
+import { afterSleep } from "../../task/records/next-counts.ts";
 import {
   type SharedChanges,
   startsOf,
@@ -66,8 +67,7 @@ export function asleep(
   const state = toScheduled(attempt.state, at, {
     ...waiting,
     ...acquitted({ ...countsOf(attempt.state), steps: 1 }),
-    snoozed: (attempt.state.snoozed ?? 0) + 1,
-    slept: (attempt.state.slept ?? 0) + 1,
+    ...afterSleep(attempt.state),
     ...startsOf(attempt.state),
     ...withSteps(attempt),
     waitsFor,

@@ -22,8 +22,9 @@ import { agentKey, attemptKey, taskKey } from "../../task/keys/keyspace.ts";
 import { forgottenNodeKey, unreachableKey } from "../../task/keys/node-keys.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import { agentIn } from "../../task/read/live-agents.ts";
-import { isFirstTry } from "../../task/records/current.ts";
+import { hasSteps, isFirstTry } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
+import { afterFailedTry, afterSnooze } from "../../task/records/next-counts.ts";
 import {
   firstStartOf,
   type SharedChanges,
@@ -35,6 +36,7 @@ import {
 import {
   type AttemptOutcome,
   type AttemptRecord,
+  countsOf,
   encodeRecord,
   type SpecRecord,
 } from "../../task/records/records.ts";
@@ -97,8 +99,8 @@ export function retried(
   const also = [history, ...facts.also];
   if (step) {
     also.push(step, ...deadlinesWithSteps(attempt, facts.spec));
-    const spent = changes.spent ?? attempt.state.spent ?? 0;
-    Object.assign(changes, withSteps(attempt), { spent: spent + 1 });
+    const counts = { ...countsOf(attempt.state), ...acquitted(attempt.state) };
+    Object.assign(changes, withSteps(attempt), afterFailedTry(counts));
   }
   const dueAt = delayMs === 0 ? undefined : at + delayMs;
   const state = waitingState(attempt.state, at, { dueAt, dated }, changes);
@@ -108,7 +110,7 @@ export function retried(
 /** The task waits as if it had not been taken. */
 export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
   const waits = waiting(attempt, attempt.state.attempt - 1);
-  const starts = attempt.state.steps === 1 && startsOf(attempt.state);
+  const starts = hasSteps(attempt.state) && startsOf(attempt.state);
   const state = toPending(attempt.state, facts.at, { ...waits, ...starts });
   return waitsAgain(attempt, state, withExpiry(attempt, facts));
 }
@@ -156,7 +158,7 @@ type Snoozed = Outcome & { kind: "snoozed" };
 export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts): FinishPart {
   const { delayMs, waitsFor, calls, stopped, unbegun, unguarded, pausedBy } = outcome;
   const { at } = facts;
-  const { refused = 0, snoozed = 0 } = attempt.state;
+  const { refused = 0 } = attempt.state;
   const earlier = attempt.state.attempt - 1;
   const state = toScheduled(attempt.state, at, {
     ...waiting(attempt, earlier),
@@ -165,7 +167,7 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
     ...(!lacksKey(outcome) &&
       (unbegun
         ? { refused: refused + 1 }
-        : { snoozed: snoozed + 1, ...firstStartOf(attempt.state) })),
+        : { ...afterSnooze(attempt.state), ...firstStartOf(attempt.state) })),
     ...(waitsFor === undefined ? undefined : { waitsFor }),
     ...(pausedBy && { error: pausedBy, pausedAt: attempt.state.pausedAt ?? at }),
     ...(calls && { calls: calls.choice }),
