@@ -121,7 +121,7 @@ export function amended(state: StateRecord, changes: SharedChanges): StateRecord
 export function amendedEnd(
   end: EndedState,
   changes: Changes<EndedState>,
-  state = end.state,
+  state: FinalState = end.state,
 ): EndedState {
   return toEnded(end, state, end.at, (end.expireAt ?? end.at) - end.at, changes);
 }

@@ -13,6 +13,7 @@ import { type FinalState, isFinal } from "./state.ts";
 
 /** The checked fields that every state may have, besides its counters. */
 const SHARED = {
+  state: "state",
   /** When this record was written, by the writer's clock. */
   at: "number",
   /** The worker that runs the task, or ran the last attempt. */
@@ -32,7 +33,7 @@ const SHARED = {
 } as const;
 
 /** The fields that every state may have. They last from one state to the next. */
-export interface SharedFields extends Counts, RecordOf<typeof SHARED, TaskKinds> {
+export interface SharedFields extends Counts, RecordOf<Omit<typeof SHARED, "state">, TaskKinds> {
   /** The last agent that had an attempt of it. */
   readonly agent?: string;
   /** The worker that requeued or failed it, after `worker` had vanished. */
@@ -92,10 +93,10 @@ export const FIELDS_OF = {
   pending: ["reserved", "waitsFor"],
   running: ["reserved", "permits", "began", "adopted"],
   ended: ["expireAt", "result", "resolved", "reason", "cancel", "hooks", "began"],
-} as const satisfies Record<string, readonly OwnField[]>;
+} as const;
 
 /** The checked fields of {@link StateRecord}, besides its counters. */
-export const STATE = { state: "state", ...SHARED, ...OWN } as const;
+export const STATE: typeof SHARED & typeof OWN = { ...SHARED, ...OWN };
 
 /** The fields of other states are `never`, so that a reader need not test the state first. */
 type With<Own extends OwnField> = SharedFields &
