@@ -1,7 +1,8 @@
 /** A handler that enqueues with the `unique` key of its own task gets no next task. */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
-import type { SpecRecord, StateRecord } from "../records/records.ts";
+import type { SpecRecord } from "../records/records.ts";
+import type { StateRecord } from "../records/state-record.ts";
 
 /**
  * Checks a call whose key is held by the task that makes it. A timer or a listener keeps the

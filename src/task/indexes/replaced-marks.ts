@@ -3,8 +3,8 @@ import { del, type Write } from "../../store/part.ts";
 import { claimKey, replacedKey } from "../keys/claim-keys.ts";
 import { mayHaveWorked } from "../records/current.ts";
 import type { IndexedTask } from "../records/index-entries.ts";
-import type { StateRecord } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
+import type { StateRecord } from "../records/state-record.ts";
 
 /** Deletes the mark of a task that ends without having done its work. */
 export function markDeletes(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
