@@ -181,7 +181,8 @@ export class AttemptCheck {
     if (before?.state !== "running" || !next || task.spec?.chunk) return;
     const find = (invariant: Invariant, what: string) => this.#find(invariant, revision, id, what);
     if (next.state === "succeeded") {
-      this.#checkResult(revision, id, next.result, holder);
+      // The result of a hook is not stored.
+      if (!task.spec?.hookOf) this.#checkResult(revision, id, next.result, holder);
       return;
     }
     const text = next.error?.message ?? next.waitsFor ?? "";

@@ -138,6 +138,8 @@ export class ReplaceCheck {
       this.#find("U4", id, `it was refused for ${name} after the first refused task was due`);
     }
     if (!this.#isOutItself(named)) this.#count("refused for a child");
+    // The call that has replaced it came before the refusal, and so has taken the doubt along.
+    if (holder.isReplaced) return;
     named.refusal ??= { revision: this.#revision, dueAt };
     holder.refusedFor = named;
     for (const each of holder.earlier) each.isReported = true;

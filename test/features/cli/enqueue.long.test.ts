@@ -145,6 +145,17 @@ test("enqueue: with --unique, the id of the task that has the key is printed, an
   expect(bad.stderr).toContain("unique must be a string of 1 to 2000 characters");
 });
 
+test("enqueue: --replace-always cancels the task that has the key", async () => {
+  await using place = await makePlace();
+  const call = ["enqueue", "--replace-always", "alarm", "--unique", "s1"];
+  const first = await place.etask(...call);
+  const second = await place.etask(...call);
+  const app = await place.app();
+  const stored = await app.store.get(`task/${second.stdout}#spec`);
+  const { replace } = JSON.parse(Buffer.from(stored?.value ?? []).toString());
+  expect(replace).toEqual({ key: "s1", always: 1, of: first.stdout });
+});
+
 test("enqueue: --each takes one input per line, and all of them or none", async () => {
   await using place = await makePlace();
   const file = join(place.directory, "inputs.jsonl");

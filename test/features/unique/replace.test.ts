@@ -116,6 +116,42 @@ test.each(["deaf", "hangs", "fails to undo"] as const)(
   },
 );
 
+const ALWAYS = { unique: { key: "post", replace: "always" } } as const;
+
+test.each([
+  ["deaf", "A ends"],
+  ["fails to undo", "undo ends"],
+] as const)("replace: with always, the task runs after a holder that %s", async (how, last) => {
+  await using t = await setUp();
+  await t.begin(how);
+  await t.call({ text: "B" }, ALWAYS);
+  const next = await t.call({ text: "C" }, { ...ALWAYS, in: "6s" });
+  expect((await t.end(next))?.state).toBe("succeeded");
+  expect(t.log.slice(-2)).toEqual([last, "C"]);
+});
+
+test.each([2_000, 500])("replace: calls every %d ms do not extend a doubt", async (everyMs) => {
+  await using t = await setUp();
+  await t.begin("deaf");
+  const calls = [];
+  for (let ms = 0; ms < 12_000; ms += everyMs) {
+    calls.push(await t.call({ text: "B" }, { in: "5s" }));
+    await t.world.drive(t.pause(everyMs));
+  }
+  const ends = [];
+  for (const call of calls) ends.push(await t.end(call));
+  expect(ends.map((end) => end?.error?.code)).toContain("REPLACED_TOO_LATE");
+  expect(ends.at(-1)?.state).toBe("succeeded");
+});
+
+test("replace: a refused task that is due at once does not shorten a doubt", async () => {
+  await using t = await setUp();
+  await t.begin("deaf");
+  await t.end(await t.call({ text: "B" }, { in: "3d" }));
+  await t.end(await t.call({ text: "C" }));
+  expect((await t.end(await t.call({ text: "D" })))?.error?.code).toBe("REPLACED_TOO_LATE");
+});
+
 test("replace: a cancel of the new task does not hide the earlier holder", async () => {
   await using t = await setUp();
   await t.begin("deaf");
@@ -298,6 +334,8 @@ test("replace: is refused with again and in schedules, and over HTTP without can
   await using t = await setUp();
   const both = { unique: { key: "k", again: true, replace: true } };
   await expect(t.call({ text: "A" }, both)).rejects.toThrow("not both");
+  const wrong = { unique: { key: "k", replace: "never" as never } };
+  await expect(t.call({ text: "A" }, wrong)).rejects.toThrow('must be "always", true or false');
   const schedule = { task: t.publish, input: { text: "A" }, every: "1h" } as const;
   await expect(t.app.schedules.create("s", schedule)).rejects.toThrow("cannot use unique.replace");
   const post = (rights: string[], name: string, given: object) => {
@@ -306,7 +344,7 @@ test("replace: is refused with again and in schedules, and over HTTP without can
   };
   const own = { name: "child", unique: { key: "k", replace: true } };
   const defined = { name: "publish", input: { text: "A" } };
-  for (const given of [own, defined]) {
+  for (const given of [own, { ...own, ...ALWAYS }, defined]) {
     await expect(post(["enqueue"], "tasks.enqueue", given)).rejects.toThrow('right "cancel"');
     await post(["enqueue", "cancel"], "tasks.enqueue", given);
   }

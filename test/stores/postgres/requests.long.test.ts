@@ -309,6 +309,25 @@ test("requests: the guide's SQL, grants, trigger and Python work", async ({ skip
   expect(await shop.app.tasks.handle(stdout.trim()).result()).toEqual({ to: "sales" });
 });
 
+test("requests: a handler's own key and a wrong replace are refused at once", async () => {
+  await using shop = await openShop();
+  const { tx, sql } = shop;
+  const wrong = sql("select etask.enqueue('a', '1', $1)", { unique: { key: "k", replace: "no" } });
+  await expect(wrong).rejects.toThrow('unique.replace must be "always", true or false; got "no"');
+  const timer = defineTask<void, string>({
+    name: "timer",
+    unique: { key: "game", replace: "always" },
+    async run() {
+      await sql("BEGIN");
+      const next: Promise<unknown> = timer.delay(undefined, { tx });
+      return next.then(() => "accepted", String).finally(() => sql("COMMIT"));
+    },
+  });
+  await using app = await createApp({ store: shop.store, tasks: [timer], logger: false });
+  await app.createWorker().start();
+  expect(await (await timer.delay()).result()).toContain("cancel the task itself");
+});
+
 test("requests: calls with replace take effect after the commit, in their order", async () => {
   await using shop = await openShop();
   const { app, tx, sql, mail } = shop;

@@ -14,20 +14,65 @@ test("replace: its rules hold", async () => {
   }
 }, 300_000);
 
+const HOLDERS = "src/broker/moves/earlier-holders.ts";
+const REPLACE = "src/broker/enqueue/replace.ts";
+
 test.each([
   {
+    name: "a task does not wait for the children of an earlier holder",
+    file: HOLDERS,
+    find: 'if (!isFinal(step.state)) return "active";',
+    replace: "",
+    caughtBy: "U1",
+  },
+  {
     name: "a replaced task leaves no mark",
-    file: "src/broker/enqueue/replace.ts",
+    file: REPLACE,
     find: "last && !cancel?.hasEnded ? [put(",
     replace: "false ? [put(",
     caughtBy: "U2",
   },
   {
     name: "a task does not inherit the earlier holders of the one that it replaces",
-    file: "src/broker/enqueue/replace.ts",
+    file: REPLACE,
     find: "...(record?.earlier ?? []), ",
     replace: "",
+    caughtBy: "U1 U2",
+  },
+  {
+    name: "a child with atMostOnce that succeeds after the cancel does not count",
+    file: HOLDERS,
+    find: "spec.atMostOnce !== 1 ||",
+    replace: "spec.atMostOnce !== 2 ||",
     caughtBy: "U2",
+  },
+  {
+    name: "such a child counts although it was undone",
+    file: HOLDERS,
+    find: '=== "undone"',
+    replace: '=== "never"',
+    caughtBy: "U3",
+  },
+  {
+    name: "each refusal extends a doubt",
+    file: HOLDERS,
+    find: "doubt.doubtUntil ?? (newest",
+    replace: "(newest",
+    caughtBy: "U4",
+  },
+  {
+    name: "always is taken for true",
+    file: HOLDERS,
+    find: " && !replace?.always",
+    replace: "",
+    caughtBy: "U5",
+  },
+  {
+    name: "a handler replaces its own task",
+    file: REPLACE,
+    find: "last.id === caller",
+    replace: "false",
+    caughtBy: "U6",
   },
 ])(
   "replace: the simulation finds that $name",
@@ -37,7 +82,7 @@ test.each([
     let found: string | undefined;
     for (const seed of SEEDS)
       found ??= (await (broken.runReplace as typeof runReplace)(seed)).findings[0]?.invariant;
-    expect(found).toBe(caughtBy);
+    expect(caughtBy.split(" ")).toContain(found);
   },
   300_000,
 );

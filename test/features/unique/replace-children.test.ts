@@ -1,0 +1,39 @@
+import { expect, test } from "vitest";
+import type { TaskContext } from "../../../src/task/define/context.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { createWorld } from "../../support/world.ts";
+
+test.each([
+  ["child", "failed"],
+  ["grandchild", "failed"],
+  ["undone child", "succeeded"],
+] as const)("replace: after a late %s with atMostOnce, the task has %s", async (how, state) => {
+  await using world = createWorld();
+  let isSending = false;
+  const send = defineTask({
+    name: "send",
+    atMostOnce: true,
+    async run() {
+      isSending = true;
+      await world.clock.sleep(3_000);
+    },
+  });
+  const relay = defineTask({ name: "relay", run: (_: unknown, ctx) => ctx.run(send, undefined) });
+  const publish = defineTask({
+    name: "publish",
+    unique: { key: "post", replace: true },
+    async run(isFirst: boolean, ctx: TaskContext) {
+      if (!isFirst) return;
+      if (how === "grandchild") await ctx.run(relay, undefined);
+      else await ctx.run(send, undefined, how === "child" ? {} : { undo: () => {} });
+    },
+  });
+  const app = await world.app([send, relay, publish]);
+  await app.createWorker().start();
+  await world.drive(publish.delay(true));
+  await world.until(() => isSending);
+  const edit = await world.drive(publish.delay(false));
+  const end = await world.drive(edit.settle());
+  const code = state === "failed" ? "REPLACED_TOO_LATE" : undefined;
+  expect([end.state, Object(end).error?.code]).toEqual([state, code]);
+});

@@ -1,0 +1,92 @@
+/** `replace: "always"` beside the real 0.5.0, which reads it as `true`. */
+import { beforeAll, expect, test } from "vitest";
+import { aborted } from "../../../src/base/async/aborted.ts";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
+import { createChatHandler } from "../../../src/dashboard/index.ts";
+import * as current from "../../../src/index.ts";
+import { createMemoryStorage } from "../../../src/store/memory/index.ts";
+import { connect } from "../../stores/postgres/support.ts";
+import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
+import { loadRelease } from "./load-release.ts";
+
+const server = postgresForFile();
+const unique = { key: "k", replace: "always" } as const;
+const SOON = { timeout: 60_000 };
+
+let old: typeof current;
+beforeAll(async () => {
+  old = await loadRelease("0.5.0");
+}, 300_000);
+
+/** Starts a worker of a release. Its task with the input "late" succeeds once it is cancelled. */
+async function work(release: typeof current, store: NonNullable<current.AppOptions["store"]>) {
+  const began = createDeferred<void>();
+  const run = async (input: string, ctx: current.TaskContext) => {
+    if (input !== "late") return input;
+    began.resolve();
+    await aborted(ctx.signal);
+    return input;
+  };
+  const tasks = [release.defineTask({ name: "job", run })];
+  const app = await release.createApp({ store, tasks, logger: false });
+  await app.createWorker().start();
+  return { began: began.promise, [Symbol.asyncDispose]: () => app.close() };
+}
+
+test.each([
+  ["0.5.0", "tx", "REPLACED_TOO_LATE"],
+  ["0.5.0", "SQL", "REPLACED_TOO_LATE"],
+  ["this release", "tx", "succeeded"],
+  ["this release", "SQL", "succeeded"],
+] as const)("always: with a worker of %s, a late call by %s ends as %s", async (who, by, end) => {
+  const store = newStoreIn(server().url);
+  await using app = await current.createApp({ store, logger: false });
+  await using worker = await work(who === "0.5.0" ? old : current, store);
+  await app.tasks.enqueue("job", "late", { unique });
+  await worker.began;
+  const tx = await connect(store);
+  await tx.query("BEGIN");
+  const enqueue = `select ${/schema=(\w+)/.exec(store)?.[1]}.enqueue('job', '"next"', $1)`;
+  if (by === "SQL") await tx.query(enqueue, [{ id: "next", unique }]);
+  else await app.tasks.enqueue("job", "next", { id: "next", unique, tx });
+  await tx.query("COMMIT").finally(() => tx.end());
+  const ending = async () => {
+    const task = await app.tasks.get("next");
+    return task?.error?.code ?? task?.state;
+  };
+  await expect.poll(ending, SOON).toBe(end);
+});
+
+test("always: a worker of 0.5.0 runs the task if the cancel was in time", async () => {
+  const storage = createMemoryStorage();
+  await using app = await current.createApp({ store: storage.open(), logger: false });
+  const first = await app.tasks.enqueue("job", "first", { unique });
+  const next = await app.tasks.enqueue("job", "next", { unique });
+  await using _worker = await work(old, storage.open());
+  expect(await next.result()).toBe("next");
+  expect((await first.state()).state).toBe("cancelled");
+});
+
+test("always: a chat's turn runs on a worker of 0.5.0 after one that ignored its cancel", async () => {
+  const storage = createMemoryStorage();
+  await using app = await current.createApp({ store: storage.open(), logger: false });
+  await using worker = await work(old, storage.open());
+  const chats = createChatHandler(app, {
+    secret: "a secret of at least 32 characters",
+    authorize: () => "ada",
+    history: async () => [],
+    start: ({ message, options }) => app.tasks.enqueue("job", message.id, options),
+  });
+  const send = async (id: string) => {
+    const body = JSON.stringify({
+      message: { id, role: "user", parts: [{ type: "text", text: "Hello" }] },
+    });
+    const headers = { "content-type": "application/json" };
+    const url = "http://localhost/chat?chat=c&action=send";
+    const request = new Request(url, { method: "POST", headers, body });
+    return (await (await chats.fetch(request)).json()) as { id: string };
+  };
+  await send("late");
+  await worker.began;
+  expect(await app.tasks.handle((await send("next")).id).result()).toBe("next");
+});
