@@ -76,7 +76,6 @@ async function open(seed: number, logs: string, older?: URL): Promise<Place> {
 interface Programs {
   readonly program: URL;
   readonly older?: URL;
-  readonly olderVersion?: string;
 }
 
 async function chaos(seed: number, directory: string, programs: Programs): Promise<boolean> {
@@ -157,7 +156,7 @@ async function storms(first: number, runs: number): Promise<boolean> {
   await using older = beside === undefined ? undefined : await compileProgram(beside);
   const programs = {
     program: compiled.program,
-    ...(older && { older: older.program, olderVersion: older.version }),
+    ...(older && { older: older.program }),
   };
   const broken: number[] = [];
   const failed: number[] = [];

@@ -9,7 +9,6 @@ import { HistoryCheck } from "../sim/oracle/history-check.ts";
 import { StartCheck } from "../sim/oracle/start-check.ts";
 import { createApp } from "../src/app/app.ts";
 import { systemClock } from "../src/base/time/clock.ts";
-import { isOlderVersion, VERSION } from "../src/base/version.ts";
 import type { Store } from "../src/store/store.ts";
 import { currentState } from "../src/task/records/current.ts";
 import { isFinal } from "../src/task/records/state.ts";
@@ -42,8 +41,6 @@ export interface RunOptions {
   readonly program: URL;
   /** An older version that half of them run until the faults are over. */
   readonly older?: URL;
-  /** Its version number, which decides what the checks may require. */
-  readonly olderVersion?: string;
 }
 
 /** The result of a run. */
@@ -155,7 +152,6 @@ class Run {
     this.#findings.push(...this.#observer.findings(skewMs));
     const verdict = judge({
       ...{ history: recorder.history, evidence, timeOf, compared, cleaned },
-      isBeside040: isOlderVersion(this.#options.olderVersion ?? VERSION, "0.5.0"),
       ...(drainMs === undefined ? {} : { drainMs }),
       ...{ skewMs, calls: this.#observer.calls, methods: this.#observer.methods },
       freeMs: this.#starts.longestMs,

@@ -9,8 +9,6 @@ import { Refusal, ROOT, runModule } from "../../scripts/setup.mjs";
 /** The actors' program as JavaScript; disposing of it removes the files. */
 export interface Compiled extends AsyncDisposable {
   readonly program: URL;
-  /** The version of etask in it. */
-  readonly version: string;
 }
 
 /** What replaces the files of an older commit, so that both versions know the same workflows. */
@@ -37,7 +35,6 @@ export async function compileProgram(commit?: string): Promise<Compiled> {
   if (commit !== undefined) await writeFile(join(folder, "src/base/package-folder.d.ts"), "");
   return {
     program: pathToFileURL(join(folder, "chaos/actors/program.js")),
-    version: JSON.parse(await readFile(join(source, "package.json"), "utf8")).version,
     [Symbol.asyncDispose]: () => rm(folder, { recursive: true, force: true }),
   };
 }

@@ -9,8 +9,7 @@ import type {
   SagaInvariant,
 } from "../../sim/oracle/finding.ts";
 import { Oracle } from "../../sim/oracle/oracle.ts";
-import { parseTaskKey, taskKey } from "../../src/task/keys/keyspace.ts";
-import { removingKey } from "../../src/task/keys/step-keys.ts";
+import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { LINEAR_PREFIX } from "../actors/store-client.ts";
 import { type GroupVerdict, judgeStoreOps, staleAnswers } from "../linear/store-model.ts";
 import type { Heard } from "../observer.ts";
@@ -46,8 +45,6 @@ export interface Case {
   readonly compared: number;
   /** Whether the run waited until retention was over. */
   readonly cleaned: boolean;
-  /** Whether processes of 0.4.0 took part, which guarantee less about new runs. */
-  readonly isBeside040: boolean;
   /** The results of checks that only this kind of store has. */
   readonly placeRows?: readonly Row[];
 }
@@ -79,7 +76,7 @@ export function judge(run: Case): Verdict {
     if (each.fence <= last) oracle.attempts.started(each);
   }
   oracle.finish();
-  findings.push(...oracle.findings.filter((each) => !isOlderRetry(each, run)));
+  findings.push(...oracle.findings);
   // A late request may create a task again after its removal; the new one has its own story.
   const again = madeAgain(history);
   const own = evidence.otherwise.filter(({ subject }) => !again.has(subject.replace(/#.*/, "")));
@@ -97,8 +94,8 @@ export function judge(run: Case): Verdict {
 }
 
 function rerunRows(run: Case): Row[] {
-  const reruns = new RerunCheck(run.history, run);
-  const keys = checkKeys(run.evidence.keys, reruns.attempts, run);
+  const reruns = new RerunCheck(run.history);
+  const keys = checkKeys(run.evidence.keys, reruns.attempts);
   const row = (invariant: Row["invariant"], title: string, counts: string): Row => {
     const all = [...reruns.findings, ...keys.findings];
     return { invariant, title, counts, findings: all.filter((it) => it.invariant === invariant) };
@@ -112,18 +109,6 @@ function rerunRows(run: Case): Row[] {
       `${n(keys.pieces)}, ${keys.shared} in two releases`,
     ),
   ];
-}
-
-/**
- * Whether a finding only says that a workflow continues without its steps, after a retry of 0.4.0
- * with another input. That removes them first, and deletes `removing/{id}` as the new run begins.
- */
-function isOlderRetry({ invariant, revision, subject }: Finding, run: Case): boolean {
-  if (!run.isBeside040 || invariant !== "W7") return false;
-  const { events = [] } = run.history.find((each) => each.revision === revision) ?? {};
-  const has = (type: string, key: string) =>
-    events.some((it) => it.type === type && it.key === key);
-  return has("delete", removingKey(subject)) && has("put", taskKey(subject, "spec"));
 }
 
 /** The ids of tasks that were created more than once. */

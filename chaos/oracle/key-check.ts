@@ -15,7 +15,6 @@ export interface KeyVerdict {
 export function checkKeys(
   uses: readonly KeyUse[],
   attempts: ReadonlyMap<string, Taken>,
-  { isBeside040 }: { readonly isBeside040: boolean },
 ): KeyVerdict {
   const findings: ChaosFinding[] = [];
   const byPiece = new Map<string, KeyUse[]>();
@@ -34,11 +33,9 @@ export function checkKeys(
     byPiece.set(piece, [...earlier, use]);
     const other = earlier.find(({ key }) => key !== use.key);
     if (other) find(`has another key in ${use.release} than`, other);
-    // In 0.4.0, a key comes back with an earlier input.
-    const work = isBeside040 ? JSON.stringify([use.id, spec.input, step]) : piece;
-    const first = byKey.get(use.key) ?? { work, use };
+    const first = byKey.get(use.key) ?? { work: piece, use };
     byKey.set(use.key, first);
-    if (first.work !== work) find("has the key of other work", first.use);
+    if (first.work !== piece) find("has the key of other work", first.use);
   }
   const releases = [...byPiece.values()].map((all) => new Set(all.map(({ release }) => release)));
   return { findings, pieces: byPiece.size, shared: releases.filter(({ size }) => size > 1).length };

@@ -1,9 +1,6 @@
 /**
  * Checks the workflows of `actors/reruns/` by the history: what the tasks of an old run do once a
  * new run has begun (N1), whether the new run waits for them (N2), and idempotency keys (N3).
- *
- * Beside 0.4.0, whose processes start a new run at once, each way to begin a run is held to what
- * 0.4.0 guarantees for it; see {@link BESIDE}.
  */
 import { HistoryCheck } from "../../sim/oracle/history-check.ts";
 import { isNoted, type TaskStep } from "../../sim/oracle/task-step.ts";
@@ -15,20 +12,8 @@ import { isForgotten, stepOfTask } from "../../src/task/steps/forgotten-steps.ts
 import { type Batch, CART, RERUN_PREFIX } from "../actors/reruns/workflows.ts";
 import type { ChaosFinding } from "./finding.ts";
 
-/** A way to begin a new run. */
+/** A way to begin a new run. A `late signal` is one that the worker finds as the run ends. */
 type Way = "retry" | "from" | "delay" | "limit" | "input" | "again" | "signal" | "late signal";
-
-/**
- * What holds for the open tasks of the old run: `ended`, none starts and the new run waits for all
- * of them; `barred`, none that waits starts; `nothing`.
- */
-type Guarantee = "ended" | "barred" | "nothing";
-
-/** What 0.4.0 guarantees. A `late signal` is one that the worker finds as the run ends. */
-const BESIDE: Readonly<Record<Way, Guarantee>> = {
-  ...{ input: "ended", delay: "barred", limit: "barred", signal: "barred" },
-  ...{ retry: "nothing", from: "nothing", again: "nothing", "late signal": "nothing" },
-};
 
 /** The work that an attempt does, as far as its idempotency keys depend on it. */
 export interface Taken {
@@ -44,7 +29,6 @@ interface Old {
   readonly top: string;
   readonly way: Way;
   readonly since: number;
-  readonly guarantee: Guarantee;
 }
 
 /** Replays a history. */
@@ -56,15 +40,13 @@ export class RerunCheck {
   laterAttempts = 0;
   /** Every attempt, by `id@fence`. */
   readonly attempts = new Map<string, Taken>();
-  readonly #isBeside040: boolean;
   readonly #history = new HistoryCheck();
   readonly #known = new Map<string, Taken>();
   readonly #old = new Map<string, Old[]>();
   /** Tasks that had open tasks below them when they ended. */
   readonly #leftOpen = new Set<string>();
 
-  constructor(history: readonly WatchBatch[], { isBeside040 }: { readonly isBeside040: boolean }) {
-    this.#isBeside040 = isBeside040;
+  constructor(history: readonly WatchBatch[]) {
     for (const recorded of history) {
       const steps = this.#history.step(recorded).filter(({ id }) => id.startsWith(RERUN_PREFIX));
       for (const { id, next } of steps) if (!next || isFinal(next.state)) this.#old.delete(id);
@@ -103,12 +85,10 @@ export class RerunCheck {
   }
 
   #begin(top: string, way: Way, since: number): void {
-    const guarantee = this.#isBeside040 ? BESIDE[way] : "ended";
     const open = this.#openBelow(top);
     if (this.#leftOpen.delete(top) || open.length > 0) this.ways.push(way);
-    for (const [id, { state }] of open) {
-      if (guarantee === "nothing" || (guarantee === "barred" && state === "running")) continue;
-      this.#old.set(id, [...(this.#old.get(id) ?? []), { top, way, since, guarantee }]);
+    for (const [id] of open) {
+      this.#old.set(id, [...(this.#old.get(id) ?? []), { top, way, since }]);
     }
   }
 
@@ -117,11 +97,10 @@ export class RerunCheck {
       this.findings.push({ invariant, revision, subject: id, what });
     const [old] = this.#old.get(id) ?? [];
     if (old) find("N1", `it starts although ${old.top} began a new run (${textOf(old)})`);
-    else if (!this.#isBeside040 && this.#isForgotten(spec))
-      find("N1", "it starts although forgotten");
+    else if (this.#isForgotten(spec)) find("N1", "it starts although forgotten");
     if ((next?.generation ?? 1) > 1 || (spec.round ?? 1) > 1) this.laterAttempts += 1;
     for (const [other, olds] of this.#old) {
-      const awaited = olds.find(({ top, guarantee }) => top === id && guarantee === "ended");
+      const awaited = olds.find(({ top }) => top === id);
       if (!awaited) continue;
       find("N2", `its new run (${textOf(awaited)}) starts before ${other} has ended`);
       break;

@@ -20,7 +20,7 @@ import type { Store } from "../store/store.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import { LEADER_KEY } from "../task/keys/keyspace.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
-import { KNOWLEDGE } from "../task/records/may-touch.ts";
+import { KNOWLEDGE } from "../task/records/knowledge.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
 import { aheadOfOthers, DOUBT_MS, noteDoubt, rest } from "./clock-doubt.ts";

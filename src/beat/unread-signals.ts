@@ -10,7 +10,7 @@ import { beginRun } from "../broker/retry/begin-run.ts";
 import { del, keyUnchanged, put } from "../store/part.ts";
 import { requireSince } from "../store/read-since.ts";
 import type { Entry } from "../store/store.ts";
-import { TaskNotEndedError, TaskNotFoundError, TaskNotUniqueError } from "../task/failure.ts";
+import { TaskNotFoundError, TaskNotUniqueError } from "../task/failure.ts";
 import { signalCheckKey, unreadKey } from "../task/keys/signal-keys.ts";
 import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
@@ -58,8 +58,8 @@ async function restart(beat: BeatDeps, task: StoredTask, signals: StartSignals):
     publish("etask:task:restarted", { id: task.id, name: task.spec.name, by: "beat" });
     return true;
   } catch (error) {
-    // A later check starts it when its key is free and its steps have stopped, unless it is gone.
-    const obstacles = [TaskNotUniqueError, TaskNotEndedError, TaskNotFoundError];
+    // A later check starts it when its key is free, unless it is gone.
+    const obstacles = [TaskNotUniqueError, TaskNotFoundError];
     if (obstacles.some((obstacle) => error instanceof obstacle)) return false;
     throw error;
   }

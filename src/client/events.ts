@@ -18,8 +18,6 @@ const RETRY_MS_MAX = 10_000;
 const RETRY_MS_FIRST = 500;
 const LASTED_MS = 2_000;
 const POLL_MS = 5_000;
-/** Older servers do not end a poll, so the client does, this long after its first event. */
-const OLD_POLL_MS = 1_000;
 
 /** Opens a connection. For a poll, it asks the server to send what it has now, and to end. */
 export type Connect = (signal: AbortSignal, isPoll: boolean) => Promise<Response>;
@@ -60,7 +58,7 @@ export async function* followEvents(
     }, LASTED_MS);
     try {
       try {
-        for await (const data of eventsIn(await connect(round.signal, isPoll), isPoll)) {
+        for await (const data of eventsIn(await connect(round.signal, isPoll))) {
           if (signal?.aborted) return;
           hasYielded = true;
           pauseMs = RETRY_MS_FIRST;
@@ -97,18 +95,14 @@ export function waitOrAbort(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /** Parses server-sent events: https://html.spec.whatwg.org/multipage/server-sent-events.html */
-async function* eventsIn(response: Response, isPoll: boolean): AsyncGenerator<string, void> {
+async function* eventsIn(response: Response): AsyncGenerator<string, void> {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
-  const close = () => reader?.cancel().catch(() => {});
-  const mustClose = isPoll && !response.headers.has("etask-polls");
-  let timer: ReturnType<typeof setTimeout> | undefined;
   let rest = "";
   let data: string[] = [];
   try {
     for (;;) {
       const { done, value } = (await reader?.read()) ?? { done: true, value: undefined };
       if (done) return;
-      if (mustClose) timer ??= setTimeout(close, OLD_POLL_MS);
       // Only CR and LF end a line. A CR at the very end may be the first half of a CRLF.
       const lines = (rest + value).split(/\r\n|\n|\r(?!$)/);
       rest = lines.pop() ?? "";
@@ -120,7 +114,6 @@ async function* eventsIn(response: Response, isPoll: boolean): AsyncGenerator<st
       }
     }
   } finally {
-    clearTimeout(timer);
-    await close();
+    await reader?.cancel().catch(() => {});
   }
 }

@@ -26,7 +26,7 @@ export async function requestCancel(
   const headers = { authorization: `Bearer ${await currentToken(token)}` };
   const address = `${url}${url.includes("?") ? "&" : "?"}${query}`;
   const response = await fetch(address, { method: "POST", headers, signal });
-  // A proxy may answer with a page, and an older version with a stream.
+  // A proxy may answer with a page.
   const isJson = response.headers.get("content-type")?.includes("json");
   const answer = isJson ? await response.json() : await response.body?.cancel();
   const { outcome, message } = Object(answer) as Partial<CancelledTask & NotFollowed>;

@@ -46,8 +46,6 @@ class TaskStreams {
   readonly #followers = new Map<Follower, string>();
   #stop = new AbortController();
   #isJoining = false;
-  /** Whether the server is of an older version, which knows one task for a connection. */
-  #isOld = false;
 
   constructor(url: string) {
     this.#url = url;
@@ -78,7 +76,7 @@ class TaskStreams {
     for (const follower of this.#followers.keys()) {
       length += follower.token.length + 1;
       const last = groups.at(-1);
-      if (last && !this.#isOld && length <= TOKENS_LENGTH_MAX) last.push(follower);
+      if (last && length <= TOKENS_LENGTH_MAX) last.push(follower);
       else {
         groups.push([follower]);
         length = follower.token.length;
@@ -115,11 +113,6 @@ class TaskStreams {
       }
     } catch (error) {
       const isRefused = error instanceof Refused;
-      if (asked.length > 1 && isRefused && error.refusal.status === 401) {
-        this.#isOld = true;
-        this.#connect();
-        return;
-      }
       const refused = isRefused ? error.refusal : { status: 502, message: String(error) };
       for (const [of] of asked.entries()) this.#notify(asked, { of, refused });
     }

@@ -11,7 +11,6 @@ import { META_KEY } from "../task/keys/keyspace.ts";
 import { LAYOUT_MAX, readMeta, SEED_LAYOUT } from "../task/records/meta.ts";
 import { withCauses } from "./causes.ts";
 import { listenForRecords, recordFindings } from "./damaged-records.ts";
-import { checkDeploy } from "./deploy.ts";
 import { checkWork, type DiagnoseOptions } from "./diagnose.ts";
 import { checkEtcd } from "./etcd.ts";
 import { advise, error, type Finding, ok } from "./finding.ts";
@@ -54,8 +53,7 @@ export async function* examineStore(
 
 /**
  * The findings of `diagnose`, what it found to be fine, and the checks that read too much to run
- * all the time: for damaged records, stranded tasks, times from a wrong clock, and features that an
- * older process does not know.
+ * all the time: for damaged records, stranded tasks, and times from a wrong clock.
  */
 export async function* examineWork(
   app: ExaminedApp,
@@ -81,7 +79,6 @@ export async function* examineWork(
   if ((driver === "embedded" || driver === "memory") && ahead.length === 0) {
     yield ok("clocks", "no clock skew: an embedded store runs on one machine");
   }
-  yield* await checkDeploy(store);
   yield* stranded;
   yield recordFindings(records, tasks);
 }

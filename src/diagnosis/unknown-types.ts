@@ -23,7 +23,6 @@ const WOKEN_MS = 60_000;
 const FIXES = {
   "unknown-kind": "Add the type to a worker's app",
   "no-worker": "Start a worker for that queue",
-  "workers-outdated": "Upgrade a worker",
 };
 
 /** One finding for each task type. `read` are tasks that the caller has read already. */

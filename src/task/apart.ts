@@ -8,8 +8,7 @@
  * end, all versions can read its state, so that they see the end if they wait for it. All other
  * tasks are written as they always were.
  *
- * Only `src/task/` imports this file. Other folders get keys and encoders from `form.ts`, and from
- * `may-touch.ts` which process may handle which task.
+ * Only `src/task/` imports this file. Other folders get keys and encoders from `form.ts`.
  */
 
 import { hasFamily } from "./records/current.ts";

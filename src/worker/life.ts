@@ -202,7 +202,6 @@ export class Incarnation {
       leaseLost: session.lost,
       leaseTtlMs: session.lease.ttlMs,
       cancelRequestOf: (id) => this.#inbox.cancelRequestOf(id),
-      hasOlderPeers: () => this.#roster.hasOlder,
       next: () => this.#taker.next,
     });
     this.#executor.awake.report = (awake) => this.#presence.change({ awake });
@@ -439,9 +438,6 @@ export class Incarnation {
     const loops = [
       runLoop("roster", runtime, ends, (signal) =>
         this.#roster.follow(store, signal, runtime.clock),
-      ),
-      runLoop("older workers", runtime, ends, (signal) =>
-        this.#roster.recordOlder(store, runtime, signal),
       ),
       runLoop("marks", runtime, ends, (signal) => this.#turns.marks.follow(store, signal)),
       runLoop("queues", runtime, ends, (signal) =>

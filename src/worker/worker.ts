@@ -24,7 +24,7 @@ import { blockedKey } from "../task/keys/diagnosis-keys.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
 import { workerIdOf } from "../task/keys/worker-name.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
-import { KNOWLEDGE } from "../task/records/may-touch.ts";
+import { KNOWLEDGE } from "../task/records/knowledge.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
@@ -334,7 +334,6 @@ async function beginIncarnation(
     version: VERSION,
     ...(options.release && { release: options.release }),
     ...KNOWLEDGE,
-    positions: true,
     ...(allowedBytes(deps.resultBytesMax) > MESSAGE_PAYLOAD_BYTES_MAX && { large: 1 }),
     ...(options.scale && { scale: options.scale }),
     ...(room.record && { room: room.record }),

@@ -23,18 +23,9 @@ import { taskAsRead } from "../../task/changes/change.ts";
 import { LoopHold } from "../../task/changes/loop-hold.ts";
 import { cancelsHolder } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
-import {
-  beingRemoved,
-  requireNotCancelling,
-  TaskCancellingError,
-} from "../../task/enqueue/cancelling.ts";
+import { beingRemoved, requireNotCancelling } from "../../task/enqueue/cancelling.ts";
 import { idTakenError, requireSameTags } from "../../task/enqueue/same-name.ts";
-import {
-  TaskEndedError,
-  TaskHasParentError,
-  TaskNotEndedError,
-  TaskNotFoundError,
-} from "../../task/failure.ts";
+import { TaskEndedError, TaskHasParentError, TaskNotFoundError } from "../../task/failure.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
 import { signalCheckKey, startKey } from "../../task/keys/signal-keys.ts";
 import {
@@ -192,7 +183,6 @@ async function restartPart(
   try {
     return await beginRun(store, task, way, { clock, sequence: call.sequence as string });
   } catch (error) {
-    if (error instanceof TaskNotEndedError) throw new TaskCancellingError(task.id, error.message);
     if (!(error instanceof TaskNotFoundError)) throw error;
     // A release before 0.5.0 has begun to remove it, without hiding it.
     await removeWorkflow(store, task);

@@ -20,8 +20,6 @@ import { decodePublished } from "../../task/enqueue/published-definition.ts";
 import { DEFINITIONS_RANGE } from "../../task/keys/definition-keys.ts";
 import { META_KEY } from "../../task/keys/keyspace.ts";
 import { requireId } from "../../task/keys/names.ts";
-import { isOlderWorker } from "../../task/processes/older-workers.ts";
-import { readWorkers } from "../../task/read/live-workers.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
 import { readNamed } from "../../task/read/task-reader.ts";
 import { readMeta } from "../../task/records/meta.ts";
@@ -159,9 +157,7 @@ export async function requireNoCodec(store: Store): Promise<void> {
   const { schema = 1, unused } = meta ? readMeta(meta) : {};
   const allowsCodec = schema >= CODEC_LAYOUT.layout;
   const isPlain = definitions.size > 0 && ![...definitions.values()].some(({ codec }) => codec);
-  if (!allowsCodec || isPlain) return;
-  // A worker of 0.4.0 neither clears `unused` nor publishes its codec.
-  if (unused && !(await readWorkers(store)).some(isOlderWorker)) return;
+  if (!allowsCodec || isPlain || unused) return;
   throw new DecodeFailedError("This process has no codec, so a worker has to carry it out.");
 }
 

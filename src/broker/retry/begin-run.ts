@@ -24,7 +24,7 @@ import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord, type SpecRecord, type StateRecord } from "../../task/records/records.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import { discardedSignals } from "../../task/steps/discarded-signals.ts";
-import { isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
+import { isOtherInput } from "../moves/change-spec.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { claimAddition } from "../moves/claim-part.ts";
 import { failedAhead } from "../moves/earlier-holders.ts";
@@ -34,7 +34,6 @@ import { attemptWrite } from "../moves/wait-again.ts";
 import { openSteps } from "./deferral.ts";
 import { lateCallsPart } from "./late-calls.ts";
 import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
-import { prepareBesideOlder } from "./older-processes.ts";
 import { runAgain } from "./scheduled-run.ts";
 import { stillFailed, stopHooks } from "./stop-hooks.ts";
 
@@ -54,7 +53,6 @@ export interface BeginFacts {
  *
  * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when the task's removal has begun.
  * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) when another task has its `unique` key.
- * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when processes before 0.5.0 make the run unsafe.
  */
 export async function beginRun(
   store: Store,
@@ -72,13 +70,7 @@ export async function beginRun(
   const claimant = (way.is === "restart" && way.call) || task.spec;
   const free = await requireFree(store, claimant, clock.now());
   const discards = isOther && (await discardedSignals(store, id, since, since)).entries.length > 0;
-  const needs = {
-    hasOpenSteps: hasSteps && !dryRun && (await openSteps(store, id, since, 1)).length > 0,
-    discardsSignals: isAnew && discards,
-    isAnew,
-    barsSteps: way.is !== "retry" || way.edit.dueAt !== undefined || keepsPermit(task.spec),
-  };
-  const hasOpenSteps = !dryRun && (await prepareBesideOlder(store, clock, task, needs));
+  const hasOpenSteps = hasSteps && !dryRun && (await openSteps(store, id, since, 1)).length > 0;
   const { hookOf } = task.spec;
   const current = hookOf ? await stillFailed(store, task, hookOf.id) : NOTHING;
   const stopped = await stopHooks(store, task, clock.now());
@@ -108,10 +100,6 @@ export async function beginRun(
 function keepingTime(task: StoredTask, way: Way, now: number): Way {
   if (way.is !== "retry" || way.edit.dueAt !== undefined || !failedAhead(task, now)) return way;
   return { ...way, edit: { ...way.edit, dueAt: task.spec.dueAt as number } };
-}
-
-function keepsPermit(spec: SpecRecord): boolean {
-  return withOwnLimits(spec).limits?.some(({ kind }) => kind === "unfinished") === true;
 }
 
 const NOTHING: Part = { guards: [], writes: [] };

@@ -14,7 +14,6 @@ import { findingsIn } from "../../task/indexes/lasting-findings.ts";
 import { lostByRetry } from "../../task/indexes/refused.ts";
 import { findingRange } from "../../task/keys/diagnosis-keys.ts";
 import { forgottenNodeKey } from "../../task/keys/node-keys.ts";
-import { readWorkers } from "../../task/read/live-workers.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { isUndoing, loopRound } from "../../task/records/current.ts";
@@ -241,18 +240,6 @@ async function forgottenNodeWarnings(store: Store, steps: readonly StoredTask[])
 
 function earliestExpiry(all: readonly { readonly expiresAt?: number }[]): number {
   return all.reduce((first, { expiresAt = first }) => Math.min(first, expiresAt), Infinity);
-}
-
-/** The warning, if any, that a workflow may be taken by a worker that ignores its plan. */
-export async function olderWorkersWarning(store: Store, { state }: StoredTask): Promise<string[]> {
-  if (state?.steps !== 1) return [];
-  const older = (await readWorkers(store)).filter(({ version }) => /^0\.[0-3]\./.test(version));
-  if (older.length === 0) return [];
-  const ids = older.map(({ id }) => id);
-  return [
-    `Workers older than 0.4.0 are live: ${firstFew(ids, NAMES_SHOWN)}. They may rerun or undo ` +
-      "steps that this plan keeps. Upgrade them before you retry.",
-  ];
 }
 
 function requireListed(id: string, { rerun = [] }: Edit, reruns: readonly string[]): void {

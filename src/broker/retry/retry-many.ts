@@ -36,7 +36,7 @@ export interface RetryManyOptions extends DeadLetterFilter {
   readonly cursor?: string;
   /** Only reports which tasks would be retried. */
   readonly dryRun?: boolean;
-  /** Skips the tasks whose plan has a warning, other than about older workers. Default false. */
+  /** Skips the tasks whose plan has a warning. Default false. */
   readonly skipWarnings?: boolean;
   /** Changes to each retried task. */
   readonly change?: EditOptions;

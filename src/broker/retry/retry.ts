@@ -28,7 +28,7 @@ import { type BeginFacts, beginRun } from "./begin-run.ts";
 import { decideRetry } from "./decision.ts";
 import { readEndedRun } from "./ended-run.ts";
 import { beginsAnew } from "./next-run.ts";
-import { olderWorkersWarning, type PlanAndAdvice, planRetry } from "./plan.ts";
+import { type PlanAndAdvice, planRetry } from "./plan.ts";
 
 /** Validates the options of a manual retry. */
 export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
@@ -73,7 +73,6 @@ export async function planAndRetry(
     ? replayPausedPart(task, edit, facts.clock.now())
     : await retryPart(store, task, edit, { ...facts, dryRun });
   const plan = await planRetry(store, task, edit, facts.amendment);
-  plan.warnings.push(...(await olderWorkersWarning(store, task)));
   return { ...(!dryRun && { part }), answer: plan };
 }
 

@@ -10,6 +10,7 @@ export type WhyCode =
   | "paused"
   | "no-worker"
   | "unknown-kind"
+  // compat(api): no longer reported.
   | "workers-outdated"
   | "no-idle-host"
   | "places-taken"
@@ -36,6 +37,7 @@ export type WhyCode =
   | "debounced"
   | "due"
   | "no-beat"
+  // compat(api): no longer reported.
   | "beat-outdated"
   // It has steps.
   | "steps-passed-by"

@@ -11,7 +11,7 @@ import { isUndoing } from "../../task/records/current.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
-import { olderWorkersWarning, planRetry } from "../retry/plan.ts";
+import { planRetry } from "../retry/plan.ts";
 import { template, type WhyReason, withRemedy } from "./reason.ts";
 
 /** Replaces a remedy that is a plain retry, if that cannot work or needs a person's decision. */
@@ -78,7 +78,6 @@ async function adviceByPlan(store: Store, now: number, task: StoredTask, retry: 
       "the handler passes a later expiresAt. Start a new workflow for the remaining work";
     return { sentences: [late], remedy: `etask tasks tree ${id}` };
   }
-  const sentences = [...warnings, ...(await olderWorkersWarning(store, task))];
   // Both remedies may repeat work that has succeeded, so they only show the plan.
   const act = "Check the plan, then run the command without --dry-run";
   const fromThere = needsFrom !== undefined && (await planFrom(store, task, needsFrom));
@@ -87,12 +86,12 @@ async function adviceByPlan(store: Store, now: number, task: StoredTask, retry: 
       "The handler threw this error itself. If its code is fixed, a plain retry is enough; " +
       `otherwise it needs new results, from ${shown(needsFrom)} or an earlier step. ` +
       "That repeats the step and all later ones, with their effects";
-    const all = new Set([same, ...sentences, ...fromThere.warnings, act]);
+    const all = new Set([same, ...warnings, ...fromThere.warnings, act]);
     const remedy = `${retry} ${shellOption("--from", needsFrom)} --dry-run`;
     return { sentences: [...all], remedy };
   }
-  if (sentences.length === 0) return undefined;
-  return { sentences: [...sentences, act], remedy: `${retry} --dry-run` };
+  if (warnings.length === 0) return undefined;
+  return { sentences: [...warnings, act], remedy: `${retry} --dry-run` };
 }
 
 /** `undefined` if a retry from that step would be refused, as for the loser of a race. */

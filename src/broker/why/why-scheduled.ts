@@ -5,11 +5,9 @@ import type { Entry, Store } from "../../store/store.ts";
 import { failureText } from "../../task/failure.ts";
 import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
-import { readOr, readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../../task/read/view.ts";
 import { currentState, isDeferred, isUndoing } from "../../task/records/current.ts";
-import { decodeLeader } from "../../task/records/decode-members.ts";
-import { mayTouch, newestFeature } from "../../task/records/may-touch.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { isPaused } from "../../task/steps/paused.ts";
@@ -38,7 +36,7 @@ export async function whyScheduled(
   const { asleep, calls } = currentState(task.spec, task.state);
   const summary = summaryOf(task);
   const leader = await store.get(LEADER_KEY);
-  const untimed = whyUntimed(task, leader);
+  const untimed = whyUntimed(leader);
   if (asleep) {
     const itself = await whySteps(store, now, task.id, summary, whyStep);
     const what = asleep.failing?.blocked ? BLOCKED : "Its last try failed";
@@ -86,17 +84,10 @@ export function whyPaused(task: TaskView, { error }: TaskView, now: number): Why
 }
 
 /** Why no Beat will make the task ready, if that is so. */
-function whyUntimed({ spec, state }: StoredTask, leader: Entry | undefined): readonly WhyReason[] {
-  if (!leader) {
-    const text = "No Beat is running, standalone or in a worker: scheduled tasks will not start";
-    return [because("no-beat", text, "etask beat")];
-  }
-  if (mayTouch(readOr(leader, decodeLeader) ?? {}, spec, state)) return [];
-  const lacks = newestFeature(spec, state);
-  const text =
-    `The Beat leader runs an etask version without support for ${lacks}, so this task will ` +
-    "not become due";
-  return [because("beat-outdated", text, "etask beat")];
+function whyUntimed(leader: Entry | undefined): readonly WhyReason[] {
+  if (leader) return [];
+  const text = "No Beat is running, standalone or in a worker: scheduled tasks will not start";
+  return [because("no-beat", text, "etask beat")];
 }
 
 /** Which tasks of an earlier run a new one waits for. */

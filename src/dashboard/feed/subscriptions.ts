@@ -1,9 +1,9 @@
 /**
  * What a page follows over one connection. Its `Authorization` header lists subscriptions, each a
  * token and, after another dot, an optional query such as `id=…`, `list=1&limit=20` or
- * `stream=answer&after=…`. Older versions ignore the query. With `poll`, a subscription ends once
- * it has sent what is stored now. With `seen`, the page has already received something of the task,
- * so the end of a task that has been removed since is read from the store's history.
+ * `stream=answer&after=…`. With `poll`, a subscription ends once it has sent what is stored now.
+ * With `seen`, the page has already received something of the task, so the end of a task that has
+ * been removed since is read from the store's history.
  *
  * An event names its subscription by position, `of`, beside `task`, `list`, `stream` or `refused`.
  * A poll that has nothing to report sends `of` alone, because an empty response means a failure.

@@ -4,8 +4,7 @@
  * are. A task that no agent has accepted goes back as one that has never begun.
  *
  * Beat releases them when the key changes (`beat/callers.ts`). Nevertheless they are also checked
- * after some time: often if the leading Beat, or the agent, runs a version that does not support
- * this.
+ * after some time: often if no Beat leads, or if the agent does not report its free slots.
  */
 
 import type { EtaskError } from "../../base/errors.ts";
@@ -130,11 +129,9 @@ async function inLine(
 ): Promise<Snooze> {
   const leader = await readLeader(context.store);
   const isNamed = typeof wanted === "string";
-  // A Beat of 0.4.0, which may run in an older worker, finds no node for more than plain labels.
-  const isPlain = (leader && !leader.defers) || context.calls?.hasOlderPeers;
-  const choice = isNamed ? wanted : encodeSelector(isPlain ? { labels: wanted.labels } : wanted);
+  const choice = isNamed ? wanted : encodeSelector(wanted);
   const isNarrowed = !isNamed && (wanted.only ?? wanted.except) !== undefined;
-  const lateMs = (isNamed ? leader?.calls : leader?.defers && !isPlain) ? mostMs : POLL_SOON_MS;
+  const lateMs = leader ? mostMs : POLL_SOON_MS;
   const spread = 0.75 + 0.5 * directory.runtime.random.next();
   const delayMs = Math.round(Math.min(lateMs, isNarrowed ? EARLIER_CALL_MS : lateMs) * spread);
   const forgottenSeen = context.calls?.forgottenSeen;

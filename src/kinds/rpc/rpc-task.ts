@@ -233,13 +233,12 @@ function failedOn(choice: CallOptions["choice"]): (error: unknown) => never {
 }
 
 function canRecord(
-  { context: { calls }, choice, repeat }: CallOptions,
+  { context: { calls }, repeat }: CallOptions,
   agent: KnownAgent,
 ): boolean {
-  // An older agent would take a repeated call for the first one.
-  if (!calls || !agent.record.records || (repeat > 0 && agent.isOlder)) return false;
-  // An older worker that took over a call by labels would start it again on another node.
-  return typeof choice === "string" || !calls.hasOlderPeers;
+  // compat(api): an older agent would take a repeated call for the first one.
+  if (repeat > 0 && agent.isOlder) return false;
+  return calls !== undefined && Boolean(agent.record.records);
 }
 
 /** Gives back a task that may no longer start. The Beat ends it. */

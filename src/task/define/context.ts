@@ -53,8 +53,6 @@ export interface AgentCalls {
   /** The agent that keeps a slot for this task, which chooses by labels. */
   readonly reserved: string | undefined;
   readonly whileDrained: true | undefined;
-  /** Whether a worker older than 0.5.0 may be live. */
-  readonly hasOlderPeers: boolean;
   /** @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`. */
   requireRepeatable(why: string, options?: ErrorOptions): void;
   /** The worker has a codec, so an agent that stores results may need one too. */

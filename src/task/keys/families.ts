@@ -121,6 +121,7 @@ const TABLE = {
   stat: { userData: "none", removedBy: "beat" },
   finding: { userData: "none", removedBy: "operator" },
   blocked: { userData: "none", removedBy: "lease" },
+  // compat(data): 0.5.0 may have left `deploy/older`, which nothing reads any more.
   deploy: { userData: "none", removedBy: "nothing" },
   beat: { userData: "none", removedBy: "handler" },
   request: { userData: [{ fields: "REQUEST" }], removedBy: "handler" },

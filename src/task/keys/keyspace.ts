@@ -361,9 +361,6 @@ export const SCHEDULES_RANGE: KeyRange = prefixRange(PREFIX.schedule);
 /** Exists while a Beat leads; on its lease. */
 export const LEADER_KEY: string = `${PREFIX.beat}leader`;
 
-/** When a worker before 0.5.0 was last seen; see `older-workers.ts`. */
-export const OLDER_WORKER_KEY: string = `${PREFIX.deploy}older`;
-
 /** Exists while no new task is accepted, because the store is nearly full. */
 export const ADMISSION_KEY: string = `${PREFIX.beat}admission`;
 

@@ -83,7 +83,7 @@ export function shardsOf(
   return ALL_SHARDS.map((shard) => ({ shard, prefix: shardPrefix(queue, shard) }));
 }
 
-/** The first shard of this level. All its shards have the same followers; see `may-touch.ts`. */
+/** The first shard of this level. All its shards have the same followers. */
 export function firstShardLike(shard: number): number {
   return shard - (shard % 10);
 }

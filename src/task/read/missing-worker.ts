@@ -4,14 +4,13 @@ import { canRun, kindOf } from "../keys/canvas-names.ts";
 import { hookedType } from "../keys/hook-names.ts";
 import { takesFrom } from "../keys/names.ts";
 import { currentState } from "../records/current.ts";
-import { mayTouch, newestFeature } from "../records/may-touch.ts";
 import { positionOf } from "../records/position.ts";
 import type { LiveWorker } from "./live-workers.ts";
 import type { StoredTask } from "./task-reader.ts";
 
 /** Why no live worker can run a task, and how to fix that. */
 export interface MissingWorker {
-  readonly code: "no-worker" | "unknown-kind" | "workers-outdated";
+  readonly code: "no-worker" | "unknown-kind";
   readonly text: string;
   readonly remedy: string;
 }
@@ -28,8 +27,7 @@ export function workersFor(
 ): { readonly able: readonly LiveWorker[]; readonly missing?: MissingWorker } {
   const { queue } = positionOf(spec, state);
   const serving = workersOf(workers, queue);
-  const knowing = serving.filter(({ kinds }) => canRun(kinds, spec.name));
-  const able = knowing.filter((worker) => mayTouch(worker, spec, state));
+  const able = serving.filter(({ kinds }) => canRun(kinds, spec.name));
   if (able.length > 0) return { able };
   const remedy = `etask worker --app FILE --queue ${queue}`;
   const lacks = (code: MissingWorker["code"], text: string) => ({
@@ -38,28 +36,17 @@ export function workersFor(
   });
   if (serving.length === 0) return lacks("no-worker", `No live worker serves queue ${queue}`);
   const hooked = hookedType(spec.name);
-  if (knowing.length === 0 && hooked !== undefined) {
+  if (hooked !== undefined) {
     return lacks(
       "unknown-kind",
       `No worker on queue ${queue} has a task ${hooked} with onFailed: deploy the hook, or cancel ` +
         "this task",
     );
   }
-  if (knowing.length === 0) {
-    return lacks(
-      "unknown-kind",
-      `No worker on queue ${queue} knows the task ${kindOf(spec.name) ?? spec.name}: list it ` +
-        "in createApp({ tasks }), or export it from the worker's app module",
-    );
-  }
-  const feature = newestFeature(spec, state);
-  const has =
-    { steps: "has steps or is a step", limits: "has limits" }[feature] ?? `uses ${feature}`;
-  const versions = [...new Set(knowing.map(({ version }) => version))].join(", ");
   return lacks(
-    "workers-outdated",
-    `It ${has}, but all workers on queue ${queue} that know it run an etask version ` +
-      `without support for ${feature} (version ${versions})`,
+    "unknown-kind",
+    `No worker on queue ${queue} knows the task ${kindOf(spec.name) ?? spec.name}: list it ` +
+      "in createApp({ tasks }), or export it from the worker's app module",
   );
 }
 

@@ -11,7 +11,6 @@ import {
   shardsOf,
 } from "../keys/ready-keys.ts";
 import { formOf, WITH_STEPS } from "./form.ts";
-import { KNOWLEDGE, mayTakeFrom, mayTouch } from "./may-touch.ts";
 import { encodeRecord } from "./records.ts";
 
 const MINUTE = 60_000;
@@ -68,17 +67,4 @@ test("form: the ranges of a minute part what is swept with its steps from all ot
       expect(idOfExpireKey(key)).toBe(id);
     }
   }
-});
-
-test("form: a process touches what it knows, and a newer one all of that, too", () => {
-  const [old, newer] = [{}, { ...KNOWLEDGE, knows: LEVELS.length }];
-  const shards = shardsOf("q").map(({ shard }) => shard);
-  expect([old, KNOWLEDGE, newer].map((each) => mayTouch(each, { limits }))).toEqual([
-    false,
-    true,
-    true,
-  ]);
-  expect(mayTouch(old, {})).toBe(true);
-  expect(shards.filter((shard) => mayTakeFrom(old, shard))).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
-  expect(shards.filter((shard) => mayTakeFrom(KNOWLEDGE, shard))).toEqual(shards);
 });

@@ -5,7 +5,7 @@
 import type { TaskFailure } from "../failure.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 
-/** The features that a process knows, see `may-touch.ts`. */
+/** The features that a process knows, see `knowledge.ts`. */
 export interface Knowledge {
   /** It knows steps and limits. */
   readonly steps?: true;
@@ -13,8 +13,6 @@ export interface Knowledge {
   readonly knows?: number;
   /** The newest layout of the store that it reads; absent: 1. */
   readonly layout?: number;
-  /** For workers of 0.3.0, which record the positions of events only if all peers have this. */
-  readonly positions?: true;
 }
 
 /** Why a worker leaves a slot free while a task waits for one. */

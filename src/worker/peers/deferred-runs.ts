@@ -1,5 +1,5 @@
 /**
- * Starts deferred runs (`broker/retry/deferral.ts`) while no Beat leads that would. A worker learns
+ * Starts deferred runs (`broker/retry/deferral.ts`) while no Beat leads. A worker learns
  * of such a run when it defers one, ends one of its old tasks, or is refused the take of one.
  */
 
@@ -9,8 +9,8 @@ import { pause } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { cancelSteps } from "../../broker/moves/cancel-steps.ts";
 import { startDeferred } from "../../broker/retry/deferral.ts";
-import { leaderDefers } from "../../broker/retry/older-processes.ts";
 import type { Store } from "../../store/store.ts";
+import { readLeader } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { isDeferred } from "../../task/records/current.ts";
 
@@ -38,7 +38,7 @@ export class DeferredRuns {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       if (this.#ids.size === 0) await this.#wakeup.wait(signal);
-      else if (await leaderDefers(this.#store)) this.#ids.clear();
+      else if (await readLeader(this.#store)) this.#ids.clear();
       else {
         await inLanes([...this.#ids], (id) => this.#advance(id));
         await pause(this.#runtime, POLL_MS, signal);

@@ -96,15 +96,3 @@ test("roster: a damaged record is of nobody", () => {
   const { roster } = rosterOf("w1", [entryOf("w1"), damaged]);
   expect(roster.has("w2")).toBe(false);
 });
-
-test("roster: it knows whether a worker older than 0.5.0 may be live", () => {
-  const roster = new Roster("a", { changed: () => {}, vanished: () => {} });
-  expect(roster.hasOlder).toBe(true);
-  roster.reset([entryOf("a")]);
-  expect(roster.hasOlder).toBe(false);
-  const entry = entryOf("b", { version: "0.4.0" });
-  roster.apply({ revision: 2, events: [{ type: "put", key: entry.key, entry } as WatchEvent] });
-  expect(roster.hasOlder).toBe(true);
-  roster.apply({ revision: 3, events: [{ type: "delete", key: entry.key } as WatchEvent] });
-  expect(roster.hasOlder).toBe(false);
-});

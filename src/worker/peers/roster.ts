@@ -1,16 +1,12 @@
 /** A live view of all workers, from the keys under `worker/`. */
 
-import type { Runtime } from "../../base/async/loop.ts";
-import { Wakeup } from "../../base/async/wakeup.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
 import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
 import { takesFrom } from "../../task/keys/names.ts";
-import { isOlderWorker, recordOlderWorker } from "../../task/processes/older-workers.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/decode-members.ts";
-import { knowledgeIn } from "../../task/records/may-touch.ts";
 import type { OutcomeCounts, WorkerRecord } from "../../task/records/member-records.ts";
 import type { Peer } from "../take/turns/candidates.ts";
 import { weigh } from "../take/turns/shares.ts";
@@ -33,9 +29,6 @@ export class Roster implements FollowerSink {
   readonly #events: RosterEvents;
   readonly #workers = new Map<string, Rostered>();
   #known = false;
-  /** The id of a worker older than 0.5.0. */
-  #older: string | undefined;
-  readonly #olderSeen = new Wakeup();
 
   constructor(self: string, events: RosterEvents) {
     this.#self = self;
@@ -61,19 +54,6 @@ export class Roster implements FollowerSink {
   /** Whether the worker is alive, as far as known. */
   has(worker: string): boolean {
     return this.#workers.has(worker);
-  }
-
-  /** Whether a worker older than 0.5.0 may be live. */
-  get hasOlder(): boolean {
-    return this.#older !== undefined || !this.#known;
-  }
-
-  /** Records older workers for the callers of new runs, until `signal` aborts. */
-  async recordOlder(store: Store, runtime: Runtime, signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      if (this.#older === undefined) await this.#olderSeen.wait(signal);
-      else await recordOlderWorker(store, runtime, this.#older, signal);
-    }
   }
 
   /** Whether a live worker takes from the queue. */
@@ -105,7 +85,7 @@ export class Roster implements FollowerSink {
     for (const [worker, { record }] of before) {
       if (!this.#workers.has(worker)) this.#events.vanished(worker, record);
     }
-    this.#changed();
+    this.#events.changed();
   }
 
   apply({ events }: WatchBatch): void {
@@ -124,7 +104,7 @@ export class Roster implements FollowerSink {
         this.#events.vanished(worker, before.record);
       }
     }
-    if (changed) this.#changed();
+    if (changed) this.#events.changed();
   }
 
   #add(entry: Entry): Rostered | undefined {
@@ -133,16 +113,10 @@ export class Roster implements FollowerSink {
     if (record.outcomes) this.#events.outcomesReported?.();
     const kindsText = [...record.kinds].sort().join(" ");
     const { queues, concurrency } = record;
-    const text = [queues.join(" "), kindsText, concurrency > 0, knowledgeIn(record)].join("/");
+    const text = [queues.join(" "), kindsText, concurrency > 0].join("/");
     const rostered = { record, kindsText, text };
     this.#workers.set(nameOfKey(entry.key), rostered);
     return rostered;
-  }
-
-  #changed(): void {
-    this.#older = [...this.#workers].find(([, { record }]) => isOlderWorker(record))?.[0];
-    if (this.#older !== undefined) this.#olderSeen.wake();
-    this.#events.changed();
   }
 }
 

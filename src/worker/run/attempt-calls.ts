@@ -122,10 +122,6 @@ export class AttemptCalls implements AgentCalls {
     return this.#run.spec?.whileDrained ? true : undefined;
   }
 
-  get hasOlderPeers(): boolean {
-    return this.#deps.hasOlderPeers();
-  }
-
   requireRepeatable(why: string, options?: ErrorOptions): void {
     const { isAtMostOnce, attempt } = this.#run;
     if (isAtMostOnce) throw new OutcomeUnknownError(attempt.ready, why, options);

@@ -14,5 +14,4 @@ export interface AttemptRunDeps {
   /** The lease time of the worker. */
   readonly leaseTtlMs?: number;
   readonly streamBytesMax?: number | undefined;
-  hasOlderPeers(): boolean;
 }

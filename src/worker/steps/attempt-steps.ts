@@ -75,10 +75,6 @@ export class AttemptSteps implements StepsHost {
     return this.run.spec as SpecRecord;
   }
 
-  get hasOlderPeers(): boolean {
-    return this.#deps.hasOlderPeers();
-  }
-
   get aborted(): StepsHost["aborted"] {
     return this.run.aborted;
   }

@@ -61,8 +61,6 @@ export interface StepsWorker extends Omit<StepsDeps, "store"> {
   readonly settings: Pick<QueueSettings, "of">;
   readonly permits: Pick<PermitView, "budgetsOf" | "chargeTry" | "unchargedTry" | "note">;
   readonly rehearsal: Rehearsal | undefined;
-  /** Whether a worker older than 0.5.0 may be live. */
-  hasOlderPeers(): boolean;
   /** Takes tasks that start here. */
   next(): Pick<NextTaker, "commit">;
 }

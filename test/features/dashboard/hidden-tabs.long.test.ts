@@ -9,7 +9,6 @@ import { expect, onTestFinished, test } from "vitest";
 import { createDashboard, createTaskFeed } from "../../../src/dashboard/index.ts";
 import { createApp, defineStream, defineTask } from "../../../src/index.ts";
 import { createVirtualClock } from "../../../src/testing/index.ts";
-import { buildRelease } from "../../support/releases.ts";
 import { defineTeller } from "../../support/teller.ts";
 import { SECRET, serveFeed } from "./served-feed.ts";
 import { startBrowser } from "./support.ts";
@@ -43,14 +42,14 @@ function clientScript() {
   return buildSync({ entryPoints, bundle: true, format: "esm", write: false }).outputFiles[0]?.text;
 }
 
-async function serveSite(createFeed = createTaskFeed, create = createApp) {
+async function serveSite() {
   const [{ task, tell }, clock] = [defineTeller(), createVirtualClock()];
-  const app = await create({ store: "memory:", logger: false, tasks: [task] });
-  const feed = createFeed(app, { secret: SECRET, clock });
+  const app = await createApp({ store: "memory:", logger: false, tasks: [task] });
+  const feed = createTaskFeed(app, { secret: SECRET, clock });
   const token = () => feed.token({ tag: "acme" }, { streams: ["answer"], expiresIn: "1m" });
   const own = await serveFeed();
   const dashboard = createDashboard(own.app, { authorize: "local" });
-  const api = create === createApp ? createDashboard(app, { authorize: "local" }) : dashboard;
+  const api = createDashboard(app, { authorize: "local" });
   let open = 0;
   const server = createServer((request, response) => {
     open += 1;
@@ -125,20 +124,6 @@ test("tabs: hidden ones hold no connection, and miss neither a chunk nor the end
     await sees(page, "text").toEqual([1, 2, 2, 3, 4, "over"]);
     await sees(page, "task.slice(-2)").toEqual(["succeeded", "over"]);
   }
-});
-
-test("tabs: a hidden one also lets go of a feed of 0.4.0", async () => {
-  const folder = await buildRelease("0.4.0");
-  const old = await import(`${folder}/dist/index.js`);
-  const { createTaskFeed: createOldFeed } = await import(`${folder}/dist/dashboard/index.js`);
-  const { tell, tab, open } = await serveSite(createOldFeed, old.createApp);
-  const page = await tab(`hide(true); ${FOLLOW}`);
-  tell(1);
-  await sees(page, "text").toEqual([1]);
-  await expect.poll(() => (open() === 0 ? "free" : page.evaluate("tick()"))).toBe("free");
-  tell(2, "end");
-  await sees(page, "text").toEqual([1, 2, "over"]);
-  await sees(page, "task.slice(-2)").toEqual(["succeeded", "over"]);
 });
 
 test("tabs: a visible one holds two connections for any number of tasks", async () => {

@@ -1,22 +1,18 @@
-/** Which `Idempotency-Key` an HTTP task sends, also beside a worker that knows only ids. */
+/** Which `Idempotency-Key` an HTTP task sends. */
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
+import { decodeJson, encodeJson } from "../../../src/base/values/json.ts";
 import { group } from "../../../src/canvas/index.ts";
 import { httpTask } from "../../../src/kinds/http/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
-import { del, put, type Write } from "../../../src/store/part.ts";
+import { put } from "../../../src/store/part.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import type { Middleware } from "../../../src/task/define/middleware.ts";
 import { type BaseTask, defineTask } from "../../../src/task/define/task.ts";
-import { workerKey } from "../../../src/task/keys/keyspace.ts";
-import { encodeRecord } from "../../../src/task/records/records.ts";
+import { taskKey } from "../../../src/task/keys/keyspace.ts";
 import { HttpServer, json } from "./http-server.ts";
 
 type Start = (ctx: TaskContext, pay: BaseTask<number, unknown>, cents: number) => Promise<unknown>;
-
-const OLD = { host: "h", pid: 1, queues: ["other"], kinds: [], concurrency: 1, startedAt: 1 };
-const OLD_JOINS = put(workerKey("old"), encodeRecord({ ...OLD, version: "0.4.0" }));
-const OLD_LEAVES = del(workerKey("old"));
 
 /** A workflow whose HTTP step fails in both of its attempts. */
 async function openShop(start: Start = (ctx, pay, cents) => ctx.run(pay, cents)) {
@@ -32,18 +28,17 @@ async function openShop(start: Start = (ctx, pay, cents) => ctx.run(pay, cents))
   };
   const store = createMemoryStorage().open();
   const app = await createApp({ store, tasks: [order, pay], middleware: [{ run }], logger: false });
-  let worker = app.createWorker();
-  await worker.start();
+  await app.createWorker().start();
   return {
     ...{ app, order, pay, price, keys },
     /** The keys of the requests since the last call. */
     sent: () => server.arrived.splice(0).map(({ headers }) => headers["idempotency-key"]),
-    /** Changes the workers. A new one reads them all before it takes a task. */
-    meanwhile: async (write: Write) => {
-      await worker.stop();
-      await store.commit([{ guards: [], writes: [write] }]);
-      worker = app.createWorker();
-      await worker.start();
+    /** Rewrites a step as one that was stored before steps sent their keys. */
+    removeKeyed: async (id: string) => {
+      const key = taskKey(id, "spec");
+      const spec = Object(decodeJson((await store.get(key))?.value as Uint8Array));
+      const stored = encodeJson({ ...spec, parent: { ...spec.parent, keyed: undefined } });
+      await store.commit([{ guards: [], writes: [put(key, stored)] }]);
     },
     [Symbol.asyncDispose]: async () => {
       await app.close();
@@ -78,25 +73,24 @@ test("http keys: a top-level task sends its id", async () => {
   expect(shop.sent()).toEqual(["charge-1", "charge-1"]);
 });
 
-test("http keys: a step created beside 0.4.0 sends its id until its input changes", async () => {
+test("http keys: a step that 0.4.0 has stored sends its id until its input changes", async () => {
   await using shop = await openShop();
-  await shop.meanwhile(OLD_JOINS);
   const handle = await shop.order.delay(undefined, { id: "cart" });
   await handle.settle();
-  await shop.meanwhile(OLD_LEAVES);
+  await shop.removeKeyed("cart/pay");
+  shop.sent();
   await (await handle.retry()).settle();
-  expect(shop.sent()).toEqual(Array(4).fill("cart/pay"));
+  expect(shop.sent()).toEqual(["cart/pay", "cart/pay"]);
   shop.price.cents = 6;
   await (await handle.retry()).settle();
   const [, second] = shop.keys;
   expect(shop.sent()).toEqual([second, second]);
 });
 
-test("http keys: a step that has sent its key keeps it when 0.4.0 comes back", async () => {
+test("http keys: a step that has sent its key keeps it in a retry", async () => {
   await using shop = await openShop();
   const handle = await shop.order.delay();
   await handle.settle();
-  await shop.meanwhile(OLD_JOINS);
   await (await handle.retry()).settle();
   const [key] = shop.keys;
   expect(shop.sent()).toEqual(Array(4).fill(key));

@@ -1,9 +1,6 @@
 import { hostname } from "node:os";
 import { expect, test } from "vitest";
-import { put } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { LEADER_KEY, workerKey } from "../../../src/task/keys/keyspace.ts";
-import { encodeRecord } from "../../../src/task/records/records.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { byTenant, countingTask } from "./support.ts";
 
@@ -144,42 +141,5 @@ test("why: tasks whose limit lets nothing start stand before nobody", async () =
   expect(await whyOf(world, app, "last")).toEqual([
     "places-taken: All slots are busy: 1 slot on 1 worker; it is behind 2 tasks " +
       "→ etask worker --app FILE --queue default",
-  ]);
-});
-
-test("why: workers of an etask without limits leave a task with some to others", async () => {
-  await using world = createWorld();
-  const { task } = countingTask(world.clock, { key: byTenant, running: 1 });
-  const app = await world.app([task], { beat: false });
-  await task.delay({ tenant: "a" }, { id: "waits" });
-  const old = {
-    ...{ host: "h", pid: 1, concurrency: 3, startedAt: 1, version: "0.0.9" },
-    ...{ queues: ["default"], kinds: ["order"] },
-  };
-  const register = put(workerKey("old"), encodeRecord(old));
-  await world.store.commit([{ guards: [], writes: [register] }]);
-  expect(await whyOf(world, app, "waits")).toEqual([
-    "workers-outdated: It has limits, but all workers on queue default that know it run an etask " +
-      "version without support for limits (version 0.0.9) → etask worker --app FILE --queue default",
-  ]);
-});
-
-test("why: a Beat of an etask without limits keeps no time for a task with some", async () => {
-  await using world = createWorld();
-  const { task } = countingTask(world.clock, { key: byTenant, running: 1 });
-  const other = defineTask({ name: "other", run: () => {} });
-  const app = await world.app([task, other], { beat: false });
-  const later = { in: "1m" } as const;
-  await task.delay({ tenant: "a" }, { id: "limited", ...later });
-  await other.delay(undefined, { id: "plain", ...later });
-  const leads = put(LEADER_KEY, encodeRecord({ id: "old", host: "h", pid: 1, at: 1 }));
-  await world.store.commit([{ guards: [], writes: [leads] }]);
-  await world.clock.advance(120_000);
-  expect(await whyOf(world, app, "limited")).toEqual([
-    "beat-outdated: The Beat leader runs an etask version without support for limits, so this " +
-      "task will not become due → etask beat",
-  ]);
-  expect(await whyOf(world, app, "plain")).toEqual([
-    expect.stringMatching(/^due: It was due .* ago, and the Beat has not queued it yet/),
   ]);
 });

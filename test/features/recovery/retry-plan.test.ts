@@ -1,10 +1,8 @@
 import { expect, test } from "vitest";
-import { decodeJson, encodeJson } from "../../../src/base/values/json.ts";
 import { chain } from "../../../src/canvas/index.ts";
 import { defineSignal, type ManualRetryOptions, type TaskContext } from "../../../src/index.ts";
-import { del, put } from "../../../src/store/part.ts";
+import { del } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
 import { stepKey } from "../../../src/task/keys/step-keys.ts";
 import { PASSED_STEPS } from "../../../src/task/steps/step-record.ts";
 import { noteEvents } from "../../support/events.ts";
@@ -249,23 +247,16 @@ test("retry plan: the steps that stay of a success are never undone", async () =
   expect(await retry({ from: "charge" })).toEqual(["charge", "label", "void", "refund"]);
 });
 
-test("retry plan: finds the fatal failure in a history of 0.3.0, and warns of its workers", async () => {
+test("retry plan: finds the fatal failure in a history of 0.3.0", async () => {
   await using world = createWorld();
   const { start, step } = createShop("a", "b");
-  const { app, plan } = await start(world, async (ctx) => {
+  const { plan } = await start(world, async (ctx) => {
     const [a] = await Promise.allSettled([step(ctx, "a"), step(ctx, "b"), ctx.sleep("nap", 100)]);
     await step(ctx, "report");
     if (a.status === "rejected") throw new Error("Wrapped.", { cause: a.reason });
   });
-  const { entries } = await world.store.range(WORKERS_RANGE);
-  const older = entries.map(({ key, value }) =>
-    put(key, encodeJson({ ...Object(decodeJson(value)), version: "0.3.0" })),
-  );
-  await world.store.commit([{ guards: [], writes: [...older, del(stepKey("w", PASSED_STEPS))] }]);
-  const warnings = [expect.stringContaining("Workers older than 0.4.0")];
-  expect(await plan()).toMatchObject({ reruns: ["a"], warnings });
-  const report = await app.tasks.retryMany({ skipWarnings: true, dryRun: true });
-  expect(report).toMatchObject({ retried: 1, warned: [] });
+  await world.store.commit([{ guards: [], writes: [del(stepKey("w", PASSED_STEPS))] }]);
+  expect(await plan()).toMatchObject({ reruns: ["a"], warnings: [] });
 });
 
 test("retry plan: it warns of a step that responded to the fatal failure, also after a second failure", async () => {

@@ -1,11 +1,8 @@
-/** Streams in real time: in runners, on the stores with a server, and beside release 0.3.0. */
-import { join } from "node:path";
 import { expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
-import { buildRelease } from "../../support/releases.ts";
-import { brief, collect, keysUnder, shownAfter, storedOf, text } from "./support.ts";
+import { collect, keysUnder, shownAfter, storedOf, text } from "./support.ts";
 import { inline, inProcess, inThread, wordOf } from "./tasks.ts";
 
 const WORDS = Array.from({ length: 3_000 }, (_, index) => wordOf(index, 2));
@@ -58,24 +55,3 @@ test.each([
   await expectWords(server.url, inline);
   await expectChildren(server.url);
 });
-
-test("0.3.0 may retry, run and remove a task that has a stream", async () => {
-  const old: typeof current = await import(join(await buildRelease("0.3.0"), "dist/index.js"));
-  await using server = await startPostgres();
-  const options = { store: server.url, logger: false, beat: false } as const;
-  const tasks = [old.defineTask({ name: "inline", run: () => {} })];
-  await using before = await old.createApp({ ...options, tasks });
-  await using app = await current.createApp({ ...options, tasks: [inline] });
-  const worker = app.createWorker();
-  await worker.start();
-  const handle = await app.tasks.enqueue("inline", 1, { retry: { attempts: 1 } });
-  const events = await collect(handle.stream(text));
-  await worker.stop();
-  await before.tasks.retry(handle.id);
-  await before.createWorker().start();
-  await collect(handle.stream(text, { after: events[0]?.cursor }), events);
-  expect(brief(events)).toEqual([wordOf(0, 1), "reset"]);
-  await before.tasks.remove(handle.id);
-  app.createBeat().start();
-  await expect.poll(() => keysUnder(app.store, "stream/"), { timeout: 60_000 }).toEqual([]);
-}, 300_000);

@@ -4,7 +4,7 @@ import type { Taken } from "../../../chaos/oracle/rerun-check.ts";
 import type { SpecRecord } from "../../../src/task/records/records.ts";
 
 /** The findings when one step gets these keys, in attempts that have these inputs. */
-function findings(isBeside040: boolean, ...tries: (readonly [input: string, key: string])[]) {
+function findings(...tries: (readonly [input: string, key: string])[]) {
   const attempts = new Map<string, Taken>();
   let inputs = 0;
   const uses = tries.map(([input, key], fence) => {
@@ -12,20 +12,19 @@ function findings(isBeside040: boolean, ...tries: (readonly [input: string, key:
     attempts.set(`t@${fence}`, { spec: { input } as SpecRecord, createdAt: 1, inputs });
     return { id: "t", fence, step: "charge", key, release: `r${fence}` };
   });
-  return checkKeys(uses, attempts, { isBeside040 }).findings.map(({ what }) => what);
+  return checkKeys(uses, attempts).findings.map(({ what }) => what);
 }
 
-test.each([true, false])("keys: a step has one, and shares it with none; beside: %s", (beside) => {
-  expect(findings(beside, ["a", "k1"], ["a", "k1"], ["b", "k2"])).toEqual([]);
-  expect(findings(beside, ["a", "k1"], ["a", "k2"])).toEqual([
+test("keys: a step has one, and shares it with none", () => {
+  expect(findings(["a", "k1"], ["a", "k1"], ["b", "k2"])).toEqual([]);
+  expect(findings(["a", "k1"], ["a", "k2"])).toEqual([
     "charge has another key in r1 than in t (fence 0, r0)",
   ]);
-  expect(findings(beside, ["a", "k1"], ["b", "k1"])).toEqual([
+  expect(findings(["a", "k1"], ["b", "k1"])).toEqual([
     "charge has the key of other work in t (fence 0, r0)",
   ]);
 });
 
-test("keys: one may come back with an earlier input only beside 0.4.0", () => {
-  expect(findings(true, ["a", "k1"], ["b", "k2"], ["a", "k1"])).toEqual([]);
-  expect(findings(false, ["a", "k1"], ["b", "k2"], ["a", "k1"])).toHaveLength(1);
+test("keys: none may come back with an earlier input", () => {
+  expect(findings(["a", "k1"], ["b", "k2"], ["a", "k1"])).toHaveLength(1);
 });

@@ -36,7 +36,6 @@ async function verdictOn(...told: readonly string[]): Promise<string> {
       calls: 0,
       methods: [],
       cleaned: false,
-      isBeside040: false,
       drainMs: 0,
       freeMs: 0,
       skewMs: 0,

@@ -119,26 +119,6 @@ test.each([
   },
 );
 
-test("beside a worker of 0.4.0, a call by labels ends with its worker", async () => {
-  await using mixed = await openMixed("0.4.0");
-  await Promise.all([mixed.agent("new", "a"), mixed.agent("new", "b")]);
-  await mixed.worker("old", ["other"]);
-  const worker = await mixed.worker("new");
-  const handle = await mixed.app.enqueue("work", undefined);
-  const first = await mixed.begun(1);
-  expect(mixed.records()).toBe(0);
-  await worker.stop();
-  await mixed.worker("old");
-  const { call, end } = await mixed.begun(2);
-  expect(first.call.signal.aborted).toBe(true);
-  call.log("one");
-  call.log("two");
-  end("done");
-  expect(await handle.result(WAIT)).toBe("done");
-  const { lines } = await mixed.app.tasks.log(handle.id);
-  expect(lines.map(({ text }) => text)).toEqual(["one", "two"]);
-});
-
 test.each(OLDER)(
   "a worker that takes over from one of %s repeats no line of the log",
   async (older) => {
@@ -159,19 +139,6 @@ test.each(OLDER)(
     expect(await texts()).toEqual(["one", "two"]);
   },
 );
-
-test("a Beat of 0.4.0 releases the tasks that wait by labels", async () => {
-  await using mixed = await openMixed("0.4.0");
-  await mixed.worker("old", ["other"]);
-  await vi.waitUntil(() => mixed.values("beat/leader").length > 0, { timeout: 30_000 });
-  await mixed.worker("new");
-  await mixed.app.enqueue("work", undefined);
-  await vi.waitUntil(() => mixed.values("call/").length > 0, { timeout: 30_000 });
-  // It would take any further condition for a label that no node has.
-  expect(mixed.values("call/").map((value) => value.labels)).toEqual([labels]);
-  await mixed.agent("new", "a");
-  await mixed.begun(1);
-});
 
 test.each([
   ["old", "0.4.0"],

@@ -49,9 +49,9 @@ export async function openFleet(older: Version) {
       await clock.settle();
     }
   };
-  const judge = (options: { readonly isBeside040: boolean }) => {
-    const { findings, attempts, ways } = new RerunCheck(storage.log, options);
-    const { findings: ofKeys, shared } = checkKeys(keys, attempts, options);
+  const judge = () => {
+    const { findings, attempts, ways } = new RerunCheck(storage.log);
+    const { findings: ofKeys, shared } = checkKeys(keys, attempts);
     return { findings: [...findings, ...ofKeys].map(chaosFindingText), ways, shared };
   };
   return {

@@ -168,8 +168,6 @@ export interface StepsHost extends StepsDeps {
   readonly cancel: "own" | "found" | undefined;
   /** The worker is stopping. */
   readonly isStopping: boolean;
-  /** A worker older than 0.5.0 may be live. */
-  readonly hasOlderPeers?: boolean;
   /** The worker has lost its lease, so not even tasks start. */
   readonly hasLostLease?: boolean;
   /** The handler is about to receive an event. */

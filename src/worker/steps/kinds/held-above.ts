@@ -28,7 +28,7 @@ import type { StepsDeps, StepsHost } from "../engine/host.ts";
  */
 export function parentRecord(host: StepsHost, repeated?: ParentRecord): ParentRecord {
   const { attempt, spec } = host;
-  const isKeyed = repeated ? repeated.keyed : !host.hasOlderPeers;
+  const isKeyed = !repeated || repeated.keyed;
   const { parent, atMostOnce = parent?.atMostOnce } = spec;
   const { id, state } = attempt;
   const { generation = 1 } = state;

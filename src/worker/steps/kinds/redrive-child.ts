@@ -8,7 +8,7 @@ import type { Revision } from "../../../store/store.ts";
 import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import type { TakenInput } from "../../../task/define/taken-input.ts";
-import { AttemptStaleError, TaskNotEndedError } from "../../../task/failure.ts";
+import { AttemptStaleError } from "../../../task/failure.ts";
 import { kindOf } from "../../../task/keys/canvas-names.ts";
 import { taskKey } from "../../../task/keys/keyspace.ts";
 import { readRecords, type StoredTask } from "../../../task/read/task-reader.ts";
@@ -72,10 +72,5 @@ export function redriveChild(
     if (result?.reads[0]?.modRevision === (attempt.heldAt ?? attempt.fence)) return redrive();
     throw new AttemptStaleError(`This attempt no longer holds task ${host.attempt.id}.`);
   };
-  return untilAnswered(redrive, runtime, giveUp).catch((error) => {
-    if (!(error instanceof TaskNotEndedError)) throw error;
-    // What a caller is told to try again later (`retry/older-processes.ts`), a workflow waits for.
-    host.leave({ kind: "snoozed", delayMs: 1_000, waitsFor: `${task.id} to be safe to retry` });
-    return task.readRevision;
-  });
+  return untilAnswered(redrive, runtime, giveUp);
 }

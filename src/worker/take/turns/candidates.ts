@@ -13,13 +13,11 @@ import type { KeyRange } from "../../../store/range.ts";
 import { fullRange } from "../../../task/keys/full-keys.ts";
 import { ALL_QUEUES, takesFrom } from "../../../task/keys/names.ts";
 import { firstShardLike } from "../../../task/keys/ready-keys.ts";
-import { mayTakeFrom, mayTouch } from "../../../task/records/may-touch.ts";
 import type { WorkerRecord } from "../../../task/records/member-records.ts";
 import { ownersOf, partOf, type Share, weigh } from "./shares.ts";
 
 /** A worker of all queues meets any number of them. */
 const CACHED_MAX = 10_000;
-const LIMITED = { limits: [] };
 
 /** A live worker. */
 export interface Peer {
@@ -89,7 +87,7 @@ export class Candidates {
   canRun(worker: string, { record: task }: ReadyEntry): boolean {
     const record = this.#workers.get(worker)?.record;
     if (!record) return false;
-    return record.kinds.includes(task.name) && mayTouch(record, task, task);
+    return record.kinds.includes(task.name);
   }
 
   /** Whether the team of this other worker knows the task too, and is asked first. */
@@ -103,7 +101,7 @@ export class Candidates {
   ofShard(queue: string, shard: number): readonly CandidateList[] {
     const first = firstShardLike(shard);
     const shards = cached(this.#ofShards, `${queue}/${first}`, () => {
-      const team = this.#teamIn(queue, (record) => mayTakeFrom(record, shard));
+      const team = this.#teamIn(queue);
       return ownersOf(team, queue).map((owners, at) =>
         owners.map((owner) => this.#listOf(owner, team, `${owner}/${at}`)),
       );
@@ -121,7 +119,7 @@ export class Candidates {
   /** One list for each share of the queue's tasks with limits. */
   ofLimited(queue: string): readonly CandidateList[] {
     return cached(this.#ofLimited, queue, () => {
-      const team = this.#teamIn(queue, (record) => mayTouch(record, LIMITED));
+      const team = this.#teamIn(queue);
       return team.map((owner) => this.#listOf(owner, team, owner));
     });
   }
@@ -140,11 +138,8 @@ export class Candidates {
     return this.#team === undefined || this.#workers.get(worker)?.kindsText === this.#team;
   }
 
-  #teamIn(queue: string, knowsEnough: (record: WorkerRecord) => boolean): string[] {
-    const others = this.peersIn(queue).all.filter((worker) => {
-      const record = this.#workers.get(worker)?.record;
-      return record && this.#isInTeam(worker) && knowsEnough(record);
-    });
+  #teamIn(queue: string): string[] {
+    const others = this.peersIn(queue).all.filter((worker) => this.#isInTeam(worker));
     return [this.#self, ...others].sort();
   }
 
