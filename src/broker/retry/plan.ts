@@ -16,7 +16,7 @@ import { findingRange } from "../../task/keys/diagnosis-keys.ts";
 import { forgottenNodeKey } from "../../task/keys/node-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { isUndoing, loopRound } from "../../task/records/current.ts";
+import { hasSteps, isUndoing, loopRound } from "../../task/records/current.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { chunkKey } from "../../task/steps/step-record.ts";
@@ -110,7 +110,7 @@ async function aboutFailedUndos(
   { id, state }: StoredTask,
   amendment: Amendment | undefined,
 ): Promise<string[]> {
-  if (state?.steps !== 1 || isUndoing(state)) return [];
+  if (!hasSteps(state) || isUndoing(state)) return [];
   const { entries } = await store.range(findingRange(`${id}/`), { limit: LATE_RESULTS_MAX });
   const found = await findingsIn(store, entries, ({ root }) => root === id);
   const ids = found.flatMap(({ task }) =>
@@ -165,7 +165,7 @@ async function planHistory(
   const { path, above } = place;
   const children = await childrenOf(store, decision);
   const tasks = children.map(({ task }) => task);
-  const plain = tasks.filter(({ state }) => state.steps !== 1);
+  const plain = tasks.filter(({ state }) => !hasSteps(state));
   // The call of a task that still runs is about to be stopped.
   const { lateResults, prospects } = await lateCallsOf(
     store,
@@ -179,7 +179,7 @@ async function planHistory(
       reruns.filter((key) => forgets.has(key)),
     )),
   ];
-  const flows = children.filter(({ task }) => task.state.steps === 1);
+  const flows = children.filter(({ task }) => hasSteps(task.state));
   const plans = await inLanes(flows, (child) =>
     planChild(store, decision, child, choiceBelow(retried, child.key), place),
   );

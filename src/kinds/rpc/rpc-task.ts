@@ -232,10 +232,7 @@ function failedOn(choice: CallOptions["choice"]): (error: unknown) => never {
   };
 }
 
-function canRecord(
-  { context: { calls }, repeat }: CallOptions,
-  agent: KnownAgent,
-): boolean {
+function canRecord({ context: { calls }, repeat }: CallOptions, agent: KnownAgent): boolean {
   // compat(api): an older agent would take a repeated call for the first one.
   if (repeat > 0 && agent.isOlder) return false;
   return calls !== undefined && Boolean(agent.record.records);
