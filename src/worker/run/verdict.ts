@@ -59,6 +59,12 @@ export interface Judged {
   };
 }
 
+/** Dependencies of {@link judgedNow}. */
+export interface JudgingDeps {
+  readonly runtime: Runtime;
+  readonly settings: QueueSettingsView;
+}
+
 /** These facts about an attempt, as of now. */
 export function judgedNow(
   {
@@ -69,7 +75,7 @@ export function judgedNow(
     isSpent = false,
     agentCalls,
   }: Omit<Judged, "settings" | "now" | "chance" | "step">,
-  { runtime, settings }: { readonly runtime: Runtime; readonly settings: QueueSettingsView },
+  { runtime, settings }: JudgingDeps,
 ): Judged {
   return {
     attempt,
