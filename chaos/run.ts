@@ -9,6 +9,7 @@ import { HistoryCheck } from "../sim/oracle/history-check.ts";
 import { StartCheck } from "../sim/oracle/start-check.ts";
 import { createApp } from "../src/app/app.ts";
 import { systemClock } from "../src/base/time/clock.ts";
+import { VERSION } from "../src/base/version.ts";
 import type { Store } from "../src/store/store.ts";
 import { currentState } from "../src/task/records/current.ts";
 import { isFinal } from "../src/task/records/state.ts";

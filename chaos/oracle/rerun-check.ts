@@ -68,8 +68,7 @@ export class RerunCheck {
     this.#known.set(id, { spec, createdAt: last?.createdAt ?? revision, inputs });
     // A workflow that has not noticed its cancel yet may still create tasks.
     const inherited = last ? [] : (this.#old.get(spec.parent?.id ?? "") ?? []);
-    const kept = inherited.filter(({ guarantee }) => guarantee === "ended");
-    if (kept.length > 0) this.#old.set(id, kept);
+    if (inherited.length > 0) this.#old.set(id, inherited);
   }
 
   #step(step: TaskStep): void {

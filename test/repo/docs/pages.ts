@@ -23,7 +23,7 @@ export const ORM_GUIDES: readonly string[] = [
   "docs/guides/transactional-steps.md",
 ];
 
-/** Its blocks are quotations from `examples/assistant`, which `test/repo/demo` compiles and runs. */
+/** Its blocks quote `examples/assistant`, which `test/repo/demo` compiles and runs. */
 export const ASSISTANT_GUIDE = "docs/guides/assistant.md";
 
 const BLOCK = /^( *```)(\w*).*\n([\s\S]*?)^\1$/gm;

@@ -1,4 +1,4 @@
-/** `node --import tsx test/system/compat/record-050.ts` records what the real 0.5.0 leaves half-way. */
+/** `node --import tsx test/system/compat/record-050.ts` records what 0.5.0 leaves half-way. */
 import { writeFile } from "node:fs/promises";
 import { gzipSync } from "node:zlib";
 import type { App } from "../../../src/index.ts";

@@ -47,7 +47,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   "options,headers,retry": ['@.type() == "object"', "an object"],
 };
 
-/** A store knows no tasks, so this repeats `OPTION_TABLE`. `test/system/options/` compares the two. */
+/** A store knows no tasks, so this repeats `OPTION_TABLE`. `test/system/options/` compares them. */
 const START =
   "queue,priority,headers,tags,totalTimeout,warnAfter,when,preempt,atMostOnce,whileDrained," +
   "timeout,retry,retention,expiresIn,unique,limit,id,in,at,expiresAt,allowPlain";
