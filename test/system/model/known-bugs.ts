@@ -352,7 +352,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 12,
     bug: "the next round does not wait for the tasks of the last one",
-    edits: [edit("src/worker/run/start-over.ts", "state.steps === 1 &&", "false &&")],
+    edits: [edit("src/worker/run/start-over.ts", "hasSteps(state) &&", "false &&")],
     shownBy: { mode: "again", seeds: [1, 25] },
   },
   {
