@@ -1,6 +1,6 @@
 /** The AI SDK, and the types of its providers, which it does not export by name. */
 
-// Named imports would fail with a SyntaxError under an older version.
+// Named imports would fail with a SyntaxError under an older `ai`.
 import * as ai from "ai";
 import { InvalidOptionsError } from "../base/errors.ts";
 

@@ -123,7 +123,10 @@ export interface AppPlan {
   readonly coder: Coder;
   readonly webhook: string | undefined;
   readonly watched: boolean;
-  /** A feature whose records older releases would damage adds itself here, in `appPlanOf`. */
+  /**
+   * A feature whose records older releases would damage adds itself here, in `appPlanOf`;
+   * compat(data).
+   */
   readonly layoutNeeds: readonly LayoutNeed[];
 }
 

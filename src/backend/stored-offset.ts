@@ -33,7 +33,7 @@ export async function wasStored(
   { task, name, streams }: KnownStream,
   offset: string,
 ): Promise<boolean> {
-  // Of an older worker, or of a reset that readers derive from the task's end.
+  // compat(data): of an older worker, or of a reset that readers derive from the task's end.
   if (!hasOwnStart(offset)) {
     return revisionOfOffset(offset) <= (task.state ? task.stateRevision : task.readRevision);
   }
@@ -54,7 +54,8 @@ function isRecorded({ head, parts }: StoredStreams, name: string, offset: string
   return [...parts].some(([id, part]) => {
     const { last, reset, ends } = part;
     if ([last, reset, ...(ends ?? [])].some(proves)) return true;
-    // An older worker deletes the batches of an earlier attempt without recording their ends.
+    // compat(data): an older worker deletes the batches of an earlier attempt without recording
+    // their ends.
     const isUnrecorded = reset !== undefined && !ends && [name, LINKS].includes(part.name);
     return isUnrecorded && id < offset && offset < reset;
   });

@@ -369,7 +369,7 @@ class StreamReading {
 
   /**
    * The parts that do not count, if the task has succeeded without a worker that resets them: it
-   * was resolved, or an older version has run it.
+   * was resolved, or an older version has run it; compat(data).
    */
   async #unsettledParts(): Promise<string[]> {
     const { id, spec, state, stateRevision } = this.#task;

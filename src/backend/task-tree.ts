@@ -259,7 +259,7 @@ function treeOf(node: Node): TaskTree {
 }
 
 function startOf({ stored: { spec }, steps }: Node, task: TaskView) {
-  // Of a workflow that 0.3.0 has run, only the steps know the first start.
+  // compat(data): of a workflow that 0.3.0 has run, only the steps know the first start.
   const first = [...steps.values()].reduce(
     (ms, { record }) => Math.min(ms, record.began ?? ms),
     (task.firstStartedAt ?? task.startedAt)?.getTime() ?? Infinity,

@@ -127,6 +127,7 @@ export class Beat implements AsyncDisposable {
     let id = "";
     const value = () => {
       id = random.hex(8);
+      // compat(live, 0.5): without `calls` and `defers`, it takes this Beat for an older one.
       const knows = { ...KNOWLEDGE, calls: true, defers: true };
       return encodeRecord({ id, host: hostname(), pid: process.pid, at: clock.now(), ...knows });
     };

@@ -269,7 +269,8 @@ async function partOf(
     calleeOf(state.calls) === callee &&
     formOf(task.spec, state).callKey(state.calls, positionOf(task.spec, state), id) === entry.key;
   if (!isIts) return dropDuePart(entry, read);
-  // Labels come without a method while a worker of 0.4.0 is live, which would not free the slot.
+  // compat(data): labels that were stored beside a worker of 0.4.0 have no method, and reserve no
+  // slot.
   const reserves = typeof state.calls !== "string" && decodeSelector(state.calls.labels).method;
   return promotePart(entry, task, now, reserves ? reserved : undefined);
 }

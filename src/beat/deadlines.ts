@@ -8,9 +8,9 @@
  * read, so any number of these loops is harmless.
  *
  * If an entry names a task that has ended, with the time of its end, some of the task's steps may
- * still be active. The entry stays until `leftovers.ts` has cancelled them, for a next leader with
- * a version that only knows such entries. If a task was ended by such a version, the other record
- * is written here.
+ * still be active. compat(live, 0.5): the entry stays until `leftovers.ts` has cancelled them, for
+ * a next leader with a version that only knows such entries. If a task was ended by such a version,
+ * the other record is written here.
  *
  * An entry may also name a claim that has expired. That of a throttle is removed. That of a
  * debounce is removed once its task no longer waits, and checked again until then. If a claim has

@@ -77,8 +77,7 @@ class Leftovers implements ActingSink {
   }
 
   apply({ events }: WatchBatch): void {
-    // A deletion is no proof that the work is done: an older worker deletes the key of a deferred
-    // run. The tree's next turn finds out.
+    // Deletions need no handling: the tree's next turn finds out.
     for (const event of events) if (event.type === "put") this.#see(event.entry);
   }
 

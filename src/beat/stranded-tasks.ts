@@ -1,6 +1,6 @@
 /**
- * Finds and repairs stranded tasks: delayed tasks without an entry under `due/`. Beats before 0.4.0
- * deleted that entry when they could not read the task, which then never ran.
+ * Finds and repairs stranded tasks: delayed tasks without an entry under `due/`. compat(data):
+ * Beats before 0.4.0 deleted that entry when they could not read the task, which then never ran.
  *
  * No index lists such tasks, so the search reads all tasks, page by page. Each repair is guarded by
  * the task as it was read, and is safe beside running workers. The same pages are searched for

@@ -100,8 +100,8 @@ export async function sweepUnkept(
 
 /**
  * Removes a task with steps and everything that belongs to it in a single part; `null` if that is
- * too much, or not possible yet. Guarded by the state that was written with the entry, which is
- * unchanged unless a version without steps has touched the task.
+ * too much, or not possible yet. compat(data): guarded by the state that was written with the
+ * entry, which is unchanged unless a version without steps has touched the task.
  */
 async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null> {
   const { key, modRevision } = entry;
@@ -120,8 +120,8 @@ async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null>
 
 /**
  * Removes what belongs to the entry's task, and returns the removal of the task itself, unless it
- * must stay. A version that does not know steps may retry the task at any time without seeing its
- * entry. Such an entry is dropped here, and the removal is guarded by the state.
+ * must stay. compat(data): a version that does not know steps may retry the task at any time
+ * without seeing its entry. Such an entry is dropped here, and the removal is guarded by the state.
  */
 async function removeBelongings(store: Store, entry: Entry): Promise<Removal | null> {
   const { key, modRevision } = entry;

@@ -83,7 +83,10 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
   return plan;
 }
 
-/** The fields of a plan that older versions know; the keys of claims depend on them alone. */
+/**
+ * The fields of a plan that older versions know; the keys of claims depend on them alone;
+ * compat(data).
+ */
 const CLAIMED = ["task", "queue", "priority", "totalTimeout", "expiresIn"];
 
 /** The text by which canvases with the same claim are told apart. */

@@ -125,7 +125,10 @@ function plainCode({ code = "" }: TaskFailure): string | undefined {
   return isPlain ? code : undefined;
 }
 
-/** How a program ended. An older worker or agent says that only at the start of the message. */
+/**
+ * How a program ended. compat(data): an older worker or agent says that only at the start of the
+ * message.
+ */
 function programEndOf(failure: TaskFailure): FailureFacts {
   const { exitCode, signal, code, message } = failure;
   const isStated = exitCode !== undefined || signal !== undefined;

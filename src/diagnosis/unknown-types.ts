@@ -63,7 +63,9 @@ export async function checkUnknownTypes(
   });
 }
 
-/** Judges by the index entry alone. Those of older versions do not name their queue. */
+/**
+ * Judges by the index entry alone. compat(data): those of older versions do not name their queue.
+ */
 function mayBeUnknown(workers: readonly LiveWorker[], record: DueRecord): boolean {
   const queue = record.spec?.queue ?? record.queue;
   const serving = queue === undefined ? workers : workersOf(workers, queue);

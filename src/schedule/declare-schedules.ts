@@ -110,8 +110,8 @@ async function resolveAll(
     }
     seen.add(name);
     const definition = await resolveSchedule(options, find);
-    // Programs that declare the same schedule agree, whether or not they list its task, and also
-    // with 0.3.0, which does not record where the limits came from.
+    // compat(data): programs that declare the same schedule agree, whether or not they list its
+    // task, and also with 0.3.0, which does not record where the limits came from.
     const { byName: _unlisted, limitsGiven: _source, ...declared } = definition;
     declarations.push({ app, name, version, hash: digestOf(declared), definition });
   }

@@ -1,6 +1,6 @@
 /**
  * Marks and reports schedules that the code of an app no longer declares, because they were renamed
- * or removed there. They keep running, because an older version of the app may still need them. But
+ * or removed there. They keep running, because older code of the app may still need them. But
  * after a renaming everything is done twice, under the old name and the new one, so each of them is
  * reported.
  *

@@ -84,7 +84,9 @@ export function setBack<Some extends Change>(record: Some, now: number): Some | 
   return { ...next, nextTick: tick } as unknown as Some;
 }
 
-/** `reckonedAt`; in records of older versions, estimated from the runs that they list. */
+/**
+ * `reckonedAt`; in records of older versions, estimated from the runs that they list; compat(data).
+ */
 export function reckonedAtOf({ reckonedAt, lastTick, updatedAt, runs }: Change): number {
   if (reckonedAt !== undefined) return reckonedAt;
   const first = runs.find(({ triggered }) => !triggered);

@@ -3,7 +3,7 @@
  *
  * The part also writes the task's start key. A run that uses signals ends only if that key is as it
  * read it, so it sees every accepted signal and starts again (`worker/run/end-with-signals.ts`).
- * Other runs, and workers of older versions, end without that guard. For them the part leaves an
+ * Other runs end without that guard. For them the part leaves an
  * entry by which the Beat restarts the task (`beat/unread-signals.ts`).
  *
  * Every such signal has an id, so a repetition after a lost answer sends nothing.
@@ -184,7 +184,7 @@ async function restartPart(
     return await beginRun(store, task, way, { clock, sequence: call.sequence as string });
   } catch (error) {
     if (!(error instanceof TaskNotFoundError)) throw error;
-    // A release before 0.5.0 has begun to remove it, without hiding it.
+    // compat(data): a release before 0.5.0 has begun to remove it, without hiding it.
     await removeWorkflow(store, task);
     return undefined;
   }
@@ -197,7 +197,7 @@ export async function restartFor(
   { call = {}, read: signalsRead }: StartSignals,
 ): Promise<Way> {
   const { value, limits, agent } = call;
-  // Without the definition, or before 0.5.0, the caller has not computed the limits.
+  // compat(data): without the definition, or before 0.5.0, the caller has not computed the limits.
   const isKnown = limits !== undefined || withOwnLimits(spec).limits === undefined;
   const input =
     isKnown && !keepsLimits(spec) ? { value, limits } : await inputByName(store, spec, value);

@@ -17,7 +17,8 @@ export class BudgetCheck {
   /**
    * Reads the layout once, and the settings only for a cost above the number in the code.
    *
-   * @throws SchemaVersionError (`SCHEMA_VERSION`) if older versions may use the store.
+   * @throws SchemaVersionError (`SCHEMA_VERSION`) if older versions may use the store;
+   *   compat(data).
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) for a cost above the whole budget.
    */
   async require(source: Pick<Store, "get">, limits: readonly LimitRecord[] = []): Promise<void> {

@@ -78,7 +78,10 @@ export function placedForUndo(task: IndexedTask, from: StateRecord, to: StateRec
   return begins ? amended(to, { priority: PRIORITY_MAX, sequence: sequenceOf(task) }) : to;
 }
 
-/** The place of an ended task. A 0.3.0 worker ends an undo without giving the priority back. */
+/**
+ * The place of an ended task. compat(data): a 0.3.0 worker ends an undo without giving the priority
+ * back.
+ */
 export function ownPosition(spec: SpecRecord, ended: StateRecord): ReadyPosition {
   const position = positionOf(spec, ended);
   return { ...position, priority: spec.ending?.priority ?? position.priority };

@@ -29,8 +29,8 @@ const WRITES_MAX = PART_OPS_MAX - 8;
 const TWICE_BYTES_MAX = 400_000;
 
 /**
- * The task with the hook that workers have published. Its producer may not have known the hook: it
- * had only a name or a declaration, or an earlier release.
+ * The task with the hook that workers have published. compat(data): its producer may not have known
+ * the hook: it had only a name or a declaration, or an earlier release.
  */
 export async function withPublishedHook<Task extends { readonly spec: SpecRecord }>(
   store: Store,

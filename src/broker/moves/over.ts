@@ -2,8 +2,8 @@
  * Checks the key that refused the take of a step, because a task above it has ended
  * (`task/steps/over.ts`).
  *
- * An older release may have retried the task above, started its deferred run, or removed and
- * recreated it, and left the key behind. Then the key is obsolete, and is deleted here.
+ * compat(data): an older release may have retried the task above, started its deferred run, or
+ * removed and recreated it, and left the key behind. Then the key is obsolete, and is deleted here.
  */
 
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";

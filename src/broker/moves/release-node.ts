@@ -24,7 +24,7 @@ import { releaseHolds } from "../limits/held-permits.ts";
 import { withOwnLimits } from "./change-spec.ts";
 import { move } from "./move.ts";
 
-/** Its code fails a running task without another attempt, also on a worker of 0.3.0. */
+/** Its code fails a running task without another attempt. */
 const FORGOTTEN = { is: "lost", code: "AGENT_NOT_BACK", forgotten: true } as const;
 const GONE = { is: "lost", code: "AGENT_GONE", forgotten: true } as const;
 

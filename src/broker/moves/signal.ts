@@ -177,7 +177,7 @@ export function signalWrites(
   const writes: Write[] = [put(key, WITH_STEPS.encode(mail))];
   if (state.asleep?.signals?.includes(name)) writes.push(...wakeWrites(state, state.asleep, at));
   else if (state.state === "running") writes.push(bellWrite(id, at));
-  // An older Beat would delete the mail of a task that it can no longer read by then.
+  // compat(data): an older Beat would delete the mail of a task that it can no longer read by then.
   if (!hasSteps(state)) writes.push(deadlineWrite(at + POLL_MS, id, NEWEST));
   if (signal.id !== undefined) {
     writes.push(put(keyOfSent(id, signal), WITH_STEPS.encode({ at, key })));

@@ -25,9 +25,6 @@
  * makes progress: its losses count from zero once its attempt has recorded a step. A workflow that
  * kills its workers reaches the same step each time, and records nothing new before that. Steps
  * that run as tasks elsewhere prove nothing about the workflow, so their ends do not count.
- *
- * Workers of a version without suspects start them beside other tasks and accuse none, so finding
- * the culprit only takes longer.
  */
 
 import { hasSteps, lossesOf } from "../../task/records/current.ts";

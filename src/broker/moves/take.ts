@@ -40,7 +40,7 @@ import type { Permits } from "../limits/permit-book.ts";
 
 /**
  * The value of `hand/{worker}/permits`, in a form that older versions cannot read: they would
- * delete the entry without checking permits.
+ * delete the entry without checking permits; compat(data).
  */
 const LENDS = formOf({ limits: [] }).encode(NO_TASKS);
 

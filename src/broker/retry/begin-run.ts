@@ -106,8 +106,8 @@ function keepingTime(task: StoredTask, way: Way, now: number): Way {
 const NOTHING: Part = { guards: [], writes: [] };
 
 /**
- * Holds while no step of the task was removed. Before 0.5.0, a retry with another input removed
- * them first. If that was interrupted, such a retry still needs none of them.
+ * Holds while no step of the task was removed. compat(data): before 0.5.0, a retry with another
+ * input removed them first. If that was interrupted, such a retry still needs none of them.
  */
 async function notRemoved(store: Store, task: StoredTask, isAnew: boolean): Promise<Part> {
   // A child whose undo has failed can be retried by itself, and is removed with its workflow.

@@ -85,8 +85,8 @@ function startPart(task: StoredTask, at: number): Part {
 }
 
 /**
- * The part for a deferred run whose `dueAt` has come: the next check is put off. An older release
- * may have deleted `over/{id}`, and then it is written again.
+ * The part for a deferred run whose `dueAt` has come: the next check is put off. compat(data): an
+ * older release may have deleted `over/{id}`, and then it is written again.
  */
 export async function stayDeferredPart(store: Store, task: StoredTask, now: number): Promise<Part> {
   const state = task.state as StateRecord;

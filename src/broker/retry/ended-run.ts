@@ -161,7 +161,7 @@ export function startedAfter(run: EndedRun, key: string, end: StepEnd): boolean 
 /** Whether a step's failure has ended the workflow, directly or as a cause. */
 export function wasFatal(run: EndedRun, key: string, failedIn: number): boolean {
   if (Object.hasOwn(run.fatal, key) && (run.fatal[key] ?? 0) >= failedIn) return true;
-  // Releases before 0.4.0 have recorded that in the task's error alone.
+  // compat(data): releases before 0.4.0 have recorded that in the task's error alone.
   return isFailureOf(nameOfStep(run, key), run.error);
 }
 

@@ -101,6 +101,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     check: "kinds",
     waitFor: () => "a worker that knows the task type",
   },
+  // compat(api): no longer reported.
   "workers-outdated": {
     ...MISSING,
     check: "kinds",

@@ -81,7 +81,7 @@ function roomText({ room, concurrency, scale }: WorkerView): string {
   const details = [
     `CPU ${percent(room.cpu)} used`,
     `memory ${percent(room.memoryFree)} free`,
-    // Missing from older workers, and on systems without this figure.
+    // Missing on systems without this figure.
     ...(room.diskWait === undefined ? [] : [`disk wait ${percent(room.diskWait)}`]),
     `event loop delay ${room.eventLoopDelayMs} ms`,
   ];

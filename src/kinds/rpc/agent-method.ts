@@ -8,7 +8,7 @@ import { parseWith, requireSchema } from "../../task/define/task-kind.ts";
 export interface AgentCall {
   /** The id of the task. */
   readonly task: string;
-  /** The task's `ctx.idempotencyKey`; its id if the calling worker is older than 0.5.0. */
+  /** The task's `ctx.idempotencyKey`. */
   readonly idempotencyKey: string;
   /** The name under which the method was called. */
   readonly method: string;

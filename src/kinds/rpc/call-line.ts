@@ -130,7 +130,10 @@ export class CallLine {
     return before.filter((_, index) => competes[index]);
   }
 
-  /** Finds unreadable tasks, and deletes the entries that older workers left of ended tasks. */
+  /**
+   * Finds unreadable tasks, and deletes the entries that older workers left of ended tasks;
+   * compat(data).
+   */
   async tidy(): Promise<void> {
     const kept = [...this.#waiting].filter(([, { until }]) => until > this.#clock.monotonic());
     const ids = [...this.#unreadable, ...kept.map(([id]) => id)];
@@ -163,7 +166,8 @@ export class CallLine {
         if (!isEtaskError(error) || error.code !== "STORE_DENIED") throw error;
         return { lines: [], reads: DENIED_MS / LINES_CACHED_MS };
       });
-      // A line without a method may be that of an older Beat, which releases named tasks first.
+      // compat(data): a line without a method may be that of an older Beat, which releases named
+      // tasks first.
       const own = lines.filter(
         ({ selector }) => selector.method && selects(selector, this.#agent, this.#node),
       );

@@ -59,7 +59,7 @@ export function reportOf(state: CallState): AcceptedMessage | undefined {
 
 /** What a message from the agent says of the method's start. */
 export function changeOfEvent(message: CallEvent, state: CallState): CallChange {
-  // An agent of 0.4.0 also sends a failure for a waiting call that is cancelled.
+  // compat(api): an agent of 0.4.0 also sends a failure for a waiting call that is cancelled.
   if (message.event === "failure" && state === "waiting") return "wait";
   if (message.event !== "accepted") return "begin";
   const { waits, endsAgent } = message.accepted;
@@ -67,8 +67,9 @@ export function changeOfEvent(message: CallEvent, state: CallState): CallChange 
 }
 
 /**
- * What the status at the end of a stream says. Agents written for 0.4.0 never send `notBegun`. They
- * refuse a call before any other message, but send `AGENT_GONE` for running methods too.
+ * What the status at the end of a stream says. compat(api): agents written for 0.4.0 never send
+ * `notBegun`. They refuse a call before any other message, but send `AGENT_GONE` for running
+ * methods too.
  */
 export function changeOfStatus(
   { code, notBegun }: { readonly code: string | undefined; readonly notBegun: boolean },

@@ -88,7 +88,7 @@ export class KnownAgent {
     return this.#replaced;
   }
 
-  /** Whether it runs a release before 0.5.0. */
+  /** compat(api): whether it may be written for the protocol as it was before 0.5.0. */
   get isOlder(): boolean {
     return isOlderVersion(this.record.version ?? "", "0.5.0");
   }

@@ -95,8 +95,8 @@ function isForeign(file: string): boolean {
 }
 
 /**
- * Hides the store from Git, unless the directory also holds files of the user. Comes after the data
- * file, without which earlier versions refuse a directory that has a `.gitignore`.
+ * Hides the store from Git, unless the directory also holds files of the user. compat(data): comes
+ * after the data file, without which earlier versions refuse a directory that has a `.gitignore`.
  */
 function keepOutOfGit(directory: string): void {
   const files = readdirSync(directory);

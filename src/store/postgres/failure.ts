@@ -90,7 +90,10 @@ export function isTemporary(error: unknown): boolean {
   return PASSING.test(state) || state === READ_ONLY || TABLES_MISSING.includes(state);
 }
 
-/** Only the functions of the previous release, behind a pooler, depend on the default level. */
+/**
+ * Only the functions of an earlier release, behind a pooler, depend on the default level;
+ * compat(data).
+ */
 function wrongIsolation(address: string, level: string): StoreRefusedError {
   return new StoreRefusedError(
     `PostgreSQL at ${address} uses the isolation level ${level}, for which the SQL functions of ` +

@@ -37,7 +37,7 @@ const REQUIRE_WRITABLE = `do $$ begin if current_setting('transaction_read_only'
 
 /** A schema that is ready for use. */
 export interface Installed {
-  /** False if it still has the functions of 0.3.0. */
+  /** False if it still has the functions of 0.3.0; compat(data). */
   readonly isUpgraded: boolean;
   /** What its functions allow. */
   readonly limits: AllLimits;

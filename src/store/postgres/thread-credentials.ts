@@ -100,7 +100,7 @@ export function receiveLocation(sent: SentLocation, clock: Clock): PostgresLocat
   });
   port.unref();
   const password = async (login?: PostgresLogin) => {
-    // Older versions of `pg` pass nothing.
+    // An older `pg` passes nothing.
     const { host, port: serverPort, user, database } = login ?? location.settings;
     port.postMessage({ host, port: serverPort, user, database });
     const known = latest.password;

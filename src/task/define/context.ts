@@ -17,7 +17,7 @@ export interface AttemptFacts {
 
 /** An additional field of the context, for HTTP tasks. */
 export interface MayBeKeyed {
-  /** Whether it is a step that no worker older than 0.5.0 runs; see `keyed` of its parent. */
+  /** Whether it is a step that sends its idempotency key; see `keyed` of its parent. */
   readonly isKeyedStep?: boolean;
 }
 

@@ -32,7 +32,7 @@ const STARTS_BOUNDS: RateBounds = {
 export const COST_MAX = 1_000_000_000_000;
 const BUDGET_BOUNDS: RateBounds = { ...STARTS_BOUNDS, countMax: COST_MAX };
 
-/** Older versions would count each start as 1. */
+/** Older versions would count each start as 1; compat(data). */
 export const BUDGET_LAYOUT: LayoutNeed = { feature: "the option limit.cost", layout: 2 };
 
 /** One limit of a task: which tasks count together, and exactly one of the four numbers. */

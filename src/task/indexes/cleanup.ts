@@ -1,6 +1,7 @@
 /**
  * The cleanup index: keys that belong to a task, but outlast the commit that removes it.
- * That commit has no room for them, and may come from a version that does not know them.
+ * compat(data): that commit has no room for them, and may come from a version that does not know
+ * them.
  *
  * An entry is written with its task's spec, or later under a guard that the task exists. So its
  * task is gone once the spec was absent at a later revision, whoever has the id now. Its name and

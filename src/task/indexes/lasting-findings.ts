@@ -79,7 +79,7 @@ export async function findingsIn(
     if (!record || !wanted(record)) return [];
     const task = await readTask(store, record.id);
     if (!task || task.createRevision > entry.modRevision) return [{ ...record, task: undefined }];
-    // A retry by an older version leaves the record behind.
+    // compat(data): a retry by an older version leaves the record behind.
     return task.state?.state === "failed" && task.state.at === record.at
       ? [{ ...record, task }]
       : [];

@@ -2,9 +2,9 @@
  * Converts keys given by users, such as an e-mail address or a name with spaces, to keys of the
  * store.
  *
- * A valid id is stored unchanged. Any other text is encoded in the characters of an id, so that
- * older versions accept it, and decoded where a key is shown. If that is too long, the beginning of
- * the text is kept, with a digest of the whole.
+ * A valid id is stored unchanged. compat(data): any other text is encoded in the characters of an
+ * id, so that older versions accept it, and decoded where a key is shown. If that is too long, the
+ * beginning of the text is kept, with a digest of the whole.
  */
 import { createHash } from "node:crypto";
 import { InvalidOptionsError } from "../../base/errors.ts";

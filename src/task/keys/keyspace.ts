@@ -142,8 +142,8 @@ export function deadlineKeyAt(at: number, key: string): string {
 
 /**
  * Indexes for diagnosis: `retry/…` by the time of a task's next attempt after a failed one, and
- * `expired/…` by the time of its end. Older versions and the sweeper leave entries behind, which
- * the Beat removes after an hour.
+ * `expired/…` by the time of its end. compat(data): older versions and the sweeper leave entries
+ * behind, which the Beat removes after an hour.
  */
 export type TroubleIndex = "retry" | "expired";
 

@@ -22,7 +22,7 @@ export const UNREAD_RANGE: KeyRange = prefixRange(PREFIX.unread);
 
 /**
  * `deadline/{minute}/{milliseconds}/#signals/{id}`: the Beat checks the task's signals at the next
- * multiple of `everyMs`, so that many signals share an entry. Older versions leave it alone.
+ * multiple of `everyMs`, so that many signals share an entry.
  */
 export function signalCheckKey(id: string, now: number, everyMs: number): string {
   return deadlineKey((Math.floor(now / everyMs) + 1) * everyMs, `${CHECK_MARK}${id}`);

@@ -54,8 +54,8 @@ export function ownerInKey(key: string): string {
 
 /**
  * `mail/{id}#/{step}/{first}`: inputs of a `ctx.map`, from this index on, that have no task yet.
- * They are stored among the task's signals, none of which has an empty name, because older versions
- * also remove everything there when they remove the task.
+ * compat(data): they are stored among the task's signals, none of which has an empty name, because
+ * older versions also remove everything there when they remove the task.
  */
 export function inputsKey(id: string, step: string, first: number): string {
   return `${inputsRange(id, step).start}${String(first).padStart(5, "0")}`;
@@ -80,8 +80,8 @@ export function itemsRange(id: string): KeyRange {
 }
 
 /**
- * `mail/{id}#/~race/{key}`: the record of a race. Older versions would take it for a step if it
- * were among these, and they remove it with the task's signals, like {@link inputsKey}.
+ * `mail/{id}#/~race/{key}`: the record of a race. compat(data): older versions would take it for a
+ * step if it were among these, and they remove it with the task's signals, like {@link inputsKey}.
  */
 export function raceKey(id: string, key: string): string {
   return `${racesRange(id).start}${key}`;

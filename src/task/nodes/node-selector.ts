@@ -1,8 +1,8 @@
 /**
  * Which nodes may run a task that chooses by labels, and the lines in which such tasks wait.
  *
- * Tasks with the same selector share a line under `call/`. A selector is stored as labels, whose
- * further names begin with `@`, so that processes of 0.4.0 compute the same keys for it.
+ * Tasks with the same selector share a line under `call/`. compat(data): a selector is stored as
+ * labels, whose further names begin with `@`, so that it has the keys that 0.4.0 has stored.
  */
 import { afterKey } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";

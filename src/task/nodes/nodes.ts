@@ -67,7 +67,7 @@ export async function readKnownNodes(store: Store): Promise<Map<string, NodeFact
   ]);
   const nodes = new Map<string, NodeFacts>(known);
   for (const [name, { labels = {}, methods }] of away) {
-    // Only the Beat records the methods of an older or foreign agent.
+    // compat(api): only the Beat records the methods of an older or foreign agent.
     if (!known.get(name)?.methods && (methods || !known.has(name))) {
       nodes.set(name, { labels, methods });
     }

@@ -25,8 +25,9 @@ export function lentKey(worker: string): string {
 
 /**
  * `hand/{worker}/stray`: the worker's process crashed by an unhandled error. It lists the task that
- * caused it, unless that belonged to another worker of the process. It sorts last and reads like a
- * hand, so versions that do not know it take that task for the one that was started last.
+ * caused it, unless that belonged to another worker of the process. compat(data): it sorts last and
+ * reads like a hand, so versions that do not know it take that task for the one that was started
+ * last.
  */
 export function strayKey(worker: string): string {
   return `${PREFIX.hand}${worker}/stray`;

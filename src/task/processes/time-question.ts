@@ -1,7 +1,6 @@
 /**
  * Compares the clocks of processes. One process writes `signal/{worker}/~clock`, and the worker
  * writes its time there. The asking process removes the key; if it has died, the worker does.
- * Versions that do not know the question take it for a stray signal, and remove it.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";

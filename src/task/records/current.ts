@@ -159,7 +159,7 @@ export function roundOf(record: { readonly round?: number | undefined } | undefi
 
 /** The round of a loop as people count it: from 1, since it was last given an input. */
 export function loopRound({ round = 1, firstRound = 1 }: SpecRecord): number {
-  // A release before 0.5.0 may have reset `round`.
+  // compat(data): a release before 0.5.0 may have reset `round`.
   return round >= firstRound ? round - firstRound + 1 : round;
 }
 

@@ -217,7 +217,10 @@ const CLAIM = {
    * Throttle: the end of the period. Debounce: when the Beat checks whether the task still waits.
    */
   until: "number?",
-  /** Replace: when the Beat checks it. An older Beat would delete an entry with `until`. */
+  /**
+   * Replace: when the Beat checks it. compat(data): an older Beat would delete an entry with
+   * `until`.
+   */
   checkAt: "number?",
   /** Replace: the earlier holders that were still active when the task was created. */
   earlier: "texts?",

@@ -40,7 +40,10 @@ export function decodeMail(bytes: Uint8Array): MailRecord {
   return Object(decodeJson(bytes)) as MailRecord;
 }
 
-/** Sorts signals by commit order. Key order is unreliable: older versions used timestamps. */
+/**
+ * Sorts signals by commit order. compat(data): key order is unreliable: older versions used
+ * timestamps.
+ */
 export function inOrder(entries: readonly Entry[]): Entry[] {
   return entries.toSorted((a, b) => a.createRevision - b.createRevision);
 }

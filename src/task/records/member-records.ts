@@ -186,9 +186,9 @@ export interface LostRecord extends RecordOf<typeof LOST> {
 
 /** `beat/leader`, as far as other processes depend on it. */
 export interface LeaderRecord extends Knowledge {
-  /** It resumes tasks that wait for an agent. */
+  /** compat(live, 0.5): it resumes tasks that wait for an agent. */
   readonly calls?: true;
-  /** It starts deferred runs, and knows all fields of a `NodeSelector`. */
+  /** compat(live, 0.5): it starts deferred runs, and knows all fields of a `NodeSelector`. */
   readonly defers?: true;
 }
 
@@ -198,7 +198,7 @@ export const AWAY = {
   since: "number",
   /** Where it ran. */
   host: "text",
-  /** Absent in records of older versions. */
+  /** Absent in records of older versions; compat(data). */
   labels: "textsByName?",
   methods: "texts?",
 } as const;
@@ -210,7 +210,7 @@ export interface AwayRecord extends RecordOf<typeof AWAY> {}
 export const KNOWN_NODE = {
   host: "text",
   labels: "textsByName",
-  /** Absent if its agent is older than 0.5.0. */
+  /** Absent if its agent is older than 0.5.0; compat(data). */
   methods: "texts?",
   /** The newest layout of the store that its agent reads; absent: 1. */
   layout: "number?",

@@ -21,7 +21,10 @@ export const LAYOUT_MAX = 3;
 /** The first layout in which the tasks that etask creates have seeds; see `steps/seeds.ts`. */
 export const SEED_LAYOUT = 3;
 
-/** The newest layout that the previous release reads, so that a rollback can open a new store. */
+/**
+ * The newest layout that the previous release reads, so that a rollback can open a new store;
+ * compat(live, 0.5).
+ */
 const LAYOUT_OF_PREVIOUS = 2;
 
 /** A feature that an app uses, and the oldest layout in which its records are safe. */
@@ -37,7 +40,10 @@ export class SchemaVersionError extends StoreError {
   readonly applied = "no";
 }
 
-/** `etask store copy` has closed the store. The code is the one that older releases give. */
+/**
+ * `etask store copy` has closed the store. compat(api): the code is the one that older releases
+ * give.
+ */
 export class StoreMovedError extends SchemaVersionError {
   /** The URL of the new store, without credentials. */
   readonly to: string;
@@ -52,8 +58,8 @@ export class StoreMovedError extends SchemaVersionError {
 }
 
 /**
- * Checks the store's layout, and returns `meta`. An empty store gets the newest layout
- * that the previous release reads, or a newer one for `needs`.
+ * Checks the store's layout, and returns `meta`. compat(live, 0.5): an empty store gets the newest
+ * layout that the previous release reads, or a newer one for `needs`.
  *
  * @throws SchemaVersionError (`SCHEMA_VERSION`) when the layout is unknown, or too old for a need.
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when `meta` is not our record.

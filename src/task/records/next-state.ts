@@ -126,7 +126,7 @@ export function amendedEnd(
   return toEnded(end, state, end.at, (end.expireAt ?? end.at) - end.at, changes);
 }
 
-/** Delay of the Beat's first check of a deferred run. An older Beat starts the run then. */
+/** Delay of the Beat's first check of a deferred run. */
 export const DEFERRED_CHECK_MS = 10_000;
 
 /** When a waiting task becomes ready. */
@@ -152,7 +152,7 @@ export function waitingState(
     return toScheduled(from, at, { ...changes, ...deferral });
   }
   if (dueAt === undefined) return toPending(from, at, changes);
-  // A Beat before 0.5.0 leaves `deferred` in a run that it starts.
+  // compat(data): a Beat before 0.5.0 leaves `deferred` in a run that it starts.
   const due = { dueAt, dated: dated ? 1 : undefined, deferred: undefined };
   return toScheduled(from, at, { ...changes, ...due });
 }

@@ -117,7 +117,7 @@ export const SPEC = {
   deadlineAt: "number?",
   /**
    * 1: `dueAt` or `expiresAt` was given as a date, and so does not count from `createdAt`. The
-   * doctor reads it, and it keeps Beats of older versions from moving these times.
+   * doctor reads it.
    */
   dated: "number?",
   /** The schedule that created it, and for which instant. */
@@ -235,17 +235,23 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
 export const PARENT = {
   id: "id",
   generation: "number",
-  /** The topmost task above it, unless that is the parent; absent in records of older versions. */
+  /**
+   * The topmost task above it, unless that is the parent; absent in records of older versions;
+   * compat(data).
+   */
   root: "id?",
   /** 1: its success wakes the parent like a failure, because it makes room for another task. */
   wakes: "number?",
   /** 1: its failure stops a map, whose other tasks must not start with its permits. */
   stops: "number?",
-  /** 1: the parent or a task above it has `atMostOnce`, so older versions cannot read it. */
+  /**
+   * 1: the parent or a task above it has `atMostOnce`, so older versions cannot read it;
+   * compat(data).
+   */
   atMostOnce: "number?",
   /**
-   * 1: no worker older than 0.5.0 was live when the step got its input, so an HTTP request carries
-   * its idempotency key. Absent: the request carries its id, as those workers would send it.
+   * 1: an HTTP request of the step carries its idempotency key. compat(data): absent if a worker
+   * older than 0.5.0 was live when the step got its input; then the request carries its id.
    */
   keyed: "number?",
   /** 1: it was started with `largeResult`. */
@@ -383,7 +389,7 @@ export interface ReadyRecord extends Partial<Counts>, RecordOf<typeof READY, Tas
 export interface DueRecord extends Pick<SpecRecord, "id" | "name"> {
   /** Decides which is promoted first if many are due at once. */
   readonly priority?: number;
-  /** For the counts of queues; absent before 0.5.0. */
+  /** For the counts of queues; absent before 0.5.0; compat(data). */
   readonly queue?: string;
   readonly spec?: SpecRecord;
 }
@@ -397,7 +403,9 @@ export interface ResolvedRecord {
 
 /** The fields of {@link DeferredRecord}. */
 export const DEFERRED = {
-  /** The `dueAt` of its state, unless a release before 0.5.0 has rescheduled the run. */
+  /**
+   * The `dueAt` of its state, unless a release before 0.5.0 has rescheduled the run; compat(data).
+   */
   checkAt: "number?",
   /** The run's own due time. */
   dueAt: "number?",

@@ -2,8 +2,9 @@
  * `task/{id}#state`: the authoritative state of a task. Absent: it waits as its spec says, and was
  * never taken.
  *
- * Each state has the shared fields and some of its own. `next-state.ts` makes all states. A record
- * of 0.5.0 or earlier may still have fields of the state before it; the next move drops them.
+ * Each state has the shared fields and some of its own. `next-state.ts` makes all states.
+ * compat(data): a record of 0.5.0 or earlier may still have fields of the state before it; the next
+ * move drops them.
  */
 import type { AgentChoice } from "../keys/names.ts";
 import type { FailReason } from "./entry-records.ts";

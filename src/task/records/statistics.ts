@@ -39,7 +39,7 @@ interface StatisticKinds extends Kinds {
 
 const TIMES = {
   sumMs: "number",
-  /** The longest time; absent in records of older versions. */
+  /** The longest time; absent in records of older versions; compat(data). */
   maxMs: "number?",
   /** The count in each of the {@link TIME_BUCKETS_S}. */
   counts: "numbers",

@@ -18,7 +18,7 @@ const ABOVE_MAX = 12;
 export function tasksAbove({ parent }: Pick<ReadyRecord, "parent">): readonly string[] {
   if (!parent) return NONE;
   const { id, root } = parent;
-  // Records of older versions have no `root`, so only the parent is known.
+  // compat(data): records of older versions have no `root`, so only the parent is known.
   if (root === undefined || !id.startsWith(`${root}/`)) return [id];
   const above = [root, ...tasksBetween(root, id)];
   return above.length <= ABOVE_MAX ? above : [root, ...above.slice(1 - ABOVE_MAX)];

@@ -41,8 +41,9 @@ export function eventPosition(key: string, { record, revision }: StoredStep): Po
 }
 
 /**
- * The last position that an earlier call of the handler had reached, according to a record. Older
- * versions did not store it, and delivered every event before they wrote the next record.
+ * The last position that an earlier call of the handler had reached, according to a record.
+ * compat(data): older versions did not store it, and delivered every event before they wrote the
+ * next record.
  */
 export function reachedBy({ record, revision }: StoredStep): Position {
   const { position, askedAfter, fence } = record;

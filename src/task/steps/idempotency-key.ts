@@ -6,11 +6,11 @@
  *   etask may create again has `seed` and `parentInputs` for that; see `seeds.ts`.
  * - `round` and `newInputs` never fall, so no key comes back with an earlier input. Steps have the
  *   round in their own key, as they have the retry that forgot them (`forgotten-steps.ts`).
- * - `input` covers an edit by 0.4.0, which raises no count.
+ * - compat(data): `input` covers an edit by 0.4.0, which raises no count.
  * - An input of a chunk has its own value and count. When another one is corrected, the whole chunk
  *   runs again, but this one is the same work as before.
  *
- * Processes of 0.4.0 derive the keys of steps and rows too, so those two formulas must not change.
+ * Steps and rows that 0.4.0 has begun keep their keys, so those two formulas must not change.
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { roundOf } from "../records/current.ts";

@@ -25,7 +25,10 @@ export interface StepTask {
   readonly failed?: StoredTask | undefined;
 }
 
-/** The failures that a generation keeps; `undefined` if a release before 0.4.0 has started it. */
+/**
+ * The failures that a generation keeps; `undefined` if a release before 0.4.0 has started it;
+ * compat(data).
+ */
 export function keptIn({ retried }: SpecRecord, generation: number): readonly string[] | undefined {
   return retried?.generation === generation ? retried.keeps : undefined;
 }

@@ -1,7 +1,7 @@
 /**
  * Records that a task has ended while some of its steps may still be active: a key that keeps all
  * tasks below it from being taken, and a deadline entry for a Beat of a version that does not know
- * this key.
+ * this key; compat(live, 0.5).
  */
 import { decodeJson } from "../../base/values/json.ts";
 import { del, put, type Write } from "../../store/part.ts";

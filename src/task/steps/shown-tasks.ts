@@ -92,8 +92,8 @@ export class ShownTask {
 
   /**
    * If it has succeeded without a worker that resets links, as by a resolve or an older version:
-   * takes the links to the children that have not succeeded for reset at its end.
-   * All tasks must be current as of `known`.
+   * takes the links to the children that have not succeeded for reset at its end; compat(data). All
+   * tasks must be current as of `known`.
    */
   settle(known: Revision): void {
     const { state, stateRevision = 0 } = this.task ?? {};

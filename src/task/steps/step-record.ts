@@ -21,7 +21,10 @@ import { currentKey } from "./forgotten-steps.ts";
 /** The kind of a step: a function, a task, many tasks, a time, or a signal. */
 export type StepKind = "function" | "task" | "tasks" | "time" | "signal";
 
-/** In place of an item of a chunk that is stored separately. Older versions fail on a number. */
+/**
+ * In place of an item of a chunk that is stored separately. compat(data): older versions fail on a
+ * number.
+ */
 export const STORED = { succeeded: 1, failed: 2 } as const;
 
 /** Whether an item in the record of a chunk is a success. */
@@ -223,7 +226,10 @@ export interface PassedSteps {
   readonly steps: Readonly<Record<string, PassedStep>>;
   /** How many calls of the handler in a row started other steps than the call before. */
   readonly laps?: number;
-  /** Failures that ended the workflow, with the generation. Before 0.4.0, only handled ones. */
+  /**
+   * Failures that ended the workflow, with the generation. compat(data): before 0.4.0, only handled
+   * ones.
+   */
   readonly fatal?: Readonly<Record<string, number>>;
   /** The last event before a cancel, if the handler has received further ones after that. */
   readonly cancelled?: { readonly generation: number; readonly after: Position };

@@ -13,7 +13,7 @@ export interface TryView
     "attempt" | "startedAt" | "endedAt" | "retryAt" | "outcome" | "error"
   > {}
 
-/** The failed tries in a record. One of 0.3.0 describes only the last. */
+/** The failed tries in a record. compat(data): one of 0.3.0 describes only the last. */
 export function failedTriesIn(record: Partial<StepRecord>): readonly FailedTry[] {
   const { failedTries, failure, error = failure, tries, at = 0, since = at, until } = record;
   if (failedTries) return failedTries;

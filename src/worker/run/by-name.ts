@@ -3,8 +3,7 @@
  *
  * The worker that takes such a task gives it back before its handler starts. One fenced commit
  * writes the completed spec and returns the task to its old place, now in the line of its limits;
- * the attempt does not count. If the definition adds nothing, the task runs at once. Older versions
- * ignore `byName` and run the task as it was enqueued.
+ * the attempt does not count. If the definition adds nothing, the task runs at once.
  */
 import { copyJson } from "../../base/values/json.ts";
 import { BudgetCheck } from "../../broker/limits/budget-check.ts";

@@ -25,8 +25,8 @@ export const PLACE_SQL =
   "extract(epoch from pg_postmaster_start_time())::text || '/' || current_database()::text";
 
 /**
- * The server that a commit expects is passed as its last read, under this number of no part. So
- * `commit` keeps its parameters, and its older versions ignore the server.
+ * The server that a commit expects is passed as its last read, under this number of no part.
+ * compat(live, 0.5): so `commit` keeps its parameters, and its older versions ignore the server.
  */
 export const SERVER_PART = -2;
 

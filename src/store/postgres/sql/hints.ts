@@ -4,11 +4,14 @@ import { MARKER_TABLE } from "./tables.ts";
 
 /**
  * A hint and its seal are passed as the first two reads of a commit, under this number of no part.
- * So `commit` keeps its parameters, and its older versions ignore them.
+ * compat(live, 0.5): so `commit` keeps its parameters, and its older versions ignore them.
  */
 export const HINT_PART = -1;
 
-/** The secret is a row above all valid keys, because older releases warn of an unknown table. */
+/**
+ * The secret is a row above all valid keys, because older releases warn of an unknown table;
+ * compat(live, 0.5).
+ */
 const SECRET_KEY = `${KEYS_END} || 'secret'::bytea`;
 
 /** Selects the secret in hex, or null. */

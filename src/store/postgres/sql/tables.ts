@@ -7,7 +7,7 @@ export const COPY_VERSION = 1_000;
 /** The table that marks a schema as ours. */
 export const MARKER_TABLE = "etask_store";
 
-/** The table that holds the rows of `inbox` since 0.4.0; see `inbox.ts`. */
+/** The table that holds the rows of `inbox`; see `inbox.ts`. */
 export const INDEXED_INBOX = "etask_inbox";
 
 /** The tables of every release; a role needs to read and write each of them. */

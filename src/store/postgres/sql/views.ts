@@ -52,7 +52,10 @@ $lookups$;
 `;
 }
 
-/** The condition that the schema `s` has our view `tasks`, but that of an earlier release. */
+/**
+ * The condition that the schema `s` has our view `tasks`, but that of an earlier release;
+ * compat(data).
+ */
 export function hasOldViewSql(s: string): string {
   return `exists (select from pg_class c join pg_proc p on p.prorettype = c.reltype
     join pg_namespace n on n.oid = c.relnamespace and n.oid = p.pronamespace

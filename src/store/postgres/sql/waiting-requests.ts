@@ -1,7 +1,7 @@
 /**
- * Queries for the requests that wait, as rows of `requests` or as entries. They need no object that
- * the schema of 0.4.0 lacks, and no index: an index would slow down every transaction, whereas a
- * search scans only what waits.
+ * Queries for the requests that wait, as rows of `requests` or as entries. compat(data): they need
+ * no object that the schema of 0.4.0 lacks, and no index: an index would slow down every
+ * transaction, whereas a search scans only what waits.
  */
 import { REQUEST_PREFIX, REQUESTED_PREFIX } from "../../inbox.ts";
 import { prefixRange } from "../../range.ts";

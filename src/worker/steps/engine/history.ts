@@ -28,7 +28,10 @@ export class History {
   /** The steps whose failures the handler is receiving in this turn. */
   failures: readonly string[] = [];
   readonly #clock: Clock;
-  /** The initial value of `end`, ignoring positions estimated from older versions' records. */
+  /**
+   * The initial value of `end`, ignoring positions estimated from older versions' records;
+   * compat(data).
+   */
   #reached: Position = START;
   #time: number;
   #movedAt: number;

@@ -78,7 +78,10 @@ interface Queued {
   readonly done?: Deferred<StoredStep>;
 }
 
-/** Whether a task may have recorded steps. A version without steps may have retried it. */
+/**
+ * Whether a task may have recorded steps. compat(data): a version without steps may have retried
+ * it.
+ */
 export function mayHaveHistory({ state }: Attempt): boolean {
   return hasSteps(state) || generationOf(state) > 1;
 }

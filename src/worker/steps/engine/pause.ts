@@ -63,7 +63,7 @@ function hadPassed(flow: PausableWorkflow): boolean {
   return comparableRecords(flow).some(([key, stored]) => {
     const order = compare(reachedBy(stored), flow.history.last);
     const { position, askedAfter } = stored.record;
-    // Without these fields, as from older versions, the order is only an estimate.
+    // compat(data): without these fields, as from older versions, the order is only an estimate.
     if (order > 0 && (position ?? askedAfter)) return true;
     const stepKey = stepOfRecord(key);
     if (order < 0 || isRaceKey(stepKey)) return false;

@@ -31,8 +31,9 @@ const SENT_KEPT = 1_000;
 const SENT_ROUNDS = 64;
 
 /**
- * Returns whether all is gone. A task stays as long as an undo of it, or below it, has failed. If a
- * release before 0.5.0 has begun this run, tasks may not have ended: they are cancelled, and stay.
+ * Returns whether all is gone. A task stays as long as an undo of it, or below it, has failed.
+ * compat(data): if a release before 0.5.0 has begun this run, tasks may not have ended: they are
+ * cancelled, and stay.
  */
 export async function removeForgotten(
   host: StepsHost,

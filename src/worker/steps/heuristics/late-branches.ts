@@ -18,7 +18,7 @@ import type { Journal } from "../engine/journal.ts";
 const SLACK_MS = 1_000;
 /** Longest delay. The recorded time may include long functions, which a replay does not call. */
 const HOLD_MS_MAX = 60_000;
-/** Assumed for steps recorded by versions that did not measure it. */
+/** Assumed for steps recorded by versions that did not measure it; compat(data). */
 const UNKNOWN_LATE_MS = 500;
 
 /** The recorded steps of one handler that it requested late. */

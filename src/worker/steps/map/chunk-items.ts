@@ -28,8 +28,8 @@ export function failureIn(item: ChunkItem): TaskFailure | undefined {
 }
 
 /**
- * The result of a chunk whose items are stored separately. Older versions read it as a failure, so
- * they never take it for the items.
+ * The result of a chunk whose items are stored separately. compat(data): older versions read it as
+ * a failure, so they never take it for the items.
  */
 export const STORED_SEPARATELY = [
   {

@@ -58,7 +58,9 @@ interface Later {
 interface Done {
   /** By index of the input. */
   readonly items: readonly Known[];
-  /** Failures of the first input without a result, for versions that know only these. */
+  /**
+   * Failures of the first input without a result, for versions that know only these; compat(data).
+   */
   readonly tries: number;
   /** By index of the input. */
   readonly later?: Readonly<Record<string, Later>>;

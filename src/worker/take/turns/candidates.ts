@@ -4,7 +4,8 @@
  *
  * Workers of a queue that know the same task types form a team. Each team divides all tasks among
  * its members, so that every type has candidates that know it. A task's first candidate is its
- * owner. Workers of 0.5.0 compute the same owners, and are no candidates for other tasks.
+ * owner. compat(live, 0.5): workers of 0.5.0 compute the same owners, and are no candidates for
+ * other tasks.
  */
 import { remember } from "../../../base/collections/remember.ts";
 import { isOlderVersion } from "../../../base/version.ts";
@@ -34,7 +35,7 @@ interface QueuePeers {
   readonly all: readonly string[];
   /** Those of other teams that write marks. */
   readonly ofOtherTeams: readonly string[];
-  /** Whether one is older than 0.6.0. */
+  /** Whether one is older than 0.6.0; compat(live, 0.5). */
   readonly hasOlder: boolean;
 }
 
@@ -54,6 +55,7 @@ export class Candidates {
     this.#workers = workers;
     this.#team = workers.get(self)?.kindsText;
     for (const [worker, { record }] of workers) {
+      // compat(live, 0.5): such a worker writes no marks.
       if (isOlderVersion(record.version, "0.6.0")) this.#older.add(worker);
     }
   }

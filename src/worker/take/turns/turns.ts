@@ -225,7 +225,10 @@ export class Turns {
   }
 }
 
-/** A live worker of 0.5.0 does not say when it is full, and leaves a task to others this long. */
+/**
+ * A live worker of 0.5.0 does not say when it is full, and leaves a task to others this long;
+ * compat(live, 0.5).
+ */
 function olderWaitMs({ record }: ReadyEntry): number {
   return record.limits ? 25 : 300;
 }
