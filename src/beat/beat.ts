@@ -20,7 +20,7 @@ import type { Store } from "../store/store.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import { LEADER_KEY } from "../task/keys/keyspace.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
-import { KNOWLEDGE } from "../task/records/may-touch.ts";
+import { KNOWLEDGE } from "../task/records/knowledge.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
 import { aheadOfOthers, DOUBT_MS, noteDoubt, rest } from "./clock-doubt.ts";
@@ -127,6 +127,7 @@ export class Beat implements AsyncDisposable {
     let id = "";
     const value = () => {
       id = random.hex(8);
+      // compat(live, 0.5): without `calls` and `defers`, it takes this Beat for an older one.
       const knows = { ...KNOWLEDGE, calls: true, defers: true };
       return encodeRecord({ id, host: hostname(), pid: process.pid, at: clock.now(), ...knows });
     };

@@ -23,7 +23,6 @@ const WOKEN_MS = 60_000;
 const FIXES = {
   "unknown-kind": "Add the type to a worker's app",
   "no-worker": "Start a worker for that queue",
-  "workers-outdated": "Upgrade a worker",
 };
 
 /** One finding for each task type. `read` are tasks that the caller has read already. */
@@ -64,7 +63,9 @@ export async function checkUnknownTypes(
   });
 }
 
-/** Judges by the index entry alone. Those of older versions do not name their queue. */
+/**
+ * Judges by the index entry alone. compat(data): those of older versions do not name their queue.
+ */
 function mayBeUnknown(workers: readonly LiveWorker[], record: DueRecord): boolean {
   const queue = record.spec?.queue ?? record.queue;
   const serving = queue === undefined ? workers : workersOf(workers, queue);

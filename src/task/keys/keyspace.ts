@@ -142,8 +142,8 @@ export function deadlineKeyAt(at: number, key: string): string {
 
 /**
  * Indexes for diagnosis: `retry/…` by the time of a task's next attempt after a failed one, and
- * `expired/…` by the time of its end. Older versions and the sweeper leave entries behind, which
- * the Beat removes after an hour.
+ * `expired/…` by the time of its end. compat(data): older versions and the sweeper leave entries
+ * behind, which the Beat removes after an hour.
  */
 export type TroubleIndex = "retry" | "expired";
 
@@ -360,9 +360,6 @@ export const SCHEDULES_RANGE: KeyRange = prefixRange(PREFIX.schedule);
 
 /** Exists while a Beat leads; on its lease. */
 export const LEADER_KEY: string = `${PREFIX.beat}leader`;
-
-/** When a worker before 0.5.0 was last seen; see `older-workers.ts`. */
-export const OLDER_WORKER_KEY: string = `${PREFIX.deploy}older`;
 
 /** Exists while no new task is accepted, because the store is nearly full. */
 export const ADMISSION_KEY: string = `${PREFIX.beat}admission`;

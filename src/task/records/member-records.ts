@@ -5,7 +5,7 @@
 import type { TaskFailure } from "../failure.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 
-/** The features that a process knows, see `may-touch.ts`. */
+/** The features that a process knows, see `knowledge.ts`. */
 export interface Knowledge {
   /** It knows steps and limits. */
   readonly steps?: true;
@@ -13,8 +13,6 @@ export interface Knowledge {
   readonly knows?: number;
   /** The newest layout of the store that it reads; absent: 1. */
   readonly layout?: number;
-  /** For workers of 0.3.0, which record the positions of events only if all peers have this. */
-  readonly positions?: true;
 }
 
 /** Why a worker leaves a slot free while a task waits for one. */
@@ -188,9 +186,9 @@ export interface LostRecord extends RecordOf<typeof LOST> {
 
 /** `beat/leader`, as far as other processes depend on it. */
 export interface LeaderRecord extends Knowledge {
-  /** It resumes tasks that wait for an agent. */
+  /** compat(live, 0.5): it resumes tasks that wait for an agent. */
   readonly calls?: true;
-  /** It starts deferred runs, and knows all fields of a `NodeSelector`. */
+  /** compat(live, 0.5): it starts deferred runs, and knows all fields of a `NodeSelector`. */
   readonly defers?: true;
 }
 
@@ -200,7 +198,7 @@ export const AWAY = {
   since: "number",
   /** Where it ran. */
   host: "text",
-  /** Absent in records of older versions. */
+  /** Absent in records of older versions; compat(data). */
   labels: "textsByName?",
   methods: "texts?",
 } as const;
@@ -212,7 +210,7 @@ export interface AwayRecord extends RecordOf<typeof AWAY> {}
 export const KNOWN_NODE = {
   host: "text",
   labels: "textsByName",
-  /** Absent if its agent is older than 0.5.0. */
+  /** Absent if its agent is older than 0.5.0; compat(data). */
   methods: "texts?",
   /** The newest layout of the store that its agent reads; absent: 1. */
   layout: "number?",

@@ -47,7 +47,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   "options,headers,retry": ['@.type() == "object"', "an object"],
 };
 
-/** A store knows no tasks, so this repeats `OPTION_TABLE`. `test/system/options/` compares the two. */
+/** A store knows no tasks, so this repeats `OPTION_TABLE`. `test/system/options/` compares them. */
 const START =
   "queue,priority,headers,tags,totalTimeout,warnAfter,when,preempt,atMostOnce,whileDrained," +
   "timeout,retry,retention,expiresIn,unique,limit,id,in,at,expiresAt,allowPlain";
@@ -92,7 +92,10 @@ create function ${s}.cancel(id text, options jsonb = null) returns text ${AS_OWN
 `;
 }
 
-/** The condition that the schema `s` has these functions, but those of an earlier release. */
+/**
+ * The condition that the schema `s` has these functions, but those of an earlier release;
+ * compat(data).
+ */
 export function hasOldRequestFunctionsSql(s: string): string {
   return `exists (select from pg_proc p join pg_namespace n on n.oid = p.pronamespace
     where '"' || n.nspname || '"' = '${s}' and p.proname = 'request'

@@ -4,7 +4,8 @@
  *
  * Workers of a queue that know the same task types form a team. Each team divides all tasks among
  * its members, so that every type has candidates that know it. A task's first candidate is its
- * owner. Workers of 0.5.0 compute the same owners, and are no candidates for other tasks.
+ * owner. compat(live, 0.5): workers of 0.5.0 compute the same owners, and are no candidates for
+ * other tasks.
  */
 import { remember } from "../../../base/collections/remember.ts";
 import { isOlderVersion } from "../../../base/version.ts";
@@ -13,13 +14,11 @@ import type { KeyRange } from "../../../store/range.ts";
 import { fullRange } from "../../../task/keys/full-keys.ts";
 import { ALL_QUEUES, takesFrom } from "../../../task/keys/names.ts";
 import { firstShardLike } from "../../../task/keys/ready-keys.ts";
-import { mayTakeFrom, mayTouch } from "../../../task/records/may-touch.ts";
 import type { WorkerRecord } from "../../../task/records/member-records.ts";
 import { ownersOf, partOf, type Share, weigh } from "./shares.ts";
 
 /** A worker of all queues meets any number of them. */
 const CACHED_MAX = 10_000;
-const LIMITED = { limits: [] };
 
 /** A live worker. */
 export interface Peer {
@@ -36,7 +35,7 @@ interface QueuePeers {
   readonly all: readonly string[];
   /** Those of other teams that write marks. */
   readonly ofOtherTeams: readonly string[];
-  /** Whether one is older than 0.6.0. */
+  /** Whether one is older than 0.6.0; compat(live, 0.5). */
   readonly hasOlder: boolean;
 }
 
@@ -56,6 +55,7 @@ export class Candidates {
     this.#workers = workers;
     this.#team = workers.get(self)?.kindsText;
     for (const [worker, { record }] of workers) {
+      // compat(live, 0.5): such a worker writes no marks.
       if (isOlderVersion(record.version, "0.6.0")) this.#older.add(worker);
     }
   }
@@ -89,7 +89,7 @@ export class Candidates {
   canRun(worker: string, { record: task }: ReadyEntry): boolean {
     const record = this.#workers.get(worker)?.record;
     if (!record) return false;
-    return record.kinds.includes(task.name) && mayTouch(record, task, task);
+    return record.kinds.includes(task.name);
   }
 
   /** Whether the team of this other worker knows the task too, and is asked first. */
@@ -103,7 +103,7 @@ export class Candidates {
   ofShard(queue: string, shard: number): readonly CandidateList[] {
     const first = firstShardLike(shard);
     const shards = cached(this.#ofShards, `${queue}/${first}`, () => {
-      const team = this.#teamIn(queue, (record) => mayTakeFrom(record, shard));
+      const team = this.#teamIn(queue);
       return ownersOf(team, queue).map((owners, at) =>
         owners.map((owner) => this.#listOf(owner, team, `${owner}/${at}`)),
       );
@@ -121,7 +121,7 @@ export class Candidates {
   /** One list for each share of the queue's tasks with limits. */
   ofLimited(queue: string): readonly CandidateList[] {
     return cached(this.#ofLimited, queue, () => {
-      const team = this.#teamIn(queue, (record) => mayTouch(record, LIMITED));
+      const team = this.#teamIn(queue);
       return team.map((owner) => this.#listOf(owner, team, owner));
     });
   }
@@ -140,11 +140,8 @@ export class Candidates {
     return this.#team === undefined || this.#workers.get(worker)?.kindsText === this.#team;
   }
 
-  #teamIn(queue: string, knowsEnough: (record: WorkerRecord) => boolean): string[] {
-    const others = this.peersIn(queue).all.filter((worker) => {
-      const record = this.#workers.get(worker)?.record;
-      return record && this.#isInTeam(worker) && knowsEnough(record);
-    });
+  #teamIn(queue: string): string[] {
+    const others = this.peersIn(queue).all.filter((worker) => this.#isInTeam(worker));
     return [this.#self, ...others].sort();
   }
 
