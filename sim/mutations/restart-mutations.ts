@@ -165,8 +165,8 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/run/start-over.ts",
-        find: "sequence, hasOpenSteps });",
-        replace: "sequence, hasOpenSteps: false });",
+        find: "sequence, hasOpenSteps };",
+        replace: "sequence, hasOpenSteps: false };",
       },
     ],
     caughtBy: ["R4", "R5"],

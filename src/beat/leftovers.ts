@@ -14,6 +14,8 @@
  * state of the ended task, so any number of these loops is harmless.
  */
 
+import { AwaitedTasks } from "./awaited-tasks.ts";
+import type { MissingSince } from "../broker/retry/missing-hooks.ts";
 import { inLanes } from "../base/async/lanes.ts";
 import { pause } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
@@ -32,7 +34,7 @@ import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const POLL_MS = 1_000;
-/** A deferred run waits for its steps, so they are checked sooner at first. */
+/** A deferred run is checked sooner at first, and when a task that it waits for changes. */
 const DEFERRED_POLL_MS = 20;
 /** How long a removal is left to its caller. */
 const REMOVAL_MS = 2_000;
@@ -56,6 +58,7 @@ interface Tree {
   /** Steps that were told to stop. */
   left?: readonly string[] | undefined;
   pollMs?: number;
+  missingSince?: MissingSince;
   /** Removes them in the same way. */
   removal?: AsyncGenerator<void, RemovedTree> | undefined;
   /** Time of its next turn, on the monotonic clock. */
@@ -66,13 +69,16 @@ class Leftovers implements ActingSink {
   readonly #beat: BeatDeps;
   readonly #trees = new Map<string, Tree>();
   readonly #wakeup = new Wakeup();
+  readonly #awaited: AwaitedTasks;
 
   constructor(beat: BeatDeps) {
     this.#beat = beat;
+    this.#awaited = new AwaitedTasks(beat.store, (key) => this.#hurry(key));
   }
 
   reset(entries: readonly Entry[]): void {
     this.#trees.clear();
+    this.#awaited.forgetAll();
     for (const entry of entries) this.#see(entry);
   }
 
@@ -83,6 +89,14 @@ class Leftovers implements ActingSink {
   }
 
   async run(signal: AbortSignal): Promise<void> {
+    try {
+      await this.#giveTurns(signal);
+    } finally {
+      this.#awaited.forgetAll();
+    }
+  }
+
+  async #giveTurns(signal: AbortSignal): Promise<void> {
     const { clock } = this.#beat;
     while (!signal.aborted) {
       const now = clock.monotonic();
@@ -99,6 +113,16 @@ class Leftovers implements ActingSink {
 
   #see(entry: Entry): void {
     this.#trees.set(entry.key, { entry, dueAt: this.#beat.clock.monotonic() });
+    this.#wakeup.wake();
+  }
+
+  /** Called when a task that a deferred run waits for has changed. */
+  #hurry(key: string): void {
+    const tree = this.#trees.get(key);
+    if (!tree) return;
+    // A turn that is under way may have missed the change, and sets the next one by `pollMs`.
+    tree.pollMs = 0;
+    tree.dueAt = this.#beat.clock.monotonic();
     this.#wakeup.wake();
   }
 
@@ -140,9 +164,13 @@ class Leftovers implements ActingSink {
 
   async #start(tree: Tree, task: StoredTask): Promise<void> {
     const { store, clock } = this.#beat;
-    const open = tree.left?.length ? tree.left : await startDeferred(store, clock, task);
-    if (open === "started") return this.#forget(tree);
-    tree.left = open;
+    tree.missingSince ??= new Map();
+    const waits = tree.left?.length
+      ? { steps: tree.left, next: tree.left[0] }
+      : await startDeferred(store, clock, task, tree.missingSince);
+    if (waits === "started") return this.#forget(tree);
+    tree.left = waits.steps;
+    if (waits.next) this.#awaited.watch(tree.entry.key, waits.next, task.readRevision);
     tree.pollMs = tree.pollMs ? Math.min(2 * tree.pollMs, POLL_MS) : DEFERRED_POLL_MS;
     tree.dueAt = clock.monotonic() + tree.pollMs;
   }
@@ -165,6 +193,7 @@ class Leftovers implements ActingSink {
   /** Keeps a newer entry, in case the task was retried and has ended again. */
   #forget(tree: Tree): void {
     const { key } = tree.entry;
+    this.#awaited.forget(key);
     if (this.#trees.get(key) === tree) this.#trees.delete(key);
   }
 }

@@ -34,6 +34,7 @@ export const CHECK_OF = {
   "undo-failed": "failures",
   "outcome-unknown": "failures",
   "hook-failed": "failures",
+  "hook-missing": "failures",
   "replaced-too-late": "failures",
   "failures-on-worker": "failures",
   "failures-on-release": "failures",

@@ -35,6 +35,12 @@ const WORDS = {
     command: (id: string) => `etask tasks retry ${id}`,
     ifRemoved: "Do the work of the hook yourself",
   },
+  "hook-missing": {
+    what: "did not run, because no worker has that onFailed",
+    advice: "Deploy the hook again, or do its work yourself and cancel it:",
+    command: (id: string) => `etask tasks cancel ${id}`,
+    ifRemoved: "Do the work of the hook yourself",
+  },
 };
 
 /** Reports the lasting findings, however old: the newest singly, the rest by count. */
@@ -62,7 +68,8 @@ function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
   const node = seen && nodeOf(seen);
   const when = `${ageText(now - at)} ago${node === undefined ? "" : ` on node ${node}`}`;
   const why = task ? (failure ? `: ${failureText(failure)}` : "") : ", and has been removed since";
-  const message = `task ${id} (${name}) ${what}. It failed ${when}${why}`;
+  const event = code === "hook-missing" ? "Its workflow stopped waiting for it" : "It failed";
+  const message = `task ${id} (${name}) ${what}. ${event} ${when}${why}`;
   const remedy = task
     ? advise(advice, command(id))
     : advise(`${ifRemoved}, then run:`, `etask findings dismiss ${id}`);

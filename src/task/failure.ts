@@ -22,7 +22,7 @@ export interface TaskFailure {
   readonly exitCode?: number;
   /** The signal that ended the program, such as `SIGKILL`. */
   readonly signal?: string;
-  /** For the error of a step: its own JSON fields, such as `status`, up to 4 KiB. */
+  /** For a step or a task with `onFailed`: the error's own JSON fields, up to 4 KiB. */
   readonly fields?: Readonly<Record<string, unknown>>;
   readonly cause?: TaskFailure;
   /** The first 8 errors of an `AggregateError`, shortened. */

@@ -41,7 +41,7 @@ import { markErasure } from "../../task/removal/erasures.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import { requireTag } from "../../task/tags.ts";
 import { isolatedTask } from "../../worker/isolation/in-runner.ts";
-import { attemptHere } from "../../worker/run/strays.ts";
+import { attemptHere } from "../../task/attempts/attempt-here.ts";
 import { refusedWithTag, requestsWithTag, type TaggedRequest } from "./erase-requests.ts";
 import { type Calls, eraseTask, whyKept } from "./erase-task.ts";
 import { otherWorkflowAdvice } from "./other-workflow.ts";

@@ -2,10 +2,12 @@
  * Builds the part of a call with `unique.replace` whose key has an entry: it cancels the holder,
  * creates the new task, and passes the entry to it. The entry's revision orders competing calls.
  *
- * The new task inherits the earlier holders that are still active. Its limit holds it back until
- * they have ended, and its worker checks how they did (`moves/earlier-holders.ts`). No end deletes
- * the entry, because it may name a later task by then; the Beat does.
+ * The new task inherits the earlier holders that are still active. It is deferred until they have
+ * ended (`moves/wait-for-replaced.ts`), and its worker checks how they did
+ * (`moves/earlier-holders.ts`). No end deletes the entry, because it may name a later task by then;
+ * the Beat does.
  */
+import { deferredAtBirth } from "../moves/wait-for-replaced.ts";
 import { del, lastWrites, type Part, put } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
@@ -55,6 +57,7 @@ export async function replacePart(
     // The holder may be about to read the mark of the doubt; `staleMarkDeletes` removes it later.
     ...settled.filter((id) => id !== inDoubt).map((id) => del(replacedKey(claim, id))),
     ...own.writes.filter(({ key }) => parseClaimDeadlineKey(key) === undefined),
+    ...(await deferredAtBirth(store, spec, earlier)),
     ...(cancel?.writes ?? []),
     ...(last && !cancel?.hasEnded ? [put(replacedKey(claim, last.id), encodeRecord({}))] : []),
     ...claimWrites(claim, { ...firstClaim(spec), ...soon, earlier, ...(inDoubt && { inDoubt }) }),

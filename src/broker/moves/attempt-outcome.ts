@@ -59,8 +59,14 @@ export type Outcome =
       readonly unguarded?: true;
     }
   /** Given back: the attempt does not count, and the task returns to its old place. */
-  | { readonly kind: "released"; readonly spec?: SpecRecord }
+  | { readonly kind: "released"; readonly spec?: SpecRecord; readonly defers?: Deferral }
   | Sleep;
+
+/** A released task waits for other tasks, and for at least `pauseMs`; see `defer.ts`. */
+export interface Deferral {
+  readonly waitsFor: string;
+  readonly pauseMs: number;
+}
 
 /** The facts that {@link finishPart} needs besides the outcome. */
 export interface FinishFacts {

@@ -7,6 +7,7 @@
  * A task with plain `unique` knows no marks, so its end decides for as long as that is kept.
  */
 
+import { deferredOutcome, untilStopped } from "./defer.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, type Write } from "../../store/part.ts";
@@ -32,8 +33,6 @@ import { isFinal } from "../../task/records/state.ts";
 import type { Outcome } from "./attempt-outcome.ts";
 import { restoredClaim } from "./claim-holder.ts";
 
-/** How often a task checks earlier holders for which its limit does not hold it back. */
-const POLL_MS = 1_000;
 /** Most marks that one commit deletes. A key has one or two. */
 const MARKS_MAX = 16;
 
@@ -104,10 +103,8 @@ async function checkEarlier(store: Store, spec: SpecRecord, fence: Revision, now
   }
   const seen = { key: claim, modRevision: Math.max(fence, entry?.modRevision ?? 0) };
   const { earlier, inDoubt } = await standingsOf(store, seen, record.earlier ?? [], record);
-  if (earlier.length > 0) {
-    const waitsFor = `task ${earlier[0]}, which it replaces, to stop`;
-    return { kind: "snoozed", delayMs: POLL_MS, waitsFor } as const;
-  }
+  // Usually the task was deferred until they had stopped; see `wait-for-replaced.ts`.
+  if (earlier[0] !== undefined) return deferredOutcome(store, untilStopped(earlier[0]));
   if (inDoubt === undefined) return undefined;
   return { kind: "failed", ...tooLate(spec.id, inDoubt) } as const;
 }

@@ -8,6 +8,7 @@
  * guarded by the state of its parent; see `parent-news.ts`.
  */
 
+import { missingHookDeletes } from "../../task/indexes/lasting-findings.ts";
 import { del, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry, PartResult } from "../../store/store.ts";
 import { type Attempt, attemptHolds, indexedTask } from "../../task/attempts/attempt.ts";
@@ -31,6 +32,7 @@ import type { ParentSeen } from "./parent-news.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
 import {
+  deferred,
   redefined,
   released,
   retried,
@@ -160,6 +162,7 @@ export function finishPart(
         ? waitsWith(attempt, facts.startOver, facts)
         : snoozed(attempt, outcome, facts);
     case "released":
+      if (outcome.defers) return deferred(attempt, outcome.defers, facts);
       return outcome.spec ? redefined(attempt, outcome.spec, facts) : released(attempt, facts);
     case "asleep":
       return sleeps(attempt, outcome, facts);
@@ -216,7 +219,7 @@ function succeeded(attempt: Attempt, result: unknown, facts: FinishFacts): Finis
   const holds = attemptHolds(attempt);
   const stateKey = holds.key;
   const writes = [put(stateKey, encoded)];
-  writes.push(...uniqueDeletes(task), ...permitDeletes(state));
+  writes.push(...uniqueDeletes(task), ...permitDeletes(state), ...missingHookDeletes(task));
   // A task that needed several attempts may be retried by hand, which must delete its entry.
   const shares = earlier === 0 && keepMs > 0;
   if (!shares) writes.push(expiryWrite(expiry));

@@ -4,6 +4,8 @@
  * cancellation.
  */
 
+import { deferredFrom } from "./defer.ts";
+import { overWrite } from "../../task/steps/over.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
 import {
   type Guard,
@@ -35,7 +37,7 @@ import {
 import { MISSING_KEY } from "../../task/steps/paused.ts";
 import { attemptWithExit } from "../../task/stopped-program.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
-import type { FinishFacts, FinishPart, Outcome, StartOver } from "./attempt-outcome.ts";
+import type { Deferral, FinishFacts, FinishPart, Outcome, StartOver } from "./attempt-outcome.ts";
 import { movePart } from "./move.ts";
 import { firstStartOf, startsOf, waitingState } from "./next-state.ts";
 import { permitsMoved } from "./permits.ts";
@@ -102,6 +104,17 @@ export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
   const waits = waiting(attempt, attempt.state.attempt - 1, facts.at);
   const starts = hasSteps(attempt.state) && startsOf(attempt.state);
   return waitsAgain(attempt, { ...waits, ...starts }, withExpiry(attempt, facts));
+}
+
+/** The task waits as if it had not been taken, and is not taken until other tasks have ended. */
+export function deferred(attempt: Attempt, deferral: Deferral, facts: FinishFacts): FinishPart {
+  const { waitsFor, pauseMs } = deferral;
+  const { at } = facts;
+  const waits = waiting(attempt, attempt.state.attempt - 1, at);
+  const starts = attempt.state.steps === 1 && startsOf(attempt.state);
+  const state = deferredFrom({ ...waits, ...starts }, waitsFor, pauseMs ? at + pauseMs : undefined);
+  const also = [overWrite(attempt.id, at), ...facts.also];
+  return waitsAgain(attempt, state, withExpiry(attempt, { ...facts, also }));
 }
 
 /** The task waits as if it had not been taken, with a spec that may have more limits and times. */

@@ -5,6 +5,7 @@
  * succeeds, and the others find that the task has not ended. A refused part has changed nothing.
  */
 
+import { nextRunAfterHooks } from "./forgotten-hooks.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { del, keyAbsent, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
@@ -47,6 +48,8 @@ export interface BeginFacts {
   readonly dryRun?: boolean | undefined;
   /** The hooks of resolved steps, which the same commit asks to stop. */
   readonly stopping?: readonly string[];
+  /** The hook that makes the call; see `stop-hooks.ts`. */
+  readonly byHook?: string | undefined;
 }
 
 /**
@@ -60,7 +63,7 @@ export async function beginRun(
   store: Store,
   task: StoredTask,
   given: Way,
-  { clock, sequence, dryRun, stopping = [] }: BeginFacts,
+  { clock, sequence, dryRun, stopping = [], byHook }: BeginFacts,
 ): Promise<Part> {
   const way = keepingTime(task, given, clock.now());
   const { id, stateRevision: since } = task;
@@ -81,9 +84,10 @@ export async function beginRun(
   const hasOpenSteps = !dryRun && (await prepareBesideOlder(store, clock, task, needs));
   const { hookOf } = task.spec;
   const current = hookOf ? await stillFailed(store, task, hookOf.id) : NOTHING;
-  const stopped = await stopHooks(store, task, clock.now());
+  const stopped = await stopHooks(store, task, clock.now(), byHook);
   const hooks = [...stopping, ...stopped.open];
-  const run = nextRun(last, way, { at: clock.now(), hooks, sequence, hasOpenSteps });
+  const facts = { at: clock.now(), hooks, sequence, hasOpenSteps, byHook, since };
+  const run = hasSteps && !dryRun ? await nextRunAfterHooks(store, last, way, facts) : nextRun(last, way, facts);
   const own = discards ? { ...run.spec, signalsAfter: since } : run.spec;
   const { spec, ...atNodes } =
     way.is === "retry"

@@ -1,11 +1,17 @@
 /**
- * Holds a new run back until the tasks of earlier runs have ended, at any depth (rule 12).
+ * The one way in which a task waits for other tasks before it runs (rule 12). It waits for:
+ *
+ * - the tasks of its earlier runs, at any depth;
+ * - the hooks of its own earlier failures (`stop-hooks.ts`), and those of its forgotten steps
+ *   (`forgotten-hooks.ts`);
+ * - the tasks that it replaces (`moves/wait-for-replaced.ts`).
  *
  * The commit that begins the run makes it `deferred` and writes `over/{id}`. Together they are a
  * recorded intent, like the end of a workflow: no task below can be taken, and whoever follows the
  * key cancels those that are left. Workflows among them undo their steps. Meanwhile the run is
- * scheduled, so it has no slot and takes no permit. When the whole tree has ended, one commit
- * deletes the key and lets the run start.
+ * scheduled, so it has no slot and takes no permit. When all these tasks have ended, one commit
+ * deletes the key and lets the run start. Its worker checks hooks and replaced tasks once more, and
+ * defers it again if it was started early (`moves/defer.ts`).
  *
  * No task below can be created or retried by a parent that does not run, so a tree that was read
  * as ended stays so, except for a failed undo that a person retries, which counts as ended. Every
@@ -13,6 +19,12 @@
  * leading Beat does, and workers do if there is none (`deferred-runs.ts`).
  */
 
+import { inLanes } from "../../base/async/lanes.ts";
+import { commitEach } from "../../coordination/commit-bulk.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { activeReplaced } from "../moves/wait-for-replaced.ts";
+import { type ForgottenFailure, forgottenFailures } from "./forgotten-hooks.ts";
+import { giveUpMissing, type MissingSince } from "./missing-hooks.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { del, type Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
@@ -20,15 +32,15 @@ import type { Revision, Store } from "../../store/store.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
-import type { StoredTask } from "../../task/read/task-reader.ts";
-import { ownDueAt } from "../../task/records/current.ts";
+import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { isUndoing, ownDueAt } from "../../task/records/current.ts";
 import type { StateRecord } from "../../task/records/records.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { changedSpec } from "../moves/change-spec.ts";
 import { move } from "../moves/move.ts";
 import { DEFERRED_CHECK_MS, deferredState, waitingState } from "../moves/next-state.ts";
-import { openHooks } from "./stop-hooks.ts";
+import { awaitedHooks, stopHooks } from "./stop-hooks.ts";
 
 const CHECK_MS_MAX = 3_600_000;
 
@@ -46,24 +58,89 @@ export async function openSteps(
   return open;
 }
 
+/** What a deferred run waits for. Each list has at most {@link OPEN_MAX} tasks. */
+export type Awaited =
+  | { readonly is: "steps"; readonly steps: readonly StoredTask[] }
+  | {
+      readonly is: "hooks";
+      /** Those of its own failures, which the commit that began the run has told to stop. */
+      readonly own: readonly StoredTask[];
+      readonly forgotten: readonly ForgottenFailure[];
+    }
+  | { readonly is: "replaced"; readonly ids: readonly string[] }
+  | { readonly is: "nothing" };
+
+/** Reads what a deferred run waits for first. */
+export async function readAwaited(store: Store, task: StoredTask): Promise<Awaited> {
+  const { id, spec, stateRevision } = task;
+  const steps = await openSteps(store, id, stateRevision, OPEN_MAX);
+  if (steps.length > 0) return { is: "steps", steps };
+  const own = await awaitedHooks(store, task, undefined);
+  // An undo starts no step that could take the place of a forgotten one.
+  const forgotten = isUndoing(task.state)
+    ? []
+    : await forgottenFailures(store, spec, stateRevision, OPEN_MAX);
+  if (own.length + forgotten.length > 0) return { is: "hooks", own, forgotten };
+  const ids = await activeReplaced(store, task);
+  return ids.length > 0 ? { is: "replaced", ids } : { is: "nothing" };
+}
+
+/** Why a deferred run has not started. */
+export interface StillDeferred {
+  /** Some of the tasks below it that have not ended. */
+  readonly steps: readonly string[];
+  /** A task that has to end before the run can start. */
+  readonly next: string | undefined;
+}
+
 /**
- * Lets a deferred run start if its hooks and all tasks below it have ended. Otherwise returns some
- * of the tasks below that have not, which may be none.
+ * Lets a deferred run start if it waits for nothing. Otherwise cancels the hooks of failures that
+ * it takes back, and gives up those that no worker has. Pass the same `missingSince` each time.
  */
 export async function startDeferred(
   store: Store,
   clock: Clock,
   task: StoredTask,
-): Promise<"started" | readonly string[]> {
-  const open = await openSteps(store, task.id, task.stateRevision, OPEN_MAX);
-  if (open.length > 0) return open.map(({ id }) => id);
-  // The commit that began the run has told them to stop.
-  if ((await openHooks(store, task.state?.hooks, task.stateRevision)).length > 0) return [];
-  const [result] = await store.commit([startPart(task, clock.now())]);
-  return result?.applied ? "started" : [];
+  missingSince: MissingSince,
+): Promise<"started" | StillDeferred> {
+  const awaited = await readAwaited(store, task);
+  switch (awaited.is) {
+    case "steps": {
+      const steps = awaited.steps.map(({ id }) => id);
+      return { steps, next: steps[0] };
+    }
+    case "hooks": {
+      const hooks = [...awaited.own, ...awaited.forgotten.flatMap((failure) => failure.hooks)];
+      await stopTakenBack(store, awaited.forgotten, clock.now());
+      await giveUpMissing(store, clock, hooks, missingSince);
+      return { steps: [], next: await openAtOrBelow(store, hooks[0]?.id, task) };
+    }
+    case "replaced":
+      return { steps: [], next: await openAtOrBelow(store, awaited.ids[0], task) };
+    case "nothing": {
+      const [result] = await store.commit([startPart(task, clock.now())]);
+      return result?.applied ? "started" : { steps: [], next: undefined };
+    }
+  }
 }
 
-const OPEN_MAX = 100;
+async function stopTakenBack(store: Store, failures: readonly ForgottenFailure[], at: number) {
+  const takenBack = failures.filter(({ isTakenBack }) => isTakenBack);
+  const parts = await inLanes(takenBack, ({ task }) => stopHooks(store, task, at, undefined));
+  const changes = parts.filter(({ writes }) => writes.length > 0);
+  if (changes.length > 0) await commitEach(store, changes.map(({ guards, writes }) => ({ guards, writes })));
+}
+
+/** An awaited task, or a task below it if it has ended itself. */
+async function openAtOrBelow(store: Store, id: string | undefined, { stateRevision }: StoredTask) {
+  const { state } = (id !== undefined && (await readTask(store, id))) || {};
+  if (id === undefined || !state || !isFinal(state.state)) return id;
+  const [below] = await openSteps(store, id, stateRevision, 1);
+  return below?.id ?? id;
+}
+
+/** Most tasks that one check of a deferred run lists. */
+export const OPEN_MAX = 100;
 
 function startPart(task: StoredTask, at: number): Part {
   const { deferred = {}, waitsFor: _steps, hooks: _ended, ...last } = task.state as StateRecord;

@@ -13,6 +13,7 @@
  * earlier runs have not ended, the run is deferred (`deferral.ts`).
  */
 
+import { untilHookEnded } from "../moves/defer.ts";
 import { isDeepStrictEqual } from "node:util";
 import { digestOf } from "../../base/values/digest.ts";
 import { del, type Write } from "../../store/part.ts";
@@ -66,6 +67,10 @@ export interface NextRunFacts {
   readonly hasOpenSteps: boolean;
   /** The hooks of earlier failures that have not stopped. */
   readonly hooks?: readonly string[];
+  /** A task of a forgotten step whose hook has not ended; see `forgotten-hooks.ts`. */
+  readonly hookedStep?: string;
+  /** The hook that retries the task. */
+  readonly byHook?: string | undefined;
 }
 
 /** The records of a new run. */
@@ -76,26 +81,32 @@ export interface NextRun {
 
 /** The spec and the state of the next run. */
 export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
-  const { at, sequence, hasOpenSteps, hooks = [] } = facts;
+  const { at, sequence, hooks = [], byHook } = facts;
   const edit = way.is === "retry" ? way.edit : {};
   const call = way.is === "restart" ? way.call : undefined;
   const wanted = edit.dueAt ?? call?.dueAt ?? at;
-  const spec = nextSpec(task, way, Math.max(wanted, at));
+  const retriedBy = byHook !== undefined && task.state.steps === 1 && { byHook };
+  const spec = { ...nextSpec(task, way, Math.max(wanted, at)), ...retriedBy };
+  const waitsFor = awaitedBy(facts);
   const state: StateRecord = {
     ...nextCounts(task, way, spec),
-    state: hasOpenSteps || hooks.length > 0 ? "scheduled" : "pending",
+    state: waitsFor ? "scheduled" : "pending",
     at,
     ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
     ...movedTo(edit),
-    ...(hooks.length > 0 && { waitsFor: OLD_HOOK, deferred: {}, hooks }),
-    ...(hasOpenSteps && { waitsFor: OLD_STEPS, deferred: way.is === "again" ? { loop: 1 } : {} }),
+    ...(waitsFor && { waitsFor, deferred: way.is === "again" ? { loop: 1 } : {} }),
+    ...(hooks.length > 0 && { hooks }),
   };
   const dated = edit.dated ?? call?.dated === 1;
   return { spec, state: waitingState(state, wanted > at ? wanted : undefined, at, dated) };
 }
 
-const OLD_HOOK = "an onFailed hook to stop";
-const OLD_STEPS = "its earlier steps to stop";
+/** What the run waits for, in words; `undefined` if it is not deferred. */
+function awaitedBy({ hasOpenSteps, hooks = [], hookedStep }: NextRunFacts): string | undefined {
+  if (hasOpenSteps) return "its earlier steps to stop";
+  if (hooks.length > 0) return "an onFailed hook to stop";
+  return hookedStep === undefined ? undefined : untilHookEnded(hookedStep);
+}
 
 /** What the commit of a new run writes besides its spec, its state and their entries. */
 export function nextRunWrites(task: LastRun, way: Way, { spec, state }: NextRun): Write[] {
@@ -143,7 +154,7 @@ export function beginsAnew({ spec, state }: ChangedTask, { input }: Edit): boole
 
 /** Drops what was only valid for one run. Of its claims, `unique` stays. */
 function withoutLastRun(spec: SpecRecord): SpecRecord {
-  const { dueAt: _due, ending: _end, ...timeless } = withoutDeadlines(withOwnLimits(spec));
+  const { dueAt: _due, ending: _end, byHook: _hook, ...timeless } = withoutDeadlines(withOwnLimits(spec));
   const { throttle: _throttle, debounce: _debounce, requestRevision: _old, ...rest } = timeless;
   return rest;
 }

@@ -1,5 +1,6 @@
 /** The writes that turn the failure of a task or a step into a success. */
 
+import { hookHere } from "../../task/attempts/attempt-here.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
@@ -60,9 +61,11 @@ export async function taskResolution(
   const { succeededMs } = await readRetention(store, spec, positionOf(spec, ended).queue);
   // A step keeps its time, so that no timer which has fired since wins a race against it.
   const at = spec.parent ? ended.at : given.resolved.at;
-  const state = finalState({ ...rest, ...given }, "succeeded", at, succeededMs);
+  const byHook = hookHere();
+  const others = ended.hooks && { hooks: ended.hooks.filter((hook) => hook !== byHook) };
+  const state = finalState({ ...rest, ...others, ...given }, "succeeded", at, succeededMs);
   const run = await runAgain(store, spec, { isResolve: true });
-  const hooks = await stopHooks(store, task, given.resolved.at);
+  const hooks = await stopHooks(store, task, given.resolved.at, byHook);
   return {
     stopping: hooks.open,
     guards: [...taskAsRead(task), keyAbsent(removingKey(id)), ...run.guards, ...hooks.guards],

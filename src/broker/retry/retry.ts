@@ -10,6 +10,7 @@
  * children with it. `again` and the restart for a signal share the last two steps.
  */
 
+import { hookHere } from "../../task/attempts/attempt-here.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
 import type { Part } from "../../store/part.ts";
@@ -71,7 +72,7 @@ export async function planAndRetry(
   const { dryRun } = edit;
   const part = isPaused(task.state)
     ? replayPausedPart(task, edit, facts.clock.now())
-    : await retryPart(store, task, edit, { ...facts, dryRun });
+    : await retryPart(store, task, edit, { ...facts, dryRun, byHook: hookHere() });
   const plan = await planRetry(store, task, edit, facts.amendment);
   plan.warnings.push(...(await olderWorkersWarning(store, task)));
   return { ...(!dryRun && { part }), answer: plan };

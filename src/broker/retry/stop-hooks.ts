@@ -4,12 +4,16 @@
  * The commit that retries or resolves a task also cancels its hook. If the hook is running, the new
  * run is deferred until it has ended (`deferral.ts`). That commit is guarded by the hook, and a
  * retry of the hook by the task, so only one of the two applies.
+ *
+ * A hook that makes the call itself has taken the failure back, and is neither cancelled nor
+ * awaited. A workflow repeats its failed steps in later commits, so its spec names that hook.
  */
+import { missingHookKey } from "../../task/indexes/lasting-findings.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { del, type Part, put } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
-import { requireSince } from "../../store/read-since.ts";
+import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
@@ -37,12 +41,20 @@ export interface StoppedHooks extends Part {
   readonly open: readonly string[];
 }
 
-/** Cancels the unfinished hooks of an ended task, and records a cancel beside a failed one. */
-export async function stopHooks(store: Store, task: StoredTask, at: number): Promise<StoppedHooks> {
+/**
+ * Cancels the unfinished hooks of an ended task, and records a cancel beside a failed one.
+ * `byHook`: the hook that takes the failure back.
+ */
+export async function stopHooks(
+  store: Store,
+  task: StoredTask,
+  at: number,
+  byHook: string | undefined,
+): Promise<StoppedHooks> {
   const parts: Part[] = [];
   const open: string[] = [];
   const cancel = { reason: `Its task ${task.id} was retried or resolved`, at };
-  for (const hook of await readHooks(store, task.state?.hooks, task.stateRevision)) {
+  for (const hook of await otherHooks(store, task, byHook)) {
     const state = currentState(hook.spec, hook.state);
     const unchanged = { guards: [stateAsRead(hook)], writes: [] };
     const runs = state.state === "running";
@@ -62,10 +74,25 @@ export async function stopHooks(store: Store, task: StoredTask, at: number): Pro
   return { guards, writes: parts.flatMap((part) => part.writes), open };
 }
 
-/** The hooks among `ids` that have not ended, as of `since` or later. */
-export async function openHooks(
+/** The hooks of a task that a new run has to wait for. */
+export async function awaitedHooks(
   store: Store,
-  ids: readonly string[] | undefined,
+  task: StoredTask,
+  byHook: string | undefined,
+): Promise<StoredTask[]> {
+  const awaited: StoredTask[] = [];
+  for (const hook of await otherHooks(store, task, byHook)) {
+    if (!(await isOpen(store, hook))) continue;
+    const givenUp = await getSince(store, missingHookKey(hook.id), hook.readRevision);
+    if (!givenUp) awaited.push(hook);
+  }
+  return awaited;
+}
+
+/** The hooks among `ids` that have not ended, as of `since` or later. */
+async function openHooks(
+  store: Store,
+  ids: readonly string[],
   since: Revision,
 ): Promise<string[]> {
   const open: string[] = [];
@@ -119,7 +146,21 @@ export async function stillFailed(store: Store, hook: StoredTask, id: string): P
   );
 }
 
-async function readHooks(store: Store, ids: readonly string[] = [], since: Revision = 0) {
+/** The hooks of a task, without `byHook` and the one that has retried the topmost workflow. */
+async function otherHooks(store: Store, task: StoredTask, byHook: string | undefined) {
+  const { hooks = [] } = task.state ?? {};
+  const { parent } = task.spec;
+  const spared = [byHook];
+  if (parent && hooks.length > 0) {
+    const root = await readRecords(store, parent.root ?? parent.id);
+    requireSince(task.readRevision, root.readRevision);
+    spared.push(root.task?.spec.byHook);
+  }
+  const others = hooks.filter((id) => !spared.includes(id));
+  return readHooks(store, others, task.stateRevision);
+}
+
+async function readHooks(store: Store, ids: readonly string[], since: Revision) {
   const hooks: StoredTask[] = [];
   for (const id of ids) {
     const { task, readRevision } = await readRecords(store, id);

@@ -1,4 +1,4 @@
-import { firstFew } from "../../base/text/first-few.ts";
+import { type WhyStep, whyDeferred } from "./why-deferred.ts";
 import { shellWord } from "../../base/text/shell-word.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -13,8 +13,6 @@ import { mayTouch, newestFeature } from "../../task/records/may-touch.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { isPaused } from "../../task/steps/paused.ts";
-import { openSteps } from "../retry/deferral.ts";
-import { openHooks } from "../retry/stop-hooks.ts";
 import { because, template, type WhyReason } from "./reason.ts";
 import { GRACE_MS } from "./rules.ts";
 import { leftText } from "./time-left.ts";
@@ -23,9 +21,6 @@ import { isHeldCall, whyHeldCall } from "./why-held-call.ts";
 
 /** Precedes the refusal that a transactional step waits out. */
 export const BLOCKED = "A transactional step cannot use its database, and waits until it can";
-
-/** Why a step is where it is. */
-type WhyStep = (step: StoredTask) => Promise<WhyReason | undefined>;
 
 /** Why a task is scheduled, and whether there is a Beat that will make it ready. */
 export async function whyScheduled(
@@ -99,40 +94,6 @@ function whyUntimed({ spec, state }: StoredTask, leader: Entry | undefined): rea
   return [because("beat-outdated", text, "etask beat")];
 }
 
-/** Which tasks of an earlier run a new one waits for. */
-async function whyDeferred(
-  store: Store,
-  task: StoredTask,
-  { dueAt }: TaskView,
-  whyStep: WhyStep,
-): Promise<WhyReason> {
-  const open = await openSteps(store, task.id, task.stateRevision, OPEN_STEPS_READ);
-  const step = open.find(({ state }) => state?.state === "running" || isUndoing(state)) ?? open[0];
-  const [hook] = await openHooks(store, task.state?.hooks, task.stateRevision);
-  if (!step && hook) {
-    const text = `It starts when the onFailed hook ${hook} has stopped, which is being cancelled`;
-    return because("earlier-steps", text, `etask tasks why ${hook}`);
-  }
-  if (!step)
-    return because(
-      "earlier-steps",
-      "The tasks of its earlier run have ended, and the Beat has not queued it yet",
-    );
-  const ids = [...new Set([step, ...open])].map(({ id }) => id);
-  const names = ids.length < OPEN_STEPS_READ ? firstFew(ids, 5) : `${step.id} and many others`;
-  const due = dueAt ? `, but not before ${dueAt.toISOString()}` : "";
-  const why = isUndoing(step.state) ? await whyStep(step) : undefined;
-  const doing = why ? `is undoing its steps. ${why.text}` : "is being cancelled";
-  const text = `It starts when these tasks of its earlier run have ended${due}: ${names}. ${step.id} ${doing}`;
-  return because(
-    "earlier-steps",
-    text,
-    why?.remedy ? why : `etask tasks why ${step.id}`,
-    why?.limit,
-  );
-}
-
-const OPEN_STEPS_READ = 100;
 const IN_PROGRESS = "It is in progress and ";
 const STOPPING = "It is stopping after a failure: no further task starts. It ";
 

@@ -7,7 +7,10 @@ export interface FailedTask<In = unknown> {
   readonly id: string;
   /** As `run` gets it. Only if `reason` is `"invalid"` can it be unchecked or missing. */
   readonly input: In;
-  /** For an expired task, its code is `TASK_EXPIRED`. */
+  /**
+   * It has the error's own fields, such as `status`, which are also in `fields`. For an expired
+   * task, its code is `TASK_EXPIRED`.
+   */
   readonly error: TaskFailure;
   readonly reason: FailReason | "expired";
 }

@@ -1,6 +1,6 @@
 /** The definition by which a worker runs the `onFailed` of a task. */
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { FinalError } from "../failure.ts";
+import { FinalError, type TaskFailure } from "../failure.ts";
 import { hookNameOf } from "../keys/hook-names.ts";
 import type { HookRecord } from "../records/records.ts";
 import type { TaskContext } from "./context.ts";
@@ -36,13 +36,20 @@ export function hookTaskOf(task: RegisteredTask | undefined): RegisteredTask | u
         (input) => ({ input }),
         () => ({ input: stored, reason: "invalid" }),
       );
-      const result = await task.onFailed?.({ ...failed, ...checked } as never, context as never);
+      const given = { ...failed, error: withOwnFields(failed.error), ...checked };
+      const result = await task.onFailed?.(given as never, context as never);
       // Nobody reads the result, so it need not be JSON.
       return isSnooze(result) || isRetryAt(result) ? result : undefined;
     },
   };
   HOOKS.set(task, hook);
   return hook;
+}
+
+/** Lets a hook read `error.status` and `error.cause.status`, as a `catch` does. */
+function withOwnFields(failure: TaskFailure): TaskFailure {
+  const { fields, cause } = failure;
+  return { ...fields, ...failure, ...(cause && { cause: withOwnFields(cause) }) };
 }
 
 async function storedInput({ app }: TaskContext<never>, id: string): Promise<unknown> {

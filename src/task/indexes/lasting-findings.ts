@@ -3,6 +3,7 @@
  * retries or resolves it deletes that record. Retention leaves it alone. It has no payload and no
  * error message, so it needs no codec.
  */
+import { isFinal } from "../records/state.ts";
 import { inLanes } from "../../base/async/lanes.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { del, keyUnchanged, put, type Write } from "../../store/part.ts";
@@ -30,7 +31,7 @@ const FINDING = {
 
 /** `finding/{id}#{millis}` */
 export interface FindingRecord extends RecordOf<typeof FINDING> {
-  readonly code: "undo-failed" | "outcome-unknown" | "hook-failed" | "replaced-too-late";
+  readonly code: "undo-failed" | "outcome-unknown" | "hook-failed" | "hook-missing" | "replaced-too-late";
 }
 
 /** A record with its task, unless that has been removed. */
@@ -57,6 +58,11 @@ export function mayHaveFinding(task: IndexedTask, state: StateRecord): boolean {
 /** The writes for a task that moves from one state to another; none for most. */
 export function findingWrites(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
   if (from.state === to.state) return [];
+  const writes = failureWrites(task, from, to);
+  return isFinal(to.state) ? [...writes, ...missingHookDeletes(task)] : writes;
+}
+
+function failureWrites(task: IndexedTask, from: StateRecord, to: StateRecord): Write[] {
   const { id, name, parent } = task;
   if (mayHaveFinding(task, from)) return [del(findingKey(id, from.at))];
   const code = codeOf(task, to);
@@ -65,6 +71,23 @@ export function findingWrites(task: IndexedTask, from: StateRecord, to: StateRec
   const tags = isWhole(task) ? task.tags : undefined;
   const record = { code, id, name, queue, at: to.at, root: parent?.root ?? parent?.id, tags };
   return [put(findingKey(id, to.at), encodeRecord(record))];
+}
+
+/** The key of the finding `hook-missing`. It has no time, so that the hook's end can delete it. */
+export function missingHookKey(hook: string): string {
+  return findingKey(hook, 0);
+}
+
+/** Records that runs have stopped waiting for a hook; see `broker/retry/missing-hooks.ts`. */
+export function missingHookWrite({ spec, state }: StoredTask, at: number): Write {
+  const { id, name, tags } = spec;
+  const { queue } = positionOf(spec, state);
+  return put(missingHookKey(id), encodeRecord({ code: "hook-missing", id, name, queue, at, tags }));
+}
+
+/** Ends that finding with its hook. */
+export function missingHookDeletes(task: IndexedTask): Write[] {
+  return isWhole(task) && task.hookOf ? [del(missingHookKey(task.id))] : [];
 }
 
 /** The findings in these entries that are `wanted` and still apply. */
@@ -78,6 +101,9 @@ export async function findingsIn(
     if (!record || !wanted(record)) return [];
     const task = await readTask(store, record.id);
     if (!task || task.createRevision > entry.modRevision) return [{ ...record, task: undefined }];
+    if (record.code === "hook-missing") {
+      return task.state && isFinal(task.state.state) ? [] : [{ ...record, task }];
+    }
     // A retry by an older version leaves the record behind.
     return task.state?.state === "failed" && task.state.at === record.at
       ? [{ ...record, task }]

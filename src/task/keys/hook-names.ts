@@ -13,3 +13,8 @@ export function hookNameOf(task: string): string {
 export function hookedType(name: string): string | undefined {
   return name.startsWith(HOOK) ? name.slice(HOOK.length) : undefined;
 }
+
+/** The id of the hook that this task is, or that it is a step of; `undefined` for other tasks. */
+export function hookAtOrAbove(id: string): string | undefined {
+  return id.startsWith(HOOK_ID_PREFIX) ? id.split("/", 2).join("/") : undefined;
+}

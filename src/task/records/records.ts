@@ -163,6 +163,8 @@ export const SPEC = {
   seed: "text?",
   /** Set if it runs the hook of a failed task. */
   hookOf: "hookOf?",
+  /** The hook that has retried this workflow, and so is neither cancelled nor awaited. */
+  byHook: "id?",
 } as const;
 
 /** The checked fields of {@link HookRecord}. */
@@ -424,7 +426,7 @@ export const STATE = {
   reserved: "text?",
   /** Asleep between two of its steps: what wakes it. */
   asleep: "asleep?",
-  /** Scheduled: a new run that waits until the tasks of earlier ones have ended. */
+  /** Scheduled: a run that waits until earlier steps, hooks or replaced tasks have ended. */
   deferred: "deferred?",
   /** Ended or deferred: the hooks that may not have ended. That of its own failure is the last. */
   hooks: "ids?",
@@ -467,7 +469,7 @@ export const DEFERRED = {
   checkAt: "number?",
   /** The run's own due time. */
   dueAt: "number?",
-  /** 1: it is the next round of a loop, so its total timeout keeps counting. */
+  /** 1: its total timeout has begun and keeps counting, as in the next round of a loop. */
   loop: "number?",
 } as const;
 

@@ -45,6 +45,17 @@ export function isForgotten(spec: Forgetting, key: string): boolean {
   return currentKey(spec, ownKey(step)) !== step;
 }
 
+/** Whether a retry has forgotten this forgotten step, and not `again` or a restart for a signal. */
+export function isForgottenByRetry(
+  { round = 1, firstRound, chunk }: Pick<SpecRecord, "round" | "firstRound" | "chunk">,
+  key: string,
+): boolean {
+  const step = chunk ? key.replace(/^\d+\./, "") : key;
+  const itsRound = Number(/^_(\d+)/.exec(step)?.[1] ?? 1);
+  // Only a retry forgets steps within a round, or begins a round with another input.
+  return itsRound === round || itsRound + 1 === firstRound;
+}
+
 /** Takes the records of forgotten steps out of `records`, and returns them. */
 export function takeForgotten<T>(spec: Forgetting, records: Map<string, T>): [string, T][] {
   const forgotten = spec.round ? [...records].filter(([key]) => isForgotten(spec, key)) : [];

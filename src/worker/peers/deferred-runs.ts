@@ -3,6 +3,7 @@
  * of such a run when it defers one, ends one of its old tasks, or is refused the take of one.
  */
 
+import type { MissingSince } from "../../broker/retry/missing-hooks.ts";
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { pause } from "../../base/async/loop.ts";
@@ -20,7 +21,7 @@ const POLL_MS = 250;
 export class DeferredRuns {
   readonly #store: Store;
   readonly #runtime: Runtime;
-  readonly #ids = new Set<string>();
+  readonly #runs = new Map<string, MissingSince>();
   readonly #wakeup = new Wakeup();
 
   constructor(store: Store, runtime: Runtime) {
@@ -30,27 +31,27 @@ export class DeferredRuns {
 
   /** Notes a task that may be deferred. */
   note(id: string): void {
-    this.#ids.add(id);
+    if (!this.#runs.has(id)) this.#runs.set(id, new Map());
     this.#wakeup.wake();
   }
 
   /** Works until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      if (this.#ids.size === 0) await this.#wakeup.wait(signal);
-      else if (await leaderDefers(this.#store)) this.#ids.clear();
+      if (this.#runs.size === 0) await this.#wakeup.wait(signal);
+      else if (await leaderDefers(this.#store)) this.#runs.clear();
       else {
-        await inLanes([...this.#ids], (id) => this.#advance(id));
+        await inLanes([...this.#runs], (run) => this.#advance(...run));
         await pause(this.#runtime, POLL_MS, signal);
       }
     }
   }
 
-  async #advance(id: string): Promise<void> {
+  async #advance(id: string, missingSince: MissingSince): Promise<void> {
     const [store, runtime] = [this.#store, this.#runtime];
     const task = await readTask(store, id);
-    if (!task || !isDeferred(task.state)) return void this.#ids.delete(id);
+    if (!task || !isDeferred(task.state)) return void this.#runs.delete(id);
     for await (const _chunk of cancelSteps(store, runtime, task));
-    await startDeferred(store, runtime.clock, task);
+    await startDeferred(store, runtime.clock, task, missingSince);
   }
 }

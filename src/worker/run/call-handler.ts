@@ -1,3 +1,4 @@
+import { hookAtOrAbove } from "../../task/keys/hook-names.ts";
 import { copyJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { runTask } from "../../task/define/run-task.ts";
@@ -38,9 +39,9 @@ export function callHandler(
     }
   };
   const { suspicion } = run;
-  // If the handler erases its own tag, `erase` must be able to identify the calling task.
-  const call =
-    spec.tags && suspicion ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
+  // `erase` must identify a task that erases its own tag, and `retry` and `resolve` a hook.
+  const isIdentified = suspicion && (spec.tags || hookAtOrAbove(spec.id));
+  const call = isIdentified ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
   if (spec.chunk) {
     const inputs = [...(input as unknown[])];
     for (const index of spec.absent ?? []) if (inputs[index] === null) inputs[index] = undefined;

@@ -224,7 +224,10 @@ export class OutcomeRecorder {
       this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, ended !== undefined));
     if (attempt.lent) this.#takeBack(run, attempt.lent);
     if (ended) this.#tidyAfter(run, ended, facts);
-    if (ended && outcome.kind === "snoozed" && outcome.unbegun) this.#tidy(unstartedParts(attempt));
+    const isDeferral = outcome.kind === "released" && outcome.defers !== undefined;
+    const isUnbegun = isDeferral || (outcome.kind === "snoozed" && outcome.unbegun);
+    if (ended && isUnbegun) this.#tidy(unstartedParts(attempt));
+    if (ended && isDeferral) this.#deps.deferredRuns.note(attempt.id);
   }
 
   /** A new run of the hook's task may wait for it, or after a resolve that of a workflow above. */

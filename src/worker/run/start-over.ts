@@ -1,3 +1,5 @@
+import { nextRunAfterHooks } from "../../broker/retry/forgotten-hooks.ts";
+import { isDeferred } from "../../task/records/current.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -72,7 +74,10 @@ export async function endWithNextRun(
         (await untilAnswered(readDeeper, runtime, giveUp))));
   const last = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
   const sequence = placeAgain(attempt, facts.nextSequence());
-  const next = nextRun(last, way, { at: facts.at, sequence, hasOpenSteps });
+  const known = { at: facts.at, since, sequence, hasOpenSteps };
+  const next = run.journal?.mayHaveHooks
+    ? await untilAnswered(() => nextRunAfterHooks(store, last, way, known), runtime, giveUp)
+    : nextRun(last, way, known);
   const startOver = { ...next, writes: nextRunWrites(last, way, next) };
   const ended = await endAttempt(
     commit,
@@ -81,7 +86,7 @@ export async function endWithNextRun(
     { ...facts, startOver },
   );
   if (ended?.kind !== "snoozed") return ended;
-  if (hasOpenSteps) deferredRuns.note(id);
+  if (isDeferred(next.state)) deferredRuns.note(id);
   // After a failure, the next attempt refuses them.
   await refuseAsks({ store, runtime }, attempt, run.journal?.openAsks ?? []).catch(() => {});
   return ended;

@@ -12,17 +12,17 @@
  * the store, so that no other task is blamed for the loss. An `AsyncLocalStorage` identifies the
  * task. If tasks share a promise, a timer or a connection, that is the task that created it. Before
  * Node 24 such a storage makes every promise of the process slower, and a short task allocates a
- * third more. On those versions it is used only for tasks that have tags or have lost a worker
- * before, and for any task that starts while it is in use. Without it, the log names all possible
- * tasks, and the loss counts against each running one. That is harmless: the next time, the storage
- * is in use.
+ * third more. On those versions it is used only for hooks, for tasks that have tags or have lost a
+ * worker before, and for any task that starts while it is in use. Without it, the log names all
+ * possible tasks, and the loss counts against each running one. That is harmless: the next time,
+ * the storage is in use.
  *
  * The thread that renews the lease writes the record, because the main thread gets no further turn;
  * this may take {@link LAST_MS} at most. All workers of a process die together, so each of them
  * writes one. Other copies of etask in this process have listeners of their own, which recognize
  * each other by {@link OURS}.
  */
-import { AsyncLocalStorage } from "node:async_hooks";
+import { handlers } from "../../task/attempts/attempt-here.ts";
 import { LinkedList } from "../../base/collections/linked-list.ts";
 import { publish } from "../../base/events/events.ts";
 import { listenFirst } from "../../base/process/listen-first.ts";
@@ -43,7 +43,6 @@ const OURS = Symbol.for("etask.strayListener");
 const DECIDED = /--unhandled[-_]rejections[= ](strict|warn|none)(?!\S)/;
 const IS_CHEAP = Number.parseInt(process.versions.node, 10) >= 24;
 
-const handlers = new AsyncLocalStorage<Attempt | undefined>();
 const ENDED_MAX = 10;
 
 const running = new LinkedList<Attempt>();
@@ -82,7 +81,7 @@ export class Suspicion {
     return known > 0 ? handlers.run(this.#isKnown ? this.#attempt : undefined, handler) : handler();
   }
 
-  /** Calls the handler so that {@link attemptHere} works inside it, even before Node 24. */
+  /** Calls the handler so that `attemptHere` works inside it, even before Node 24. */
   identified<Out>(handler: () => Out): Out {
     if (this.#mayIdentify && !this.#isKnown) {
       this.#isKnown = true;
@@ -102,11 +101,6 @@ export class Suspicion {
     ended.push(this.#attempt);
     if (ended.length > ENDED_MAX) ended.shift();
   }
-}
-
-/** The attempt to which the running code belongs, if that is known. */
-export function attemptHere(): Attempt | undefined {
-  return handlers.getStore();
 }
 
 /** Calls `witness` when such an error ends the process, until the returned function is called. */

@@ -93,7 +93,9 @@ export function judgedNow(
 /** The outcome after a handler threw; `timedOut` if it had been told that its time was over. */
 export function verdictOf(judged: Judged, thrown: unknown, timedOut: boolean): Outcome {
   const isStep = judged.step !== undefined || judged.spec?.parent !== undefined;
-  const error = isStep ? failureWithFields(thrown) : failureOf(thrown);
+  const hasHook = judged.task?.onFailed !== undefined || judged.spec?.onFailed === 1;
+  // Only a `catch` in a workflow and a hook read the error's own fields.
+  const error = isStep || hasHook ? failureWithFields(thrown) : failureOf(thrown);
   if (timedOut) {
     const why = error.code === "AGENT_BUSY" ? `: ${error.message}` : ".";
     const ms = judged.timeout?.softMs ?? judged.timeout?.hardMs;

@@ -250,6 +250,12 @@ export class Journal {
     return hasMap || [...this.tasks.values()].some(({ state }) => hasSteps(state));
   }
 
+  /** Whether a task below may have failed and got a hook. */
+  get mayHaveHooks(): boolean {
+    const hasHook = [...this.tasks.values()].some(({ state }) => state?.hooks !== undefined);
+    return hasHook || this.#hasForgottenTasks || this.mayHaveGrandchildren;
+  }
+
   /** Whether any recorded race satisfies `matches`. */
   hasRace(matches: (race: RaceRecord) => boolean): boolean {
     return racesIn(this.#records).some(matches);

@@ -4,8 +4,9 @@
  * rest.
  */
 
+import { deferredOutcome, untilHookEnded } from "../../../broker/moves/defer.ts";
 import { cancelTask } from "../../../broker/moves/cancel.ts";
-import { openHooks, stopHooks } from "../../../broker/retry/stop-hooks.ts";
+import { awaitedHooks, stopHooks } from "../../../broker/retry/stop-hooks.ts";
 import { commitEach } from "../../../coordination/commit-bulk.ts";
 import { listAll } from "../../../coordination/follower.ts";
 import { deleteRange } from "../../../store/delete-range.ts";
@@ -21,7 +22,7 @@ import { removePart } from "../../../task/removal/remove-part.ts";
 import { removeTree } from "../../../task/removal/remove-tree.ts";
 import { tasksBetween } from "../../../task/steps/above.ts";
 import { isCallbackWait } from "../../../task/steps/callback-token.ts";
-import { stepOfTask } from "../../../task/steps/forgotten-steps.ts";
+import { isForgottenByRetry, stepOfTask } from "../../../task/steps/forgotten-steps.ts";
 import { openAsksIn, refuseAsks } from "../../../task/steps/open-asks.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsHost } from "./host.ts";
@@ -71,20 +72,28 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   const children: { readonly key: string; readonly task: StoredTask }[] = [];
   const staying = new Set<string>();
   let hooked: string | undefined;
+  let isUnderWay = isUndoing(attempt.state);
   for await (const below of tasksBelow(store, attempt.id, { since: attempt.fence })) {
     const { task } = below;
     const [child = task.id] = tasksBetween(attempt.id, task.id);
     const key = stepOfTask(child.slice(attempt.id.length + 1), forgotten);
-    if (!forgotten.has(key)) continue;
+    if (!forgotten.has(key)) {
+      isUnderWay ||= !stepEnded(below);
+      continue;
+    }
     if (!stepEnded(below) || isUndoing(task.state)) staying.add(child);
-    if (task.state?.hooks && !(await hooksEnded(host, task))) hooked = task.id;
+    if (task.state?.hooks && !(await hooksEnded(host, task, key))) {
+      hooked = task.id;
+      staying.add(child);
+    }
     if (child !== task.id) continue;
     children.push({ key, task });
     const reason = `Task ${attempt.id} has forgotten this step`;
     if (!stepEnded(below)) await cancelTask(store, runtime, task.id, { reason });
   }
-  if (hooked !== undefined) {
-    host.leave({ kind: "snoozed", delayMs: 1_000, waitsFor: `the onFailed hook of ${hooked}` });
+  // A deferral would cancel the tasks of a run that is under way.
+  if (hooked !== undefined && !isUnderWay) {
+    host.leave(await deferredOutcome(store, untilHookEnded(hooked)));
     // The attempt is over, and its handler must not be called.
     await new Promise<never>(() => {});
   }
@@ -105,17 +114,17 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
 }
 
 /**
- * Whether no hook of a forgotten step can still run beside the step that replaces it. A retry
- * cancels the hook. After `again` the failure stands, so its hook runs to the end.
+ * Whether no hook of a forgotten step can still run beside the step that takes its place. Usually
+ * the run was deferred until then (`broker/retry/forgotten-hooks.ts`). But a Beat of 0.5.0 starts
+ * it early, and a person may have retried a failed hook since.
  */
-async function hooksEnded(host: StepsHost, task: StoredTask): Promise<boolean> {
-  const { store, runtime, attempt } = host;
-  const { id, generation } = task.spec.parent ?? {};
-  if (id === attempt.id && generation !== generationOf(attempt.state)) {
-    const { guards, writes } = await stopHooks(store, task, runtime.clock.now());
+async function hooksEnded(host: StepsHost, task: StoredTask, key: string): Promise<boolean> {
+  const { store, runtime, spec } = host;
+  if (isForgottenByRetry(spec, key)) {
+    const { guards, writes } = await stopHooks(store, task, runtime.clock.now(), undefined);
     if (writes.length > 0) await commitAll(host, [{ guards, writes }]);
   }
-  return (await openHooks(store, task.state?.hooks, task.stateRevision)).length === 0;
+  return (await awaitedHooks(store, task, undefined)).length === 0;
 }
 
 /** Commits the parts under the attempt's fence, and returns which of them were applied. */

@@ -1,0 +1,49 @@
+/**
+ * The wait of a task with `unique.replace` for the tasks that it replaces. It is a deferred run
+ * (`retry/deferral.ts`). Whether it may start after that is decided in `earlier-holders.ts`.
+ */
+import type { Write } from "../../store/part.ts";
+import { getSince } from "../../store/read-since.ts";
+import type { Store } from "../../store/store.ts";
+import { claimOf } from "../../task/define/claim.ts";
+import { claimCopyKey } from "../../task/keys/claim-keys.ts";
+import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { currentState } from "../../task/records/current.ts";
+import { decodeClaim } from "../../task/records/decode.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { overWrite } from "../../task/steps/over.ts";
+import { beatLeads, deferredFrom, untilStopped } from "./defer.ts";
+import { standingsOf } from "./earlier-holders.ts";
+import { moveWrites } from "./move-writes.ts";
+
+/**
+ * The writes that defer a new task in the part that creates it; they override those for its first
+ * entry. Without a Beat there are none, because workers only start deferred runs that they have
+ * met. The worker that takes the task defers it then.
+ */
+export async function deferredAtBirth(
+  store: Store,
+  spec: SpecRecord,
+  [first]: readonly string[],
+): Promise<Write[]> {
+  if (first === undefined || !(await beatLeads(store))) return [];
+  const unmoved = currentState(spec, undefined);
+  const state = deferredFrom(unmoved, untilStopped(first), spec.dueAt);
+  return [...moveWrites(spec, unmoved, state), overWrite(spec.id, state.at)];
+}
+
+/** The ids of the replaced tasks that a deferred task still waits for. */
+export async function activeReplaced(store: Store, task: StoredTask): Promise<readonly string[]> {
+  const { id, spec, state, stateRevision } = task;
+  // A task that has steps has passed this wait.
+  if (!spec.replace || state?.steps === 1) return [];
+  const key = claimOf(spec) as string;
+  // The end of a holder with plain `unique` deletes the entry; see `restoredClaim`.
+  const entry =
+    (await getSince(store, key, stateRevision)) ??
+    (await getSince(store, claimCopyKey(key), stateRevision));
+  const record = entry && readOr(entry, decodeClaim);
+  if (!entry || record?.id !== id) return [];
+  const seen = { key, modRevision: Math.max(stateRevision, entry.modRevision) };
+  return (await standingsOf(store, seen, record.earlier ?? [], record)).earlier;
+}

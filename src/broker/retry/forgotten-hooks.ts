@@ -1,0 +1,71 @@
+/**
+ * The hooks of tasks whose steps a new run has forgotten, at any depth.
+ *
+ * Such a hook must not run beside the step that takes the place of its task, so the run waits for
+ * it (`deferral.ts`). A retry takes the failure back, and the hook is cancelled. After `again` or a
+ * restart for a signal the failure stands, and the hook runs to its end.
+ *
+ * No record lists these hooks, because a map may have thousands. They follow from the run's spec
+ * and the states of the failed tasks, which stay until the run removes them.
+ */
+import { isDeferred } from "../../task/records/current.ts";
+import { type LastRun, type NextRun, type NextRunFacts, nextRun, type Way } from "./next-run.ts";
+import { getSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { recordKey } from "../../task/keys/step-keys.ts";
+import { tasksBelow } from "../../task/read/steps-of.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { tasksBetween } from "../../task/steps/above.ts";
+import { isForgotten, isForgottenByRetry, stepOfTask } from "../../task/steps/forgotten-steps.ts";
+import { awaitedHooks } from "./stop-hooks.ts";
+
+/** A task of a forgotten step, with the hooks of it that the run waits for. */
+export interface ForgottenFailure {
+  readonly task: StoredTask;
+  readonly hooks: readonly StoredTask[];
+  /** A retry has forgotten the step, so the hooks are to be cancelled. */
+  readonly isTakenBack: boolean;
+}
+
+/** The next run of a workflow, deferred if it has to wait for such a hook. Reads as of `since`. */
+export async function nextRunAfterHooks(
+  store: Store,
+  last: LastRun,
+  way: Way,
+  facts: NextRunFacts & { readonly since: Revision },
+): Promise<NextRun> {
+  const run = nextRun(last, way, facts);
+  if (isDeferred(run.state)) return run;
+  const [failure] = await forgottenFailures(store, run.spec, facts.since, 1);
+  return failure ? nextRun(last, way, { ...facts, hookedStep: failure.task.id }) : run;
+}
+
+/** Up to `most` failures for whose hooks the run with this spec waits, as of `since` or later. */
+export async function forgottenFailures(
+  store: Store,
+  run: SpecRecord,
+  since: Revision,
+  most: number,
+): Promise<ForgottenFailure[]> {
+  const found: ForgottenFailure[] = [];
+  // A task without a round has forgotten nothing.
+  if (run.round === undefined) return found;
+  for await (const { task } of tasksBelow(store, run.id, { since })) {
+    if (!task.state?.hooks) continue;
+    const key = await stepAbove(store, run.id, task);
+    if (!isForgotten(run, key)) continue;
+    const hooks = await awaitedHooks(store, task, run.byHook);
+    const failure = { task, hooks, isTakenBack: isForgottenByRetry(run, key) };
+    if (hooks.length > 0 && found.push(failure) >= most) break;
+  }
+  return found;
+}
+
+/** The key of the step of workflow `id` that has started this task, or a task above it. */
+async function stepAbove(store: Store, id: string, task: StoredTask): Promise<string> {
+  const [child = task.id] = tasksBetween(id, task.id);
+  const own = child.slice(id.length + 1);
+  const record = await getSince(store, recordKey(id, own), task.readRevision);
+  return stepOfTask(own, new Set(record ? [own] : []));
+}

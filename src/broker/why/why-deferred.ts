@@ -1,0 +1,59 @@
+import { firstFew } from "../../base/text/first-few.ts";
+import type { Store } from "../../store/store.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import type { TaskView } from "../../task/read/view.ts";
+import { isUndoing } from "../../task/records/current.ts";
+import { type Awaited, OPEN_MAX, readAwaited } from "../retry/deferral.ts";
+import { because, type WhyReason } from "./reason.ts";
+
+/** Why a step is where it is. */
+export type WhyStep = (step: StoredTask) => Promise<WhyReason | undefined>;
+
+/** Which tasks a deferred run waits for. */
+export async function whyDeferred(
+  store: Store,
+  task: StoredTask,
+  { dueAt }: TaskView,
+  whyStep: WhyStep,
+): Promise<WhyReason> {
+  const awaited = await readAwaited(store, task);
+  const due = dueAt ? `, but not before ${dueAt.toISOString()}` : "";
+  switch (awaited.is) {
+    case "steps":
+      return whyOpenSteps(awaited.steps, due, whyStep);
+    case "hooks":
+      return whyHooks(awaited);
+    case "replaced": {
+      const [id] = awaited.ids;
+      const text = `It waits for task ${id}, which it replaces, to stop, and starts then${due}`;
+      return because("earlier-steps", text, `etask tasks why ${id}`);
+    }
+    case "nothing": {
+      const text = "The tasks that it waited for have ended, and the Beat has not queued it yet";
+      return because("earlier-steps", text);
+    }
+  }
+}
+
+async function whyOpenSteps(open: readonly StoredTask[], due: string, whyStep: WhyStep) {
+  const active = open.find(({ state }) => state?.state === "running" || isUndoing(state));
+  const step = active ?? (open[0] as StoredTask);
+  const ids = [...new Set([step, ...open])].map(({ id }) => id);
+  const names = ids.length < OPEN_MAX ? firstFew(ids, 5) : `${step.id} and many others`;
+  const why = isUndoing(step.state) ? await whyStep(step) : undefined;
+  const doing = why ? `is undoing its steps. ${why.text}` : "is being cancelled";
+  const text =
+    `It starts when these tasks of its earlier run have ended${due}: ${names}. ` +
+    `${step.id} ${doing}`;
+  const remedy = why?.remedy ? why : `etask tasks why ${step.id}`;
+  return because("earlier-steps", text, remedy, why?.limit);
+}
+
+function whyHooks({ own, forgotten: [failure] }: Awaited & { readonly is: "hooks" }): WhyReason {
+  const { id } = (own[0] ?? failure?.hooks[0]) as StoredTask;
+  const of = own.length === 0 && failure ? ` of task ${failure.task.id}` : "";
+  const isCancelled = own.length > 0 || failure?.isTakenBack;
+  const end = isCancelled ? "has stopped, which is being cancelled" : "has ended";
+  const text = `It starts when the onFailed hook ${id}${of} ${end}`;
+  return because("earlier-steps", text, `etask tasks why ${id}`);
+}
