@@ -1,14 +1,19 @@
-/** Checks in the store's history that each failure gets one hook, and that no run overlaps one. */
+/** Checks in the store's history that each failure gets one hook, and how runs wait for others. */
+import { isUndoing } from "../../src/task/records/current.ts";
+import { isForgotten, stepOfTask } from "../../src/task/steps/forgotten-steps.ts";
+import { CancelCheck } from "./cancel-check.ts";
+import { ReplacedWaitCheck } from "./replaced-wait-check.ts";
+import type { Above, HookScene, Move } from "./scene.ts";
 import { fieldsIn } from "../../src/base/values/json.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
-import type { SpecRecord, StateRecord } from "../../src/task/records/records.ts";
+import type { CancelFacts, SpecRecord, StateRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { HistoryCheck } from "../oracle/history-check.ts";
 
-/** H1 and H2, besides the invariants of every history. */
-export class HookCheck {
+/** H1 to H5, besides the invariants of every history. */
+export class HookCheck implements HookScene {
   readonly history: HistoryCheck = new HistoryCheck();
   readonly findings: Finding[] = this.history.findings;
   /** For each hook, the id of its task. */
@@ -16,6 +21,12 @@ export class HookCheck {
   takes = 0;
   ends = 0;
   #revision = 0;
+  readonly #cancels = new CancelCheck(this);
+  readonly #replaced = new ReplacedWaitCheck(this);
+  /** The hooks that may have retried or resolved their own tasks, and so are not awaited. */
+  readonly #callers = new Set<string>();
+  /** The hooks that a person has retried. */
+  readonly #retried = new Set<string>();
 
   fail(invariant: Finding["invariant"], subject: string, what: string): void {
     this.findings.push({ invariant, revision: this.#revision, subject, what });
@@ -27,6 +38,26 @@ export class HookCheck {
     return tasks.filter(([, { state }]) => !state || !isFinal(state.state)).map(([id]) => id);
   }
 
+  isOpen(id: string): boolean {
+    const { spec, state } = this.history.tasks.get(id) ?? {};
+    return spec !== undefined && (!state || !isFinal(state.state));
+  }
+
+  above(id: string): Above[] {
+    const { tasks } = this.history;
+    const parent = tasks.get(id)?.spec?.parent?.id;
+    const spec = tasks.get(parent ?? "")?.spec;
+    if (!spec) return [];
+    const key = stepOfTask(id.slice(spec.id.length + 1), new Set());
+    return [{ id: spec.id, isForgotten: isForgotten(spec, key) }, ...this.above(spec.id)];
+  }
+
+  /** Surrounds a call by which a hook retries or resolves its own task. */
+  async ownCall(hook: string, call: () => Promise<{ readonly revision: number }>): Promise<void> {
+    this.#callers.add(hook);
+    this.#cancels.called(hook, (await call()).revision);
+  }
+
   step(batch: WatchBatch): void {
     this.#revision = batch.revision;
     const { tasks } = this.history;
@@ -36,15 +67,31 @@ export class HookCheck {
         if (event.type !== "put" || key?.part !== part) return [];
         return [{ id: key.id, record: fieldsIn(event.entry.value) as unknown }];
       });
-    const moves = written("state").map(({ id, record }) => {
-      return { id, from: tasks.get(id)?.state?.state, to: (record as StateRecord).state };
+    const specs = new Map(written("spec").map(({ id, record }) => [id, record as SpecRecord]));
+    const moves = written("state").map(({ id, record }): Move => {
+      const { spec: before, state: last } = tasks.get(id) ?? {};
+      const state = record as StateRecord;
+      const spec = specs.get(id) ?? before;
+      return { id, from: last?.state, to: state.state, state, before, spec };
     });
-    const created = written("spec").flatMap(({ id, record }) => {
-      const { hookOf } = record as SpecRecord;
-      return hookOf && !this.hooks.has(id) ? [{ id, of: hookOf.id }] : [];
-    });
+    const added = [...specs.values()].filter(({ id }) => !tasks.get(id)?.spec);
+    const created = added.flatMap(({ id, hookOf }) => (hookOf ? [{ id, of: hookOf.id }] : []));
     this.history.step(batch);
-    for (const { id, of } of created) this.hooks.set(id, of);
+    for (const { id, of } of created) {
+      this.hooks.set(id, of);
+      this.#cancels.created(id, of);
+    }
+    for (const { id, replace } of added) if (replace?.of) this.#replaced.created(id, replace.of);
+    for (const move of moves) {
+      if (move.from && isFinal(move.from) && this.hooks.has(move.id)) this.#retried.add(move.id);
+      this.#cancels.moved(move);
+      this.#replaced.moved(move);
+    }
+    const requests = written("cancel").map(({ id, record }) => ({ id, cancel: record }));
+    for (const { id, cancel } of [...requests, ...moves.map(({ id, state }) => ({ id, ...state }))]) {
+      const { reason = "" } = (cancel ?? {}) as CancelFacts;
+      if (reason.endsWith("retried or resolved")) this.#cancels.cancelled(id, batch.revision);
+    }
     const failed = moves.filter(({ id, from, to }) => {
       return from !== to && (to === "failed" || to === "expired") && !this.hooks.has(id);
     });
@@ -62,10 +109,22 @@ export class HookCheck {
     this.takes += 1;
     const { tasks } = this.history;
     const state = tasks.get(this.hooks.get(id) ?? "")?.state?.state;
-    if (state && state !== "failed" && state !== "expired") {
+    if (state && state !== "failed" && state !== "expired" && !this.#callers.has(id)) {
       this.fail("H2", id, `the hook is taken although its task is ${state}`);
     }
-    const hook = this.open().find((each) => this.hooks.get(each) === id);
-    if (hook) this.fail("H2", id, `it is taken although its hook ${hook} has not ended`);
+    for (const [hook, task] of this.hooks) {
+      if (!this.isOpen(hook) || this.#callers.has(hook)) continue;
+      if (task === id) this.fail("H2", id, `it is taken although its hook ${hook} has not ended`);
+      else if (this.#awaits(id, hook, task)) {
+        this.fail("H4", id, `it is taken although the hook of its forgotten step ${task} is open`);
+      }
+    }
+  }
+
+  /** An undo waits for no such hook, and a person may retry a failed one at any time. */
+  #awaits(id: string, hook: string, task: string): boolean {
+    const { tasks } = this.history;
+    if (isUndoing(tasks.get(id)?.state) || this.#retried.has(hook)) return false;
+    return this.above(task).some((above) => above.id === id && above.isForgotten);
   }
 }

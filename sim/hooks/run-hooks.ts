@@ -1,13 +1,10 @@
 /**
  * Runs a world whose tasks fail in many ways and have hooks, while users retry, resolve and cancel
- * them. Odd seeds have faults of the store and of processes.
+ * them, and workflows start over or are replaced. Odd seeds have faults of the store and of processes.
  */
 
+import { tasksOf } from "./tasks.ts";
 import type { App } from "../../src/app/app.ts";
-import type { TaskContext } from "../../src/task/define/context.ts";
-import type { FailedTask } from "../../src/task/define/failed-task.ts";
-import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
-import { FinalError } from "../../src/task/failure.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
@@ -32,6 +29,7 @@ const OPTIONS = [
   { totalTimeout: "1s" },
   { in: "900ms", expiresIn: "1s" },
 ] as const;
+const RETRIES = [{}, { from: "order" }, { input: 1 }] as const;
 const WORKER: Role = {
   kind: "worker",
   options: { concurrency: 2, drain: "1s", leaseTtl: "6s", idle: false },
@@ -67,7 +65,7 @@ export async function runHooks(
   await scheduler.run(1_000, hasFailed);
   if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"));
   const chance = chanceFor(seed, "calls");
-  for (let count = 0; count < 80; count += 1) {
+  for (let count = 0; count < 120; count += 1) {
     scheduler.after(chance.between(0, CALLS_MS), () => {
       const { app } = chance.pick(users);
       if (app) call(app, chance).catch(() => {});
@@ -96,33 +94,13 @@ function call({ tasks }: App, chance: Chance): Promise<unknown> {
     () => tasks.retryMany({ state: ["failed", "cancelled"], name: "etask.onFailed.job" }),
     () => tasks.resolve(chance.pick([id, `${id}/job`]), { result: null }),
     () => tasks.cancel(id),
+    () => tasks.enqueue("healer", id, options),
+    () => tasks.enqueue("loop", 0, { id: "loop" }),
+    () => tasks.signalOrStart("customer", null, "ordered", null, { id: "customer" }),
+    () => tasks.retry(chance.pick(["loop", "customer"]), chance.pick(RETRIES)),
+    () => tasks.cancel(chance.pick(["loop", "customer"])),
+    () => tasks.enqueue("sync", null, { unique: { key: "shop", replace: true } }),
   ])();
-}
-
-/** The input of each task is its id. Hooks ignore their signal. */
-function tasksOf({ clock, random, process }: SimLife, check: HookCheck): BaseTask[] {
-  const work = async (failures: number) => {
-    await clock.sleep(random.pick([0, 50, 1_200]));
-    if (random.happens(failures)) throw random.pick([new Error("No."), new FinalError("Never.")]);
-  };
-  const onFailed = ({ id, input }: FailedTask<string>) => {
-    if (input !== id) check.fail("H1", id, `its hook has got the input ${input}`);
-    return work(0.2);
-  };
-  const run = (_id: string, ctx: TaskContext) => {
-    const handler = process.link?.handles(ctx);
-    return handler ? work(0.8).finally(handler[Symbol.dispose]) : work(0.8);
-  };
-  const job = defineTask({ name: "job", run, onFailed });
-  const flow = defineTask<string>({
-    name: "flow",
-    run: async (id, ctx) => {
-      await ctx.step("first", () => work(0), { undo: () => work(0.1) });
-      await ctx.run(job, `${id}/job`);
-    },
-    onFailed,
-  });
-  return [job, flow] as BaseTask[];
 }
 
 function planFaults(network: Network, actors: readonly Actor[], chance: Chance): void {

@@ -81,7 +81,7 @@ export type ClusterInvariant = `M${1 | 2 | 3 | 4}`;
 export type RestoreInvariant = `E${1 | 2 | 3 | 4 | 5 | 6}`;
 
 /** The same in `sim/hooks`. */
-export type HookInvariant = "H1" | "H2";
+export type HookInvariant = `H${1 | 2 | 3 | 4 | 5}`;
 
 /** A violation of an invariant. */
 export interface Finding {

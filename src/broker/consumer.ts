@@ -6,6 +6,7 @@
  * (`TakenTask.lost` aborts), and the next take opens a new one.
  */
 
+import { failureWithFields } from "../task/attempts/error-fields.ts";
 import { setMaxListeners } from "node:events";
 import { hostname } from "node:os";
 import type { Runtime } from "../base/async/loop.ts";
@@ -322,7 +323,8 @@ export class Consumer {
       },
       fail: async (error, ...extra) => {
         requireNoOptions("fail", extra);
-        await finish({ kind: "failed", error: failureOf(error), reason: "error" });
+        const failure = spec.onFailed ? failureWithFields(error) : failureOf(error);
+        await finish({ kind: "failed", error: failure, reason: "error" });
       },
       release: async (...extra) => {
         requireNoOptions("release", extra);

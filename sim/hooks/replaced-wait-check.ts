@@ -1,0 +1,34 @@
+/**
+ * H5: a task that waits for the one that it replaces is not taken. A producer that sees no Beat
+ * leaves the deferral to a worker, so the wait begins with the first deferral or put-off take.
+ */
+import { isFinal } from "../../src/task/records/state.ts";
+import type { HookScene, Move } from "./scene.ts";
+
+/** Follows the tasks whose replaced task has not ended. */
+export class ReplacedWaitCheck {
+  readonly #scene: HookScene;
+  readonly #waits = new Map<string, { readonly replaced: string; hasBegun: boolean }>();
+
+  constructor(scene: HookScene) {
+    this.#scene = scene;
+  }
+
+  created(id: string, replaced: string): void {
+    if (this.#scene.isOpen(replaced)) this.#waits.set(id, { replaced, hasBegun: false });
+  }
+
+  moved({ id, from, to, state }: Move): void {
+    if (isFinal(to)) {
+      for (const [waiter, { replaced }] of this.#waits) {
+        if (waiter === id || replaced === id) this.#waits.delete(waiter);
+      }
+    }
+    const wait = this.#waits.get(id);
+    if (!wait) return;
+    if (to === "scheduled" && (state.deferred || from === "running")) wait.hasBegun = true;
+    if (to === "running" && wait.hasBegun) {
+      this.#scene.fail("H5", id, `it is taken while it waits for ${wait.replaced}`);
+    }
+  }
+}

@@ -1,0 +1,28 @@
+/** What the checks of hooks share. */
+import type { SpecRecord, StateRecord } from "../../src/task/records/records.ts";
+import type { TaskState } from "../../src/task/records/state.ts";
+import type { Finding } from "../oracle/finding.ts";
+
+/** A state that a revision has written. */
+export interface Move {
+  readonly id: string;
+  readonly from: TaskState | undefined;
+  readonly to: TaskState;
+  readonly state: StateRecord;
+  /** The spec before the revision, and after it. */
+  readonly before: SpecRecord | undefined;
+  readonly spec: SpecRecord | undefined;
+}
+
+/** A task above another one, and whether it has forgotten the step that leads to that one. */
+export interface Above {
+  readonly id: string;
+  readonly isForgotten: boolean;
+}
+
+/** The store as of the current revision. */
+export interface HookScene {
+  above(id: string): readonly Above[];
+  isOpen(id: string): boolean;
+  fail(invariant: Finding["invariant"], subject: string, what: string): void;
+}
