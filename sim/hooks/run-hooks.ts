@@ -3,7 +3,8 @@
  * them, and workflows start over or are replaced. Odd seeds have faults of the store and of processes.
  */
 
-import { tasksOf } from "./tasks.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
+import { ORDERED, tasksOf } from "./tasks.ts";
 import type { App } from "../../src/app/app.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";
@@ -46,11 +47,13 @@ export async function runHooks(
   const check = new HookCheck();
   using _errors = noteErrors(check);
   network.listen((batch) => check.step(batch));
+  let customer: BaseTask;
   const actor = (name: string, role: Role) => {
-    const program = (life: SimLife) => ({
-      tasks: name === "untyped" ? [] : tasksOf(life, check),
-      opened: () => {},
-    });
+    const program = (life: SimLife) => {
+      const tasks = name === "untyped" ? [] : tasksOf(life, check);
+      if (name === "typed") customer = tasks.find((task) => task.name === "customer") as BaseTask;
+      return { tasks, opened: () => {} };
+    };
     return new Actor({ seed, network, ledger: new Ledger(), program }, name, role);
   };
   const users = ["typed", "untyped"].map((name) => actor(name, { kind: "producer" }));
@@ -68,7 +71,7 @@ export async function runHooks(
   for (let count = 0; count < 120; count += 1) {
     scheduler.after(chance.between(0, CALLS_MS), () => {
       const { app } = chance.pick(users);
-      if (app) call(app, chance).catch(() => {});
+      if (app) call(app, customer, chance).catch(() => {});
     });
   }
   await scheduler.run(2 * CALLS_MS, hasFailed);
@@ -83,7 +86,8 @@ export async function runHooks(
   return { findings, ...measuresOf(scheduler, network), played, tasks: IDS.length, takes, ends };
 }
 
-function call({ tasks }: App, chance: Chance): Promise<unknown> {
+/** `customer` is the definition of the producer that has one. */
+function call({ tasks }: App, customer: BaseTask, chance: Chance): Promise<unknown> {
   const id = chance.pick(IDS);
   const options = { id, ...chance.pick(OPTIONS) };
   return chance.pick<() => Promise<unknown>>([
@@ -96,7 +100,7 @@ function call({ tasks }: App, chance: Chance): Promise<unknown> {
     () => tasks.cancel(id),
     () => tasks.enqueue("healer", id, options),
     () => tasks.enqueue("loop", 0, { id: "loop" }),
-    () => tasks.signalOrStart("customer", null, "ordered", null, { id: "customer" }),
+    () => customer.signalOrStart(null, ORDERED, null, { id: "customer" }),
     () => tasks.retry(chance.pick(["loop", "customer"]), chance.pick(RETRIES)),
     () => tasks.cancel(chance.pick(["loop", "customer"])),
     () => tasks.enqueue("sync", null, { unique: { key: "shop", replace: true } }),

@@ -1,5 +1,6 @@
 /** What the checks of hooks share. */
-import type { SpecRecord, StateRecord } from "../../src/task/records/records.ts";
+import type { SpecRecord } from "../../src/task/records/records.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 import type { TaskState } from "../../src/task/records/state.ts";
 import type { Finding } from "../oracle/finding.ts";
 

@@ -3,7 +3,7 @@ import type { App } from "../../src/app/app.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
 import type { FailedTask } from "../../src/task/define/failed-task.ts";
 import { again } from "../../src/task/define/outcome.ts";
-import { defineSignal } from "../../src/task/define/signal.ts";
+import { defineSignal, type Signal } from "../../src/task/define/signal.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
 import type { SimLife } from "../world/actor.ts";
@@ -13,6 +13,9 @@ import type { HookCheck } from "./hook-check.ts";
 type Work = (failures: number) => Promise<void>;
 
 const ROUNDS = 4;
+
+/** Starts the workflow `customer` again. */
+export const ORDERED: Signal<null> = defineSignal<null>("ordered");
 
 /** The definitions for one life of a process. */
 export function tasksOf({ clock, random, process }: SimLife, check: HookCheck): BaseTask[] {
@@ -71,11 +74,10 @@ function startingOver(work: Work) {
     },
     onFailed,
   });
-  const ordered = defineSignal<null>("ordered");
   const customer = defineTask({
     name: "customer",
     run: async (_: unknown, ctx) => {
-      await ctx.waitFor(ordered, { timeout: "1s" }).catch(() => {});
+      await ctx.waitFor(ORDERED, { timeout: "1s" }).catch(() => {});
       await ctx.run(order, null).catch(() => {});
     },
     onFailed,

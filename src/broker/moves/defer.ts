@@ -1,9 +1,8 @@
 /** Defers a task whose run exists already; `retry/deferral.ts` starts it. */
 import type { Store } from "../../store/store.ts";
-import { LEADER_KEY } from "../../task/keys/keyspace.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import { readLeader } from "../../task/read/live-agents.ts";
+import { DEFERRED_CHECK_MS, deferredUntil } from "../../task/records/next-state.ts";
 import type { Outcome } from "./attempt-outcome.ts";
-import { waitingState } from "./next-state.ts";
 
 /**
  * compat(live, 0.5): that Beat knows no wait for replaced tasks or for the hooks of forgotten
@@ -11,26 +10,18 @@ import { waitingState } from "./next-state.ts";
  */
 const PAUSE_MS = 1_000;
 
-/** The deferred state of a waiting task. Its total timeout keeps counting. */
-export function deferredFrom(
-  waiting: StateRecord,
-  waitsFor: string,
-  dueAt: number | undefined,
-): StateRecord {
-  const deferred = { loop: 1 };
-  return waitingState({ ...waiting, state: "scheduled", waitsFor, deferred }, dueAt, waiting.at);
+/** The fields that defer a task at `at`, whose own due time is `dueAt`. */
+export function deferredFor(waitsFor: string, at: number, dueAt: number | undefined): Deferring {
+  return { waitsFor, ...deferredUntil(dueAt, at + DEFERRED_CHECK_MS, true) };
 }
+
+type Deferring = ReturnType<typeof deferredUntil> & { readonly waitsFor: string };
 
 /** The outcome of an attempt that finds, before its handler is called, that it has to wait. */
 export async function deferredOutcome(store: Store, waitsFor: string): Promise<Outcome> {
   // Only a Beat ends a pause.
-  const pauseMs = (await beatLeads(store)) ? PAUSE_MS : 0;
+  const pauseMs = (await readLeader(store)) ? PAUSE_MS : 0;
   return { kind: "released", defers: { waitsFor, pauseMs } };
-}
-
-/** Whether a Beat leads. */
-export async function beatLeads(store: Store): Promise<boolean> {
-  return (await store.get(LEADER_KEY)) !== undefined;
 }
 
 /** The `waitsFor` of a task that replaces task `id`. */

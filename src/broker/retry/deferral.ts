@@ -34,12 +34,18 @@ import { overKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { isUndoing, ownDueAt } from "../../task/records/current.ts";
-import type { StateRecord } from "../../task/records/records.ts";
+import {
+  DEFERRED_CHECK_MS,
+  deferredUntil,
+  toPending,
+  toScheduled,
+  waitingState,
+} from "../../task/records/next-state.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { changedSpec } from "../moves/change-spec.ts";
 import { move } from "../moves/move.ts";
-import { DEFERRED_CHECK_MS, deferredState, waitingState } from "../moves/next-state.ts";
 import { awaitedHooks, stopHooks } from "./stop-hooks.ts";
 
 const CHECK_MS_MAX = 3_600_000;
@@ -127,14 +133,15 @@ export async function startDeferred(
 async function stopTakenBack(store: Store, failures: readonly ForgottenFailure[], at: number) {
   const takenBack = failures.filter(({ isTakenBack }) => isTakenBack);
   const parts = await inLanes(takenBack, ({ task }) => stopHooks(store, task, at, undefined));
-  const changes = parts.filter(({ writes }) => writes.length > 0);
-  if (changes.length > 0) await commitEach(store, changes.map(({ guards, writes }) => ({ guards, writes })));
+  const changes = parts.flatMap(({ guards, writes }) => (writes[0] ? [{ guards, writes }] : []));
+  if (changes.length > 0) await commitEach(store, changes);
 }
 
 /** An awaited task, or a task below it if it has ended itself. */
 async function openAtOrBelow(store: Store, id: string | undefined, { stateRevision }: StoredTask) {
-  const { state } = (id !== undefined && (await readTask(store, id))) || {};
-  if (id === undefined || !state || !isFinal(state.state)) return id;
+  if (id === undefined) return undefined;
+  const { state } = (await readTask(store, id)) ?? {};
+  if (!state || !isFinal(state.state)) return id;
   const [below] = await openSteps(store, id, stateRevision, 1);
   return below?.id ?? id;
 }
@@ -143,13 +150,15 @@ async function openAtOrBelow(store: Store, id: string | undefined, { stateRevisi
 export const OPEN_MAX = 100;
 
 function startPart(task: StoredTask, at: number): Part {
-  const { deferred = {}, waitsFor: _steps, hooks: _ended, ...last } = task.state as StateRecord;
-  const wanted = ownDueAt(task.state as StateRecord) ?? at;
+  const waits = task.state as StateRecord;
+  const { deferred = {} } = waits;
+  const wanted = ownDueAt(waits) ?? at;
   const dueAt = wanted > at ? wanted : undefined;
-  const state = waitingState(last, dueAt, at, true);
+  const ready = toPending(waits, at, { waitsFor: undefined });
+  const state = waitingState(ready, at, { dueAt, dated: true });
   const counts = !deferred.loop && task.spec.deadlineAt !== undefined;
   const spec = counts ? changedSpec(task, { readyAt: dueAt ?? at }) : task.spec;
-  const deadlines = deadlinesMoved([task.spec, last], [spec, state]);
+  const deadlines = deadlinesMoved([task.spec, ready], [spec, state]);
   return move(task, state, { spec, also: [del(overKey(task.id)), ...deadlines] });
 }
 
@@ -162,5 +171,6 @@ export async function stayDeferredPart(store: Store, task: StoredTask, now: numb
   const waitedMs = Math.min(Math.max(now - state.at, DEFERRED_CHECK_MS), CHECK_MS_MAX);
   const over = await getSince(store, overKey(task.id), task.readRevision);
   const also = over ? [] : [overWrite(task.id, now)];
-  return move(task, deferredState(state, ownDueAt(state), now + waitedMs), { also });
+  const deferral = deferredUntil(ownDueAt(state), now + waitedMs, state.deferred?.loop);
+  return move(task, toScheduled(state, state.at, { ...deferral, dated: state.dated }), { also });
 }

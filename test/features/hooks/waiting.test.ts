@@ -9,18 +9,19 @@ import {
   snooze,
   type TaskContext,
 } from "../../../src/index.ts";
+import { findingRange } from "../../../src/task/keys/diagnosis-keys.ts";
 import { testApp } from "../../../src/testing/index.ts";
 
 const fail = (_input?: unknown): Promise<unknown> => Promise.reject(new Error("Sold out."));
 
-/** A failing task, and one above it. The hook takes an hour. */
+/** A failing task, and one above it. The hook takes 40 s. */
 function shipping() {
   const events: string[] = [];
   const ship = defineTask({
     name: "ship",
     run: fail,
     onFailed: async (_failed, ctx) => {
-      await ctx.sleep("provider", "1h");
+      await ctx.sleep("provider", "40s");
       events.push("refund");
     },
   });
@@ -48,11 +49,11 @@ test("a round that waits for a grandchild's hook uses no start, and why names th
   });
   await using t = await testApp({ tasks: [ship, order, loop] });
   await loop.delay(1, { id: "a" });
-  await t.skip("1m");
+  await t.skip("10s");
   const hook = await hookOf(t.app, "a/order/ship");
   const { reasons } = await t.app.tasks.why("a");
   expect(reasons[0]?.text).toContain(`hook ${hook} of task a/order/ship has ended`);
-  await t.skip("1h");
+  await t.skip("1m");
   expect(events).toEqual(["refund", "round 2"]);
 });
 
@@ -98,12 +99,12 @@ test.for([
   });
   await using t = await testApp({ tasks: [ship, order, customer] });
   await customer.signalOrStart(1, ordered, null, { id: "a" });
-  await t.skip("1m");
+  await t.skip("10s");
   const hook = await hookOf(t.app, "a/order/ship");
   isFirst = false;
   if (way === "signalOrStart") await customer.signalOrStart(1, ordered, null, { id: "a" });
   else await t.app.tasks.retry("a", way.endsWith("input") ? { input: 2 } : { from: "order" });
-  await t.skip("61m");
+  await t.skip("1m");
   expect((await t.app.tasks.get(hook))?.state).toBe(expected.hook);
   expect(events).toEqual(expected.events);
 });
@@ -117,29 +118,52 @@ test("a retry of a later round leaves the hook of an earlier one", async () => {
   });
   await using t = await testApp({ tasks: [ship, loop] });
   await loop.delay(1, { id: "a" });
-  await t.skip("1m");
+  await t.skip("10s");
   await t.app.tasks.cancel("a");
   await t.app.tasks.retry("a");
-  await t.skip("1h");
+  await t.skip("1m");
   expect(events).toEqual(["refund", "round 2"]);
 });
 
-test.for([
-  { queue: "default", state: "succeeded", codes: ["hook-missing"] },
-  { queue: "unserved", state: "scheduled", codes: [] },
-])("a round is $state if no worker has the hook in queue $queue", async ({ queue, ...wanted }) => {
-  const child = defineTask({ name: "child", queue, run: fail });
-  const loop = defineTask({
-    name: "loop",
-    run: (round: number, ctx) =>
-      round === 2 ? "went on" : ctx.run(child, null, { expiresIn: "1s" }).catch(() => again(2)),
-  });
-  await using t = await testApp({ tasks: [child, loop], worker: { queues: ["default"] } });
-  // The step was created by code that still had the hook.
-  await t.app.queues.pause(queue);
-  await loop.delay(1, { id: "a", queue: "default" });
-  await t.skip("0s");
-  expect.fail("TODO");
+/** A loop whose second round waits for a hook that a deploy has removed. */
+async function withRemovedHook(queues: string[]) {
+  const { ship } = shipping();
+  const loopOf = (child: typeof ship) =>
+    defineTask({
+      name: "loop",
+      run: (round: number, ctx) =>
+        round === 2 ? "went on" : ctx.run(child, null, { queue: "net" }).catch(() => again(2)),
+    });
+  const loop = loopOf(ship);
+  const t = await testApp({ tasks: [ship, loop], worker: { queues: ["default", "net"] } });
+  await loop.delay(1, { id: "a" });
+  await t.skip("1s");
+  const hook = await hookOf(t.app, "a/ship");
+  const plain = defineTask({ name: "ship", run: fail });
+  await t.restart({ tasks: [plain, loopOf(plain)], worker: { queues } });
+  return { t, hook, ship };
+}
+
+test("a round stops waiting for a hook that no worker has, with a finding", async () => {
+  const { t, hook, ship } = await withRemovedHook(["default", "net"]);
+  await using _test = t;
+  await t.skip("15s");
+  expect((await t.app.tasks.get("a"))?.state).toBe("scheduled");
+  await t.skip("10s");
+  expect((await t.app.tasks.get("a"))?.state).toBe("succeeded");
+  expect((await t.app.findings.list()).items).toMatchObject([{ code: "hook-missing", id: hook }]);
+  await t.restart({ tasks: [ship] });
+  await t.skip("1m");
+  expect((await t.app.tasks.get(hook))?.state).toBe("succeeded");
+  expect((await t.app.store.range(findingRange())).entries).toEqual([]);
+});
+
+test("a round keeps waiting for a hook whose queue has no workers", async () => {
+  const { t } = await withRemovedHook(["default"]);
+  await using _test = t;
+  await t.skip("1m");
+  expect((await t.app.tasks.get("a"))?.state).toBe("scheduled");
+  expect((await t.app.findings.list()).items).toEqual([]);
 });
 
 test.for(["retry", "resolve", "retry of the workflow", "resolve of the step"])(
