@@ -1,17 +1,18 @@
 /** Checks in the store's history that each failure gets one hook, and how runs wait for others. */
-import { isUndoing } from "../../src/task/records/current.ts";
-import { isForgotten, stepOfTask } from "../../src/task/steps/forgotten-steps.ts";
-import { CancelCheck } from "./cancel-check.ts";
-import { ReplacedWaitCheck } from "./replaced-wait-check.ts";
-import type { Above, HookScene, Move } from "./scene.ts";
+
 import { fieldsIn } from "../../src/base/values/json.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
+import { isUndoing } from "../../src/task/records/current.ts";
 import type { CancelFacts, SpecRecord } from "../../src/task/records/records.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { StateRecord } from "../../src/task/records/state-record.ts";
+import { isForgotten, stepOfTask } from "../../src/task/steps/forgotten-steps.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { HistoryCheck } from "../oracle/history-check.ts";
+import { CancelCheck } from "./cancel-check.ts";
+import { ReplacedWaitCheck } from "./replaced-wait-check.ts";
+import type { Above, HookScene, Move } from "./scene.ts";
 
 /** H1 to H5, besides the invariants of every history. */
 export class HookCheck implements HookScene {
@@ -89,7 +90,10 @@ export class HookCheck implements HookScene {
       this.#replaced.moved(move);
     }
     const requests = written("cancel").map(({ id, record }) => ({ id, cancel: record }));
-    for (const { id, cancel } of [...requests, ...moves.map(({ id, state }) => ({ id, ...state }))]) {
+    for (const { id, cancel } of [
+      ...requests,
+      ...moves.map(({ id, state }) => ({ id, ...state })),
+    ]) {
       const { reason = "" } = (cancel ?? {}) as CancelFacts;
       if (reason.endsWith("retried or resolved")) this.#cancels.cancelled(id, batch.revision);
     }

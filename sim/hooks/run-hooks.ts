@@ -3,9 +3,8 @@
  * them, and workflows start over or are replaced. Odd seeds have faults of the store and of processes.
  */
 
-import type { BaseTask } from "../../src/task/define/task.ts";
-import { ORDERED, tasksOf } from "./tasks.ts";
 import type { App } from "../../src/app/app.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
@@ -18,6 +17,7 @@ import { Incidents } from "../world/incidents.ts";
 import { Ledger } from "../world/ledger.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { HookCheck } from "./hook-check.ts";
+import { ORDERED, tasksOf } from "./tasks.ts";
 
 const CALLS_MS = 8_000;
 const WAIT_MS_MAX = 600_000;

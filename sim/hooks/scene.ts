@@ -1,7 +1,7 @@
 /** What the checks of hooks share. */
 import type { SpecRecord } from "../../src/task/records/records.ts";
-import type { StateRecord } from "../../src/task/records/state-record.ts";
 import type { TaskState } from "../../src/task/records/state.ts";
+import type { StateRecord } from "../../src/task/records/state-record.ts";
 import type { Finding } from "../oracle/finding.ts";
 
 /** A state that a revision has written. */

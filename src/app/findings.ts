@@ -11,7 +11,12 @@ import type { Page } from "../task/read/page.ts";
 
 /** A failure that stays a finding until a person has acted on it or dismissed it. */
 export interface LastingFinding {
-  readonly code: "undo-failed" | "outcome-unknown" | "hook-failed" | "hook-missing" | "replaced-too-late";
+  readonly code:
+    | "undo-failed"
+    | "outcome-unknown"
+    | "hook-failed"
+    | "hook-missing"
+    | "replaced-too-late";
   /** The id of the task. */
   readonly id: string;
   readonly name: string;

@@ -14,14 +14,13 @@
  * state of the ended task, so any number of these loops is harmless.
  */
 
-import { AwaitedTasks } from "./awaited-tasks.ts";
-import type { MissingSince } from "../broker/retry/missing-hooks.ts";
 import { inLanes } from "../base/async/lanes.ts";
 import { pause } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { cancelBelow, cancelSteps } from "../broker/moves/cancel-steps.ts";
 import { endedBy } from "../broker/moves/over.ts";
 import { startDeferred } from "../broker/retry/deferral.ts";
+import type { MissingSince } from "../broker/retry/missing-hooks.ts";
 import { keyUnchanged } from "../store/part.ts";
 import type { Entry, Revision, WatchBatch } from "../store/store.ts";
 import { idOfOverKey, OVER_RANGE } from "../task/keys/step-keys.ts";
@@ -30,6 +29,7 @@ import { isBeingRemoved, mustKeepEntries, readOr } from "../task/read/task-reade
 import { isDeferred } from "../task/records/current.ts";
 import { type RemovedTree, removalOf, removingTree } from "../task/removal/remove-tree.ts";
 import { decodeOver, overDeletes } from "../task/steps/over.ts";
+import { AwaitedTasks } from "./awaited-tasks.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { BeatDeps } from "./leadership.ts";
 

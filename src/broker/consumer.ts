@@ -6,7 +6,6 @@
  * (`TakenTask.lost` aborts), and the next take opens a new one.
  */
 
-import { failureWithFields } from "../task/attempts/error-fields.ts";
 import { setMaxListeners } from "node:events";
 import { hostname } from "node:os";
 import type { Runtime } from "../base/async/loop.ts";
@@ -22,6 +21,7 @@ import { del } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import { type Attempt, attemptWith } from "../task/attempts/attempt.ts";
+import { failureWithFields } from "../task/attempts/error-fields.ts";
 import { clampPercent, detailOf, progressPart } from "../task/attempts/progress.ts";
 import { requireKey } from "../task/codec/codec.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";

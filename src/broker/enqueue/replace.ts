@@ -7,7 +7,7 @@
  * (`moves/earlier-holders.ts`). No end deletes the entry, because it may name a later task by then;
  * the Beat does.
  */
-import { deferredAtBirth } from "../moves/wait-for-replaced.ts";
+
 import { del, lastWrites, type Part, put } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
@@ -26,6 +26,7 @@ import { decideCancel } from "../moves/cancel.ts";
 import { holderOf, requireReadable } from "../moves/claim-holder.ts";
 import { claimWrites, earlyCheck, firstClaim } from "../moves/claim-part.ts";
 import { failedAhead, standingsOf } from "../moves/earlier-holders.ts";
+import { deferredAtBirth } from "../moves/wait-for-replaced.ts";
 import { enqueuePart } from "./enqueue.ts";
 
 /**

@@ -7,7 +7,6 @@
  * A task with plain `unique` knows no marks, so its end decides for as long as that is kept.
  */
 
-import { deferredOutcome, untilStopped } from "./defer.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { del, type Write } from "../../store/part.ts";
@@ -32,6 +31,7 @@ import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { Outcome } from "./attempt-outcome.ts";
 import { restoredClaim } from "./claim-holder.ts";
+import { deferredOutcome, untilStopped } from "./defer.ts";
 
 /** Most marks that one commit deletes. A key has one or two. */
 const MARKS_MAX = 16;

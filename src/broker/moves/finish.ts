@@ -8,7 +8,6 @@
  * guarded by the state of its parent; see `parent-news.ts`.
  */
 
-import { missingHookDeletes } from "../../task/indexes/lasting-findings.ts";
 import { del, type Part, put, type Write } from "../../store/part.ts";
 import type { Entry, PartResult } from "../../store/store.ts";
 import {
@@ -18,6 +17,7 @@ import {
   indexedTask,
 } from "../../task/attempts/attempt.ts";
 import { uniqueDeletes } from "../../task/define/claim.ts";
+import { missingHookDeletes } from "../../task/indexes/lasting-findings.ts";
 import { ADMISSION_KEY, expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasFamily, UNDO } from "../../task/records/current.ts";

@@ -4,8 +4,6 @@
  * cancellation.
  */
 
-import { deferredFor } from "./defer.ts";
-import { overWrite } from "../../task/steps/over.ts";
 import { RecordMalformedError } from "../../base/errors.ts";
 import {
   type Guard,
@@ -43,10 +41,12 @@ import {
   type SpecRecord,
 } from "../../task/records/records.ts";
 import type { SharedFields, StateRecord } from "../../task/records/state-record.ts";
+import { overWrite } from "../../task/steps/over.ts";
 import { MISSING_KEY } from "../../task/steps/paused.ts";
 import { attemptWithExit } from "../../task/stopped-program.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
 import type { Deferral, FinishFacts, FinishPart, Outcome, StartOver } from "./attempt-outcome.ts";
+import { deferredFor } from "./defer.ts";
 import { movePart } from "./move.ts";
 import { permitsMoved } from "./permits.ts";
 import { acquitted } from "./suspects.ts";

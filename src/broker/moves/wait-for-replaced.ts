@@ -2,16 +2,17 @@
  * The wait of a task with `unique.replace` for the tasks that it replaces. It is a deferred run
  * (`retry/deferral.ts`). Whether it may start after that is decided in `earlier-holders.ts`.
  */
-import { readLeader } from "../../task/read/live-agents.ts";
-import { toScheduled } from "../../task/records/next-state.ts";
+
 import type { Write } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Store } from "../../store/store.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import { claimCopyKey } from "../../task/keys/claim-keys.ts";
+import { readLeader } from "../../task/read/live-agents.ts";
 import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
+import { toScheduled } from "../../task/records/next-state.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { deferredFor, untilStopped } from "./defer.ts";

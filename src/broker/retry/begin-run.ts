@@ -5,7 +5,6 @@
  * succeeds, and the others find that the task has not ended. A refused part has changed nothing.
  */
 
-import { nextRunAfterHooks } from "./forgotten-hooks.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { del, keyAbsent, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
@@ -34,6 +33,7 @@ import type { Edit } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
 import { attemptWrite } from "../moves/wait-again.ts";
 import { openSteps } from "./deferral.ts";
+import { nextRunAfterHooks } from "./forgotten-hooks.ts";
 import { lateCallsPart } from "./late-calls.ts";
 import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
 import { runAgain } from "./scheduled-run.ts";
@@ -80,7 +80,10 @@ export async function beginRun(
   const stopped = await stopHooks(store, task, clock.now(), byHook);
   const hooks = [...stopping, ...stopped.open];
   const facts = { at: clock.now(), hooks, sequence, hasOpenSteps, byHook, since };
-  const run = hasSteps && !dryRun ? await nextRunAfterHooks(store, last, way, facts) : nextRun(last, way, facts);
+  const run =
+    isWorkflow && !dryRun
+      ? await nextRunAfterHooks(store, last, way, facts)
+      : nextRun(last, way, facts);
   const own = discards ? { ...run.spec, signalsAfter: since } : run.spec;
   const { spec, ...atNodes } =
     way.is === "retry"

@@ -20,12 +20,8 @@
  */
 
 import { inLanes } from "../../base/async/lanes.ts";
-import { commitEach } from "../../coordination/commit-bulk.ts";
-import { isFinal } from "../../task/records/state.ts";
-import { activeReplaced } from "../moves/wait-for-replaced.ts";
-import { type ForgottenFailure, forgottenFailures } from "./forgotten-hooks.ts";
-import { giveUpMissing, type MissingSince } from "./missing-hooks.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { commitEach } from "../../coordination/commit-bulk.ts";
 import { del, type Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -41,11 +37,15 @@ import {
   toScheduled,
   waitingState,
 } from "../../task/records/next-state.ts";
+import { isFinal } from "../../task/records/state.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { changedSpec } from "../moves/change-spec.ts";
 import { move } from "../moves/move.ts";
+import { activeReplaced } from "../moves/wait-for-replaced.ts";
+import { type ForgottenFailure, forgottenFailures } from "./forgotten-hooks.ts";
+import { giveUpMissing, type MissingSince } from "./missing-hooks.ts";
 import { awaitedHooks, stopHooks } from "./stop-hooks.ts";
 
 const CHECK_MS_MAX = 3_600_000;

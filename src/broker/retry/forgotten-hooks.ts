@@ -8,16 +8,17 @@
  * No record lists these hooks, because a map may have thousands. They follow from the run's spec
  * and the states of the failed tasks, which stay until the run removes them.
  */
-import { isDeferred } from "../../task/records/current.ts";
-import { type LastRun, type NextRun, type NextRunFacts, nextRun, type Way } from "./next-run.ts";
+
 import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { recordKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
+import { isDeferred } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { tasksBetween } from "../../task/steps/above.ts";
 import { isForgotten, isForgottenByRetry, stepOfTask } from "../../task/steps/forgotten-steps.ts";
+import { type LastRun, type NextRun, type NextRunFacts, nextRun, type Way } from "./next-run.ts";
 import { awaitedHooks } from "./stop-hooks.ts";
 
 /** A task of a forgotten step, with the hooks of it that the run waits for. */

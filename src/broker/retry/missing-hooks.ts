@@ -45,10 +45,7 @@ export async function giveUpMissing(
 }
 
 /** The hooks that wait in a queue whose live workers all lack them. */
-async function missingAmong(
-  store: Store,
-  hooks: readonly StoredTask[],
-): Promise<StoredTask[]> {
+async function missingAmong(store: Store, hooks: readonly StoredTask[]): Promise<StoredTask[]> {
   const waiting = hooks.filter(({ spec, state }) =>
     ["pending", "scheduled"].includes(currentState(spec, state).state),
   );

@@ -13,7 +13,6 @@
  * earlier runs have not ended, the run is deferred (`deferral.ts`).
  */
 
-import { untilHookEnded } from "../moves/defer.ts";
 import { isDeepStrictEqual } from "node:util";
 import { digestOf } from "../../base/values/digest.ts";
 import { del, type Write } from "../../store/part.ts";
@@ -39,6 +38,7 @@ import { tagsAfter } from "../../task/tags.ts";
 import { ownPosition, withoutDeadlines } from "../moves/begin-undo.ts";
 import type { ChangedTask, NewInput } from "../moves/change-spec.ts";
 import { changedSpec, isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
+import { untilHookEnded } from "../moves/defer.ts";
 import type { Edit } from "../moves/edit.ts";
 import { movedTo } from "../moves/edit.ts";
 
@@ -167,7 +167,12 @@ export function beginsAnew({ spec, state }: ChangedTask, { input }: Edit): boole
 
 /** Drops what was only valid for one run. Of its claims, `unique` stays. */
 function withoutLastRun(spec: SpecRecord): SpecRecord {
-  const { dueAt: _due, ending: _end, byHook: _hook, ...timeless } = withoutDeadlines(withOwnLimits(spec));
+  const {
+    dueAt: _due,
+    ending: _end,
+    byHook: _hook,
+    ...timeless
+  } = withoutDeadlines(withOwnLimits(spec));
   const { throttle: _throttle, debounce: _debounce, requestRevision: _old, ...rest } = timeless;
   return rest;
 }

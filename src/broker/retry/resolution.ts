@@ -1,11 +1,11 @@
 /** The writes that turn the failure of a task or a step into a success. */
 
-import { hookHere } from "../../task/attempts/attempt-here.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { type Guard, keyAbsent, put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
+import { hookHere } from "../../task/attempts/attempt-here.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { isRaceKey, recordKey, removingKey } from "../../task/keys/step-keys.ts";

@@ -10,11 +10,11 @@
  * children with it. `again` and the restart for a signal share the last two steps.
  */
 
-import { hookHere } from "../../task/attempts/attempt-here.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
 import type { Part } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
+import { hookHere } from "../../task/attempts/attempt-here.ts";
 import type { Decision } from "../../task/changes/change.ts";
 import type { RetryPlanOptions } from "../../task/define/control.ts";
 import { TaskHasParentError, TaskNotEndedError } from "../../task/failure.ts";

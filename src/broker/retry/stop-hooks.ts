@@ -8,7 +8,7 @@
  * A hook that makes the call itself has taken the failure back, and is neither cancelled nor
  * awaited. A workflow repeats its failed steps in later commits, so its spec names that hook.
  */
-import { missingHookKey } from "../../task/indexes/lasting-findings.ts";
+
 import type { Clock } from "../../base/time/clock.ts";
 import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { del, type Part, put } from "../../store/part.ts";
@@ -18,6 +18,7 @@ import type { Revision, Store } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
 import { TaskEndedError } from "../../task/failure.ts";
+import { missingHookKey } from "../../task/indexes/lasting-findings.ts";
 import { findingKey } from "../../task/keys/diagnosis-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
@@ -90,11 +91,7 @@ export async function awaitedHooks(
 }
 
 /** The hooks among `ids` that have not ended, as of `since` or later. */
-async function openHooks(
-  store: Store,
-  ids: readonly string[],
-  since: Revision,
-): Promise<string[]> {
+async function openHooks(store: Store, ids: readonly string[], since: Revision): Promise<string[]> {
   const open: string[] = [];
   for (const hook of await readHooks(store, ids, since)) {
     if (await isOpen(store, hook)) open.push(hook.id);

@@ -50,7 +50,7 @@ async function whyOpenSteps(open: readonly StoredTask[], due: string, whyStep: W
 }
 
 function whyHooks({ own, forgotten: [failure] }: Awaited & { readonly is: "hooks" }): WhyReason {
-  const { id } = (own[0] ?? failure?.hooks[0]) as StoredTask;
+  const id = (own[0] ?? failure?.hooks[0])?.id;
   const of = own.length === 0 && failure ? ` of task ${failure.task.id}` : "";
   const isCancelled = own.length > 0 || failure?.isTakenBack;
   const end = isCancelled ? "has stopped, which is being cancelled" : "has ended";

@@ -1,4 +1,3 @@
-import { type WhyStep, whyDeferred } from "./why-deferred.ts";
 import { shellWord } from "../../base/text/shell-word.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -7,7 +6,7 @@ import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { summaryOf, type TaskSummary } from "../../task/read/summary.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../../task/read/view.ts";
-import { currentState, hasYielded, isDeferred, isUndoing } from "../../task/records/current.ts";
+import { currentState, hasYielded, isDeferred } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { isPaused } from "../../task/steps/paused.ts";
@@ -15,6 +14,7 @@ import { because, template, type WhyReason } from "./reason.ts";
 import { GRACE_MS } from "./rules.ts";
 import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
+import { type WhyStep, whyDeferred } from "./why-deferred.ts";
 import { isHeldCall, whyHeldCall } from "./why-held-call.ts";
 
 /** Precedes the refusal that a transactional step waits out. */

@@ -3,7 +3,7 @@
  * retries or resolves it deletes that record. Retention leaves it alone. It has no payload and no
  * error message, so it needs no codec.
  */
-import { isFinal } from "../records/state.ts";
+
 import { inLanes } from "../../base/async/lanes.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { del, keyUnchanged, put, type Write } from "../../store/part.ts";
@@ -17,6 +17,7 @@ import { type IndexedTask, isWhole } from "../records/index-entries.ts";
 import { positionOf } from "../records/position.ts";
 import { COMMON, type Decoder, decoder, type RecordOf } from "../records/record-members.ts";
 import { encodeRecord } from "../records/records.ts";
+import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 
 const FINDING = {
@@ -32,7 +33,12 @@ const FINDING = {
 
 /** `finding/{id}#{millis}` */
 export interface FindingRecord extends RecordOf<typeof FINDING> {
-  readonly code: "undo-failed" | "outcome-unknown" | "hook-failed" | "hook-missing" | "replaced-too-late";
+  readonly code:
+    | "undo-failed"
+    | "outcome-unknown"
+    | "hook-failed"
+    | "hook-missing"
+    | "replaced-too-late";
 }
 
 /** A record with its task, unless that has been removed. */

@@ -3,13 +3,13 @@
  * of such a run when it defers one, ends one of its old tasks, or is refused the take of one.
  */
 
-import type { MissingSince } from "../../broker/retry/missing-hooks.ts";
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { pause } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { cancelSteps } from "../../broker/moves/cancel-steps.ts";
 import { startDeferred } from "../../broker/retry/deferral.ts";
+import type { MissingSince } from "../../broker/retry/missing-hooks.ts";
 import type { Store } from "../../store/store.ts";
 import { readLeader } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";

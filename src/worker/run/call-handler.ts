@@ -1,8 +1,8 @@
-import { hookAtOrAbove } from "../../task/keys/hook-names.ts";
 import { copyJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
+import { hookAtOrAbove } from "../../task/keys/hook-names.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { runChunk } from "../steps/map/chunk.ts";
 import type { Rehearsal } from "../steps/rehearsal.ts";

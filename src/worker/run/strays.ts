@@ -22,12 +22,13 @@
  * writes one. Other copies of etask in this process have listeners of their own, which recognize
  * each other by {@link OURS}.
  */
-import { handlers } from "../../task/attempts/attempt-here.ts";
+
 import { LinkedList } from "../../base/collections/linked-list.ts";
 import { publish } from "../../base/events/events.ts";
 import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
+import { handlers } from "../../task/attempts/attempt-here.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 

@@ -4,8 +4,8 @@
  * rest.
  */
 
-import { deferredOutcome, untilHookEnded } from "../../../broker/moves/defer.ts";
 import { cancelTask } from "../../../broker/moves/cancel.ts";
+import { deferredOutcome, untilHookEnded } from "../../../broker/moves/defer.ts";
 import { awaitedHooks, stopHooks } from "../../../broker/retry/stop-hooks.ts";
 import { commitEach } from "../../../coordination/commit-bulk.ts";
 import { listAll } from "../../../coordination/follower.ts";
@@ -16,7 +16,7 @@ import { taskAsRead } from "../../../task/changes/change.ts";
 import { inputsRange, mailRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
-import { generationOf, hasSteps, isUndoing, roundOf } from "../../../task/records/current.ts";
+import { hasSteps, isUndoing, roundOf } from "../../../task/records/current.ts";
 import { stepEnded } from "../../../task/removal/belongings.ts";
 import { removePart } from "../../../task/removal/remove-part.ts";
 import { removeTree } from "../../../task/removal/remove-tree.ts";
