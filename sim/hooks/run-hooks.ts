@@ -1,13 +1,10 @@
 /**
  * Runs a world whose tasks fail in many ways and have hooks, while users retry, resolve and cancel
- * them. Odd seeds have faults of the store and of processes.
+ * them, and workflows start over or are replaced. Odd seeds have faults of the store and of processes.
  */
 
 import type { App } from "../../src/app/app.ts";
-import type { TaskContext } from "../../src/task/define/context.ts";
-import type { FailedTask } from "../../src/task/define/failed-task.ts";
-import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
-import { FinalError } from "../../src/task/failure.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
@@ -20,6 +17,7 @@ import { Incidents } from "../world/incidents.ts";
 import { Ledger } from "../world/ledger.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { HookCheck } from "./hook-check.ts";
+import { ORDERED, tasksOf } from "./tasks.ts";
 
 const CALLS_MS = 8_000;
 const WAIT_MS_MAX = 600_000;
@@ -32,6 +30,7 @@ const OPTIONS = [
   { totalTimeout: "1s" },
   { in: "900ms", expiresIn: "1s" },
 ] as const;
+const RETRIES = [{}, { from: "order" }, { input: 1 }] as const;
 const WORKER: Role = {
   kind: "worker",
   options: { concurrency: 2, drain: "1s", leaseTtl: "6s", idle: false },
@@ -48,11 +47,13 @@ export async function runHooks(
   const check = new HookCheck();
   using _errors = noteErrors(check);
   network.listen((batch) => check.step(batch));
+  let customer: BaseTask;
   const actor = (name: string, role: Role) => {
-    const program = (life: SimLife) => ({
-      tasks: name === "untyped" ? [] : tasksOf(life, check),
-      opened: () => {},
-    });
+    const program = (life: SimLife) => {
+      const tasks = name === "untyped" ? [] : tasksOf(life, check);
+      if (name === "typed") customer = tasks.find((task) => task.name === "customer") as BaseTask;
+      return { tasks, opened: () => {} };
+    };
     return new Actor({ seed, network, ledger: new Ledger(), program }, name, role);
   };
   const users = ["typed", "untyped"].map((name) => actor(name, { kind: "producer" }));
@@ -67,10 +68,10 @@ export async function runHooks(
   await scheduler.run(1_000, hasFailed);
   if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"));
   const chance = chanceFor(seed, "calls");
-  for (let count = 0; count < 80; count += 1) {
+  for (let count = 0; count < 120; count += 1) {
     scheduler.after(chance.between(0, CALLS_MS), () => {
       const { app } = chance.pick(users);
-      if (app) call(app, chance).catch(() => {});
+      if (app) call(app, customer, chance).catch(() => {});
     });
   }
   await scheduler.run(2 * CALLS_MS, hasFailed);
@@ -85,7 +86,8 @@ export async function runHooks(
   return { findings, ...measuresOf(scheduler, network), played, tasks: IDS.length, takes, ends };
 }
 
-function call({ tasks }: App, chance: Chance): Promise<unknown> {
+/** `customer` is the definition of the producer that has one. */
+function call({ tasks }: App, customer: BaseTask, chance: Chance): Promise<unknown> {
   const id = chance.pick(IDS);
   const options = { id, ...chance.pick(OPTIONS) };
   return chance.pick<() => Promise<unknown>>([
@@ -96,33 +98,13 @@ function call({ tasks }: App, chance: Chance): Promise<unknown> {
     () => tasks.retryMany({ state: ["failed", "cancelled"], name: "etask.onFailed.job" }),
     () => tasks.resolve(chance.pick([id, `${id}/job`]), { result: null }),
     () => tasks.cancel(id),
+    () => tasks.enqueue("healer", id, options),
+    () => tasks.enqueue("loop", 0, { id: "loop" }),
+    () => customer.signalOrStart(null, ORDERED, null, { id: "customer" }),
+    () => tasks.retry(chance.pick(["loop", "customer"]), chance.pick(RETRIES)),
+    () => tasks.cancel(chance.pick(["loop", "customer"])),
+    () => tasks.enqueue("sync", null, { unique: { key: "shop", replace: true } }),
   ])();
-}
-
-/** The input of each task is its id. Hooks ignore their signal. */
-function tasksOf({ clock, random, process }: SimLife, check: HookCheck): BaseTask[] {
-  const work = async (failures: number) => {
-    await clock.sleep(random.pick([0, 50, 1_200]));
-    if (random.happens(failures)) throw random.pick([new Error("No."), new FinalError("Never.")]);
-  };
-  const onFailed = ({ id, input }: FailedTask<string>) => {
-    if (input !== id) check.fail("H1", id, `its hook has got the input ${input}`);
-    return work(0.2);
-  };
-  const run = (_id: string, ctx: TaskContext) => {
-    const handler = process.link?.handles(ctx);
-    return handler ? work(0.8).finally(handler[Symbol.dispose]) : work(0.8);
-  };
-  const job = defineTask({ name: "job", run, onFailed });
-  const flow = defineTask<string>({
-    name: "flow",
-    run: async (id, ctx) => {
-      await ctx.step("first", () => work(0), { undo: () => work(0.1) });
-      await ctx.run(job, `${id}/job`);
-    },
-    onFailed,
-  });
-  return [job, flow] as BaseTask[];
 }
 
 function planFaults(network: Network, actors: readonly Actor[], chance: Chance): void {

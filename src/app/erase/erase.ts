@@ -26,7 +26,7 @@ import { del, keyUnchanged } from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { callingTask } from "../../task/attempts/calling-task.ts";
+import { callingTask } from "../../task/attempts/attempt-here.ts";
 import { TaskNotFoundError, TaskRunningError } from "../../task/failure.ts";
 import { cleanUpTrees } from "../../task/indexes/cleanup.ts";
 import { dismissFindings, findingsIn } from "../../task/indexes/lasting-findings.ts";

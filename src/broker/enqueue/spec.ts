@@ -2,7 +2,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { TEN_YEARS_MS } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
-import { callingTask } from "../../task/attempts/calling-task.ts";
+import { callingTask } from "../../task/attempts/attempt-here.ts";
 import type { ResolvedClaim, ResolvedDebounce } from "../../task/define/claim.ts";
 import type { ResolvedDelayOptions } from "../../task/define/enqueue-options.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";

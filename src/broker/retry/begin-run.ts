@@ -33,6 +33,7 @@ import type { Edit } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
 import { attemptWrite } from "../moves/wait-again.ts";
 import { openSteps } from "./deferral.ts";
+import { nextRunAfterHooks } from "./forgotten-hooks.ts";
 import { lateCallsPart } from "./late-calls.ts";
 import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
 import { runAgain } from "./scheduled-run.ts";
@@ -47,6 +48,8 @@ export interface BeginFacts {
   readonly dryRun?: boolean | undefined;
   /** The hooks of resolved steps, which the same commit asks to stop. */
   readonly stopping?: readonly string[];
+  /** The hook that makes the call; see `stop-hooks.ts`. */
+  readonly byHook?: string | undefined;
 }
 
 /**
@@ -59,7 +62,7 @@ export async function beginRun(
   store: Store,
   task: StoredTask,
   given: Way,
-  { clock, sequence, dryRun, stopping = [] }: BeginFacts,
+  { clock, sequence, dryRun, stopping = [], byHook }: BeginFacts,
 ): Promise<Part> {
   const way = keepingTime(task, given, clock.now());
   const { id, stateRevision: since } = task;
@@ -74,9 +77,13 @@ export async function beginRun(
   const hasOpenSteps = isWorkflow && !dryRun && (await openSteps(store, id, since, 1)).length > 0;
   const { hookOf } = task.spec;
   const current = hookOf ? await stillFailed(store, task, hookOf.id) : NOTHING;
-  const stopped = await stopHooks(store, task, clock.now());
+  const stopped = await stopHooks(store, task, clock.now(), byHook);
   const hooks = [...stopping, ...stopped.open];
-  const run = nextRun(last, way, { at: clock.now(), hooks, sequence, hasOpenSteps });
+  const facts = { at: clock.now(), hooks, sequence, hasOpenSteps, byHook, since };
+  const run =
+    isWorkflow && !dryRun
+      ? await nextRunAfterHooks(store, last, way, facts)
+      : nextRun(last, way, facts);
   const own = discards ? { ...run.spec, signalsAfter: since } : run.spec;
   const { spec, ...atNodes } =
     way.is === "retry"

@@ -11,7 +11,7 @@
 import { systemClock } from "../../base/time/clock.ts";
 import { copyJson } from "../../base/values/json.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
-import { isolatedTask } from "../../task/attempts/calling-task.ts";
+import { isolatedTask } from "../../task/attempts/attempt-here.ts";
 import { failureWithFields } from "../../task/attempts/error-fields.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";

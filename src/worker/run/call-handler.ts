@@ -2,6 +2,7 @@ import { copyJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
+import { hookAtOrAbove } from "../../task/keys/hook-names.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { runChunk } from "../steps/map/chunk.ts";
 import type { Rehearsal } from "../steps/rehearsal.ts";
@@ -38,10 +39,11 @@ export function callHandler(
     }
   };
   const { suspicion } = run;
-  // `erase` and `delay` must recognize a handler that uses its own tag or its own key.
-  const needsId = spec.tags ?? spec.unique ?? spec.replace;
-  const call =
-    needsId && suspicion ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
+  // `erase` must identify a task that erases its own tag, `delay` one that uses its own key, and
+  // `retry` and `resolve` a hook.
+  const isIdentified =
+    suspicion && (spec.tags || spec.unique || spec.replace || hookAtOrAbove(spec.id));
+  const call = isIdentified ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
   if (spec.chunk) {
     const inputs = [...(input as unknown[])];
     for (const index of spec.absent ?? []) if (inputs[index] === null) inputs[index] = undefined;

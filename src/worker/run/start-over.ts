@@ -5,6 +5,7 @@ import type { Ended, EndingCommit } from "../../broker/moves/finish.ts";
 import { endAttempt } from "../../broker/moves/finish.ts";
 import { placeAgain } from "../../broker/moves/wait-again.ts";
 import { openSteps } from "../../broker/retry/deferral.ts";
+import { nextRunAfterHooks } from "../../broker/retry/forgotten-hooks.ts";
 import type { Way } from "../../broker/retry/next-run.ts";
 import { nextRun, nextRunWrites } from "../../broker/retry/next-run.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -13,7 +14,7 @@ import { untilReleased } from "../../task/changes/loop-hold.ts";
 import type { Again } from "../../task/define/outcome.ts";
 import { takeInput } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { hasSteps, roundOf } from "../../task/records/current.ts";
+import { hasSteps, isDeferred, roundOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { refuseAsks } from "../../task/steps/open-asks.ts";
 import type { AttemptRun } from "./attempt-run.ts";
@@ -72,7 +73,10 @@ export async function endWithNextRun(
         (await untilAnswered(readDeeper, runtime, giveUp))));
   const last = { spec: facts.spec as SpecRecord, state, stateRevision: heldAt ?? fence };
   const sequence = placeAgain(attempt, facts.nextSequence());
-  const next = nextRun(last, way, { at: facts.at, sequence, hasOpenSteps });
+  const known = { at: facts.at, since, sequence, hasOpenSteps };
+  const next = run.journal?.mayHaveHooks
+    ? await untilAnswered(() => nextRunAfterHooks(store, last, way, known), runtime, giveUp)
+    : nextRun(last, way, known);
   const startOver = { ...next, writes: nextRunWrites(last, way, next) };
   const ended = await endAttempt(
     commit,
@@ -81,7 +85,7 @@ export async function endWithNextRun(
     { ...facts, startOver },
   );
   if (ended?.kind !== "snoozed") return ended;
-  if (hasOpenSteps) deferredRuns.note(id);
+  if (isDeferred(next.state)) deferredRuns.note(id);
   // After a failure, the next attempt refuses them.
   await refuseAsks({ store, runtime }, attempt, run.journal?.openAsks ?? []).catch(() => {});
   return ended;

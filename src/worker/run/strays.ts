@@ -12,9 +12,9 @@
  * the store, so that no other task is blamed for the loss. An `AsyncLocalStorage` identifies the
  * task. If tasks share a promise, a timer or a connection, that is the task that created it. Before
  * Node 24 such a storage makes every promise of the process slower, and a short task allocates a
- * third more. On those versions it is used only for tasks that have tags or a `unique` key, or
- * have lost a worker before, and for any task that starts while it is in use. Without it, the log
- * names all possible tasks, and the loss counts against each running one. That is harmless: the
+ * third more. On those versions it is used only for hooks, for tasks that have tags or a `unique`
+ * key or have lost a worker before, and for any task that starts while it is in use. Without it, the
+ * log names all possible tasks, and the loss counts against each running one. That is harmless: the
  * next time, the storage is in use.
  *
  * The thread that renews the lease writes the record, because the main thread gets no further turn;
@@ -27,7 +27,7 @@ import { publish } from "../../base/events/events.ts";
 import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
-import { HANDLERS } from "../../task/attempts/calling-task.ts";
+import { handlers } from "../../task/attempts/attempt-here.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 
@@ -78,7 +78,7 @@ export class Suspicion {
 
   /** Calls the handler. */
   around<Out>(handler: () => Out): Out {
-    return known > 0 ? HANDLERS.run(this.#isKnown ? this.#attempt : undefined, handler) : handler();
+    return known > 0 ? handlers.run(this.#isKnown ? this.#attempt : undefined, handler) : handler();
   }
 
   /** Calls the handler so that `callingTask` works inside it, even before Node 24. */
@@ -95,7 +95,7 @@ export class Suspicion {
     this.#mayIdentify = false;
     if (this.#isKnown) {
       known -= 1;
-      if (known === 0 && !IS_CHEAP) HANDLERS.disable();
+      if (known === 0 && !IS_CHEAP) handlers.disable();
     }
     this.#remove();
     ended.push(this.#attempt);
@@ -171,7 +171,7 @@ function onException(error: unknown): void {
 }
 
 /** Reports the task whose error may end the process. */
-function name(error: unknown, source = HANDLERS.getStore()): void {
+function name(error: unknown, source = handlers.getStore()): void {
   report(error, source);
   named = source && { source, at: systemClock.monotonic() };
 }

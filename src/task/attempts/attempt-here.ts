@@ -1,0 +1,22 @@
+/** Which attempt's handler is calling. `worker/run/strays.ts` sets this context. */
+import { AsyncLocalStorage } from "node:async_hooks";
+import { processWide } from "../../base/process/process-wide.ts";
+import { hookAtOrAbove } from "../keys/hook-names.ts";
+import type { Attempt } from "./attempt.ts";
+
+/** The async context of handlers. Before Node 24, only some of them get one. */
+export const handlers: AsyncLocalStorage<Attempt | undefined> = new AsyncLocalStorage();
+
+/** In a runner, which has one task at a time: that task. */
+export const isolatedTask: { id?: string } = processWide("isolated-task", () => ({}));
+
+/** The id of the task to which the running code belongs, if that is known. It may have ended. */
+export function callingTask(): string | undefined {
+  return handlers.getStore()?.id ?? isolatedTask.id;
+}
+
+/** The id of the hook to which the running code belongs, also through a child task of the hook. */
+export function hookHere(): string | undefined {
+  const id = callingTask();
+  return id && hookAtOrAbove(id);
+}
