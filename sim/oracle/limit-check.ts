@@ -305,7 +305,8 @@ export class LimitCheck {
       if (!its) this.#find("W8", revision, id, `it was taken without a permit of ${pool}`);
     }
     const { worker = "", kept = [] } = state;
-    const stands = ["flow", ...SAGAS].includes(task.spec?.name ?? "") || "stages" in Object(task.spec?.input);
+    const stands =
+      ["flow", ...SAGAS].includes(task.spec?.name ?? "") || "stages" in Object(task.spec?.input);
     // A workflow pays to a budget only once in each run.
     const starts = limits
       .filter(({ kind, cost }) => kind === "starts" && !(stands && cost !== undefined))

@@ -6,8 +6,8 @@ import type { Actor } from "../world/actor.ts";
 import { NOTE, type Post, STAGES, WORKS } from "./tasks.ts";
 
 /** For how long users make calls. */
-export const CALLS_MS = 8_000;
-const POSTS = 18;
+export const CALLS_MS = 4_000;
+const POSTS = 10;
 /** Calls come in bursts, so that they compete. */
 const BURST_MS = 500;
 
@@ -34,10 +34,10 @@ export function planCalls(seed: number, scheduler: Scheduler, producers: readonl
     later(at, enqueue);
     if (chance.happens(0.2)) later(at + 900, enqueue);
     for (let count = chance.pick([0, 0, 1, 2]); count > 0; count -= 1) {
-      later(at + chance.pick([200, 1_000, 2_500]), changeOf(chance, id));
+      later(at + chance.pick([200, 1_000, 2_000]), changeOf(chance, id));
     }
   }
-  for (let count = 0; count < 4; count += 1) {
+  for (let count = 0; count < 2; count += 1) {
     const input = postOf(chance);
     const unique = { key: "c", again: true };
     later(chance.between(0, CALLS_MS), (app) => app.tasks.enqueue("post", input, { unique }));

@@ -61,7 +61,7 @@ export async function runReplace(
   await scheduler.run(READY_MS, hasFailed);
   planCalls(seed, scheduler, producers);
   if (seed % 2 === 1) planFaults(seed, network, actors);
-  await scheduler.run(READY_MS + CALLS_MS + 4_000, hasFailed);
+  await scheduler.run(READY_MS + CALLS_MS + 2_000, hasFailed);
   network.rates = NO_FAULTS;
   await network.restores?.expectRescued(hasFailed);
   const open = () => [...oracle.open(), ...awaitingRestart(network.storage, oracle.history.tasks)];

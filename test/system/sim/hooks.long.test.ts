@@ -42,7 +42,7 @@ test.each([
     name: "a hook cancels itself",
     caughtBy: "H3",
     file: "src/task/attempts/attempt-here.ts",
-    find: "return attempt && hookAtOrAbove(attempt.id);",
+    find: "return id && hookAtOrAbove(id);",
     replace: "return undefined;",
   },
   {
