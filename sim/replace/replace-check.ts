@@ -54,7 +54,7 @@ export class ReplaceCheck {
     this.#revision = revision;
     for (const event of events) {
       if (event.type !== "put") continue;
-      const [, parent, step] = /^step\/(.+)#(.+)!undo$/.exec(event.key) ?? [];
+      const [, parent, step] = /^mail\/(.+)#\/~race\/(.+)!undo$/.exec(event.key) ?? [];
       if (step && fieldsIn(event.entry.value).result === "undone") {
         this.#undone.add(`${parent}/${step}`);
       }

@@ -18,7 +18,7 @@ import { claimOf } from "../../task/define/claim.ts";
 import { failureOf, ReplacedTooLateError, type TaskFailure } from "../../task/failure.ts";
 import { claimCopyKey, replacedKey } from "../../task/keys/claim-keys.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { stepKey } from "../../task/keys/step-keys.ts";
+import { recordKey } from "../../task/keys/step-keys.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import {
   mustKeepEntries,
@@ -120,7 +120,7 @@ async function hasLastingEffect(store: Store, child: StoredTask, root: string): 
   if (spec.atMostOnce !== 1 || !state || !mayHaveWorked(state, true)) return false;
   for (let id = child.id; id.length > root.length; ) {
     const parent = id.slice(0, id.lastIndexOf("/"));
-    const key = stepKey(parent, attachedKey(id.slice(parent.length + 1), "undo"));
+    const key = recordKey(parent, attachedKey(id.slice(parent.length + 1), "undo"));
     const undo = await getSince(store, key, readRevision);
     if (undo && readOr(undo, decodeStep)?.result === "undone") return false;
     id = parent;

@@ -23,7 +23,7 @@ async function firstTurn(claim: ClaimOptions, act: (next: Next, ctx: TaskContext
   });
   const app = await world.app([timer]);
   await app.createWorker().start();
-  const first = await world.drive(timer.delay(1, { id: "first" }));
+  const first = await world.drive(timer.delay(1));
   return await world.drive(first.result());
 }
 
@@ -46,7 +46,7 @@ test("unique: a handler that joins its own task is logged", async () => {
   );
   expect(joined).toEqual([]);
   expect(await firstTurn({ unique: "game" }, (next) => next())).toBe("joined");
-  expect(joined).toEqual([{ id: "first", name: "timer" }]);
+  expect(joined).toEqual([{ id: expect.any(String), name: "timer" }]);
 });
 
 test("replace: other code may replace a task while its handler runs", async () => {

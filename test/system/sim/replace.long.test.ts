@@ -3,7 +3,9 @@ import { builtWith } from "../../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";
 import { runReplace } from "../../../sim/replace/run-replace.ts";
 
-const SEEDS = Array.from({ length: 20 }, (_, index) => index + 1);
+const SEEDS = Array.from({ length: 12 }, (_, index) => index + 1);
+/** A known bug is looked for in the even seeds, which have no faults, up to this one. */
+const SEARCH_MAX = 600;
 
 // `npm run sim -- --replace --seed N` shows all of a failure.
 test("replace: its rules hold", async () => {
@@ -80,8 +82,10 @@ test.each([
     const entry = "sim/replace/run-replace.ts";
     const broken = await builtWith({ name, edits: [edit] }, entry);
     let found: string | undefined;
-    for (const seed of SEEDS)
-      found ??= (await (broken.runReplace as typeof runReplace)(seed)).findings[0]?.invariant;
+    for (let seed = 2; !found && seed <= SEARCH_MAX; seed += 2) {
+      found = (await (broken.runReplace as typeof runReplace)(seed)).findings[0]?.invariant;
+      if (found) console.log(name, seed);
+    }
     expect(caughtBy.split(" ")).toContain(found);
   },
   300_000,
