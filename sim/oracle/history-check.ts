@@ -332,6 +332,8 @@ export class HistoryCheck {
 
   #checkUnique(revision: Revision, id: string): void {
     const { spec, state } = this.#task(id);
+    // The entry of a task with `replace` outlives it; `sim/replace` checks those.
+    if (spec?.replace) return;
     const lives = spec?.unique !== undefined && !isFinal(currentState(spec, state).state);
     const wanted = lives ? claimOf(spec) : undefined;
     const held = this.#held.get(id);
