@@ -111,7 +111,7 @@ export async function findingsIn(
     if (record.code === "hook-missing") {
       return task.state && isFinal(task.state.state) ? [] : [{ ...record, task }];
     }
-    // A retry by an older version leaves the record behind.
+    // compat(data): a retry by an older version leaves the record behind.
     return task.state?.state === "failed" && task.state.at === record.at
       ? [{ ...record, task }]
       : [];
