@@ -1,5 +1,9 @@
 import { Attendance, type OwnWorker } from "../backend/attendance.ts";
-import { BackendHandle, type HandleFacts, type HandleParts } from "../backend/backend-handle.ts";
+import {
+  BackendHandle,
+  type BackendHandleDeps,
+  type HandleFacts,
+} from "../backend/backend-handle.ts";
 import { OwnWrites } from "../backend/own-writes.ts";
 import { StreamWatch } from "../backend/stream-watch.ts";
 import { Waiters } from "../backend/waiters.ts";
@@ -52,7 +56,7 @@ export class TaskServices {
   readonly editor: TaskEditor;
   readonly consumer: Consumer;
   readonly byName: CallsByName;
-  readonly parts: HandleParts;
+  readonly parts: BackendHandleDeps;
   /** What was written through `store` and `writer`. Reads of tasks are never older. */
   readonly writes: OwnWrites;
   readonly #epochs: Epochs | undefined;
@@ -119,7 +123,7 @@ export class TaskServices {
   }
 
   /** Creates a handle, which calls `parts` each time it is used. */
-  handle(receipt: HandleFacts, parts = (): HandleParts => this.parts): BackendHandle {
+  handle(receipt: HandleFacts, parts = (): BackendHandleDeps => this.parts): BackendHandle {
     const { created, deposited, revision } = receipt;
     const isOpen = created && deposited === undefined && !this.writes.mayBeLost(revision);
     return new BackendHandle(parts, receipt, isOpen ? revision : undefined, this.#epochs?.current);

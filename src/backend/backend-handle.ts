@@ -63,7 +63,7 @@ const STILL_OPEN = "Its transaction is still open. Commit it first, or roll it b
 const ROLLED_BACK = "Its transaction was rolled back, or its retention period has passed.";
 
 /** The parts of a backend that its handles use. */
-export interface HandleParts {
+export interface BackendHandleDeps {
   readonly store: PlainStore;
   readonly clock: Clock;
   readonly waiters: Waiters;
@@ -94,7 +94,7 @@ export class BackendHandle implements TaskHandle {
   readonly created: boolean;
   readonly enqueued: TaskHandle["enqueued"];
   /** Returns other parts once the app has closed, if the handle outlives it. */
-  readonly #backend: () => HandleParts;
+  readonly #backend: () => BackendHandleDeps;
   /** A revision at which the task is known to exist and not to have ended. */
   #openAt: Revision | undefined;
   /** The store's epoch in which that revision was seen. It means nothing in a later one. */
@@ -113,7 +113,7 @@ export class BackendHandle implements TaskHandle {
 
   /** `openAt`: see the field; for a task that was just created it is known without asking. */
   constructor(
-    backend: () => HandleParts,
+    backend: () => BackendHandleDeps,
     { id, revision, created, replaced = false, deposited, requested }: HandleFacts,
     openAt: Revision | undefined,
     openIn: Epoch | undefined,
@@ -257,7 +257,8 @@ export class BackendHandle implements TaskHandle {
   }
 
   signal(signal: Signal, value?: unknown, options?: SendSignalOptions): Promise<Revision> {
-    const send = ({ control }: HandleParts) => control.signal(this.id, signal, value, options);
+    const send = ({ control }: BackendHandleDeps) =>
+      control.signal(this.id, signal, value, options);
     return options?.tx === undefined ? this.#use(send) : send(this.#backend());
   }
 
@@ -339,7 +340,7 @@ export class BackendHandle implements TaskHandle {
   }
 
   /** Changes the task. That needs no wait, because the call carries out earlier requests itself. */
-  #use<T>(use: (backend: HandleParts) => Promise<T>): Promise<T> {
+  #use<T>(use: (backend: BackendHandleDeps) => Promise<T>): Promise<T> {
     return this.#onceDecided(undefined, async (backend) => {
       if (!backend.store.inbox) return use(backend);
       const mayWait = this.#fromRequest === "yes";
@@ -352,7 +353,7 @@ export class BackendHandle implements TaskHandle {
   /** Never waits for the task's transaction, because that could be a deadlock. */
   async #onceDecided<T>(
     meanwhile: ((undecided: StoredTask) => T | Promise<T>) | undefined,
-    use: (backend: HandleParts) => Promise<T>,
+    use: (backend: BackendHandleDeps) => Promise<T>,
   ): Promise<T> {
     const backend = this.#backend();
     const { store } = backend;
@@ -377,7 +378,7 @@ export class BackendHandle implements TaskHandle {
    * Waits for the end of the task's transaction and for its requests, and checks what came of them.
    * Returns the revision of its state, if that was read.
    */
-  async #arrived(backend: HandleParts, signal: AbortSignal | undefined): Promise<Revision> {
+  async #arrived(backend: BackendHandleDeps, signal: AbortSignal | undefined): Promise<Revision> {
     const { store, clock } = backend;
     const epoch = store.epochs?.current;
     await untilDecided(store, this.id, signal, this.#fromRequest === "yes");
@@ -401,7 +402,11 @@ export class BackendHandle implements TaskHandle {
   }
 
   /** Takes the id of the task to which a request has led. */
-  async #find<T>(backend: HandleParts, read: Read<T>, patience: Patience): Promise<Located<T>> {
+  async #find<T>(
+    backend: BackendHandleDeps,
+    read: Read<T>,
+    patience: Patience,
+  ): Promise<Located<T>> {
     const found = await locateTask(backend, this.id, read, patience);
     if (found.id !== this.id) this.#deposited = undefined;
     this.id = found.id;
@@ -424,7 +429,7 @@ export class BackendHandle implements TaskHandle {
   }
 
   /** Whether a call failed only because its app closed, and another app can repeat it. */
-  #hasMoved(from: HandleParts, error: unknown): boolean {
+  #hasMoved(from: BackendHandleDeps, error: unknown): boolean {
     return error instanceof StoreClosedError && error.applied === "no" && from !== this.#backend();
   }
 }

@@ -23,7 +23,7 @@ import { HistoryLostError } from "../store/store-errors.ts";
 import {
   parseTaskKey,
   TASK_KEYS_MAX,
-  type TaskPart,
+  type TaskKeySuffix,
   taskRange,
   tasksRange,
 } from "../task/keys/keyspace.ts";
@@ -231,7 +231,7 @@ function changesIn(events: readonly WatchEvent[]): RecordChange[] {
 
 const KINDS: readonly ChangeKind[] = ["removed", "enqueued", "state", "edited", "progress"];
 
-function kindOf(event: WatchEvent, part: TaskPart | "attempt"): ChangeKind | undefined {
+function kindOf(event: WatchEvent, part: TaskKeySuffix | "attempt"): ChangeKind | undefined {
   // Other records are deleted together with a change of state.
   if (event.type === "delete") return part === "spec" ? "removed" : "progress";
   switch (part) {

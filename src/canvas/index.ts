@@ -37,7 +37,7 @@ export interface EachOptions {
  * A task, without its types: with them, the compiler would look for those of a derived task here
  * instead of in its base.
  */
-interface Part {
+interface CanvasPart {
   readonly name: string;
 }
 
@@ -71,27 +71,32 @@ type InputOfAll<Parts> = {
   : never;
 
 /** Runs one task after the other; each gets the result of the one before. */
-export function chain<A extends Part, B extends Part>(
+export function chain<A extends CanvasPart, B extends CanvasPart>(
   a: A,
   b: B & After<A, B>,
 ): BaseTask<InputOf<A>, ResultOf<B>>;
-export function chain<A extends Part, B extends Part, C extends Part>(
+export function chain<A extends CanvasPart, B extends CanvasPart, C extends CanvasPart>(
   a: A,
   b: B & After<A, B>,
   c: C & After<B, C>,
 ): BaseTask<InputOf<A>, ResultOf<C>>;
-export function chain<A extends Part, B extends Part, C extends Part, D extends Part>(
+export function chain<
+  A extends CanvasPart,
+  B extends CanvasPart,
+  C extends CanvasPart,
+  D extends CanvasPart,
+>(
   a: A,
   b: B & After<A, B>,
   c: C & After<B, C>,
   d: D & After<C, D>,
 ): BaseTask<InputOf<A>, ResultOf<D>>;
 export function chain<
-  A extends Part,
-  B extends Part,
-  C extends Part,
-  D extends Part,
-  E extends Part,
+  A extends CanvasPart,
+  B extends CanvasPart,
+  C extends CanvasPart,
+  D extends CanvasPart,
+  E extends CanvasPart,
 >(
   a: A,
   b: B & After<A, B>,
@@ -113,7 +118,7 @@ export function chain(...tasks: readonly unknown[]): unknown {
 }
 
 /** Runs several tasks in parallel with the same input; returns their results by name. */
-export function group<const Parts extends Readonly<Record<string, Part>>>(
+export function group<const Parts extends Readonly<Record<string, CanvasPart>>>(
   parts: Parts & {
     readonly [Name in keyof Parts]: Fits<InputOfAll<Parts>, InputOf<Parts[Name]>>;
   },

@@ -27,7 +27,7 @@ import { ListWatch } from "./feed/list-watch.ts";
 import { approveCovered, cancelCovered, coveredStream } from "./feed/one-task.ts";
 import { feedRefusalOf } from "./feed/refusal.ts";
 import {
-  type FeedParts,
+  type FeedServices,
   openSubscriptions,
   requireGrant,
   whileValid,
@@ -119,7 +119,7 @@ export function openTaskFeed(
       `secret must have at least ${SECRET_LENGTH_MIN} characters; got ${secret.length}.`,
     );
   }
-  const feed: FeedParts = { appOf, secret, clock, watch: new ListWatch() };
+  const feed: FeedServices = { appOf, secret, clock, watch: new ListWatch() };
   const connections = new EventConnections(STREAMS_MAX, clock, () =>
     json(503, { message: "Too many task streams are open. Try again later." }),
   );
@@ -164,7 +164,7 @@ function failed(error: unknown): Response {
 }
 
 /** The one stream that the URL names, or else the subscriptions in the header. */
-async function openEvents(feed: FeedParts, request: Request, isWatched: boolean) {
+async function openEvents(feed: FeedServices, request: Request, isWatched: boolean) {
   const query = new URL(request.url).searchParams;
   const bearer = bearerOf(request.headers);
   const bounded = <Value>(source: LiveSource<Value>) =>
@@ -205,7 +205,7 @@ function namesOf(streams: TokenOptions["streams"]): string[] {
   return streams.map(requireStreamName);
 }
 
-async function act(action: "cancel" | "approve", feed: FeedParts, request: Request) {
+async function act(action: "cancel" | "approve", feed: FeedServices, request: Request) {
   if (request.method !== "POST") {
     return json(405, { message: `Use POST to ${action} a task.` }, { allow: "POST" });
   }

@@ -30,7 +30,7 @@ export class Call {
     this.lane = given.lane;
     this.resolve = given.resolve;
     this.reject = given.reject;
-    this.turns = keys.claim(this, this.parts);
+    this.turns = keys.lock(this, this.parts);
   }
 }
 

@@ -23,9 +23,9 @@ function conflict(one: Wish, other: Wish): boolean {
 test("turns: a key that the same parts guard and write is claimed once", () => {
   const keys = new KeyTurns<string>();
   const parts = [part({ reads: ["k", "k"], writes: ["k"] })];
-  const turns = keys.claim("a", parts);
+  const turns = keys.lock("a", parts);
   expect([turns.awaited, turns.reads]).toEqual([0, undefined]);
-  const next = keys.claim("b", [part({ reads: ["k"], writes: ["other"] })]);
+  const next = keys.lock("b", [part({ reads: ["k"], writes: ["other"] })]);
   expect(next.awaited).toBe(1);
   const granted: string[] = [];
   keys.release(turns, parts, (owner) => granted.push(owner));
@@ -38,11 +38,11 @@ test("turns: a reader that comes after a waiting writer waits behind it", () => 
   const grant = (owner: string) => granted.push(owner);
   const read = [part({ reads: ["k"], writes: ["a"] })];
   const write = [part({ reads: [], writes: ["k"] })];
-  const reader = keys.claim("reader", read);
-  const writer = keys.claim("writer", write);
+  const reader = keys.lock("reader", read);
+  const writer = keys.lock("writer", write);
   const late = [
-    keys.claim("late 1", [part({ reads: ["k"], writes: ["b"] })]),
-    keys.claim("late 2", [part({ reads: ["k"], writes: ["c"] })]),
+    keys.lock("late 1", [part({ reads: ["k"], writes: ["b"] })]),
+    keys.lock("late 2", [part({ reads: ["k"], writes: ["c"] })]),
   ];
   expect([reader, writer, ...late].map((turns) => turns.awaited)).toEqual([0, 1, 1, 1]);
   keys.release(reader, read, grant);
@@ -72,7 +72,7 @@ test("turns: owners get their turn exactly when nobody before them is in conflic
           keys.release(done.turns, [part(done.owner)], (owner) => granted.add(owner));
         } else {
           const owner = { ...next };
-          const turns = keys.claim(owner, [part(next)]);
+          const turns = keys.lock(owner, [part(next)]);
           present.push({ owner, turns });
           if (turns.awaited === 0) granted.add(owner);
         }

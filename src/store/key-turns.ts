@@ -3,12 +3,12 @@ import type { Part } from "./part.ts";
 /**
  * # Whose turn it is at each key
  *
- * On arrival, an owner claims all keys that its parts name: exclusively if it writes them, else
- * shared with other readers. Each key grants its claims in the order of their arrival. Since every
- * owner claims all keys in a single step, there are no deadlocks; since a reader queues behind an
+ * On arrival, an owner locks all keys that its parts name: exclusively if it writes them, else
+ * shared with other readers. Each key grants its locks in the order of their arrival. Since every
+ * owner requests all keys in a single step, there are no deadlocks; since a reader queues behind an
  * earlier writer, no writer starves.
  *
- * Claim and release cost one map access per key, and no owner is ever compared with another. Most
+ * Lock and release cost one map access per key, and no owner is ever compared with another. Most
  * keys are written by one owner and named by no other meanwhile: then the map holds that owner's
  * {@link CallTurns} directly. It holds a {@link KeyTurn} once somebody else names the key, or if
  * the key is only read.
@@ -20,20 +20,20 @@ import type { Part } from "./part.ts";
 export class KeyTurns<Owner> {
   readonly #keys = new Map<string, CallTurns<Owner> | KeyTurn<Owner>>();
 
-  /** Claims every key of `parts`; the owner has all of them once `awaited` is 0. */
-  claim(owner: Owner, parts: readonly Part[]): CallTurns<Owner> {
+  /** Requests every key of `parts`; the owner has all of them once `awaited` is 0. */
+  lock(owner: Owner, parts: readonly Part[]): CallTurns<Owner> {
     const turns = new CallTurns<Owner>();
-    for (const { writes } of parts) for (const { key } of writes) this.#claimWrite(turns, key);
+    for (const { writes } of parts) for (const { key } of writes) this.#lockWrite(turns, key);
     for (const { guards, otherwise } of parts) {
-      for (const { key } of guards) this.#claimRead(turns, key);
-      if (otherwise) for (const key of otherwise) this.#claimRead(turns, key);
+      for (const { key } of guards) this.#lockRead(turns, key);
+      if (otherwise) for (const key of otherwise) this.#lockRead(turns, key);
     }
     if (turns.awaited > 0) turns.waiting = owner;
     return turns;
   }
 
   /**
-   * Releases all keys claimed for `parts`; calls `granted` for each owner that thereby has all of
+   * Releases all keys locked for `parts`; calls `granted` for each owner that thereby has all of
    * its keys.
    */
   release(turns: CallTurns<Owner>, parts: readonly Part[], granted: (next: Owner) => void): void {
@@ -53,13 +53,13 @@ export class KeyTurns<Owner> {
     }
   }
 
-  #claimWrite(turns: CallTurns<Owner>, key: string): void {
+  #lockWrite(turns: CallTurns<Owner>, key: string): void {
     const holder = this.#keys.get(key);
     if (holder === undefined) this.#keys.set(key, turns);
     else if (holder !== turns) this.#queue(this.#shared(key, holder), turns, true);
   }
 
-  #claimRead(turns: CallTurns<Owner>, key: string): void {
+  #lockRead(turns: CallTurns<Owner>, key: string): void {
     const holder = this.#keys.get(key);
     // The same parts write this key, so they have it already.
     if (holder === turns) return;
@@ -74,7 +74,7 @@ export class KeyTurns<Owner> {
   }
 
   #queue(turn: KeyTurn<Owner>, turns: CallTurns<Owner>, write: boolean): void {
-    // The same parts have named this key before; writes are claimed first.
+    // The same parts have named this key before; writes are locked first.
     if (turn.latest === turns) return;
     turn.latest = turns;
     if (turn.first === undefined && turn.admits(write)) {
@@ -82,16 +82,16 @@ export class KeyTurns<Owner> {
       return;
     }
     turns.awaited += 1;
-    const claim: Claim<Owner> = { turns, write, next: undefined };
-    if (turn.last === undefined) turn.first = claim;
-    else turn.last.next = claim;
-    turn.last = claim;
+    const lock: Lock<Owner> = { turns, write, next: undefined };
+    if (turn.last === undefined) turn.first = lock;
+    else turn.last.next = lock;
+    turn.last = lock;
   }
 
   #advance(turn: KeyTurn<Owner>, granted: (next: Owner) => void): void {
-    let claim = turn.first;
-    while (claim !== undefined && turn.admits(claim.write)) {
-      const { turns, write } = claim;
+    let lock = turn.first;
+    while (lock !== undefined && turn.admits(lock.write)) {
+      const { turns, write } = lock;
       turn.hold(turns, write);
       turns.awaited -= 1;
       const owner = turns.waiting;
@@ -99,17 +99,17 @@ export class KeyTurns<Owner> {
         turns.waiting = undefined;
         granted(owner);
       }
-      claim = claim.next;
+      lock = lock.next;
     }
-    turn.first = claim;
-    if (claim === undefined) turn.last = undefined;
+    turn.first = lock;
+    if (lock === undefined) turn.last = undefined;
     if (turn.readers === 0 && turn.writer === undefined) this.#keys.delete(turn.key);
   }
 }
 
-/** The state of one owner's claims. */
+/** The state of one owner's locks. */
 export class CallTurns<Owner> {
-  /** Number of claims that are not granted yet. */
+  /** Number of locks that are not granted yet. */
   awaited = 0;
   /** The owner, as long as it waits for keys. */
   waiting: Owner | undefined;
@@ -117,10 +117,10 @@ export class CallTurns<Owner> {
   reads: KeyTurn<Owner>[] | undefined;
 }
 
-interface Claim<Owner> {
+interface Lock<Owner> {
   readonly turns: CallTurns<Owner>;
   readonly write: boolean;
-  next: Claim<Owner> | undefined;
+  next: Lock<Owner> | undefined;
 }
 
 /** A key that several owners have named, or that is only read. */
@@ -128,11 +128,11 @@ class KeyTurn<Owner> {
   readonly key: string;
   readers = 0;
   writer: CallTurns<Owner> | undefined;
-  /** The owner of the latest claim, to recognize a key that the same parts name twice. */
+  /** The owner of the latest lock, to recognize a key that the same parts name twice. */
   latest: CallTurns<Owner> | undefined;
-  /** The waiting claims, oldest first, as a linked list. */
-  first: Claim<Owner> | undefined;
-  last: Claim<Owner> | undefined;
+  /** The waiting locks, oldest first, as a linked list. */
+  first: Lock<Owner> | undefined;
+  last: Lock<Owner> | undefined;
 
   constructor(key: string, writer: CallTurns<Owner> | undefined) {
     this.key = key;

@@ -43,7 +43,7 @@ import { Departure } from "./departure.ts";
 import { drainWorker } from "./drain.ts";
 import type { Isolation } from "./isolation/isolation.ts";
 import { DeferredRuns } from "./peers/deferred-runs.ts";
-import { Inbox } from "./peers/inbox.ts";
+import { CancelInbox } from "./peers/inbox.ts";
 import { watchLeftQueues } from "./peers/left-queues.ts";
 import { Presence } from "./peers/presence.ts";
 import { RecentOutcomes } from "./peers/recent-outcomes.ts";
@@ -127,7 +127,7 @@ export class Incarnation {
   readonly #taker: Taker;
   readonly #executor: Executor;
   readonly #settings: QueueSettings;
-  readonly #inbox: Inbox;
+  readonly #inbox: CancelInbox;
   readonly #roster: Roster;
   readonly #turns: Turns;
   readonly #mark: OwnMark;
@@ -277,8 +277,8 @@ export class Incarnation {
     return new EndedTrees({ store, runtime, rescan, deferredRuns: this.#deferredRuns });
   }
 
-  #createInbox(): Inbox {
-    return new Inbox(this.#deps.store, this.#deps.runtime, this.worker, {
+  #createInbox(): CancelInbox {
+    return new CancelInbox(this.#deps.store, this.#deps.runtime, this.worker, {
       cancelWanted: (id, cancelRequest) => this.#executor.cancel(id, cancelRequest),
       runs: (id) => this.#executor.runs(id),
     });

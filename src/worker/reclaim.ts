@@ -36,17 +36,17 @@ interface ReclaimDeps {
 }
 
 /** A write of the key. */
-interface Claim {
+interface ReclaimedKey {
   readonly revision: Revision;
   readonly permits: readonly string[];
 }
 
-/** Holds the claim until no attempt needs it or `signal` aborts. Never rejects. */
+/** Keeps `reclaimed/{worker}` until no attempt needs it or `signal` aborts. Never rejects. */
 export function reclaimTasks(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
   return runLoop("reclaim", own.runtime, signal, async () => {
     while (isNeeded(own, signal)) {
       try {
-        await holdClaim(own, signal);
+        await holdReclaimed(own, signal);
       } catch (error) {
         if (!isUnavailable(error)) throw error;
         // The usual backoff could outlast a short lease, for which rescuers wait.
@@ -61,11 +61,11 @@ function isNeeded({ executor }: ReclaimDeps, signal: AbortSignal): boolean {
 }
 
 /** Writes the key and renews its lease, until that is gone or no longer needed. */
-async function holdClaim(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
+async function holdReclaimed(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
   const { store, runtime } = own;
   const { ttlMs } = own.lease;
   // A lease thread may be slow to start, so a first lease covers that time.
-  await writeClaim(own, await store.grant(ttlMs));
+  await writeReclaimed(own, await store.grant(ttlMs));
   // From now on rescuers may return the worker's other tasks. A failure only delays that.
   store.revoke(own.lease.id).catch(() => {});
   const keeper = await startLeaseKeeper(store, runtime);
@@ -76,12 +76,13 @@ async function holdClaim(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
     const gone = new AbortController();
     void keeper.gone.then(() => gone.abort());
     const ends = AbortSignal.any([signal, gone.signal]);
-    let claim = await writeClaim(own, lease);
+    let written = await writeReclaimed(own, lease);
     // A failed read must not end the renewals.
     await runLoop("reclaim", runtime, ends, async () => {
       while (isNeeded(own, ends)) {
-        await inLanes(own.executor.survivors, (run) => abortIfLost(store, run, claim.revision));
-        if (lentPermits(own).length < claim.permits.length) claim = await writeClaim(own, lease);
+        await inLanes(own.executor.survivors, (run) => abortIfLost(store, run, written.revision));
+        if (lentPermits(own).length < written.permits.length)
+          written = await writeReclaimed(own, lease);
         await pause(runtime, ttlMs / 5, ends);
       }
     });
@@ -94,7 +95,7 @@ async function holdClaim(own: ReclaimDeps, signal: AbortSignal): Promise<void> {
 }
 
 /** The guard keeps a late copy from moving the key back to a lease that nobody renews. */
-async function writeClaim(own: ReclaimDeps, lease: Lease): Promise<Claim> {
+async function writeReclaimed(own: ReclaimDeps, lease: Lease): Promise<ReclaimedKey> {
   const key = reclaimedKey(own.worker);
   const permits = lentPermits(own);
   const writes = [put(key, encodeRecord({ permits }), lease.id)];

@@ -38,7 +38,7 @@ import { Slots } from "./take/slots.ts";
 import { concurrencyMax, resolveWorkerOptions, type WorkerOptions } from "./worker-options.ts";
 
 /** Dependencies of a worker, provided by `app/app.ts`. */
-export interface WorkerParts {
+export interface WorkerServices {
   readonly store: Store;
   readonly coder?: Coder;
   readonly runtime: Runtime;
@@ -83,7 +83,7 @@ export class Worker implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #giveUp = new AbortController();
   readonly #scaler: Autoscaler | undefined;
-  readonly #parts: Pick<WorkerParts, "starting" | "stopped" | "ran" | "layout">;
+  readonly #parts: Pick<WorkerServices, "starting" | "stopped" | "ran" | "layout">;
   #current: Incarnation | undefined;
   /** Lives that have lost their lease, and still run tasks with `atMostOnce`. */
   readonly #reclaiming = new Set<Incarnation>();
@@ -97,7 +97,7 @@ export class Worker implements AsyncDisposable {
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    * @throws NotInRunnerError (`NOT_IN_RUNNER`) in a runner of isolated tasks.
    */
-  constructor(parts: WorkerParts, given?: WorkerOptions) {
+  constructor(parts: WorkerServices, given?: WorkerOptions) {
     refuseInRunner();
     const options = resolveWorkerOptions(given);
     const slots = new Slots(options.concurrency, parts.runtime.clock, () => this.#current?.wake());

@@ -49,7 +49,7 @@ export interface RescueFacts {
   /** The parent, if the task is a step. */
   readonly parent?: ParentSeen | undefined;
   /** The lost attempt has recorded a step, so earlier losses no longer count. */
-  readonly gotOn?: boolean;
+  readonly hasProgressed?: boolean;
   /** The rescuer has just seen an outage of the store, which explains the loss of the worker. */
   readonly isAfterOutage?: boolean;
   /** The store has seeds, so a hook gets one; see `task/steps/seeds.ts`. */
@@ -71,11 +71,11 @@ export function rescuePart(
   facts: RescueFacts,
 ): { part: Part; state: "pending" | "failed" | "cancelled" } {
   const from = state.worker as string;
-  const { at, failedMs, parent, seeds, gotOn = false } = facts;
-  const losses = gotOn ? [] : countedLosses(state, attempts, facts.at);
+  const { at, failedMs, parent, seeds, hasProgressed = false } = facts;
+  const losses = hasProgressed ? [] : countedLosses(state, attempts, facts.at);
   const { lost, accused, guilty } = blameFor(
     spec.id,
-    { lost: losses.length, accused: gotOn ? 0 : (state.accused ?? 0) },
+    { lost: losses.length, accused: hasProgressed ? 0 : (state.accused ?? 0) },
     facts.remains,
   );
   // Only the lost worker knew whether the attempt wrote a log, so this assumes that it did.

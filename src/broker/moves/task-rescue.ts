@@ -1,4 +1,18 @@
-/** Decides and commits what happens to running tasks that their worker does not run any more. */
+/**
+ * Decides and commits what happens to running tasks that their worker does not run any more.
+ *
+ * The first of these cases applies to each task:
+ *
+ * 1. Its records cannot be read, as when a newer release wrote them: the task is left unchanged.
+ * 2. An agent has accepted its call: a live worker adopts the attempt (`adopt.ts`). To requeue the
+ *    task could start the work a second time while the agent still does it.
+ * 3. It has begun under `atMostOnce`, and its worker may only have lost its lease: the task is left
+ *    to that worker for now (`rescue-grace.ts`).
+ * 4. Otherwise `rescue.ts` makes the task pending, or ends it if it must not run again.
+ *
+ * Several workers may rescue the same tasks at once. Each commit is guarded by the state that was
+ * read, so only one of them applies.
+ */
 
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -33,15 +47,16 @@ const TRIES_MAX = 5;
 /** What is known of the worker whose tasks are rescued. */
 export interface TaskRescueFacts {
   readonly worker: string;
-  /** If set, only the tasks of this batch are rescued. */
+  /** If set, only the tasks that the worker took in this batch are rescued; see `state.hand`. */
   readonly batch?: number;
-  /** The rescuer. */
+  /** The id of the worker that rescues. */
   readonly by: string;
   readonly adopter?: Adopter;
-  /** Reads older than this prove nothing. */
+  /** A read from before this revision may lack the last writes of the worker, and is refused. */
   readonly since: Revision;
-  /** Guards each part. */
+  /** Added to every commit: the condition under which the worker's tasks may be taken from it. */
   readonly from: Guard;
+  /** What the worker held when it vanished, from which `suspects.ts` assigns the blame. */
   readonly remains: Remains;
   /** The calls that agents had accepted at `since`. */
   readonly accepted: readonly Acceptance[];
@@ -51,14 +66,14 @@ export interface TaskRescueFacts {
   readonly isAfterOutage?: boolean;
 }
 
-/** A task that is put back or ended. */
+/** A task that becomes pending or ends, with the commit that does so. */
 interface Returned {
   readonly id: string;
   readonly part: Part;
   readonly state: "pending" | "failed" | "cancelled";
 }
 
-/** What is to happen to one task. */
+/** What is to happen to one task: it is returned, or adopted because an agent has its call. */
 export type Rescue = Returned | { readonly id: string; readonly atNode: AtNode };
 
 /** The rescue of one worker's tasks. */
@@ -83,20 +98,21 @@ export class TaskRescue {
   }
 
   /**
-   * Commits the decisions, and decides again where a task has changed. False if any kept changing.
+   * Commits the decisions, and decides again about each task that has changed since it was read.
+   * Returns false if some tasks were still changing after the last try.
    */
   async perform(rescues: readonly Rescue[]): Promise<boolean> {
-    let left = rescues;
-    for (let tries = 0; left.length > 0 && tries < TRIES_MAX; tries += 1) {
-      const held = left.flatMap((each) => ("atNode" in each ? [each.atNode] : []));
-      const refused = (await inLanes(held, (each) => this.#adopt(each))).flat();
-      const returned = left.filter((each) => "part" in each);
+    let open = rescues;
+    for (let tries = 0; open.length > 0 && tries < TRIES_MAX; tries += 1) {
+      const atNodes = open.flatMap((each) => ("atNode" in each ? [each.atNode] : []));
+      const refused = (await inLanes(atNodes, (each) => this.#adopt(each))).flat();
+      const returned = open.filter((each) => "part" in each);
       for (let index = 0; index < returned.length; index += PARTS_AT_ONCE) {
         refused.push(...(await this.#commit(returned.slice(index, index + PARTS_AT_ONCE))));
       }
-      left = await this.judge(refused);
+      open = await this.judge(refused);
     }
-    return left.length === 0;
+    return open.length === 0;
   }
 
   async #judge(id: string, find: FindPublished): Promise<Rescue | undefined> {
@@ -125,20 +141,24 @@ export class TaskRescue {
     }
     facts.failedMs = (await retentionOf(store, task)).failedMs;
     const parent = await readParent(store, task.spec);
-    // The state was last written when the attempt took the task or recorded its first step, so
-    // steps recorded since then are this attempt's.
-    const gotOn = hasCounted(state) && (await hasStoredStepSince(store, id, modRevision, since));
-    const known = { ...facts, parent, gotOn, seeds: usesSeeds(store) };
+    // A workflow that records a step between two losses is not what kills its workers, so its
+    // earlier losses are forgiven. The state was last written when the attempt took the task or
+    // recorded its first step, so any step that was recorded since then is this attempt's.
+    const hasProgressed =
+      isWorkflowLostBefore(state) && (await hasStoredStepSince(store, id, modRevision, since));
+    const known = { ...facts, parent, hasProgressed, seeds: usesSeeds(store) };
     const rescue = (of: StoredTask) => rescuePart(entry, state, of, known);
+    // Only a failure starts a hook, so only then is the published definition read for one.
     const plain = rescue(task);
     const { part: moved, state: next } =
       plain.state === "failed" ? rescue(await withPublishedHook(store, task, find)) : plain;
+    // A task keeps its permits while an agent may still run its call; "none" says that none does.
     const calls = accepted.some((call) => call.id === id) ? undefined : "none";
     const part = await holdingPermits(store, { ...task, stateRevision: since, calls }, moved);
     return { id, part: state.began && grace ? grace.unlessReclaimed(part) : part, state: next };
   }
 
-  /** Returns the id if the task has changed. */
+  /** Adopts the task if this worker can run it. Returns its id if it must be judged again. */
   async #adopt(held: AtNode): Promise<string[]> {
     const { adopter } = this.#facts;
     if (adopter?.serves(held)) return (await adopter.adopt(held)) ? [] : [held.task.id];
@@ -159,15 +179,18 @@ export class TaskRescue {
   }
 }
 
-/** Whether the steps of the lost attempt matter: only for a workflow that was lost before. */
-function hasCounted(state: StateRecord): boolean {
+/** Whether the task has steps, and earlier losses of its worker count against it. */
+function isWorkflowLostBefore(state: StateRecord): boolean {
   return hasSteps(state) && lossesOf(state) > 0;
 }
 
-/** Reads the queue's settings only for tasks that may end now, which are few. */
+/**
+ * How long the task is kept if the rescue ends it. Most tasks become pending and need no retention,
+ * so the queue's settings are read only for the others.
+ */
 async function retentionOf(store: Store, task: StoredTask): Promise<RetentionRecord> {
   const { spec, state, cancel } = task;
-  const goesOn = !cancel && !state?.began && !isSuspect(state ?? {});
-  if (goesOn) return DEFAULT_RETENTION;
+  const becomesPending = !cancel && !state?.began && !isSuspect(state ?? {});
+  if (becomesPending) return DEFAULT_RETENTION;
   return readRetention(store, spec, positionOf(spec, state).queue);
 }

@@ -1,4 +1,10 @@
-/** The warnings about tasks with `atMostOnce` or a late result that a manual retry starts again. */
+/**
+ * Warns of a manual retry that may do work twice.
+ *
+ * etask never repeats a task with `atMostOnce` by itself, but a person may. The plan of such a
+ * retry names each task whose work is done or may be, and says what to check first. This file only
+ * describes the retry; `decision.ts` decides what runs again.
+ */
 
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
@@ -12,8 +18,12 @@ import type { LateCalls } from "./late-calls.ts";
 import { asEnded, type TaskAtEnd } from "./open-tasks.ts";
 import { NAMES_SHOWN, namesInPlan } from "./warnings.ts";
 
-/** The tasks with `atMostOnce` in these forgotten steps, at any depth, unless they were undone. */
-export async function forgottenOnce(
+/**
+ * Finds the tasks that run again because the retry forgets the steps in `keys`, and that have
+ * `atMostOnce` or an unknown outcome. Searches the tasks of these steps and all their descendants.
+ * Omits what an undo has reversed, because that work may safely be done again.
+ */
+export async function forgottenAtMostOnce(
   store: Store,
   run: EndedRun,
   keys: Iterable<string>,
@@ -23,30 +33,39 @@ export async function forgottenOnce(
   const steps = new Set([...keys].filter(hasTasks));
   if (steps.size === 0) return [];
   const undoneIn = (flow: EndedRun) => undoneSteps(flow).map((key) => `${flow.task.id}/${key}`);
-  const skipped = new Set(undoneIn(run));
+  // The tasks that were undone, and their descendants. Parents are listed before their children.
+  const undoneTasks = new Set(undoneIn(run));
   const found: TaskAtEnd[] = [];
   for await (const below of tasksBelow(store, id, { since })) {
     const task = asEnded(amendedTask(below.task, run.amendment));
-    const [own = ""] = task.id.slice(id.length + 1).split("/");
-    if (skipped.has(task.spec.parent?.id ?? "")) skipped.add(task.id);
-    if (skipped.has(task.id) || !steps.has(stepOfTask(own, run.records))) continue;
+    const [childName = ""] = task.id.slice(id.length + 1).split("/");
+    if (undoneTasks.has(task.spec.parent?.id ?? "")) undoneTasks.add(task.id);
+    if (undoneTasks.has(task.id) || !steps.has(stepOfTask(childName, run.records))) continue;
     if (task.spec.atMostOnce || hasUnknownOutcome(task)) found.push(task);
     if (!task.state.undo) continue;
     const flow = await readEndedRun(store, task, run.amendment);
-    for (const undone of undoneIn(flow)) skipped.add(undone);
+    for (const undoneId of undoneIn(flow)) undoneTasks.add(undoneId);
   }
   return found;
 }
 
-/** Names those of the `retried` tasks that would repeat work which is done, or may be. */
-export function aboutAtMostOnce(
+/**
+ * The warnings about those of the `retried` tasks whose work is done, or may be.
+ *
+ * `prospects` lists the tasks whose earlier call to an agent has outlasted them (`late-calls.ts`).
+ * With `"result"`, the retry takes that call's result and repeats nothing. With `"runs"`, the call
+ * is still under way, and the task runs again only if the call ends without a result.
+ */
+export function atMostOnceWarnings(
   run: EndedRun,
   retried: readonly TaskAtEnd[],
   path: readonly string[],
   prospects: LateCalls["prospects"] = new Map(),
 ): string[] {
   const repeated = retried.filter(({ id }) => !prospects.has(id));
-  const running = retried.filter((task) => prospects.get(task.id) === "runs" && isOnce(task));
+  const stillRunning = retried.filter(
+    (task) => prospects.get(task.id) === "runs" && hasAtMostOnce(task),
+  );
   const keys = new Map([...run.tasks].map(([key, { id }]) => [id, key]));
   const nameOf = ({ id }: TaskAtEnd) => {
     const key = keys.get(id);
@@ -55,10 +74,13 @@ export function aboutAtMostOnce(
   // Only a step can be resolved by its name.
   const unknown = repeated.filter((task) => hasUnknownOutcome(task) && keys.has(task.id));
   const interrupted = repeated.filter((task) => wasInterrupted(task) && !unknown.includes(task));
-  const returned = repeated.filter((task) => hasLateResult(task) && !wasInterrupted(task));
-  const done = repeated.filter(({ spec, state }) => spec.atMostOnce && state.state === "succeeded");
+  const withLateResult = repeated.filter((task) => hasLateResult(task) && !wasInterrupted(task));
+  const succeeded = repeated.filter(
+    ({ spec, state }) => spec.atMostOnce && state.state === "succeeded",
+  );
   const warn = (names: readonly string[], verb: string, rest: string) =>
     names.length > 0 ? [`The retry ${verb} ${firstFew(names, NAMES_SHOWN)}, ${rest}`] : [];
+  // A result can be given to the retried task if that is no step, or to a step of a failed task.
   const remedy = (tasks: readonly TaskAtEnd[]) => {
     if (tasks.includes(run.task) && !run.task.spec.parent) {
       return `resolve the task if it was: etask tasks resolve ${run.task.id} --result JSON`;
@@ -68,11 +90,11 @@ export function aboutAtMostOnce(
   };
   return [
     ...warn(
-      running.map(({ id }) => id),
+      stillRunning.map(({ id }) => id),
       "may rerun",
       "which has atMostOnce and was interrupted, but still runs at its node. It runs again unless " +
         "it returns a result, which a stopped program does only with zeroMeansDone. Wait for its " +
-        `end, check whether the work was done, and ${remedy(running)}`,
+        `end, check whether the work was done, and ${remedy(stillRunning)}`,
     ),
     ...warn(
       interrupted.map(({ id }) => id),
@@ -86,15 +108,22 @@ export function aboutAtMostOnce(
       "whose outcome is unknown. Check whether the work was done, and resolve the step if it was.",
     ),
     ...warn(
-      returned.map(({ id }) => id),
+      withLateResult.map(({ id }) => id),
       "reruns",
-      `which has a late result. Check whether the work was done, and ${remedy(returned)}`,
+      `which has a late result. Check whether the work was done, and ${remedy(withLateResult)}`,
     ),
-    ...warn(done.map(nameOf), "repeats", "which has atMostOnce, has succeeded and was not undone."),
+    ...warn(
+      succeeded.map(nameOf),
+      "repeats",
+      "which has atMostOnce, has succeeded and was not undone.",
+    ),
   ];
 }
 
-/** Whether the task's own handler or program returned after its end. No retry takes that result. */
+/**
+ * Whether the task's handler or program returned a result after the task had ended. A retry takes
+ * the late result of an agent, but never this one, so it would do the work again.
+ */
 export function hasLateResult({ state, progress }: TaskAtEnd): boolean {
   const late = state.state === "succeeded" ? undefined : progress?.late;
   return late !== undefined && late.agent === undefined;
@@ -104,8 +133,8 @@ function hasUnknownOutcome({ state }: TaskAtEnd): boolean {
   return state.error?.code === "OUTCOME_UNKNOWN";
 }
 
-/** A task that was enqueued by its name lacks the option, but has recorded its start. */
-function isOnce({ spec, state }: TaskAtEnd): boolean {
+/** The spec of a task that was enqueued by name lacks the option, but its state has `began`. */
+function hasAtMostOnce({ spec, state }: TaskAtEnd): boolean {
   return Boolean(spec.atMostOnce || state.began);
 }
 
@@ -113,9 +142,12 @@ function isOnce({ spec, state }: TaskAtEnd): boolean {
 export function wasInterrupted(task: TaskAtEnd): boolean {
   const { spec, state, open } = task;
   if (hasUnknownOutcome(task)) return true;
-  if (isOnce(task) && state.state === "failed" && state.error?.signal) return true;
+  if (!hasAtMostOnce(task)) return false;
+  const wasKilled = state.state === "failed" && Boolean(state.error?.signal);
+  if (wasKilled) return true;
   const isTimeout = state.reason?.endsWith("timeout") || state.error?.code === "ATTEMPT_TIMEOUT";
-  if (!isOnce(task) || (state.state !== "cancelled" && !isTimeout)) return false;
+  if (state.state !== "cancelled" && !isTimeout) return false;
+  // A task for an agent has done nothing unless an agent may have accepted its call.
   const wasCalled = spec.agent === undefined || open?.state === "running" || mayHaveCalls(state);
   return hasBegunThisRun(state) && wasCalled;
 }

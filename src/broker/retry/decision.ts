@@ -221,7 +221,14 @@ function isRerunBy(retry: ManualRetry, { key, generation, isCollected }: Failure
   return isCollected ? retry.redoes(key, generation) : retry.forgets(key, generation);
 }
 
-/** Rule 10. `run` lacks the steps that the retry forgets. */
+/**
+ * Chooses which failed steps keep their failure, and which run again (rule 10 of
+ * `docs/reference/workflow-rules.md`). `run` lacks the steps that the retry forgets.
+ *
+ * A failure normally stays if the handler caught it and then completed other steps, because those
+ * steps may depend on it. But a retry that changes nothing would only fail again. So if nothing
+ * else lets the workflow get further, such failures run again after all: they are the `fallback`.
+ */
 function chooseFailures(
   run: EndedRun,
   failures: readonly Failure[],
@@ -231,7 +238,7 @@ function chooseFailures(
   const { records, tasks, fatal, task } = run;
   const ended = task.spec.ending?.generation ?? generation - 1;
   const last = new ManualRetry(ended, records, tasks, fatal, keptIn(task.spec, ended));
-  // The last retry has dropped the others, and the handler did not get to their steps again.
+  // Omits failures that the previous retry chose to run again, but whose steps were not reached.
   const current = failures.filter((failure) => !isRerunBy(last, failure));
   const isFatal = (failure: Failure) => wasFatal(run, failure.key, failure.generation);
   const built = builtUpon(run);
@@ -242,15 +249,17 @@ function chooseFailures(
   if (continues || from !== undefined || asked.length > 0 || failures.some(isNamed))
     return { keptFailures, fallback: undefined };
   const next = new ManualRetry(generation, records, tasks, fatal, keptFailures);
-  // A task that was cancelled by the end of its workflow is not why that has ended.
+  // The failures that run again anyway. A child that the workflow's end cancelled did not cause it.
   const again = current
     .filter((each) => isRerunBy(next, each) && tasks.get(each.key)?.state?.state !== "cancelled")
     .map(({ key }) => key);
-  // Beside other failures, only those run again that were followed by nothing but failing maps.
-  const firm = again.length > 0 ? builtUpon(run, again) : new Set();
-  const lenient = new ManualRetry(generation, records, tasks, fatal);
+  // If some failures run again anyway, a caught failure joins them only if no completed step
+  // depends on it. A map that collected failures counts as completed, but not if it is among those
+  // that run again. If no failure runs again anyway, every caught failure may.
+  const stillBuiltUpon = again.length > 0 ? builtUpon(run, again) : new Set();
+  const keepingNone = new ManualRetry(generation, records, tasks, fatal);
   const fallback = kept
-    .filter((each) => isRerunBy(lenient, each) && !firm.has(each.key))
+    .filter((each) => isRerunBy(keepingNone, each) && !stillBuiltUpon.has(each.key))
     .map(({ key }) => key);
   if (again.length > 0 && fallback.length === 0) return { keptFailures, fallback: undefined };
   return { keptFailures: keptFailures.filter((key) => !fallback.includes(key)), fallback };

@@ -25,7 +25,7 @@ import { undosIn } from "../../task/steps/undo.ts";
 import { isOtherInput } from "../moves/change-spec.ts";
 import type { Edit } from "../moves/edit.ts";
 import { type Amendment, amendedTask } from "./amendment.ts";
-import { aboutAtMostOnce, forgottenOnce } from "./at-most-once.ts";
+import { atMostOnceWarnings, forgottenAtMostOnce } from "./at-most-once.ts";
 import {
   choiceBelow,
   decideRetry,
@@ -68,7 +68,7 @@ interface Place {
 }
 
 /** The plan of one task or history. */
-interface Part extends PlanAndAdvice {
+interface Subplan extends PlanAndAdvice {
   /** It repeats a step that has succeeded, at any depth. */
   readonly repeats?: boolean;
 }
@@ -88,7 +88,7 @@ export async function planRetry(
   const { lateResults, prospects } = await lateCallsOf(store, isSameCall ? [task] : []);
   // Whoever retries a task that has succeeded wants its work done again.
   const isOnce = run.task.state.state !== "succeeded" && !isUndoing(task.state);
-  const warnings = isOnce ? aboutAtMostOnce(run, [run.task], [], prospects) : [];
+  const warnings = isOnce ? atMostOnceWarnings(run, [run.task], [], prospects) : [];
   const lost = lostByRetry(task);
   if (lost) warnings.push(lost);
   const steps = await planSteps(store, run, edit, { path: [], above: [] });
@@ -124,13 +124,13 @@ async function aboutFailedUndos(
   ];
 }
 
-async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place): Promise<Part> {
+async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place): Promise<Subplan> {
   const { task } = run;
   const { path } = place;
   const all = namesInPlan(run, stepsOfRun(run), path);
   if (beginsAnew(task, edit)) {
-    const repeated = await forgottenOnce(store, run, stepsOfRun(run));
-    return { reruns: all, keeps: [], warnings: aboutAtMostOnce(run, repeated, path) };
+    const repeated = await forgottenAtMostOnce(store, run, stepsOfRun(run));
+    return { reruns: all, keeps: [], warnings: atMostOnceWarnings(run, repeated, path) };
   }
   if (isUndoing(task.state)) {
     const open = [...undosIn(run.records)].filter(([, { record }]) => !record.done || record.error);
@@ -149,7 +149,7 @@ async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place):
     return { reruns: [], keeps: [], warnings: [encryptedChunksWarning(path)] };
   }
   const { histories, spec } = decideRetry(run, edit);
-  const plans: Part[] = [];
+  const plans: Subplan[] = [];
   for (const decision of histories)
     plans.push(await planHistory(store, decision, spec, edit, place));
   return mergedPlan(plans);
@@ -161,7 +161,7 @@ async function planHistory(
   { retried }: RetryDecision["spec"],
   { from }: Edit,
   place: Place,
-): Promise<Part> {
+): Promise<Subplan> {
   const { run, reruns, keeps, forgets } = decision;
   const { path, above } = place;
   const children = await childrenOf(store, decision);
@@ -174,7 +174,7 @@ async function planHistory(
   );
   const repeated = [
     ...tasks,
-    ...(await forgottenOnce(
+    ...(await forgottenAtMostOnce(
       store,
       run,
       reruns.filter((key) => forgets.has(key)),
@@ -185,11 +185,11 @@ async function planHistory(
     planChild(store, decision, child, choiceBelow(retried, child.key), place),
   );
   const within = flows.filter((_, index) => plans[index]?.repeats).map(({ key }) => key);
-  const own: Part = {
+  const own: Subplan = {
     reruns: namesInPlan(run, reruns, path),
     keeps: namesInPlan(run, keeps, path),
     warnings: [
-      ...aboutAtMostOnce(run, repeated, path, prospects),
+      ...atMostOnceWarnings(run, repeated, path, prospects),
       ...retryWarnings(decision, path),
       ...aboutKeptAnswers(decision, path, { above, within: [...new Set(within)] }),
       ...(from === undefined ? [] : aboutRetryFrom(decision, path)),
@@ -203,7 +203,7 @@ async function planHistory(
   return mergedPlan([own, ...plans]);
 }
 
-function mergedPlan(plans: readonly Part[]): Part {
+function mergedPlan(plans: readonly Subplan[]): Subplan {
   const merged = (list: "reruns" | "keeps" | "warnings") => [
     ...new Set(plans.flatMap((plan) => plan[list])),
   ];
@@ -293,7 +293,7 @@ async function planChild(
   { key, task }: Child,
   edit: Edit,
   { path, above }: Place,
-): Promise<Part> {
+): Promise<Subplan> {
   const own = [...path, ...namesInPlan(run, [key], [])];
   const earlier = reruns.filter((other) => {
     const end = endOfStep(run, other);

@@ -24,7 +24,7 @@ import { TagList } from "./tag-list.ts";
 const SUBSCRIPTIONS_MAX = 100;
 
 /** What all requests of a feed share. */
-export interface FeedParts {
+export interface FeedServices {
   readonly appOf: () => Promise<App>;
   readonly secret: string;
   readonly clock: Clock;
@@ -32,14 +32,14 @@ export interface FeedParts {
 }
 
 /** @throws FeedRefusal unless the token is valid now. */
-export function requireGrant({ secret, clock }: FeedParts, token: string): Grant {
+export function requireGrant({ secret, clock }: FeedServices, token: string): Grant {
   const grant = grantIn(token, secret);
   if (!grant || grant.until <= clock.now()) throw invalidToken();
   return grant;
 }
 
 /** The source of a connection's events. */
-export async function openSubscriptions(feed: FeedParts, bearer: string): Promise<LiveSource> {
+export async function openSubscriptions(feed: FeedServices, bearer: string): Promise<LiveSource> {
   const all = bearer.split(" ", SUBSCRIPTIONS_MAX);
   if (all.length === 1 && queryIn(bearer) === undefined) return (await open(feed, bearer)).source;
   return async function* (signal) {
@@ -60,7 +60,7 @@ function queryIn(subscription: string): string | undefined {
   return /^[^.]*\.[^.]*\.(.*)$/.exec(subscription)?.[1];
 }
 
-async function open(feed: FeedParts, subscription: string) {
+async function open(feed: FeedServices, subscription: string) {
   const { clock, watch } = feed;
   const grant = requireGrant(feed, subscription);
   const query = new URLSearchParams(queryIn(subscription));
@@ -108,7 +108,7 @@ export function whileValid<Value>(
 
 /** The values of one subscription, and its refusal if there is one. */
 async function* eventsOf(
-  feed: FeedParts,
+  feed: FeedServices,
   subscription: string,
   of: number,
   signal: AbortSignal,

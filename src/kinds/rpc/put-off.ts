@@ -23,9 +23,9 @@ import type { KnownAgent } from "./known-agent.ts";
 import { hasEnded } from "./restarts.ts";
 import { AgentAbsentError, AgentGoneError, NotAccepted } from "./rpc-errors.ts";
 
-/** Interval if no Beat releases them. */
+/** How often a postponed task checks by itself if no Beat will release it. */
 const POLL_SOON_MS = 5_000;
-/** Interval in case something was lost. */
+/** How often it checks if a Beat will release it, in case that release is missed. */
 const POLL_LATE_MS = 3_600_000;
 /** How often a task checks whether its agent is late. */
 const RESTART_MS = 30_000;
@@ -34,9 +34,12 @@ const BUSY_MS = 1_000;
 /** How often a task checks whether its earlier call has ended, or widens its choice of nodes. */
 const EARLIER_CALL_MS = 2_000;
 
+/**
+ * The codes of errors which say that the agent or the connection was lost, not the method failed.
+ */
 const LOSSES: ReadonlySet<string> = new Set(["AGENT_GONE", "AGENT_RESTARTED", "RPC_UNAVAILABLE"]);
 
-/** An agent that was called, and the revision of its key before that. */
+/** An agent that was called. `seen`: the revision of the agent's key before the call. */
 export interface Called {
   readonly agent: KnownAgent;
   readonly seen: number;
@@ -50,16 +53,18 @@ export async function untilPresent(call: CallOptions): Promise<Snooze> {
   const text = `no live agent ${choiceText(choice)}`;
   if (ifAbsent === "fail") throw new AgentAbsentError(`There is ${text}.`);
   const known = agent === undefined ? undefined : directory.get(agent);
-  // An agent that has come meanwhile must refuse the wait, so it does not count as seen.
+  // The task waits only while the agent's key has the revision `seen`. If the agent has become
+  // available meanwhile, 0 does not match that revision, so the task does not wait for it.
   const seen = known && !known.open ? known.revision : 0;
-  // A node that has the labels but not the method releases no task, and would fail this one.
+  // A node that has the labels but lacks the method releases no task. So a task that chooses by
+  // labels checks by itself, at growing intervals, and fails once it finds only such nodes.
   const mostMs = agent
     ? POLL_LATE_MS
     : POLL_SOON_MS * 2 ** Math.min(1 + (call.context.calls?.refused ?? 0), 9);
   return { ...(await inLine(call, text, { agent, seen }, mostMs)), unbegun: true };
 }
 
-/** Postpones a task while a node runs an earlier call of it, or is down by one. */
+/** Postpones a task while an earlier call of the task still runs, or has taken its node down. */
 export async function untilCallEnds(call: CallOptions, earlier: Acceptance): Promise<Snooze> {
   const { directory, choice } = call;
   const { agent } = earlier;
@@ -68,13 +73,21 @@ export async function untilCallEnds(call: CallOptions, earlier: Acceptance): Pro
     const only = typeof choice === "string" ? choice : { labels: {}, only: agent };
     return { ...(await untilBack({ ...call, choice: only }, agent)), unbegun: true };
   }
-  // In the line of its node, it would hold up the tasks that can use the other slots.
+  // The task does not join the agent's line, where it would hold up tasks that can use a free slot.
   const wait = { choice: encodeSelector({ labels: {}, after: agent }), agent: undefined, seen: 0 };
   const reason = `its earlier call at agent ${agent} to end`;
   return { ...snooze(EARLIER_CALL_MS, reason), calls: wait, unbegun: true };
 }
 
-/** Postpones a task whose call was not accepted, or was stopped; throws every other error. */
+/**
+ * Decides what follows from a failed call: returns how the task waits, or throws the error.
+ *
+ * What matters is whether the method may have begun. If the agent has not accepted the call
+ * (`NotAccepted`), nothing has run, and the task waits if the cause may pass. If the agent has
+ * accepted it, the task waits only if the agent was busy or has stopped the method in an orderly
+ * way, and only if the task may be repeated. Every other error fails the attempt, and the retry
+ * policy applies.
+ */
 export async function putOff(error: unknown, call: CallOptions, called?: Called): Promise<Snooze> {
   const { context, directory, choice } = call;
   const isRefused = error instanceof NotAccepted;
@@ -83,12 +96,16 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
   if (isRefused && cause instanceof DecodeFailedError) context.calls?.waitForKey(cause);
   const others = directory.find(choice).filter((other) => other !== called?.agent);
   const isBusy = cause?.code === "AGENT_BUSY";
-  // Other faults of TLS are in the task's options, unless it can reach another node with them.
+  // A denial is the node's fault if its certificate has expired, or if another node may accept the
+  // same credentials. Otherwise the task's own TLS options are wrong, and waiting would not help.
+  const isTrusted = (other: KnownAgent) => other.open && other.trust !== "suspect";
   const isDenied =
     isRefused &&
     cause.code === "RPC_DENIED" &&
-    (isExpiredCertificate(cause.message) || others.some((it) => it.open && it.trust !== "suspect"));
-  if (!isBusy && !isDenied && !LOSSES.has(cause?.code)) throw cause;
+    (isExpiredCertificate(cause.message) || others.some(isTrusted));
+  const mayPass = isBusy || isDenied || LOSSES.has(cause?.code);
+  if (!mayPass) throw cause;
+  // The connection is expected to break if the method has announced that it ends its agent.
   if (!isBusy && !call.isRecorded && (await hasEnded(call)))
     return untilBack(call, choice as string);
   if (!isRefused) {
@@ -98,24 +115,28 @@ export async function putOff(error: unknown, call: CallOptions, called?: Called)
   const stopped = cause instanceof AgentGoneError && cause.stopped ? cause : undefined;
   if (!isRefused && !isBusy && !stopped) throw cause;
   if (isBusy) called?.agent.refused(called.seen);
-  const isCut = isDenied || cause.code === "RPC_UNAVAILABLE";
-  const canMove = !called || others.some((other) => wouldAccept(other, call));
-  if (isCut && !canMove && call.ifAbsent === "fail") throw cause;
-  if (isCut) await called?.agent.reportUnreachable(context.store, cause.message);
-  const wait = canMove ? snooze(0, "another agent") : await untilReady(call, called, isBusy, isCut);
+  const isUnreachable = isDenied || cause.code === "RPC_UNAVAILABLE";
+  const hasAlternative = !called || others.some((other) => wouldAccept(other, call));
+  if (isUnreachable && !hasAlternative && call.ifAbsent === "fail") throw cause;
+  if (isUnreachable) await called?.agent.reportUnreachable(context.store, cause.message);
+  const wait = hasAlternative
+    ? snooze(0, "another agent")
+    : await untilReady(call, called, isBusy, isUnreachable);
   return isRefused ? { ...wait, unbegun: true } : { ...wait, stopped };
 }
 
-function untilReady(call: CallOptions, called: Called, isBusy: boolean, isCut: boolean) {
+/** Postpones a task until the agent that was called is reachable, is back, or has room. */
+function untilReady(call: CallOptions, called: Called, isBusy: boolean, isUnreachable: boolean) {
   const { name, record } = called.agent;
   const wait = { agent: name, seen: called.seen };
-  if (isCut) return inLine(call, `agent ${name} to be reachable`, { ...wait, unreachable: true });
+  if (isUnreachable)
+    return inLine(call, `agent ${name} to be reachable`, { ...wait, unreachable: true });
   if (!isBusy) return inLine(call, `agent ${name} to be back`, wait, RESTART_MS);
   const reason = `${call.context.idle ? "room for idle work" : "room"} at agent ${name}`;
   return record.free === undefined ? snooze(BUSY_MS, reason) : inLine(call, reason, wait);
 }
 
-/** Postpones a task that has ended an agent, until that is back. */
+/** Postpones a task whose method has ended its agent, as a reboot does, until the agent is back. */
 function untilBack(call: CallOptions, agent: string): Promise<Snooze> {
   const seen = call.directory.get(agent)?.revision ?? 0;
   return inLine(call, `agent ${agent} to be back`, { agent, seen }, RESTART_MS);

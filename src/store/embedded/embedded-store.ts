@@ -89,7 +89,7 @@ function resultsOf({ revision, judged, refused }: RequestOutcome, count: number)
 
 const OPTIONS = ["directory", "url", "clock", "random", "inline", "historyMs", "tend"];
 
-interface StoreParts {
+interface EmbeddedStoreDeps {
   readonly tables: Tables;
   readonly tail: Tail;
   readonly writer: StoreWriter;
@@ -115,7 +115,7 @@ export class EmbeddedStore implements Store {
   #isInPlace = false;
   #closing: Promise<void> | undefined;
 
-  private constructor({ tables, tail, writer, clock, url }: StoreParts) {
+  private constructor({ tables, tail, writer, clock, url }: EmbeddedStoreDeps) {
     this.url = url;
     this.#tables = tables;
     this.#tail = tail;

@@ -1,10 +1,17 @@
 /**
- * Who has done what to a task. An action is recorded if it has an author or a reason.
+ * The audit trail of a task: who has cancelled, retried, edited, signalled or resolved it, and why.
+ * An action is recorded only if its caller gives an author or a reason.
  *
- * Its record is a key of its own in the part of its effect, and adds no guard, so concurrent
- * signals do not refuse each other. That part also rewrites the task's entry in the cleanup index,
- * whose version therefore counts the actions. The oldest records are deleted after the commit; if
- * that fails, the next action deletes them.
+ * Each action is stored under a new key, in the same commit as the change that it describes. The
+ * record adds no guard to that commit, so two signals that are sent at once do not refuse each
+ * other. If the commit is too large to take the record, a second commit writes it.
+ *
+ * There is no counter, which would need a guard. Instead every action rewrites one entry in the
+ * cleanup index, the one that says to delete the records with the task. The store counts the writes
+ * of a key in its `version`, so the version of that entry is the number of actions.
+ *
+ * Only the newest records are kept. The older ones are deleted after the commit, and if that fails,
+ * the next action deletes them.
  */
 
 import { digestOf } from "../../base/values/digest.ts";
@@ -71,30 +78,31 @@ export async function actOnTask<T>(
   };
   if ((action.by ?? action.reason) === undefined) return changeTask(store, id, decide, seen);
   const list = action.action === "signal" ? "signals" : "changes";
-  let rest: { readonly prefix: string; readonly writes: readonly Write[] } | undefined;
+  let followUp: { readonly prefix: string; readonly writes: readonly Write[] } | undefined;
   const withRecord = async (task: StoredTask): Promise<Decision<T>> => {
     const { part, answer, extras } = await decide(task);
     if (!part) return { answer };
     const prefix = actionsPrefix(id, task.createRevision, list);
-    // Only signals can share the revision of their read, and their witnesses differ.
+    // The key must be unique. Of two changes that have read the task at the same revision, only one
+    // applies, unless both are signals. Each signal writes a key of its own, the part's witness.
     const key = actionKey(prefix, task.readRevision, digestOf([part.witness]));
     const writes = [
       put(key, encodeRecord(action)),
-      cleanupWrite(id, entryName(task), { prefix: actionsPrefix(id, task.createRevision) }),
+      cleanupWrite(id, cleanupEntryName(task), { prefix: actionsPrefix(id, task.createRevision) }),
     ];
     const settle: Extras["settle"] = ({ applied, hadRoom }) => {
-      if (applied) rest = { prefix, writes: hadRoom ? [] : writes };
+      if (applied) followUp = { prefix, writes: hadRoom ? [] : writes };
     };
     return { part, answer, record: { guards: [], writes, settle }, extras };
   };
   const decided = await changeTask(store, id, withRecord, seen);
   // The action has taken effect, so its caller must not get an error.
-  if (rest) await complete(store, id, rest.prefix, rest.writes).catch(() => {});
+  if (followUp) await writeAndTrim(store, id, followUp.prefix, followUp.writes).catch(() => {});
   return decided;
 }
 
-/** Writes a record for which the part had no room, and deletes the oldest ones. */
-async function complete(store: Store, id: string, prefix: string, writes: readonly Write[]) {
+/** Writes the record if it did not fit into the change's commit, and deletes the oldest records. */
+async function writeAndTrim(store: Store, id: string, prefix: string, writes: readonly Write[]) {
   if (writes.length > 0)
     await store.commit([{ guards: [keyPresent(taskKey(id, "spec"))], writes }]);
   const range = prefixRange(prefix);
@@ -103,17 +111,22 @@ async function complete(store: Store, id: string, prefix: string, writes: readon
   if (more && last) await deleteRange(store, { ...range, start: afterKey(last.key) }, []);
 }
 
-function entryName({ createRevision }: StoredTask): string {
+/** The name of the entry in the cleanup index. A later task with the same id gets another. */
+function cleanupEntryName({ createRevision }: StoredTask): string {
   return `actions.${createRevision}`;
 }
 
-/** Reads the actions of a task. `redact` gets each as the task's `resolved` or `cancel`. */
+/**
+ * Reads the actions of a task. Authors and reasons may be confidential, and `redact` only knows
+ * views of tasks. So each action is passed to `redact` as the `resolved` or `cancel` of such a
+ * view.
+ */
 export async function readActions(
   store: Store,
   task: StoredTask,
   redact: (task: TaskView) => TaskView = (whole) => whole,
 ): Promise<ActionLog> {
-  const counter = await store.get(cleanupKey(task.id, entryName(task)));
+  const counter = await store.get(cleanupKey(task.id, cleanupEntryName(task)));
   if (!counter) return { actions: [], dropped: 0 };
   const pages = await Promise.all(
     (["changes", "signals"] as const).map((list) =>

@@ -15,7 +15,7 @@ import {
   laterDueRange,
   nameOfKey,
   parseTaskKey,
-  type TaskPart,
+  type TaskKeySuffix,
   taskKey,
   taskRange,
   tasksRange,
@@ -47,7 +47,7 @@ const position = fc.record(
   { queue, priority, sequence, idle: fc.constant(true as const) },
   { requiredKeys: ["queue", "priority", "sequence"] },
 );
-const part = fc.constantFrom<TaskPart>("spec", "state", "progress");
+const part = fc.constantFrom<TaskKeySuffix>("spec", "state", "progress");
 /** A ULID has 48 bits for its time. */
 const ULID_MS_MAX = 2 ** 48 - 1;
 const time = fc.integer({ min: 0, max: 4_000_000_000_000 });
@@ -69,7 +69,7 @@ test("keys: the keys of one task lie side by side, also among ids that begin wit
   fc.assert(
     fc.property(family, ([id, tails]) => {
       const ids = [...new Set([id, ...tails.map((tail) => requireId(id + tail))])];
-      const parts: TaskPart[] = ["spec", "state", "progress"];
+      const parts: TaskKeySuffix[] = ["spec", "state", "progress"];
       const keys = ids.flatMap((each) => parts.map((part) => taskKey(each, part))).sort();
       const owners = keys.map((key) => parseTaskKey(key)?.id);
       for (const each of ids) {

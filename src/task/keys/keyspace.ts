@@ -10,7 +10,7 @@ import { type FamilyName, PREFIX } from "./families.ts";
  * A task's keys end in `#spec`, `#state`, `#progress`, `#cancel` or `#attempt-{slot}`. No id
  * contains `#`, so the keys of one task are adjacent, even if other ids begin with its id.
  */
-export type TaskPart = "spec" | "state" | "progress" | "cancel";
+export type TaskKeySuffix = "spec" | "state" | "progress" | "cancel";
 
 /** Number of earlier attempts of a task that are recorded besides the current one. */
 export const ATTEMPTS_KEPT = 20;
@@ -34,7 +34,7 @@ export const IDENTITY_KEY: string = PREFIX.identity;
 export const ERASED_RESULT = "erased";
 
 /** `task/{id}#{part}` */
-export function taskKey(id: string, part: TaskPart): string {
+export function taskKey(id: string, part: TaskKeySuffix): string {
   return `${PREFIX.task}${id}#${part}`;
 }
 
@@ -73,14 +73,16 @@ export function afterTask(id: string): string {
 }
 
 /** Parses a task's key; `undefined` for other keys. */
-export function parseTaskKey(key: string): { id: string; part: TaskPart | "attempt" } | undefined {
+export function parseTaskKey(
+  key: string,
+): { id: string; part: TaskKeySuffix | "attempt" } | undefined {
   const mark = key.lastIndexOf("#");
   if (mark < 0 || !key.startsWith(PREFIX.task)) return undefined;
   const part = partNamed(key.slice(mark + 1));
   return part && { id: key.slice(PREFIX.task.length, mark), part };
 }
 
-function partNamed(text: string): TaskPart | "attempt" | undefined {
+function partNamed(text: string): TaskKeySuffix | "attempt" | undefined {
   switch (text) {
     case "spec":
     case "state":

@@ -1,14 +1,19 @@
 /**
- * The record that a node has a task: `accepted/{agent}/{id}`.
+ * The record that an agent has accepted a task's call: `accepted/{agent}/{id}`. It keeps a method
+ * from running twice when a worker, an agent or the connection between them is lost.
  *
- * The agent writes it before the method begins, guarded by the attempt's fence and by the session
- * of the attempt's worker. A worker that gives the task back is guarded by the record as it has
- * read it, and a rescuer lists the records after the worker is gone. So neither side can overlook
- * the other. While the record has no `end`, the task keeps its permits.
+ * The agent writes the record before the method begins. That commit applies only while the attempt
+ * still holds the task and the attempt's worker is alive. A worker that gives the task back guards
+ * its commit by the record as it last read it, and a rescuer lists the records only after the
+ * worker is gone. So either the agent is refused and does not begin, or whoever would requeue the
+ * task sees the record. While the record has no `end`, the task keeps its permits.
  *
- * The outcome of the attempt deletes the record. If that does not come at once, the agent stores
- * how the method ended. If the agent is gone, a worker or the Beat records that the call is lost; a
- * later result replaces that. `test/system/protocols` checks this protocol state by state.
+ * Normally the commit of the attempt's outcome deletes the record. If that commit does not come at
+ * once, the agent stores in `end` how the method ended, for the next worker to read. If the agent
+ * is gone, a worker or the Beat stores that the call is lost; a result that arrives later replaces
+ * that.
+ *
+ * `test/system/protocols` checks this protocol state by state.
  */
 import { createHash } from "node:crypto";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -74,7 +79,10 @@ export function isUnderWay({ record }: Acceptance): boolean {
   return record.end === undefined;
 }
 
-/** Whether the call has taken its node down, which is late and has not been forgotten. */
+/**
+ * Whether the call has restarted its node, the node is overdue, and no person has forgotten the
+ * node.
+ */
 export function isDown({ record: { end } }: Acceptance): boolean {
   return end?.is === "lost" && end.code === "AGENT_NOT_BACK" && !end.forgotten;
 }
@@ -85,8 +93,14 @@ export function isOfEdition(record: AcceptanceRecord, edition: string): boolean 
 }
 
 /**
- * Whether a record decides an attempt, so that the method must not begin again. The record of an
- * attempt that has been counted decides a later one only if it has a result.
+ * Whether the record of an earlier call settles the given attempt, so that the method must not
+ * begin again. The record must be of the same call, and of the same edition of the task. Then:
+ *
+ * - A record with a result always settles the attempt.
+ * - Any other record settles it only if no outcome was counted since (`outcomes` is equal), as when
+ *   the worker was lost. After a counted failure, the retry policy wants the method to run again.
+ *
+ * A manual retry starts a new edition, which inherits only a result (`retriedAs`).
  */
 export function decides(
   record: AcceptanceRecord,
@@ -135,9 +149,9 @@ export function acceptanceAsRead({ agent, id, revision }: Omit<Acceptance, "reco
 }
 
 /**
- * Records that an agent accepts a call, however long the store is away. `undefined` if the method
- * must not begin: the call is no longer wanted, the attempt is over or cancelled, the node is
- * drained, or a record decides it.
+ * Records that an agent accepts a call, and waits out an outage of the store. Returns `undefined`
+ * if the method must not begin: the call is no longer wanted, the attempt is over or cancelled, the
+ * node is drained, or the record of an earlier call {@link decides} the attempt.
  */
 export async function acceptCall(
   store: Store,
@@ -154,6 +168,8 @@ export async function acceptCall(
     keyAbsent(taskKey(id, "cancel")),
     ...(offerer.whileDrained ? [] : [keyAbsent(drainKey(agent))]),
   ];
+  // The first commit assumes that there is no record. A later one replaces the record that was
+  // found.
   for (let seen = 0; ; ) {
     const guards = [...wanted, keyUnchanged(key, seen)];
     const writes = [
@@ -166,11 +182,12 @@ export async function acceptCall(
     const { applied, revision, reads } = result;
     if (applied) return { agent, id, record, revision };
     const before = acceptanceIn(reads[0]);
-    // An earlier try has written the record, and a manual retry has added to it since.
+    // The commit was sent twice. The first one wrote the record, and a manual retry has changed it.
     if (result.resent && before && isUnderWay(before) && isSameOffer(before.record, record)) {
       return before;
     }
     const found = reads[0]?.modRevision ?? 0;
+    // If the record is as expected, one of the guards in `wanted` has refused the commit.
     if (found === seen || (before && decides(before.record, record))) return undefined;
     seen = found;
   }
@@ -205,11 +222,22 @@ export async function storeEnd(
 }
 
 /**
- * Ends a call whose agent cannot: it has succeeded if it has ended the agent and the next life is
- * registered, and it is lost if that is late, or if it was not announced. Otherwise it is lost only
- * if the caller has found a `loss`. A late reboot still succeeds when its node is back.
+ * Records the end of a call on behalf of an agent that may be gone.
  *
- * After `"ended"`, read the record again. `"ends agent"`: the method has announced that.
+ * A method can announce under `restart/` that it will end its agent, as a reboot does. The agent
+ * has restarted if it is registered with another incarnation than the one that accepted the call.
+ *
+ * | announced | the agent | the call |
+ * |---|---|---|
+ * | yes | has restarted, even after its deadline | has succeeded, with the announced result |
+ * | yes | is not back by its deadline | is lost: `AGENT_NOT_BACK` |
+ * | yes | still has time | stays open |
+ * | no | has restarted | is lost: `AGENT_RESTARTED` |
+ * | no | has not restarted | is lost if the caller has found a `loss`, and else stays open |
+ *
+ * Returns `"ended"` after it has tried to record an end. Another process may have been faster, so
+ * read the record again. Returns `"ends agent"` while an announced restart is awaited, and else
+ * `"open"`.
  */
 export async function judgeCall(
   store: Store,
@@ -220,29 +248,31 @@ export async function judgeCall(
   const { agent, id, record } = accepted;
   const keys = [restartKey(agent, id), agentKey(agent)];
   const entries = await Promise.all(keys.map((key) => store.get(key)));
-  const [promised, present] = entries;
-  const restart = promised && readOr(promised, decodeRestart);
-  const life = (present && readOr(present, decodeAgent))?.incarnation ?? record.incarnation;
-  const isReplaced = life !== record.incarnation;
-  const endsAgent = restart?.edition === record.edition;
+  const [announcement, registration] = entries;
+  const restart = announcement && readOr(announcement, decodeRestart);
+  const incarnation =
+    (registration && readOr(registration, decodeAgent))?.incarnation ?? record.incarnation;
+  const hasRestarted = incarnation !== record.incarnation;
+  const isAnnounced = restart?.edition === record.edition;
   let end: MethodEnd | undefined;
-  if (isReplaced && (endsAgent || isDown(accepted)))
+  if (hasRestarted && (isAnnounced || isDown(accepted)))
     end = { is: "result", result: restart?.result };
   else if (isDown(accepted)) return "ends agent";
-  else if (endsAgent) {
-    const by = await restartDeadline(store, promised, now);
+  else if (isAnnounced) {
+    const by = await restartDeadline(store, announcement, now);
     end = now > by ? { is: "lost", code: "AGENT_NOT_BACK" } : undefined;
-  } else if (isReplaced) end = { is: "lost", code: "AGENT_RESTARTED" };
+  } else if (hasRestarted) end = { is: "lost", code: "AGENT_RESTARTED" };
   else if (loss) end = { is: "lost", code: loss };
-  if (!end) return endsAgent ? "ends agent" : "open";
+  if (!end) return isAnnounced ? "ends agent" : "open";
   const guards = keys.map((key, index) => keyUnchanged(key, entries[index]?.modRevision ?? 0));
   await store.commit([callEndPart(accepted, end, guards)]);
   return "ended";
 }
 
 /**
- * When an agent must be back, given its entry under `restart/`. The first reader stores that time
- * by its own clock, because that of a node may be far off.
+ * The time by which an agent must be back, given its entry under `restart/`. The node's clock may
+ * be far off, so the agent stores a duration, `withinMs`. The first worker or Beat to read the
+ * entry replaces the duration with a time by its own clock.
  */
 export async function restartDeadline(
   store: Store,

@@ -11,13 +11,13 @@ import { costOf, readTasks, type TasksRead } from "../read/read-tasks.ts";
 import { listHeld } from "../read/running-view.ts";
 import { joinTask, readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
-import type { IndexPart, Listing } from "./listing.ts";
+import type { IndexSlice, Listing } from "./listing.ts";
 
 /** If more tasks than this are pending, a scan of all tasks finds enough of them for a page. */
 const WAITING_MAX = 1_000;
 
 /** All tasks with the prefix; a cursor is an id. */
-export async function* byId(listing: Listing): AsyncGenerator<IndexPart, void> {
+export async function* byId(listing: Listing): AsyncGenerator<IndexSlice, void> {
   const { store, prefix, limit, cursor } = listing;
   const { start, end } = tasksRange(prefix);
   const from = { start: cursor === undefined ? start : afterTask(requireId(cursor)), end };

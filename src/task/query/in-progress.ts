@@ -19,7 +19,7 @@ import { hasSteps } from "../records/current.ts";
 import { decodeDue, decodeReady } from "../records/decode.ts";
 import { isFinal } from "../records/state.ts";
 import {
-  type IndexPart,
+  type IndexSlice,
   inTimeOrder,
   type Listed,
   type Listing,
@@ -33,13 +33,13 @@ const PAGE = 500;
 /** What a read counts for, so that a call reads up to 2,000 tasks. */
 const READ_COST = 10;
 
-type Parts = AsyncGenerator<IndexPart, void>;
+type Slices = AsyncGenerator<IndexSlice, void>;
 
 /** Tasks that may be wanted, out of `keys` entries. */
-type Candidates = AsyncGenerator<Pick<IndexPart, "listed" | "keys"> & { cursor: string }, void>;
+type Candidates = AsyncGenerator<Pick<IndexSlice, "listed" | "keys"> & { cursor: string }, void>;
 
 /** Running tasks, the longest first. */
-export async function* longestRunningFirst(listing: Listing): Parts {
+export async function* longestRunningFirst(listing: Listing): Slices {
   const { store, queue, cursor } = listing;
   const after = cursor?.startsWith(HELD) ? cursor : undefined;
   if (after === undefined) {
@@ -58,7 +58,7 @@ export function isOpenWorkflow({ spec, state }: StoredTask): boolean {
 }
 
 /** Workflows in progress, the oldest first. */
-export async function* oldestWorkflowFirst(listing: Listing): Parts {
+export async function* oldestWorkflowFirst(listing: Listing): Slices {
   const { store, cursor } = listing;
   const after = /^(held|ready|due)\//.test(cursor ?? "") ? cursor : undefined;
   const parts = readWanted(listing, possibleWorkflows(store, after), isOpenWorkflow);
@@ -84,7 +84,7 @@ async function* readWanted(
   { store, onSkipped }: Listing,
   candidates: Candidates,
   isWanted: (task: StoredTask) => boolean,
-): Parts {
+): Slices {
   const revision = await currentRevision(store);
   const seen = new Set<string>();
   for await (const { listed, cursor, keys } of candidates) {

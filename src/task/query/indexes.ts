@@ -24,7 +24,7 @@ import { readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
 import { readLetter } from "./dead-letter.ts";
 import { longestRunningFirst, oldestWorkflowFirst } from "./in-progress.ts";
-import { type IndexPart, inTimeOrder, type Listing, placeIn, wrongCursor } from "./listing.ts";
+import { type IndexSlice, inTimeOrder, type Listing, placeIn, wrongCursor } from "./listing.ts";
 
 /** Most queues whose failures are merged by time. */
 const QUEUES_MAX = 100;
@@ -32,14 +32,14 @@ const QUEUES_MAX = 100;
 /** Clocks of workers may be ahead. */
 const FUTURE_MS = 600_000;
 
-type Parts = AsyncGenerator<IndexPart, void>;
+type Slices = AsyncGenerator<IndexSlice, void>;
 
 /** The orders that these indexes give. */
 export type StateOrder =
   "ready" | "waiting" | "scheduled" | "running" | "workflows" | "failed" | "letters";
 
 /** The indexes, by their orders. */
-export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Parts>> = {
+export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Slices>> = {
   /** Waiting tasks by queue and shard, then as they are taken. */
   ready: (listing) => inKeyOrder(listing, readyRange(listing.queue), readyId),
   waiting: nextTakenFirst,
@@ -69,7 +69,7 @@ async function* inKeyOrder(
   { store, cursor, limit }: Listing,
   range: KeyRange,
   idOf: (entry: Entry) => string | undefined,
-): Parts {
+): Slices {
   const isOurs = cursor === undefined || (typeof cursor === "string" && inRange(range, cursor));
   if (!isOurs) throw wrongCursor(cursor);
   const reader = new PageReader(store);
@@ -89,7 +89,7 @@ async function* inKeyOrder(
  * In one queue, first the tasks without limits, from all shards in the order of taking; then those
  * with limits, line by line. A cursor is a place in that order, or a key in a line.
  */
-async function* nextTakenFirst(listing: Listing): Parts {
+async function* nextTakenFirst(listing: Listing): Slices {
   const { store, queue, limit } = listing;
   if (queue === undefined) return yield* STATE_INDEXES.ready(listing);
   const lines = linesRange(queue);
@@ -116,7 +116,7 @@ async function* nextTakenFirst(listing: Listing): Parts {
 }
 
 /** With too many queues to merge, the order is that of `letters`, and a cursor is a key. */
-async function* newestFailureFirst(listing: Listing): Parts {
+async function* newestFailureFirst(listing: Listing): Slices {
   const { store, clock, queue, limit, cursor } = listing;
   const byQueue = (after?: string) =>
     inKeyOrder({ ...listing, cursor: after }, failedRange(), ({ key }) => parseFailedKey(key)?.id);

@@ -33,7 +33,7 @@ import { type TaskView, viewOf } from "../read/view.ts";
 import { rareTasks } from "./by-id.ts";
 import {
   byTime,
-  type IndexPart,
+  type IndexSlice,
   inTimeOrder,
   type Listed,
   type Listing,
@@ -83,7 +83,7 @@ interface Search extends Listing {
 }
 
 /** Lists the tasks that match, newest first. */
-export async function* latestFirst(given: Listing): AsyncGenerator<IndexPart, void> {
+export async function* latestFirst(given: Listing): AsyncGenerator<IndexSlice, void> {
   const { store, clock, prefix, cursor, untilMs } = given;
   const after = placeIn(cursor) ?? { ms: untilMs + AHEAD_MS_MAX, id: "" };
   const listing = { ...given, range: tasksRange(prefix), now: clock.now(), after };
@@ -151,7 +151,7 @@ async function surveyHistory(listing: Search): Promise<Survey> {
 async function* backThroughTime(
   listing: Search,
   { seen, runs, revision, partial = false }: Survey,
-): AsyncGenerator<IndexPart, void> {
+): AsyncGenerator<IndexSlice, void> {
   const oldestMs = Math.min(...runs.map(({ time }) => time.ms));
   let keys = 0;
   let spanMs = SPAN_MS_FIRST;

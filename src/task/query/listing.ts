@@ -36,7 +36,7 @@ export function unlessLarge(task: StoredTask): Pick<Listed, "task"> {
 }
 
 /** The tasks in one part of an index, in order. */
-export interface IndexPart {
+export interface IndexSlice {
   readonly listed: readonly Listed[];
   /** Continues after this part; absent after the last one. */
   readonly cursor: string | undefined;
@@ -48,7 +48,7 @@ export interface IndexPart {
 }
 
 /** Yields at least one part, and goes on until one has no cursor. */
-export type TaskIndex = (listing: Listing) => AsyncIterable<IndexPart>;
+export type TaskIndex = (listing: Listing) => AsyncIterable<IndexSlice>;
 
 /** The position of a task in a list that is sorted by time. */
 export interface TimePlace {

@@ -21,7 +21,7 @@ import { byId } from "./by-id.ts";
 import { STATE_INDEXES, type StateOrder } from "./indexes.ts";
 import { latestFirst } from "./latest.ts";
 import {
-  type IndexPart,
+  type IndexSlice,
   type Listed,
   type Listing,
   type TaskIndex,
@@ -142,7 +142,7 @@ async function pickUpTo<Item>(
 }
 
 /** A cursor is a place in the tag's index. */
-async function* byTag(listing: Listing): AsyncGenerator<IndexPart, void> {
+async function* byTag(listing: Listing): AsyncGenerator<IndexSlice, void> {
   let { cursor } = listing;
   if (cursor !== undefined && !isTagPlace(cursor)) throw wrongCursor(cursor);
   const prefix = tagPrefix(listing.tag as string);

@@ -103,7 +103,11 @@ export function hasShownWork(spec: SpecRecord, counts: Counts): boolean {
   return hasSteps(counts) || snoozesOf(counts) > 0 || loopRound(spec) > 1;
 }
 
-/** The state counts the calls, unless an attempt was ended by another process than its worker. */
+/**
+ * Whether an agent may have accepted a call of the task. A worker notes accepted calls in the state
+ * with the attempt's outcome. If another process ended an attempt, as a rescue, a forced cancel or
+ * the total timeout does, that note may be missing, so the answer is yes.
+ */
 export function mayHaveCalls(state: StateRecord): boolean {
   const { accepted, agent, by, lost, spent, cancel, reason } = state;
   const wasTakenAway = by || lost || spent || cancel?.forced || reason === "total-timeout";

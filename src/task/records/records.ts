@@ -1,3 +1,17 @@
+/**
+ * The stored records of a task. `docs/contributing/keyspace.md` has their keys, and
+ * `docs/contributing/glossary.md` defines generation, round, attempt and the other words used here.
+ *
+ * A task has a *spec*, which says what was enqueued, and a *state*, which says where the task is
+ * now. A waiting task also has an entry under `ready/` or `due/`, by which workers and the Beat
+ * find it.
+ *
+ * Most records are declared in two pieces. A table such as `SPEC` lists the fields that are checked
+ * when the record is read, each with its kind; `?` marks an optional field. The interface derives
+ * these fields from the table, and adds the unchecked ones. A flag is stored as 1, or is absent.
+ *
+ * Do not interpret the counters here: `current.ts` answers the questions about them.
+ */
 import type { TaskFailure } from "../failure.ts";
 import type { Paid } from "./budget-record.ts";
 import type { CancelFacts, FailReason } from "./entry-records.ts";
@@ -60,15 +74,15 @@ export const SETTINGS = {
   headers: "textsByName?",
   /** All its tags. */
   tags: "texts?",
-  /** How many of them, from the first on, are those of its parent. */
+  /** How many of `tags`, from the first on, the task has inherited from its parent. */
   parentTags: "whole?",
-  /** Those that its definition gave it. */
+  /** The tags that come from the task's definition. */
   definedTags: "texts?",
-  /** 1: the definition computed them from the input. */
+  /** 1: the definition computed `definedTags` from the input. */
   inputTags: "number?",
   /** How long the task may take in all. */
   totalMs: "number?",
-  /** After this time it is a finding. */
+  /** A task that has not ended after this time is reported as a finding. */
   warnMs: "number?",
   /** The task runs only on a host that has room; absent: on any host. */
   when: "idle?",
@@ -80,9 +94,9 @@ export const SETTINGS = {
   retention: "retention?",
   /** Its limits; at least one. */
   limits: "limits?",
-  /** 1: once it has begun, only a person starts it again. */
+  /** 1: once the handler has begun, only a manual retry runs the task again. */
   atMostOnce: "number?",
-  /** 1: its agent accepts it even if the node is drained. */
+  /** 1: an agent accepts the call even if the node is drained. */
   whileDrained: "number?",
   /**
    * Present if the producer lacked the task's definition: the options that it set itself. A worker
@@ -122,21 +136,23 @@ export const SPEC = {
   dated: "number?",
   /** The schedule that created it, and for which instant. */
   schedule: "schedule?",
-  /** Held under `unique/` while it waits or runs. */
+  /** The key that the task holds under `unique/` while it waits or runs. */
   unique: "id?",
   /** In place of `unique`, for `unique.replace`: the key, and the task that its call cancelled. */
   replace: "replace?",
-  /** Held under `throttle/` until that time. */
+  /** The key that the task holds under `throttle/`, and until when. */
   throttle: "throttle?",
-  /** Held under `debounce/` while it waits for its first attempt, which is due by `latestAt`. */
+  /** The key that the task holds under `debounce/` until its first attempt, due by `latestAt`. */
   debounce: "debounce?",
-  /** The task that it is a step of. */
+  /** The workflow of which this task is a step. */
   parent: "parent?",
   /** 1: an undo has enqueued it, so an erasure lets it run. */
   byUndo: "number?",
-  /** Its request was refused: the parts of that call which it lacks, such as `at`. */
+  /** Set if the request for this task was refused: the options that were dropped, such as `at`. */
   dropped: "texts?",
-  /** From a request: since when its id can have meant this task. 0 if the id was generated. */
+  /**
+   * For a task from a request: since when the id can have meant this task. 0 for a generated id.
+   */
   requestedAt: "number?",
   /** The agent that it will call, if its producer knew that. The worker decides. */
   agent: "taskName?",
@@ -144,19 +160,24 @@ export const SPEC = {
   requestRevision: "number?",
   /** 1, plus the number of times that it has started over. Set once it forgets or undoes steps. */
   round: "whole?",
-  /** The round in which a person last gave it another input. Earlier rounds are not its loop's. */
+  /** The round in which a person last gave the task another input. `loopRound` counts from here. */
   firstRound: "whole?",
   /** The signals that were unread at this revision were for another input, and are discarded. */
   signalsAfter: "number?",
   /** Set if this run was started for a signal: how many from `signalOrStart` were read before. */
   signalsRead: "number?",
-  /** Set when its steps are undone: how it ends after that. */
+  /** Set when a workflow begins to undo its steps: how the workflow ends once they are undone. */
   ending: "ending?",
-  /** Set if this run has inherited permits: all its limits, of which `limits` then lacks those. */
+  /**
+   * Set if this run has inherited permits: all limits of the task. `limits` then omits those whose
+   * permits were inherited.
+   */
   inherited: "limits?",
   /** Permits from before this revision were taken for another input, and are not inherited. */
   inputSince: "number?",
-  /** How often it got another input after it had begun, which gives its transactions new rows. */
+  /**
+   * How often the task got another input after it had begun. Its transactional steps then run anew.
+   */
   newInputs: "whole?",
   /** Set if etask has created it in a store of layout 3; see `steps/seeds.ts`. */
   seed: "text?",
@@ -185,7 +206,9 @@ export const ENDING = {
   priority: "number?",
 } as const;
 
-/** The end of a task, with the time and the generation in which it was decided. */
+/**
+ * An end that is postponed until the steps are undone, and when and in which generation it came.
+ */
 export interface EndingRecord extends RecordOf<typeof ENDING> {
   readonly error?: TaskFailure | undefined;
   readonly reason?: FailReason | undefined;
@@ -202,7 +225,7 @@ export interface SpecRecord extends TaskSettings, RecordOf<typeof SPEC, TaskKind
    * Its place among tasks of the same priority; absent if it is the last 26 characters of the id.
    */
   readonly sequence?: string;
-  /** Its handler runs for each item of its input. */
+  /** The task is a chunk of a map: its input is a list, and the handler runs once for each item. */
   readonly chunk?: true | undefined;
   /** For a chunk: the indexes of inputs that are `undefined`, and stored as `null`. */
   readonly absent?: readonly number[];
@@ -237,7 +260,9 @@ export const PARENT = {
   generation: "number",
   /** The topmost task above it, unless that is the parent; absent in records of older versions. */
   root: "id?",
-  /** 1: its success wakes the parent like a failure, because it makes room for another task. */
+  /**
+   * 1: the step's success wakes the parent, as a failure does, so that it can start another task.
+   */
   wakes: "number?",
   /** 1: its failure stops a map, whose other tasks must not start with its permits. */
   stops: "number?",
@@ -253,8 +278,9 @@ export const PARENT = {
 } as const;
 
 /**
- * The task that a step belongs to, and the last generation of it that needed the step: a failure
- * counts only for that one.
+ * The workflow that a step belongs to. `generation` is the last generation of the workflow that
+ * requested the step. A failure of the step counts only for that generation, so a manual retry of
+ * the workflow can run the step again.
  */
 export interface ParentRecord extends RecordOf<typeof PARENT> {
   /**
@@ -297,30 +323,32 @@ export interface RetentionRecord extends RecordOf<typeof RETENTION> {}
 export const COUNTED = {
   /** Attempts begun, not counting those given back or snoozed. */
   attempt: "number",
-  /** Of these, attempts whose worker vanished, if that counts against the task. */
+  /** Of `attempt`: those whose worker vanished, if the task is blamed for that. */
   lost: "number?",
-  /** How often in a row it was the last task that a lost worker had started. */
+  /** How often in a row this was the last task that a worker started before it vanished. */
   accused: "number?",
   /**
-   * Of these, attempts that no longer count: those of earlier generations and of other lost
-   * workers.
+   * Of `attempt`: those that count neither against the retry policy nor as `lost`. They are of
+   * earlier generations, or their worker vanished and the task is not blamed.
    */
   spent: "number?",
-  /** How often the handler snoozed it, or it fell asleep. */
+  /** How often the handler snoozed the task, or the workflow went to sleep. */
   snoozed: "number?",
-  /** Of these, the sleeps and the start of a round. */
+  /** Of `snoozed`: the sleeps and the start of a round, which users do not see as snoozes. */
   slept: "number?",
-  /** When it was first started, once it has waited again. */
+  /** When the first attempt started. Set once the task waits again, since `takenAt` will change. */
   firstAt: "number?",
-  /** When its current attempt started, if that has slept since. */
+  /** When the current attempt started, if the workflow has slept since. */
   attemptAt: "number?",
   /** How often in a row an agent stopped while it had the task. */
   stopped: "number?",
-  /** How often an agent has begun a method for it. */
+  /** How often an agent has begun a method for the task. */
   accepted: "number?",
-  /** How often it was given back because no agent accepted it. */
+  /** How often the task was given back because no agent accepted its call. */
   refused: "number?",
-  /** Attempts that were lost before any agent had accepted it. */
+  /**
+   * Of `attempt`: those that were lost before any agent had accepted the call, and so did no work.
+   */
   unbegun: "number?",
   /** 1, plus the number of retries by hand after it had ended; absent: 1. */
   generation: "number?",
@@ -333,16 +361,20 @@ export const COUNTED = {
   /** Set with `steps`: the trace of all its attempts, as `traceparent`. */
   trace: "text?",
   /**
-   * Number of log lines and reports of progress that its handler had written when it was left at a
-   * step, and the last result that it had received by then. The next call does not repeat them.
+   * `told`: how many log lines and reports of progress the handler had written when it was left at
+   * a step. `toldAt`: the last result that the handler had received by then. A replay uses both to
+   * avoid writing these lines again.
    */
   told: "number?",
   toldAt: "number?",
-  /** How long its handler stays awake, if a branch of it was left behind too early. */
+  /**
+   * How long the handler stays awake. Set after a sleep has cut off a branch that was still
+   * working.
+   */
   awakeMs: "number?",
   /** Since when its replays have thrown; see `task/steps/paused.ts`. */
   pausedAt: "number?",
-  /** The keys of permits that it holds until it ends. */
+  /** The keys of the permits that the task holds until it ends, also while it waits. */
   kept: "permits?",
   /** What this run has paid to budgets. */
   paid: "paid?",
@@ -357,7 +389,7 @@ export const READY = {
   name: "text",
   /** When it became ready, if its place in the queue is that of an earlier time. */
   since: "number?",
-  /** As in its state. */
+  /** A copy of `reserved` in the task's state. */
   reserved: "text?",
   expiresAt: "number?",
   parent: "parent?",
@@ -410,7 +442,7 @@ export interface DeferredRecord extends RecordOf<typeof DEFERRED> {}
 
 /** The fields of {@link AsleepRecord}. */
 export const ASLEEP = {
-  /** The tasks whose end wakes it; at most 16. */
+  /** The tasks whose end wakes the workflow; at most 16. */
   on: "ids",
   /** 1: any other step that does not succeed wakes it, too. */
   failures: "number?",
@@ -418,7 +450,10 @@ export const ASLEEP = {
   signals: "texts?",
   /** Steps that begin while it sleeps. */
   next: "nextSteps?",
-  /** When it resumes by itself; absent: at `dueAt` the Beat checks whether it was forgotten. */
+  /**
+   * When the workflow resumes by itself. If absent, the Beat checks at `dueAt` for a missed
+   * wake-up.
+   */
   until: "number?",
   /** When the first of its waits becomes a finding, and the `warnAfter` of that wait. */
   warnAt: "number?",

@@ -33,7 +33,7 @@ export interface PendingCancel {
   readonly revision: Revision;
 }
 
-/** The executor, as an {@link Inbox} sees it. */
+/** The executor, as an {@link CancelInbox} sees it. */
 export interface InboxEvents {
   /** Called with each cancel request. Returns whether the task runs here. */
   cancelWanted(id: string, cancelRequest: PendingCancel): boolean;
@@ -42,7 +42,7 @@ export interface InboxEvents {
 }
 
 /** Receives the signals of one worker. */
-export class Inbox {
+export class CancelInbox {
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #worker: string;

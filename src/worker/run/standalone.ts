@@ -80,13 +80,13 @@ export async function runStandalone<Out>(
   }
 }
 
-interface HostParts extends Pick<StepsHost, "store" | "fail">, Pick<HostSlot, "wait"> {
+interface StandaloneHostDeps extends Pick<StepsHost, "store" | "fail">, Pick<HostSlot, "wait"> {
   readonly clock: Clock;
 }
 
 function hostOf(
   { task, spec }: Standalone,
-  { store, clock, wait, fail }: HostParts,
+  { store, clock, wait, fail }: StandaloneHostDeps,
   state: { readonly isCalling: boolean },
 ): StepsHost {
   const { id, name, queue, priority, createdAt: at } = spec;

@@ -1,10 +1,27 @@
 /**
- * Decides to which part a chunk belongs, and which parts count (`docs/reference/stream-rules.md`).
+ * Keeps the streams of a task free of duplicates when work is repeated
+ * (`docs/reference/stream-rules.md`).
  *
- * A try's part is judged by the records of its step. What a workflow writes between steps forms one
- * part for each place in its history. A replay skips as many writes there as that part has, and
- * resets the part if it passes the place without writing. Until a handler requests a step it counts
- * as a plain task, whose part no later call continues.
+ * Every chunk belongs to a *part*: what one piece of work has written to one stream. If that work
+ * is repeated or discarded, its part is *reset*, which tells readers to drop the part's chunks. A
+ * part is in one of three states:
+ *
+ * - `counts`: readers get its chunks.
+ * - `kept`: it is reset, but its chunks stay stored, because its step may count again.
+ * - `reset`: it is reset for good.
+ *
+ * There are three kinds of parts:
+ *
+ * - With `step`: written by one try of a step. The step's record says whether that try counts.
+ * - With `place`: written by the handler outside of steps, one part for each place in the
+ *   workflow's history. A replay makes these writes again, so as many are skipped as the part has
+ *   already. If the replay passes the place without writing, the part is reset. Until a handler
+ *   requests a step it counts as a plain task: its part has `once`, and the next call resets it
+ *   instead of continuing it.
+ * - With `child`: a link that shows the streams of a child task among those of this task.
+ *
+ * The engine reports what the handler does through {@link HostStreams}, and `#judge` then resets
+ * the parts that no longer count. `stream-log.ts` stores the result.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -65,10 +82,12 @@ export interface StreamsRun extends StreamLogRun {
   signalOfTry?(own: AbortSignal): AbortSignal;
 }
 
+/** The piece of work that writes, which identifies its part. */
 type PartWork = Pick<StreamPartRecord, "name" | "step" | "place" | "once">;
 
 /** One call of the handler. */
 class HandlerCall {
+  /** In a chunk of a map, the prefix of the input that this call handles; otherwise "". */
   readonly input: string;
   hasSteps = false;
   hasPiped = false;
@@ -77,12 +96,13 @@ class HandlerCall {
   readonly parts = new Map<string, LoggedPart>();
   /** The parts of earlier calls, with the number of writes that are still to be skipped. */
   readonly skips = new Map<LoggedPart, number>();
-  /** The parts that it has written or skipped outside of steps, with their scopes. */
+  /** The parts that the handler has written or skipped outside of steps, with their scopes. */
   readonly reached = new Map<LoggedPart, Scope | undefined>();
-  /** The steps that it has received, and after which it has gone on. */
+  /** The steps whose result or error the handler has received, and after which it has gone on. */
   readonly handled = new Set<string>();
-  /** The names of the steps that it shows, by their keys. */
+  /** The names of the steps whose streams the handler shows, by their keys. */
   readonly shown = new Map<string, string>();
+  /** The key of the last step whose result or error the handler has received. */
   delivered: string | undefined;
 
   constructor(input: string) {
@@ -103,7 +123,7 @@ export class AttemptStreams implements HostStreams {
   /** At least the size of this round's chunks that count; `Infinity` until it is measured. */
   #bytes = Number.POSITIVE_INFINITY;
   #isClosed = false;
-  /** By try; under `undefined`, those outside of steps. */
+  /** The refused writes of each try; under `undefined`, those outside of steps. */
   readonly #refusals = new Map<RunningTry | undefined, Refusals>();
 
   constructor(deps: StreamsDeps, run: StreamsRun) {
@@ -144,6 +164,8 @@ export class AttemptStreams implements HostStreams {
       log.head = { ...log.head, firstRound: 1 };
     }
     this.#trim();
+    // A kept part of an earlier round cannot count again. A copy whose original is still kept is
+    // incomplete, and a link to a forgotten child shows work that will be repeated.
     const kept = new Set([...log.parts].flatMap(({ id, state }) => (state === "kept" ? id : [])));
     for (const part of log.parts) {
       const isOld = part.record.round < round && part.state === "kept";
@@ -158,7 +180,10 @@ export class AttemptStreams implements HostStreams {
     return listPartsBelow(this.#deps, this.#run, this.#log, isMeant);
   }
 
-  /** Called before each call of the handler, with the prefix of its input. */
+  /**
+   * Called before each call of the handler, with the prefix of its input. Of what earlier calls
+   * wrote outside of steps, resets what this call writes anew, and prepares to skip the rest.
+   */
   begin(input: string): void {
     const call = new HandlerCall(input);
     this.#call = call;
@@ -180,17 +205,18 @@ export class AttemptStreams implements HostStreams {
 
   /** The writer of a stream. It works during the current call of the handler. */
   writer<Value>(name: string): StreamWriter<Value> {
-    const own = this.#call;
-    // A callback may run in another async context than the step that has set it up.
-    const made = this.#context;
+    const ownCall = this.#call;
+    // A callback may run outside the async context of the step that set it up. Its writes then
+    // belong to the step in which the writer was created.
+    const creator = this.#context;
     const context = () => {
       const now = this.#context;
-      return now?.call || !made?.call ? now : made;
+      return now?.call || !creator?.call ? now : creator;
     };
     return createStreamWriter(name, {
       add: (json) =>
-        own !== this.#call ? refuseLateWrite(name) : this.#add(name, json, context()),
-      refusals: () => (own === this.#call ? this.#refusalsIn(context()) : undefined),
+        ownCall !== this.#call ? refuseLateWrite(name) : this.#add(name, json, context()),
+      refusals: () => (ownCall === this.#call ? this.#refusalsIn(context()) : undefined),
       pipes: () => {
         const call = context()?.call;
         if (call) return this.#run.signalOfTry?.(call.signal) ?? call.signal;
@@ -254,6 +280,8 @@ export class AttemptStreams implements HostStreams {
   end(end: HandlerEnd): Promise<void> {
     if (!this.#call.hasEnded) this.#judge(end);
     if (!this.#call.hasEnded && end === "failed" && !this.#isUndoing) {
+      // A failure that seemed to be caught has ended the workflow after all, so its chunks count
+      // again.
       const { passed, generation } = this.#run.journal ?? {};
       const isFatal = (step: string) => passed?.fatal?.[step] === generation;
       this.#restore(isFatal, "failed");
@@ -293,7 +321,7 @@ export class AttemptStreams implements HostStreams {
     return isUndoing(this.#run.attempt.state);
   }
 
-  /** The parts that this call may still take back. */
+  /** The parts of this round and input that are not reset for good. */
   get #parts(): LoggedPart[] {
     return [...this.#log.parts].filter(
       ({ state, record: { round, input } }) =>
@@ -302,9 +330,10 @@ export class AttemptStreams implements HostStreams {
   }
 
   #refusalsIn(context: Context | undefined): Refusals | undefined {
-    const { call: tried, scope } = context ?? {};
-    if (this.#isClosed || this.#call.hasEnded || tried?.hasEnded || scope?.isLost) return undefined;
-    const work = tried?.isSource ? undefined : tried;
+    const { call: runningTry, scope } = context ?? {};
+    if (this.#isClosed || this.#call.hasEnded || runningTry?.hasEnded || scope?.isLost)
+      return undefined;
+    const work = runningTry?.isSource ? undefined : runningTry;
     const refusals = this.#refusals.get(work) ?? new Refusals(this.#run.attempt);
     this.#refusals.set(work, refusals);
     return refusals;
@@ -315,20 +344,22 @@ export class AttemptStreams implements HostStreams {
     this.#refusals.clear();
   }
 
+  /** Adds a chunk to the part of its writer. Returns a promise if the writer must wait for room. */
   #add(name: string, json: string, context: Context | undefined): Promise<void> | undefined {
-    const { call: tried, scope } = context ?? {};
+    const { call: runningTry, scope } = context ?? {};
     const call = this.#call;
     const isOver = this.#isClosed || call.hasEnded || this.#log.failure;
-    if (isOver || tried?.hasEnded || (tried && scope?.isLost)) {
-      return refuseLateWrite(name, (tried ?? this.#run).signal);
+    if (isOver || runningTry?.hasEnded || (runningTry && scope?.isLost)) {
+      return refuseLateWrite(name, (runningTry ?? this.#run).signal);
     }
-    if (tried?.isSource) throw this.#misuse(WRITE_IN_SOURCE);
-    if (tried) return this.#append({ name, step: tried.key }, json);
+    if (runningTry?.isSource) throw this.#misuse(WRITE_IN_SOURCE);
+    if (runningTry) return this.#append({ name, step: runningTry.key }, json);
     if (this.#isUndoing || scope?.isLost) return undefined;
     const work = { name, place: this.#placeIn(scope), once: call.hasSteps ? 0 : 1 };
-    if (this.#skips(work, scope)) return undefined;
+    if (this.#skipsWrite(work, scope)) return undefined;
     const room = this.#append(work, json, scope);
-    // A wait between steps would let events overtake the handler, but not its replay.
+    // A workflow does not wait for room between steps. Steps could end during that wait, but not in
+    // a replay, which skips the write, so the two would see events in different orders.
     return call.hasSteps ? undefined : room;
   }
 
@@ -338,10 +369,12 @@ export class AttemptStreams implements HostStreams {
     return { scope: scope?.path ?? "", event, position: history?.last ?? START, isLate };
   }
 
-  /** Counts a write outside of a step, if an earlier call has made it. */
-  #skips(work: PartWork, scope: Scope | undefined): boolean {
+  /** Whether an earlier call has made this write outside of a step. If so, counts it as skipped. */
+  #skipsWrite(work: PartWork, scope: Scope | undefined): boolean {
     const { parts, skips, reached } = this.#call;
     if (skips.size === 0) return false;
+    // After an await of something other than a step (`isLate`), a replay may make the same write at
+    // another position in the history. Such a write matches by its branch and stream alone.
     const hasMoved = ({ record: { name, place, generation } }: LoggedPart) =>
       place?.isLate &&
       place.scope === work.place?.scope &&
@@ -374,6 +407,7 @@ export class AttemptStreams implements HostStreams {
     return this.#log.append(part, json, bytes);
   }
 
+  /** Counts a chunk against the limits on bytes and on streams, and throws if it exceeds one. */
   #reserve(name: string, bytes: number): void {
     const { head, parts } = this.#log;
     if (this.#bytes + bytes > this.#bytesMax) {
@@ -404,7 +438,7 @@ export class AttemptStreams implements HostStreams {
     for (const part of this.#parts) {
       const { step, fence, place, child } = part.record;
       if (child && !this.#childCounts(child, fateOf(child, fence), end)) this.#log.reset(part);
-      if (place && !this.#isUndoing) this.#judgeHandler(part, place, end);
+      if (place && !this.#isUndoing) this.#judgeOutsideSteps(part, place, end);
       if (step === undefined) continue;
       const state = this.#stateOfTry(step, fence, fateOf(step, fence), end);
       if (state !== "counts") this.#log.reset(part, state);
@@ -439,27 +473,42 @@ export class AttemptStreams implements HostStreams {
     return hasSucceeded || !this.#call.handled.has(child);
   }
 
+  /**
+   * The state that the part of a try should have. `fence` is that of the attempt that made the try.
+   */
   #stateOfTry(step: string, fence: number, fate: TryFate, end?: HandlerEnd): LoggedPart["state"] {
     const { is, hasLost } = fate;
+    // The step was undone, resolved or forgotten.
     if (is === "void") return "reset";
     if (is === "succeeded") {
+      // The loser of a race is kept, because a manual retry may reopen the race.
       return hasLost || (end === "succeeded" && this.#wasOutrun(step)) ? "kept" : "counts";
     }
     if (is === "failed") {
       if (hasLost || end === "succeeded" || this.#runsAgain(step)) return "reset";
+      // The handler has caught the failure, but may still throw it later.
       return this.#call.handled.has(step) ? "kept" : "counts";
     }
+    // The try has no record. If it is of this attempt and the handler has not ended, it still runs.
     if (!end && fence === this.#run.attempt.fence) return hasLost ? "kept" : "counts";
+    // Otherwise the try was cut off. Its chunks stay only if nothing will repeat it.
     const isLastWork = this.#isUndoing ? !isUndoKey(step) : end === "stopped";
     return isLastWork && !hasLost ? "counts" : "reset";
   }
 
-  #judgeHandler(part: LoggedPart, place: HandlerPlace, end?: HandlerEnd): void {
+  /**
+   * Resets a part that was written outside of steps, if its writes are obsolete or will be
+   * repeated.
+   */
+  #judgeOutsideSteps(part: LoggedPart, place: HandlerPlace, end?: HandlerEnd): void {
     const { reached, skips, hasSteps } = this.#call;
     const now = this.#placeIn(undefined);
     const ahead = compare(now.position, place.position);
+    // The handler has received no event since it wrote the part.
     const isLatest = reached.has(part) && ahead === 0 && now.event === place.event;
+    // The replay has passed the place of the part without writing there.
     const isMissed = !reached.has(part) && (end === "succeeded" || (ahead > 0 && !place.isLate));
+    // The next attempt makes these writes anew.
     const isRepeated = isLatest && (end === "retried" || (end === "paused" && !hasSteps));
     if (isMissed || isRepeated || reached.get(part)?.isLost) {
       skips.delete(part);
@@ -482,6 +531,7 @@ export class AttemptStreams implements HostStreams {
     return racesIn(this.#records).some(({ spared }) => spared?.includes(step));
   }
 
+  /** Makes the kept parts of these steps count again, if their try ended as `wanted`. */
   #restore(isMeant: (step: string) => boolean, wanted: TryFate["is"]): void {
     for (const part of this.#parts) {
       const { step = "", fence } = part.record;
@@ -511,6 +561,7 @@ const WRITE_IN_SOURCE =
   "The source of ctx.map wrote to a stream, but it may be read more than once. Write before or " +
   "after ctx.map.";
 
+/** Equal for all writes that continue the same part. */
 function identityOf({ name, step, place }: PartWork): string {
   return `${name} ${step ?? `${place?.event} ${place?.position} ${place?.scope}`}`;
 }

@@ -1,5 +1,5 @@
 import { expectTypeOf, test } from "vitest";
-import type { HandleParts } from "../../../src/backend/backend-handle.ts";
+import type { BackendHandleDeps } from "../../../src/backend/backend-handle.ts";
 import type { OwnWrites } from "../../../src/backend/own-writes.ts";
 import type { RequestDeps } from "../../../src/broker/requests/carry-out.ts";
 import type { App, AppOptions, Store } from "../../../src/index.ts";
@@ -21,7 +21,7 @@ test("store views: reading through the wrong one does not compile", () => {
     decodingStore(app.services.store, coder),
   ];
   expectTypeOf(reads).toBeFunction();
-  expectTypeOf<EncodedStore>().not.toExtend<HandleParts["store"]>();
+  expectTypeOf<EncodedStore>().not.toExtend<BackendHandleDeps["store"]>();
   expectTypeOf<EncodedStore>().not.toExtend<StepsHost["store"]>();
   expectTypeOf<RequestDeps["store"]>().not.toExtend<RequestDeps["stored"]>();
   expectTypeOf<RequestDeps["stored"]>().not.toExtend<RequestDeps["store"]>();
