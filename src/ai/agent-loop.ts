@@ -25,8 +25,12 @@ const STOP = new Error("The stop condition is met.");
 
 /** Settings that the steps apply. The SDK would count replays and waits, or do the work again. */
 const TAKEN_OVER = {
-  ...{ maxRetries: 0, streamRetries: undefined, timeout: undefined, abortSignal: undefined },
-  ...{ experimental_transform: undefined, experimental_toolApprovalSecret: undefined },
+  maxRetries: 0,
+  streamRetries: undefined,
+  timeout: undefined,
+  abortSignal: undefined,
+  experimental_transform: undefined,
+  experimental_toolApprovalSecret: undefined,
   onError: () => {},
 };
 
@@ -54,8 +58,11 @@ export class AgentLoop {
   async run(messageId: string): Promise<Omit<AgentResult<unknown>, "message">> {
     const turn = this.#turn;
     const settings = {
-      ...{ ...turn.call, ...TAKEN_OVER, tools: durableTools(turn) },
-      ...{ toolApproval: durablePolicy(turn), repairToolCall: durableRepair(turn) },
+      ...turn.call,
+      ...TAKEN_OVER,
+      tools: durableTools(turn),
+      toolApproval: durablePolicy(turn),
+      repairToolCall: durableRepair(turn),
       experimental_download: turn.downloads.note,
       prepareStep: (request: StepRequest) => this.#prepare(request),
       stopWhen: ({ steps }: { steps: Step[] }) => this.#stops([...this.#steps, ...steps]),
@@ -96,7 +103,9 @@ export class AgentLoop {
     const steps = [...this.#steps, ...request.steps];
     const prepared = await prepareStep?.({
       ...request,
-      ...{ steps, stepNumber: steps.length, initialMessages },
+      steps,
+      stepNumber: steps.length,
+      initialMessages,
       initialInstructions: this.#turn.call.instructions ?? this.#turn.call.system,
       responseMessages: [...this.#responses, ...request.responseMessages],
     } as StepRequest);

@@ -7,9 +7,16 @@ type Callback = ((event: never) => unknown) | undefined;
 
 /** The fields of `onEnd` that collect those of all steps. */
 const COLLECTED = [
-  ...["content", "files", "sources", "warnings"],
-  ...["toolCalls", "staticToolCalls", "dynamicToolCalls"],
-  ...["toolResults", "staticToolResults", "dynamicToolResults"],
+  "content",
+  "files",
+  "sources",
+  "warnings",
+  "toolCalls",
+  "staticToolCalls",
+  "dynamicToolCalls",
+  "toolResults",
+  "staticToolResults",
+  "dynamicToolResults",
 ];
 
 /** The callbacks of one turn. */
@@ -40,7 +47,8 @@ export class TurnCallbacks {
       onStepStart: (event: { stepNumber: number; steps: Step[] }) =>
         this.#notify(call.onStepStart ?? call.experimental_onStepStart, {
           ...event,
-          ...{ stepNumber: numbered(event), steps: [...earlier, ...event.steps] },
+          stepNumber: numbered(event),
+          steps: [...earlier, ...event.steps],
         }),
       onStepEnd: (step: Step) =>
         this.#notify(
@@ -61,8 +69,12 @@ export class TurnCallbacks {
     ]);
     const usage = steps.map((step): unknown => ({ ...step.usage, raw: undefined })).reduce(sum);
     return this.#notify(this.#call.onEnd ?? this.#call.onFinish, {
-      ...{ ...this.#lastEnd, ...Object.fromEntries(lists) },
-      ...{ steps, responseMessages, usage, totalUsage: usage },
+      ...this.#lastEnd,
+      ...Object.fromEntries(lists),
+      steps,
+      responseMessages,
+      usage,
+      totalUsage: usage,
     });
   }
 

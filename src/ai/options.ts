@@ -51,8 +51,14 @@ export interface AgentResult<Output = string> {
 }
 
 const OPTIONS = [
-  ...["as", "stream", "retry", "toolRetry", "approvalTimeout"],
-  ...["estimate", "pausesLimit", "save"],
+  "as",
+  "stream",
+  "retry",
+  "toolRetry",
+  "approvalTimeout",
+  "estimate",
+  "pausesLimit",
+  "save",
 ];
 const AGENT_STEPS_DEFAULT = 20;
 const CALLBACK = /^(experimental_)?on[A-Z]/;

@@ -88,8 +88,19 @@ const CODEC_PATIENCE_MS = 9_000;
 
 /** The members of an app that reach its store. */
 const ON_STORE = [
-  ...["store", "host", "services", "tasks", "broker", "backend"],
-  ...["queues", "limits", "schedules", "workers", "agents", "callbacks", "findings"],
+  "store",
+  "host",
+  "services",
+  "tasks",
+  "broker",
+  "backend",
+  "queues",
+  "limits",
+  "schedules",
+  "workers",
+  "agents",
+  "callbacks",
+  "findings",
 ] as const;
 
 /** Releases what was opened for an app. With `inUse`, the store is closed later, after that. */

@@ -105,7 +105,11 @@ export function enqueuerOnFirstUse(
 function handleOnFirstUse(id: string, find: () => Promise<TaskHandle>): TaskHandle {
   const handle = onceOpen(find);
   return {
-    ...{ id, revision: 0, created: false, enqueued: "joined", toJSON: () => id },
+    id,
+    revision: 0,
+    created: false,
+    enqueued: "joined",
+    toJSON: () => id,
     result: async (...given) => (await handle()).result(...given),
     settle: async (...given) => (await handle()).settle(...given),
     state: async (...given) => (await handle()).state(...given),

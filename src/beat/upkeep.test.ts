@@ -43,7 +43,12 @@ function setup() {
   const ending = new AbortController();
   const world = { clock, random: createSeededRandom(1) };
   return {
-    ...{ clock, storage, store, world, compacted, signal: ending.signal },
+    clock,
+    storage,
+    store,
+    world,
+    compacted,
+    signal: ending.signal,
     write: () => storage.commit([{ guards: [], writes: [put("a", NOTHING)] }]),
     fill: (to: number, file = 0.85) => {
       share = to;
@@ -285,7 +290,8 @@ test("heartbeat: one commit every 10 s touches each watched range", async () => 
   const { entries } = storage.range(prefixRange(""), {});
   expect(entries.map(({ key }) => key)).toEqual(HEARTBEAT_PREFIXES.map(heartbeatKey).toSorted());
   expect(JSON.parse(Buffer.from(entries[0]?.value ?? NOTHING).toString())).toEqual({
-    ...{ v: 1, leader: "me" },
+    v: 1,
+    leader: "me",
     at: clock.now(),
   });
 });

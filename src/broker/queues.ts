@@ -172,7 +172,9 @@ export class Queues {
     }
     const includeScheduled = options.includeScheduled === true;
     return purgeQueue(this.#store, queue, {
-      ...{ includeScheduled, onProgress, signal },
+      includeScheduled,
+      onProgress,
+      signal,
       clock: this.#runtime.clock,
     });
   }

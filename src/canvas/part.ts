@@ -102,9 +102,12 @@ export function claimText(plan: unknown): string {
  */
 export function stepOf(plan: TaskPlan, known: RegisteredTask | undefined): BaseTask {
   const step: Record<string, unknown> = {
-    ...{ name: plan.task, input: known?.input, agentOf: known?.agentOf },
+    name: plan.task,
+    input: known?.input,
+    agentOf: known?.agentOf,
     callsAgent: known ? known.callsAgent : plan.whileDrained,
-    ...{ run: nowhere, bind: nowhere },
+    run: nowhere,
+    bind: nowhere,
   };
   // Every part of a canvas passes here whenever it is played.
   for (const option of TASK_OPTIONS as (keyof TaskOptions)[]) {

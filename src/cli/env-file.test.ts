@@ -32,8 +32,20 @@ test.each([
 
 test("env file: values mean what they mean to Node", () => {
   const text = [
-    ...["A=1", "A=2", "export B=b", "C = two words ", "D=", "E=x=y # note", 'F="a # b" # note'],
-    ...["G='$HOME\\n'", 'H="a\\nb"', 'I=`it\'s "so"`', 'J={"a":"b"}', "K=C:\\new", "l.m-n=1", ""],
+    "A=1",
+    "A=2",
+    "export B=b",
+    "C = two words ",
+    "D=",
+    "E=x=y # note",
+    'F="a # b" # note',
+    "G='$HOME\\n'",
+    'H="a\\nb"',
+    'I=`it\'s "so"`',
+    'J={"a":"b"}',
+    "K=C:\\new",
+    "l.m-n=1",
+    "",
   ].join("\n");
   expect(read(text)).toEqual({ variables: { ...parseEnv(text) }, warnings: [] });
 });

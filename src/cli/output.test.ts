@@ -67,14 +67,16 @@ test("output: ages have one unit", () => {
 test("worker log: on a terminal a line has time, level, text and facts", () => {
   const { output } = setup(false);
   const line = JSON.stringify({
-    ...{ level: "warn", time: "2030-01-01T12:30:05.123Z", pid: 1, hostname: "h" },
-    ...{
-      event: "etask:task:stale",
-      id: "a",
-      queues: ["x", "y"],
-      what: "late \u001b",
-      msg: "refused",
-    },
+    level: "warn",
+    time: "2030-01-01T12:30:05.123Z",
+    pid: 1,
+    hostname: "h",
+
+    event: "etask:task:stale",
+    id: "a",
+    queues: ["x", "y"],
+    what: "late \u001b",
+    msg: "refused",
   });
   expect(prettyLine(line, output)).toBe(
     '12:30:05.123 WARN  refused  id=a queues=x,y what="late \ufffd"',

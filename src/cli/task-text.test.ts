@@ -79,7 +79,12 @@ test("task table: says in few words why, how far or when, and fits 100 columns",
   expect(titles).toEqual(["ID", "NAME", "QUEUE", "STATE", "AGE", "DETAIL"]);
   expect(rows[0]?.at(-1)).toMatch(/^Error: x+…$/);
   expect(rows.slice(1).map((row) => row.at(-1))).toEqual([
-    ...["66%", "in 30s: Error: no", "in 30s: an agent", "old", "100%", ""],
+    "66%",
+    "in 30s: Error: no",
+    "in 30s: an agent",
+    "old",
+    "100%",
+    "",
   ]);
   const widths = titles.map((_, at) =>
     Math.max(...[titles, ...rows].map((row) => row[at]?.length ?? 0)),

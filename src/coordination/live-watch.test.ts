@@ -36,7 +36,11 @@ function setup() {
     get: (key: string) => memory.get(key),
   });
   return {
-    ...{ clock, storage, store, keys, reasons },
+    clock,
+    storage,
+    store,
+    keys,
+    reasons,
     write: (key: string) => storage.commit([{ guards: [], writes: [put(key, NOTHING)] }]),
     /** All open watches deliver nothing from now on. */
     silence: () => {

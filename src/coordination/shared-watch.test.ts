@@ -44,7 +44,11 @@ function setup() {
   });
   onTestFinished(() => watch.close());
   return {
-    ...{ clock, storage, store, watch, heard },
+    clock,
+    storage,
+    store,
+    watch,
+    heard,
     hear: (key: string) => void heard.push(key),
     write: (key: string) => storage.commit([{ guards: [], writes: [put(key, Uint8Array.of())] }]),
   };

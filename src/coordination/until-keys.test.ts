@@ -27,7 +27,11 @@ function setup() {
   const storage = createMemoryStorage({ clock });
   const stop = new AbortController();
   return {
-    ...{ clock, storage, stop, signal: stop.signal, store: new ObservedStore(storage.open()) },
+    clock,
+    storage,
+    stop,
+    signal: stop.signal,
+    store: new ObservedStore(storage.open()),
     write: (key: string) => storage.commit([{ guards: [], writes: [put(key, Uint8Array.of())] }]),
   };
 }

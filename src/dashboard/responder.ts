@@ -139,7 +139,9 @@ export class Responder {
     const { rights, user } = visitor;
     const app = this.#app;
     return {
-      ...{ user, label: this.#label, version: VERSION },
+      user,
+      label: this.#label,
+      version: VERSION,
       rights: RIGHTS.filter((right) => rights.has(right)),
       store: (app.store.url?.split(":")[0]?.replace("etcds", "etcd") ?? "memory") as "etcd",
       tasks: app.registry.names,

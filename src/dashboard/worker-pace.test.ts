@@ -18,7 +18,11 @@ test("pace of a worker: compared with the others kind by kind", () => {
     ["quick", did({ resize: [100, 100], film: [60_000] })],
   ]);
   expect(paceOf(byWorker, "slow", 3)).toMatchObject({
-    ...{ count: 6, failed: 1, retried: 0, perMinute: 2, timesOthers: 8 },
+    count: 6,
+    failed: 1,
+    retried: 0,
+    perMinute: 2,
+    timesOthers: 8,
     kinds: [
       { name: "resize", count: 5, runMs: 800, othersMs: 100 },
       { name: "other", count: 1, failed: 1 },

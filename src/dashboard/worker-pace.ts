@@ -28,7 +28,9 @@ export function paceOf(byWorker: ByWorker, worker: string, minutes: number): Wor
   });
   const total = sumsOf(own);
   return {
-    ...{ count: total.count, ...endsOf(own), runMs: mean(total) },
+    count: total.count,
+    ...endsOf(own),
+    runMs: mean(total),
     perMinute: minutes > 0 ? total.count / minutes : undefined,
     timesOthers: timesOthers(kinds),
     kinds: kinds

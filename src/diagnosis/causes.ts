@@ -118,10 +118,15 @@ function traitsOfFailure(task: TaskView): string[] {
   const { worker = task.worker, release } = task.attempts.findLast((each) => each.error) ?? {};
   const node = nodeOf(task);
   const traits = [
-    ...["failing", `type ${name}`, `worker ${worker}`, `release ${release}`, `end ${reason}`],
+    "failing",
+    `type ${name}`,
+    `worker ${worker}`,
+    `release ${release}`,
+    `end ${reason}`,
     errorTrait(error),
     ...codesOf(error).map((code) => `error code ${code}`),
-    ...[node ? `node ${node}` : "no node", isUnreached(error) && "unreached"],
+    node ? `node ${node}` : "no node",
+    isUnreached(error) && "unreached",
     ...tags.map((tag) => `tag ${digestOf(tag)}`),
   ];
   return [...new Set(traits)].filter((trait) => typeof trait === "string");

@@ -11,7 +11,10 @@ function worker(host: string, revision: number, startedAt: number): LiveWorker {
 
 function messages(workers: readonly LiveWorker[], takenAt?: number): string[] {
   const running = workers.slice(0, takenAt === undefined ? 0 : 1).map(({ id }) => ({
-    ...{ id: "task", worker: id, queue: "default", attempt: 1 },
+    id: "task",
+    worker: id,
+    queue: "default",
+    attempt: 1,
     takenAt: takenAt === undefined ? undefined : new Date(takenAt),
   }));
   return clockFindings(workers, running, NOW).map(({ level, message }) => `${level}: ${message}`);

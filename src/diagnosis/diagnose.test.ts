@@ -22,8 +22,13 @@ function setup() {
     store,
     register: (worker: string, queues: readonly string[], kinds: readonly string[]) =>
       write(workerKey(worker), {
-        ...{ host: "h", pid: 1, concurrency: 3, startedAt: 1, version: "0.1.0" },
-        ...{ queues, kinds },
+        host: "h",
+        pid: 1,
+        concurrency: 3,
+        startedAt: 1,
+        version: "0.1.0",
+        queues,
+        kinds,
       }),
     unregister: (worker: string) =>
       store.commit([{ guards: [], writes: [del(workerKey(worker))] }]),

@@ -97,8 +97,11 @@ async function lateFinding(
   return [
     {
       ...warning(rule.code, message, adviseAs(rule.advice, advised)),
-      ...{ key: `${rule.code} ${spec.name}`, since: new Date(since) },
-      ...{ task: id, queue: viewOf(task).queue, reason: advised },
+      key: `${rule.code} ${spec.name}`,
+      since: new Date(since),
+      task: id,
+      queue: viewOf(task).queue,
+      reason: advised,
       [FACTS]: { traits, explains },
     },
   ];

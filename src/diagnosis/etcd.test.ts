@@ -6,10 +6,21 @@ const MIB = 1024 ** 2;
 
 function server(over: object = {}): EtcdEndpointStatus {
   return {
-    ...{ endpoint: "10.0.0.1:2379", version: "3.5.33", dbSizeBytes: 20 * MIB },
+    endpoint: "10.0.0.1:2379",
+    version: "3.5.33",
+    dbSizeBytes: 20 * MIB,
     quota: { bytes: 2_048 * MIB, source: "server" },
-    ...{ dbSizeInUseBytes: 10 * MIB, leader: true, hasLeader: true, learner: false, revision: 7 },
-    ...{ raftTerm: 1, raftIndex: 9, raftAppliedIndex: 9, alarms: [], errors: [], hazards: [] },
+    dbSizeInUseBytes: 10 * MIB,
+    leader: true,
+    hasLeader: true,
+    learner: false,
+    revision: 7,
+    raftTerm: 1,
+    raftIndex: 9,
+    raftAppliedIndex: 9,
+    alarms: [],
+    errors: [],
+    hazards: [],
     ...over,
   };
 }
@@ -33,7 +44,8 @@ const CASES: readonly (readonly [what: string, over: object, says: readonly stri
   [
     "without a quota no file is too large",
     {
-      ...{ dbSizeBytes: 9_000 * MIB, dbSizeInUseBytes: 8_000 * MIB },
+      dbSizeBytes: 9_000 * MIB,
+      dbSizeInUseBytes: 8_000 * MIB,
       quota: { bytes: undefined, source: "server" },
     },
     [],

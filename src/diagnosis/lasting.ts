@@ -68,7 +68,10 @@ function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
     : advise(`${ifRemoved}, then run:`, `etask findings dismiss ${id}`);
   return {
     ...error(code, message, remedy),
-    ...{ key: `${code} ${id} ${at}`, since: new Date(at), queue, dismiss: id },
+    key: `${code} ${id} ${at}`,
+    since: new Date(at),
+    queue,
+    dismiss: id,
     ...(task && { task: id }),
   };
 }

@@ -137,7 +137,8 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
         subject,
         reason.code === "limit-paused" && reason.limit?.key,
       ]),
-      ...{ reason, task: first },
+      reason,
+      task: first,
       ...(since && { since }),
       ...(task && { queue: viewOf(task).queue }),
     },
@@ -299,12 +300,15 @@ async function failingGroups(
     const text = `${what}${error ? `: ${failureText(error)}` : ""}`;
     const reason = because("retry-later", text, `etask tasks get ${id}`);
     return {
-      ...{ count: own.length, atLeast: more, names: [name], subject: name, first: id },
-      ...{
-        failing: own.map(({ view }) => view),
-        since: new Date(oldest.since),
-        reason: isOutage ? { ...reason, stalled: true } : reason,
-      },
+      count: own.length,
+      atLeast: more,
+      names: [name],
+      subject: name,
+      first: id,
+
+      failing: own.map(({ view }) => view),
+      since: new Date(oldest.since),
+      reason: isOutage ? { ...reason, stalled: true } : reason,
     };
   });
 }

@@ -190,22 +190,32 @@ export function grafanaDashboard(): object {
 function variable(name: string, metric: MetricName, label: string): object {
   const query = `label_values(${metric}, ${label})`;
   return {
-    ...{ name, label: `${name.charAt(0).toUpperCase()}${name.slice(1)}`, type: "query" },
+    name,
+    label: `${name.charAt(0).toUpperCase()}${name.slice(1)}`,
+    type: "query",
     datasource: DATASOURCE,
     query: { query, refId: name },
     definition: query,
     // Whenever the time range changes.
     refresh: 2,
-    ...{ multi: true, includeAll: true, allValue: ".*", sort: 1 },
+    multi: true,
+    includeAll: true,
+    allValue: ".*",
+    sort: 1,
     current: { text: "All", value: "$__all" },
   };
 }
 
 function panelOf({ title, help, unit, lines, ...look }: Panel, index: number): object {
   return {
-    ...{ id: index + 1, title, description: help, type: "timeseries", datasource: DATASOURCE },
+    id: index + 1,
+    title,
+    description: help,
+    type: "timeseries",
+    datasource: DATASOURCE,
     gridPos: {
-      ...{ h: HEIGHT, w: WIDTH },
+      h: HEIGHT,
+      w: WIDTH,
       x: (index % 2) * WIDTH,
       y: Math.floor(index / 2) * HEIGHT,
     },
@@ -227,7 +237,10 @@ function panelOf({ title, help, unit, lines, ...look }: Panel, index: number): o
       tooltip: { mode: "multi", sort: "desc" },
     },
     targets: lines.map(([expr, legendFormat], line) => ({
-      ...{ refId: String.fromCharCode(65 + line), datasource: DATASOURCE, expr, legendFormat },
+      refId: String.fromCharCode(65 + line),
+      datasource: DATASOURCE,
+      expr,
+      legendFormat,
     })),
   };
 }

@@ -123,7 +123,8 @@ function feedTimes(meter: Meter): (() => void)[] {
   const histogram = (name: MetricName) => {
     const { help }: MetricSpec = METRICS[name];
     const times = meter.createHistogram(meterName(name), {
-      ...{ description: help, unit: unitOf(name) },
+      description: help,
+      unit: unitOf(name),
       advice: { explicitBucketBoundaries: [...TIME_BUCKETS_S] },
     });
     return (ms: number, ...labels: readonly string[]) =>

@@ -52,7 +52,8 @@ export class Answers implements Disposable {
         return this.#ready();
       case "metrics":
         return {
-          ...{ status: 200, type: CONTENT_TYPE },
+          status: 200,
+          type: CONTENT_TYPE,
           body: (await this.#metrics.read()).map(metricText).join(""),
         };
       case "scale":

@@ -53,6 +53,9 @@ export async function readScale(
     queue,
     tasks: working + wanted.count + (paused ? 0 : soon.count),
     tasksExact: runningExact && wanted.exact && soon.exact,
-    ...{ waiting, running, soon: soon.count, slots },
+    waiting,
+    running,
+    soon: soon.count,
+    slots,
   };
 }

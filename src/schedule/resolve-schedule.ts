@@ -46,7 +46,12 @@ const RHYTHM_MEMBERS = ["every", "cron", "at", "timeZone", "dst", "start", "end"
 
 /** The names of all fields of {@link ScheduleOptions}. */
 export const SCHEDULE_OPTIONS: readonly string[] = [
-  ...["task", "input", ...RHYTHM_MEMBERS, "jitter", "overlap", "catchUp"],
+  "task",
+  "input",
+  ...RHYTHM_MEMBERS,
+  "jitter",
+  "overlap",
+  "catchUp",
   ...SCHEDULED_TASK_OPTIONS,
 ];
 

@@ -124,7 +124,8 @@ export function scheduleView(
     skipped: record.skipped,
     buffered: record.buffered.map((tick) => new Date(tick)),
     declared: declared && {
-      ...{ app: declared.app, version: declared.version },
+      app: declared.app,
+      version: declared.version,
       droppedAt: dateOf(declared.droppedAt),
     },
     createdAt: new Date(record.createdAt),
@@ -149,7 +150,12 @@ export function redactedSchedule(
 ): ScheduleView {
   const { name, task, queue, priority, createdAt, nextRun = createdAt, revision } = schedule;
   const spec = {
-    ...{ id: name, name: task, queue, priority, headers: schedule.headers, tags: schedule.tags },
+    id: name,
+    name: task,
+    queue,
+    priority,
+    headers: schedule.headers,
+    tags: schedule.tags,
     ...(schedule.input !== undefined && { input: schedule.input }),
     schedule: { name, tick: nextRun.getTime() },
     createdAt: createdAt.getTime(),

@@ -31,8 +31,23 @@ export interface HandlerOptions
 }
 
 const CONTEXT = [
-  ...["id", "name", "queue", "priority", "headers", "tags", "attempt", "fence", "idempotencyKey"],
-  ...["signal", "progress", "advance", "setCost", "log", "stream", "store", "app"],
+  "id",
+  "name",
+  "queue",
+  "priority",
+  "headers",
+  "tags",
+  "attempt",
+  "fence",
+  "idempotencyKey",
+  "signal",
+  "progress",
+  "advance",
+  "setCost",
+  "log",
+  "stream",
+  "store",
+  "app",
 ];
 
 /**

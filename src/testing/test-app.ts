@@ -85,7 +85,9 @@ export class TestApp implements AsyncDisposable {
     this.#time = time;
     this.#stuck = stuck;
     this.#open = {
-      ...{ store, clock, guests: new Map() },
+      store,
+      clock,
+      guests: new Map(),
       get app() {
         return time.app;
       },

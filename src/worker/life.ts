@@ -185,8 +185,12 @@ export class Incarnation {
       coder: deps.coder,
       runtime: deps.runtime,
       registry: this.#tasks,
-      ...{ host: deps.host, middleware: deps.middleware, tookByName: deps.tookByName },
-      ...{ takenBatches, worker, resultBytesMax },
+      host: deps.host,
+      middleware: deps.middleware,
+      tookByName: deps.tookByName,
+      takenBatches,
+      worker,
+      resultBytesMax,
       streamBytesMax: deps.streamBytesMax,
       settings: this.#settings,
       book: this.#book,
@@ -306,7 +310,11 @@ export class Incarnation {
   #createUnattended(takenBatches: TakenBatches): Unattended {
     const { store, runtime, options } = this.#deps;
     return new Unattended({
-      ...{ store, runtime, worker: this.worker, session: this.#session, takenBatches },
+      store,
+      runtime,
+      worker: this.worker,
+      session: this.#session,
+      takenBatches,
       serves: (name, queue) =>
         !this.#stopTaking.signal.aborted &&
         takesFrom(options.queues, queue) &&
@@ -355,7 +363,9 @@ export class Incarnation {
   #followQueues(): Followers {
     const { store, runtime, options, registry } = this.#deps;
     const following = {
-      ...{ store, runtime, queues: options.queues },
+      store,
+      runtime,
+      queues: options.queues,
       roster: this.#roster,
       turns: this.#turns,
       retries: this.#retries,
@@ -460,7 +470,9 @@ export class Incarnation {
     const following = this.#following.run();
     const taking = runLoop("taker", runtime, takingEnds, (signal) => this.#taker.run(signal));
     publish("etask:worker:started", {
-      ...{ worker: this.worker, queues, kinds: registry.names },
+      worker: this.worker,
+      queues,
+      kinds: registry.names,
       store: store.url && redactStoreUrl(store.url),
     });
     const forgetLoss = onAbort(this.#session.lost, () => this.#loseLease(stop));

@@ -37,7 +37,11 @@ test("worker options: idle tasks have limits of their own, or are left to others
   const probe = () => true;
   const idle = { cpu: 1, memoryFree: 0, diskWait: 1, eventLoopDelay: "1s", probe };
   expect(resolveWorkerOptions({ idle }).idle).toEqual({
-    ...{ cpu: 1, memoryFree: 0, diskWait: 1, eventLoopDelayMs: 1_000, probe },
+    cpu: 1,
+    memoryFree: 0,
+    diskWait: 1,
+    eventLoopDelayMs: 1_000,
+    probe,
   });
   expect(resolveWorkerOptions({ idle: false }).idle).toBeUndefined();
 });

@@ -327,7 +327,9 @@ async function beginIncarnation(
   const worker = workerIdOf(options.name, deps.runtime.random.hex(8));
   if (before) await before();
   const record: WorkerRecord = {
-    ...{ host: hostname(), pid: process.pid, queues: options.queues },
+    host: hostname(),
+    pid: process.pid,
+    queues: options.queues,
     kinds: registry.names,
     concurrency: slots.capacity,
     startedAt: deps.runtime.clock.now(),

@@ -529,7 +529,9 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: LIMIT,
     options: {
       for: field("duration", "how long to pause (default: until resumed)"),
-      ...{ ...KEY, ...NOTED, ...SEEN },
+      ...KEY,
+      ...NOTED,
+      ...SEEN,
     },
     returns: CHANGED,
     run: ({ limits }, { name, ...options }) => limits.pause(name, options),
@@ -619,7 +621,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     help: "Shows the next runs of a schedule, or of a cron expression, an interval or a time.",
     right: "read",
     options: {
-      ...{ ...SCHEDULE, ...RHYTHM },
+      ...SCHEDULE,
+      ...RHYTHM,
       count: field("integer", "number of runs, 1 to 1000 (default: 10)"),
     },
     returns: "{ runs, timeZone }",

@@ -186,7 +186,8 @@ async function viewDetail(
     const { used, tasks } = holders.get(key) ?? { used: 0, tasks: [] };
     return {
       key: key === "" ? undefined : keyText(key),
-      ...{ count, ...(perMs !== undefined && { perMs }) },
+      count,
+      ...(perMs !== undefined && { perMs }),
       paused: paused.get(key),
       used,
       tasks: tasks.toSorted().slice(0, TASKS_MAX),

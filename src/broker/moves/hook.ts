@@ -64,7 +64,11 @@ export function hookFor(
   const run = digestOf([id, sequenceOf(task), end.generation]).toUpperCase();
   const sequence = `${sequenceFloor(Math.floor(end.at))}${run}`.slice(0, SEQUENCE_LENGTH);
   return {
-    ...{ id: `${HOOK_ID_PREFIX}${sequence}`, name: hookNameOf(task.name), queue, priority, input },
+    id: `${HOOK_ID_PREFIX}${sequence}`,
+    name: hookNameOf(task.name),
+    queue,
+    priority,
+    input,
     ...(headers && { headers }),
     ...(tags && { tags }),
     ...(retention && { retention }),

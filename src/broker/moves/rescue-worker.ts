@@ -253,7 +253,8 @@ async function noteLoss(
   const record: LostRecord = {
     at,
     ...(known && { host: known.host, pid: known.pid }),
-    ...{ count, tasks: ids.slice(0, TASKS_MAX) },
+    count,
+    tasks: ids.slice(0, TASKS_MAX),
     ...(how && { how }),
   };
   const key = lostKey(worker);

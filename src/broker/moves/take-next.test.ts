@@ -14,8 +14,13 @@ import { type ReadyEntry, takeBatch } from "./take.ts";
 import { endWithNext, readiedBy } from "./take-next.ts";
 
 const spec: SpecRecord = {
-  ...{ id: "t/2", name: "ship", queue: "default", priority: 5, createdAt: 1 },
-  ...{ parent: { id: "t", generation: 1 }, sequence: "0".repeat(26) },
+  id: "t/2",
+  name: "ship",
+  queue: "default",
+  priority: 5,
+  createdAt: 1,
+  parent: { id: "t", generation: 1 },
+  sequence: "0".repeat(26),
 };
 /** An end that begins a step, as that of the step before. */
 const END: Part = {

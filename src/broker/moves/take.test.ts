@@ -11,7 +11,10 @@ function waiting(id: string, how: "kept" | "wanted", number: number) {
   const key = `permit/disks/#${number}`;
   const wanted = how === "wanted" ? [{ key, number, kind: "unfinished", revision: 0 }] : [];
   const entry = {
-    ...{ key: `ready/${id}`, modRevision: 1, bytes: 1, position: { queue: "q" } },
+    key: `ready/${id}`,
+    modRevision: 1,
+    bytes: 1,
+    position: { queue: "q" },
     record: { id, name: "format", limits, ...(how === "kept" && { kept: [key] }) },
     permits: { wanted, guards: [], lent: [] },
   };

@@ -109,7 +109,10 @@ async function cancelTasksOf(
   const state = ["scheduled", "pending", "running"] as const;
   return actOnMany(
     {
-      ...{ store, clock, order: "id", ...selectionOf({ state }, clock.now(), needsNode) },
+      store,
+      clock,
+      order: "id",
+      ...selectionOf({ state }, clock.now(), needsNode),
       can: () => true,
       act: async (id, seen) => {
         await cancelTask(store, { clock }, id, { ...seen, ...author, reason: reasonFor(agent) });

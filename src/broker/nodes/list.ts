@@ -96,7 +96,10 @@ export async function nodesWith(
     const { labels = {}, host = "" } = agent ?? known.get(name) ?? gone ?? {};
     const isCut = report !== undefined && report.incarnation === agent?.incarnation;
     return {
-      ...{ name, state: stateOf(agent, drain !== undefined, isCut), labels, host },
+      name,
+      state: stateOf(agent, drain !== undefined, isCut),
+      labels,
+      host,
       offSince: !agent && gone ? new Date(gone.since) : undefined,
       reboot: reboots.get(name),
       drain: drain && { at: new Date(drain.at), by: drain.by, reason: drain.reason },

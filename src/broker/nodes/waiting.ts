@@ -84,7 +84,11 @@ async function readWaiter(store: Store, agent: string | undefined, id: string) {
   if (state !== "pending" && state !== "scheduled") return undefined;
   const waitsFor = state === "pending" ? "queue" : task.state?.calls ? "node" : "time";
   const waiter: NodeWaiter = {
-    ...{ id, name, queue, priority, waitsFor },
+    id,
+    name,
+    queue,
+    priority,
+    waitsFor,
     dueAt: waitsFor === "time" ? dueAt : undefined,
   };
   return { waiter, order: callOrder(positionOf(task.spec, task.state)) };

@@ -61,8 +61,17 @@ export interface DeadLetterPage {
 
 /** The options of {@link DeadLetterFilter}. */
 export const FILTER_OPTIONS: readonly string[] = [
-  ...["queue", "reason", "error", "name", "prefix", "since", "until"],
-  ...["node", "agent", "tag", "roots"],
+  "queue",
+  "reason",
+  "error",
+  "name",
+  "prefix",
+  "since",
+  "until",
+  "node",
+  "agent",
+  "tag",
+  "roots",
 ];
 
 /** Lists failed tasks by queue, the oldest failure first. With a tag, the newest task is first. */

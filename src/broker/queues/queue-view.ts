@@ -179,8 +179,11 @@ export interface WaitingEntry extends ReadyPosition {
 
 const NO_SETTINGS: StoredSettings = { record: {}, revision: 0 };
 const NO_DEPTH: Depth = {
-  ...{ waiting: 0, waitingIdle: 0 },
-  ...{ oldestAt: undefined, waitingSince: undefined, oldestExact: true },
+  waiting: 0,
+  waitingIdle: 0,
+  oldestAt: undefined,
+  waitingSince: undefined,
+  oldestExact: true,
 };
 
 /** Reads the depth of every queue that has waiting tasks. Keys of other programs are skipped. */

@@ -122,7 +122,10 @@ export async function retryMany(
   };
   const { skipped, ...report } = await actOnMany(
     {
-      ...{ store, clock, order: isFailed ? "letters" : "id", ...selection },
+      store,
+      clock,
+      order: isFailed ? "letters" : "id",
+      ...selection,
       can: () => true,
       act,
     },

@@ -47,7 +47,9 @@ async function lastSeen(store: Store, clock: Clock, id: string): Promise<StoredT
   try {
     const until = await currentRevision(store);
     const replayed = await replay(store, clock, taskRange(id), {
-      ...{ after: 0, until, silenceMs: SILENCE_MS },
+      after: 0,
+      until,
+      silenceMs: SILENCE_MS,
     });
     const removed = replayed.events.findLast(
       ({ type, key }) => type === "delete" && key === taskKey(id, "spec"),

@@ -39,7 +39,10 @@ can be resolved, and only if that step was not undone.
 
 /** `etask tasks cancel`, `edit`, `retry` and `remove`, each with its `…Many`, and `resolve`. */
 export const CHANGE_COMMANDS: Presentations = {
-  ...{ cancelMany: false, editMany: false, retryMany: false, removeMany: false },
+  cancelMany: false,
+  editMany: false,
+  retryMany: false,
+  removeMany: false,
   cancel: changeCommand("tasks.cancel", {
     done: "cancelled",
     notes: CANCEL_NOTES,

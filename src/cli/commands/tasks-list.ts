@@ -124,7 +124,11 @@ async function printMatches<Item extends { readonly id: string }>(
 
 function failedTable(letters: readonly DeadLetter[], now: number): [string[], string[][]] {
   const rows = letters.map(({ id, name, queue, reason, attempt, error, failedAt }) => [
-    ...[id, name, queue, reason, String(attempt)],
+    id,
+    name,
+    queue,
+    reason,
+    String(attempt),
     ageText(now - failedAt.getTime()),
     shortened(`${error.name}: ${error.message}`, ERROR_SHOWN_MAX),
   ]);

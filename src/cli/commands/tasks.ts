@@ -28,7 +28,8 @@ export function addTasks(program: Command, cli: Cli): void {
     .addHelpText("after", "\nExample:\n  $ etask tasks list --state failed\n");
   addOperations(tasks, cli, {
     // These are `etask enqueue`.
-    ...{ enqueue: false, enqueueMany: false },
+    enqueue: false,
+    enqueueMany: false,
     ...LIST_COMMANDS,
     get: { examples: ["node-7/01J1RXAMZZ8M0S2T0V7Y6C2W5N"], act: showTask },
     wait: { examples: ["ticket-81 --timeout 5m"], render: printOne },

@@ -29,8 +29,14 @@ const TEXTS: Readonly<Record<TaskStatus, string>> = {
 
 /** A task that a committed request is still to create or restart. */
 export const REQUESTED: FollowedTask = {
-  ...{ state: "pending", status: "queued", statusText: TEXTS.queued, dueAt: undefined },
-  ...{ ended: false, percent: 0, detail: undefined, result: undefined },
+  state: "pending",
+  status: "queued",
+  statusText: TEXTS.queued,
+  dueAt: undefined,
+  ended: false,
+  percent: 0,
+  detail: undefined,
+  result: undefined,
 };
 
 /** A followed task. */

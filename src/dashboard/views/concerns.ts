@@ -49,11 +49,20 @@ function concernOf(finding: Finding): Concern {
   const example = !reason && task !== undefined ? `task/${encodeURIComponent(task)}` : undefined;
   const link = example ?? page ?? (subject ? subject.map(encodeURIComponent).join("/") : "health");
   return {
-    ...{ key, level: level === "error" ? "error" : "warning", check, text, advice, link },
+    key,
+    level: level === "error" ? "error" : "warning",
+    check,
+    text,
+    advice,
+    link,
     ...(finding.command && { command: finding.command }),
     ...(brief !== text && { brief }),
     ...(remedy && { remedy }),
-    ...{ since: since?.toISOString(), reason, queue, dismiss },
-    ...{ code: finding.code, causedBy: finding.causedBy },
+    since: since?.toISOString(),
+    reason,
+    queue,
+    dismiss,
+    code: finding.code,
+    causedBy: finding.causedBy,
   };
 }

@@ -50,7 +50,11 @@ function summaryOf(
   return {
     at: newestTime(view)?.toISOString(),
     shown: {
-      ...{ state, queue, priority, attempt, worker },
+      state,
+      queue,
+      priority,
+      attempt,
+      worker,
       progress: progress?.percent,
       due: view.dueAt?.toISOString(),
       error: error?.name,

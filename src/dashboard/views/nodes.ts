@@ -71,7 +71,10 @@ export const NODES: View = {
     const by = query.get("by") || (labels[0] ?? "-");
     const listed = selected.filter((each) => !status || each.status === status);
     return {
-      ...{ total: nodes.length, labels, by, counts: countsOf(selected) },
+      total: nodes.length,
+      labels,
+      by,
+      counts: countsOf(selected),
       ...(await pageOf(deps, groupsOf(listed, by), offset)),
       complete: found?.complete ?? true,
       ...momentOf(deps),

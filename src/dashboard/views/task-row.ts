@@ -13,7 +13,14 @@ export function rowOf(view: TaskView, { redact }: ViewDeps): TaskRow {
   const { id, name, queue, priority, state, attempt, worker, revision, error } = task;
   const input = task.input !== undefined ? JSON.stringify(task.input) : undefined;
   return {
-    ...{ id, name, queue, priority, state, attempt, worker, revision },
+    id,
+    name,
+    queue,
+    priority,
+    state,
+    attempt,
+    worker,
+    revision,
     agent: task.agent,
     node: task.node,
     waitsForNode: awaitedNodeText(task),

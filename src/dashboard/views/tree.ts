@@ -109,7 +109,9 @@ function tryOf(
 ): TreeTry {
   const shown = error && deps.redact({ ...task, attempts: [], error }).error;
   return {
-    ...{ attempt, outcome, error: shown && shortError(shown) },
+    attempt,
+    outcome,
+    error: shown && shortError(shown),
     startedAt: times.startedAt.toISOString(),
     endedAt: times.endedAt?.toISOString(),
     retryAt: times.retryAt?.toISOString(),

@@ -39,8 +39,11 @@ const BUSY_MS = 25;
 
 /** An unused host. */
 const AT_REST: HostSample = {
-  ...{ cpuUsed: 0, cpuOthers: 0, memoryFree: 1 },
-  ...{ eventLoopDelayMs: 0, diskWait: 0 },
+  cpuUsed: 0,
+  cpuOthers: 0,
+  memoryFree: 1,
+  eventLoopDelayMs: 0,
+  diskWait: 0,
 };
 
 /**

@@ -13,8 +13,11 @@ import {
 
 const CALM_MS = 5_000;
 const AT_REST: HostSample = {
-  ...{ cpuUsed: 0, cpuOthers: 0, memoryFree: 1 },
-  ...{ eventLoopDelayMs: 0, diskWait: 0 },
+  cpuUsed: 0,
+  cpuOthers: 0,
+  memoryFree: 1,
+  eventLoopDelayMs: 0,
+  diskWait: 0,
 };
 const NOTHING: Judgement = { over: [], high: [] };
 const CPU: Judgement = { over: ["cpu"], high: ["cpu"] };
@@ -81,8 +84,11 @@ test("room: samples are held against two limits", () => {
 test("room: extreme limits turn conditions off", () => {
   const limits = resolveIdleOptions({ cpu: 1, memoryFree: 0, diskWait: 1, eventLoopDelay: "1m" });
   const worst = {
-    ...{ cpuUsed: 1, cpuOthers: 1, memoryFree: 0 },
-    ...{ eventLoopDelayMs: 1_000, diskWait: 1 },
+    cpuUsed: 1,
+    cpuOthers: 1,
+    memoryFree: 0,
+    eventLoopDelayMs: 1_000,
+    diskWait: 1,
   };
   expect(judgeRoom(worst, limits, undefined)).toEqual(NOTHING);
 });

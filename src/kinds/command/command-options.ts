@@ -132,8 +132,19 @@ export interface ResolvedCommandOptions {
 }
 
 const OPTIONS = [
-  ...["name", "input", "command", "cwd", "env", "result", "outputBytesMax", "progress"],
-  ...["exitCodes", "killGrace", "zeroMeansDone", "limits", ...TASK_OPTIONS],
+  "name",
+  "input",
+  "command",
+  "cwd",
+  "env",
+  "result",
+  "outputBytesMax",
+  "progress",
+  "exitCodes",
+  "killGrace",
+  "zeroMeansDone",
+  "limits",
+  ...TASK_OPTIONS,
 ];
 const PASS_DEFAULT = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
 const MEANINGS = ["succeeded", "retry", "final"] as const;

@@ -207,7 +207,9 @@ function requireSuccess(
   throw new CommandFailedError(
     `${basename(program)} ${how}${stderrTail === "" ? "." : `: ${stderrTail}`}`,
     {
-      ...{ exitCode, signal, stderr: stderrTail },
+      exitCode,
+      signal,
+      stderr: stderrTail,
       final: meaning === "final",
     },
   );

@@ -101,8 +101,20 @@ export interface ResolvedHttpOptions {
 }
 
 const OPTIONS = [
-  ...["name", "input", "output", "url", "method", "headers", "body", "allowPrivate", "redirects"],
-  ...["responseBytesMax", "responseTimeout", "sign", "poll", ...TASK_OPTIONS],
+  "name",
+  "input",
+  "output",
+  "url",
+  "method",
+  "headers",
+  "body",
+  "allowPrivate",
+  "redirects",
+  "responseBytesMax",
+  "responseTimeout",
+  "sign",
+  "poll",
+  ...TASK_OPTIONS,
 ];
 const URL_LENGTH_MAX = 8_192;
 const HEADERS_MAX = 64;
@@ -115,9 +127,20 @@ const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 /** Headers that belong to the connection, or that etask sets itself. */
 const RESERVED = new Set([
-  ...["host", "connection", "keep-alive", "transfer-encoding", "content-length", "upgrade"],
-  ...["te", "trailer", "expect", "accept-encoding", "proxy-authorization", "proxy-connection"],
-  ...["etask-attempt", "etask-fence"],
+  "host",
+  "connection",
+  "keep-alive",
+  "transfer-encoding",
+  "content-length",
+  "upgrade",
+  "te",
+  "trailer",
+  "expect",
+  "accept-encoding",
+  "proxy-authorization",
+  "proxy-connection",
+  "etask-attempt",
+  "etask-fence",
 ]);
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */

@@ -100,8 +100,22 @@ export interface ResolvedAgentOptions {
 }
 
 const OPTIONS = [
-  ...["store", "name", "labels", "methods", "address", "advertise", "tls", "insecure"],
-  ...["leaseTtl", "callsMax", "callerGrace", "idle", "drain", "codec", "clock", "random"],
+  "store",
+  "name",
+  "labels",
+  "methods",
+  "address",
+  "advertise",
+  "tls",
+  "insecure",
+  "leaseTtl",
+  "callsMax",
+  "callerGrace",
+  "idle",
+  "drain",
+  "codec",
+  "clock",
+  "random",
 ];
 const METHODS_MAX = 1_000;
 const DRAIN_MS_MAX = 3_600_000;

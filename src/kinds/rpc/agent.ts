@@ -119,8 +119,16 @@ export class Agent implements AsyncDisposable {
       this.#capacityReporter.notify();
     });
     this.#dispatcher = new CallDispatcher({
-      ...{ methods, callsMax, clock, random, graceMs, stopping: this.#stop.signal },
-      ...{ line: this.#line, book: this.#book, drain: this.#drain, idleRoom: this.#idleRoom },
+      methods,
+      callsMax,
+      clock,
+      random,
+      graceMs,
+      stopping: this.#stop.signal,
+      line: this.#line,
+      book: this.#book,
+      drain: this.#drain,
+      idleRoom: this.#idleRoom,
       name,
       codec,
       restarts: () => this.#restarts,

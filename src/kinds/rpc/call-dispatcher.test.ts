@@ -55,7 +55,11 @@ function dispatcherOf(
   const dispatcher = new CallDispatcher({
     name: "a",
     codec: { check: async (_, promised) => promised },
-    ...{ methods, callsMax: 10, clock, graceMs: 60_000, isWanted },
+    methods,
+    callsMax: 10,
+    clock,
+    graceMs: 60_000,
+    isWanted,
     wasAway: () => false,
     confirm: async ({ fence }) => fence,
     idleRoom: new IdleRoom({ clock, random: createSeededRandom(1) }, undefined, () => {}),

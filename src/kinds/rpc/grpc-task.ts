@@ -54,8 +54,19 @@ export interface GrpcTaskOptions<In, Parsed, Out, Progress>
 }
 
 const OWN_OPTIONS = [
-  ...["proto", "includeDirs", "descriptor", "service", "method", "address", "request"],
-  ...["onMessage", "response", "metadata", "deadline", "statuses", "tls"],
+  "proto",
+  "includeDirs",
+  "descriptor",
+  "service",
+  "method",
+  "address",
+  "request",
+  "onMessage",
+  "response",
+  "metadata",
+  "deadline",
+  "statuses",
+  "tls",
 ];
 const OPTIONS = ["name", "input", "progress", ...OWN_OPTIONS, ...TASK_OPTIONS];
 const ADDRESS_LENGTH_MAX = 300;

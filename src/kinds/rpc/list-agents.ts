@@ -73,7 +73,15 @@ async function runningAt(
 function factsOf(name: string, record: AgentRecord): AgentFacts {
   const { incarnation, address, tls, labels, methods, version, host, pid } = record;
   return {
-    ...{ name, incarnation, address, tls, labels, methods, version, host, pid },
+    name,
+    incarnation,
+    address,
+    tls,
+    labels,
+    methods,
+    version,
+    host,
+    pid,
     startedAt: new Date(record.startedAt),
     leaving: record.leaving === true,
   };

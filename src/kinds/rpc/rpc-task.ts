@@ -70,7 +70,15 @@ export interface RpcTaskOptions<In, Parsed, Out, Progress>
 }
 
 const OPTIONS = [
-  ...["name", "input", "output", "progress", "agent", "method", "ifAbsent", "beforeCall", "tls"],
+  "name",
+  "input",
+  "output",
+  "progress",
+  "agent",
+  "method",
+  "ifAbsent",
+  "beforeCall",
+  "tls",
   ...TASK_OPTIONS,
 ];
 

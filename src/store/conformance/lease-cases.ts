@@ -57,13 +57,13 @@ export const leaseCases: StoreCases = {
     const other = await store.grant(60_000);
     await write(
       store,
-      ...[
-        putValue("a", "1", id),
-        putValue("b", "1", id),
-        putValue("c", "1", id),
-        putValue("d", "1", id),
-      ],
-      ...[putValue("free", "1"), putValue("other", "1", other.id)],
+
+      putValue("a", "1", id),
+      putValue("b", "1", id),
+      putValue("c", "1", id),
+      putValue("d", "1", id),
+      putValue("free", "1"),
+      putValue("other", "1", other.id),
     );
     await write(store, putValue("b", "2"));
     const last = await write(store, putValue("c", "2", other.id));

@@ -228,8 +228,12 @@ export const pastCases: StoreCases = {
     assert.deepEqual(await shown(kept), ["a=2", "b=1", "later=1"]);
     assert.deepEqual(await shown(next), ["a=3", "b=1"]);
     assert.deepEqual(plain(await store.get("a")), {
-      ...{ key: "a", value: "4", createRevision: kept - 2, modRevision: next + 1 },
-      ...{ version: 4, lease: undefined },
+      key: "a",
+      value: "4",
+      createRevision: kept - 2,
+      modRevision: next + 1,
+      version: 4,
+      lease: undefined,
     });
   }),
 };

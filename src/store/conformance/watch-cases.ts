@@ -93,7 +93,10 @@ export const watchCases: StoreCases = {
     const before = await revisionOf(store);
     const first = await write(
       store,
-      ...[putValue("a", "1"), putValue("b/1", "1"), putValue("b/2", "1"), putValue("b0", "1")],
+      putValue("a", "1"),
+      putValue("b/1", "1"),
+      putValue("b/2", "1"),
+      putValue("b0", "1"),
     );
     await write(store, putValue("c", "1"));
     const last = await write(store, del("a"), del("b/1"), putValue("b", "1"));

@@ -58,7 +58,10 @@ async function change(revisions: number): Promise<void> {
 }
 
 const RANGES: readonly KeyRange[] = [
-  ...[prefixRange(""), prefixRange("a"), prefixRange("b1"), { start: "a2", end: "b2" }],
+  prefixRange(""),
+  prefixRange("a"),
+  prefixRange("b1"),
+  { start: "a2", end: "b2" },
   ...["a7", "b70", "nothing"].map(keyRange),
 ];
 

@@ -55,7 +55,8 @@ describe("records", () => {
         assert.equal(logTime(record), time);
         const side = (side: "before" | "after") =>
           decodeHistory(record, prefixRange(""), side).map(([key, entry]) => ({
-            ...{ key, [side]: entry && new Uint8Array(entry) },
+            key,
+            [side]: entry && new Uint8Array(entry),
           }));
         assert.deepEqual(
           side("after"),

@@ -76,9 +76,19 @@ export interface ResolvedEtcdOptions {
 const NAMESPACE = /^[\x20-\x7e]+$/;
 
 const OPTIONS = [
-  ...["endpoints", "tls", "username", "password", "insecure", "discover"],
-  ...["quotaBytes", "namespace", "url"],
-  ...["operationMs", "tryMs", "clock", "random"],
+  "endpoints",
+  "tls",
+  "username",
+  "password",
+  "insecure",
+  "discover",
+  "quotaBytes",
+  "namespace",
+  "url",
+  "operationMs",
+  "tryMs",
+  "clock",
+  "random",
 ];
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option, before anything is sent. */

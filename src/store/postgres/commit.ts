@@ -72,9 +72,15 @@ export function commitCall(
     isCommit: true,
     values: [
       ints(guards.map(({ part }) => part)),
-      ...[byteArrays(keys, first), ints(kinds, first), bigints(revisions, first)],
-      ...[ints(readParts), byteArrays(readKeys)],
-      ...[ints(writeParts), byteArrays(writeKeys), byteArrays(values), bigints(leases)],
+      byteArrays(keys, first),
+      ints(kinds, first),
+      bigints(revisions, first),
+      ints(readParts),
+      byteArrays(readKeys),
+      ints(writeParts),
+      byteArrays(writeKeys),
+      byteArrays(values),
+      bigints(leases),
     ],
   };
 }

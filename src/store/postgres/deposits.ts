@@ -180,7 +180,9 @@ function partsOf(server: string): { readonly startedAt: unknown; readonly databa
 function rowOf({ key, refusedKey, value, others }: Deposit): object {
   const bytea = (bytes: string | Uint8Array) => `\\x${Buffer.from(bytes).toString("hex")}`;
   return {
-    ...{ key: bytea(key), refused_key: bytea(refusedKey), value: bytea(value) },
+    key: bytea(key),
+    refused_key: bytea(refusedKey),
+    value: bytea(value),
     other_keys: others.map((other) => bytea(other.key)),
     other_values: others.map((other) => bytea(other.value)),
   };

@@ -16,7 +16,13 @@ const CHOICES: Readonly<Record<string, readonly string[]>> = {
 /** The parameters that etask applies. */
 export const TLS_PARAMETERS: readonly string[] = [
   ...Object.keys(CHOICES),
-  ...["sslrootcert", "sslcert", "sslkey", "sslidentity", "sslpassword", "sslcrl", "uselibpqcompat"],
+  "sslrootcert",
+  "sslcert",
+  "sslkey",
+  "sslidentity",
+  "sslpassword",
+  "sslcrl",
+  "uselibpqcompat",
 ];
 
 const ABOUT_SECURITY = /^(ssl|tls)|(ssl|tls)$|^(gssencmode|require_auth|requirepeer)$/i;

@@ -65,8 +65,16 @@ const HOST = /^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._%-]+)(:\d{1,5})?$/;
 const NO_HOST = "no-host.invalid";
 /** Any other parameter may hold a secret. */
 const SHOWN_PARAMETERS = [
-  ...["schema", "listen", "connections", "connect_timeout"],
-  ...["host", "port", "db", "user", "application_name", "options"],
+  "schema",
+  "listen",
+  "connections",
+  "connect_timeout",
+  "host",
+  "port",
+  "db",
+  "user",
+  "application_name",
+  "options",
   ...TLS_PARAMETERS.filter((name) => name !== "sslpassword"),
 ];
 

@@ -9,8 +9,16 @@ const FIELDS_MAX = 100;
 
 /** Stored in other ways; or hints, which must not steer the retries of the workflow. */
 const RESERVED: ReadonlySet<string> = new Set([
-  ...["name", "message", "code", "stack", "cause", "errors", "__proto__"],
-  ...["final", "retryAfterMs", "pausesLimit"],
+  "name",
+  "message",
+  "code",
+  "stack",
+  "cause",
+  "errors",
+  "__proto__",
+  "final",
+  "retryAfterMs",
+  "pausesLimit",
 ]);
 
 /** Like `failureOf`, with the fields of the error and its causes. Never throws. */

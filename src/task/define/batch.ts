@@ -94,7 +94,15 @@ export interface MayMeet {
 }
 
 const STEPS: readonly (keyof TaskSteps)[] = [
-  ...["now", "step", "run", "map", "all", "race", "sleep", "waitFor", "callback"],
+  "now",
+  "step",
+  "run",
+  "map",
+  "all",
+  "race",
+  "sleep",
+  "waitFor",
+  "callback",
   "transaction",
 ] as (keyof TaskSteps)[];
 

@@ -316,7 +316,7 @@ declare module "./steps.ts" {
   }
 }
 
-const DEFINITION = [...["name", "input", "progress", "run"], ...TASK_OPTIONS];
+const DEFINITION = ["name", "input", "progress", "run", ...TASK_OPTIONS];
 const EXTENSION = [...DEFINITION, "mapError", "methods"];
 
 class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {

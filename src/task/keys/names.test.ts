@@ -25,8 +25,23 @@ test.each(["a", "7", "node-7/disk.format:1@x_2", "a".repeat(ID_LENGTH_MAX), "__"
 );
 
 test.each([
-  ...["", "/a", "_a", "-a", "a/", "a#b", "a b", "a\n", "ä", "a\0", "a".repeat(ID_LENGTH_MAX + 1)],
-  ...[undefined, null, 7, {}, ["a"], { toString: () => "a" }],
+  "",
+  "/a",
+  "_a",
+  "-a",
+  "a/",
+  "a#b",
+  "a b",
+  "a\n",
+  "ä",
+  "a\0",
+  "a".repeat(ID_LENGTH_MAX + 1),
+  undefined,
+  null,
+  7,
+  {},
+  ["a"],
+  { toString: () => "a" },
 ])("names: %j is no id", (id) => {
   expect(() => requireId(id)).toThrow(refused("id"));
 });

@@ -70,7 +70,10 @@ export function decodeSelector(stored: Labels): NodeSelector {
   const { "@method": method, "@tls": tls, "@only": only, "@except": except } = stored;
   return {
     labels: Object.fromEntries(Object.entries(stored).filter(([name]) => !name.startsWith("@"))),
-    ...{ method, only, after: stored["@after"], except: except?.split(",") },
+    method,
+    only,
+    after: stored["@after"],
+    except: except?.split(","),
     tls: tls === undefined ? undefined : tls === "true",
     whileDrained: stored["@whileDrained"] === "true",
   };

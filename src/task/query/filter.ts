@@ -90,8 +90,18 @@ export interface Selection {
 
 /** The fields of {@link TaskFilter}. */
 export const FILTERS: readonly string[] = [
-  ...["prefix", "queue", "name", "state", "error", "reason", "since", "until", "node"],
-  ...["agent", "tag", "roots"],
+  "prefix",
+  "queue",
+  "name",
+  "state",
+  "error",
+  "reason",
+  "since",
+  "until",
+  "node",
+  "agent",
+  "tag",
+  "roots",
 ];
 
 /**

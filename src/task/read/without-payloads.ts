@@ -6,8 +6,12 @@ export function withoutPayloads({ lateResult: _payload, ...task }: TaskView): Ta
   const nameOf = (error: TaskFailure | undefined) => error && { name: error.name, message: "" };
   return {
     ...task,
-    ...{ input: undefined, result: undefined, headers: {}, agent: undefined },
-    ...{ node: undefined, waitsForNode: undefined },
+    input: undefined,
+    result: undefined,
+    headers: {},
+    agent: undefined,
+    node: undefined,
+    waitsForNode: undefined,
     // The names of steps are no payload, the reason of a snooze is.
     waitsFor: task.asleep ? task.waitsFor : undefined,
     progress: task.progress && { ...task.progress, detail: undefined },

@@ -123,7 +123,8 @@ export function decodeDue(bytes: Uint8Array): DueRecord {
   const { id, name } = asDue(record);
   const { priority, queue } = record;
   return {
-    ...{ id, name },
+    id,
+    name,
     ...(COMMON.queue(queue) && !("createdAt" in record) ? { queue: queue as string } : undefined),
     ...(COMMON.priority(priority) ? { priority: priority as number } : undefined),
     ...("createdAt" in record ? { spec: asSpec(record) } : undefined),

@@ -4,8 +4,12 @@ import { idempotencyKeyOf, type KeySource } from "./idempotency-key.ts";
 const sequence = "01JABCDEFGHJKMNPQRSTVWXYZ0";
 const plain: KeySource = { id: sequence, createdAt: 1_700_000_000_000 };
 const retried: KeySource = {
-  ...{ id: "order-1", createdAt: 1_700_000_000_000, sequence },
-  ...{ input: { b: [1, null], a: "ä" }, round: 3, newInputs: 2 },
+  id: "order-1",
+  createdAt: 1_700_000_000_000,
+  sequence,
+  input: { b: [1, null], a: "ä" },
+  round: 3,
+  newInputs: 2,
 };
 const keyOf = (spec: KeySource) => idempotencyKeyOf(spec, { is: "task" });
 

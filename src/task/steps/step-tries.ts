@@ -42,7 +42,10 @@ export function tryViews(record: Partial<StepRecord>): TryView[] {
   const failed = failedTriesIn(record);
   const views = failed.map(
     ({ attempt, since, at, until, error }): TryView => ({
-      ...{ attempt, startedAt: new Date(since), endedAt: new Date(at), retryAt: dateOf(until) },
+      attempt,
+      startedAt: new Date(since),
+      endedAt: new Date(at),
+      retryAt: dateOf(until),
       outcome: "failed",
       error: shownFailure(error),
     }),

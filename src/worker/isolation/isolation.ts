@@ -182,7 +182,14 @@ export class Isolation {
     const { queue, priority, headers, tags, attempt, fence, signal, isKeyedStep = false } = context;
     const call = {
       ...({ id, createdAt, sequence, seed, parentInputs, round, newInputs, input } as KeySource),
-      ...{ queue, priority, headers, tags, attempt, fence, isKeyedStep, resultBytesMax },
+      queue,
+      priority,
+      headers,
+      tags,
+      attempt,
+      fence,
+      isKeyedStep,
+      resultBytesMax,
       ...place,
     };
     using _listening = this.#forwardAborts(runner, signal);

@@ -78,7 +78,15 @@ export class RunnerContext {
       );
     };
     return {
-      ...{ id, name, queue, priority, headers, tags, attempt, fence, isKeyedStep },
+      id,
+      name,
+      queue,
+      priority,
+      headers,
+      tags,
+      attempt,
+      fence,
+      isKeyedStep,
       get idempotencyKey() {
         return idempotencyKeyOf(call, { is: "task" });
       },

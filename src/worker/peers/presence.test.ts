@@ -13,7 +13,13 @@ import { Presence } from "./presence.ts";
 
 const KEY = workerKey("w1");
 const RECORD: WorkerRecord = {
-  ...{ host: "h", pid: 1, queues: ["q"], kinds: ["k"], concurrency: 1, startedAt: 0, version: "1" },
+  host: "h",
+  pid: 1,
+  queues: ["q"],
+  kinds: ["k"],
+  concurrency: 1,
+  startedAt: 0,
+  version: "1",
 };
 
 async function setup() {

@@ -162,8 +162,13 @@ function countsOf(subject: Subject, now: number): OutcomeCounts | undefined {
   const others = (end: keyof Tally) =>
     since.reduce((all, period) => all - period[end], total[end] - (since[0]?.before ?? total)[end]);
   return {
-    ...{ name, ...shares, succeeded, failed, tasks: tasks.slice(0, failed) },
-    ...{ othersSucceeded: others("succeeded"), othersFailed: others("failed") },
+    name,
+    ...shares,
+    succeeded,
+    failed,
+    tasks: tasks.slice(0, failed),
+    othersSucceeded: others("succeeded"),
+    othersFailed: others("failed"),
     failedAt: since[0]?.at ?? 0,
     succeededAt: periods.findLast((period) => period.succeeded > 0)?.at ?? 0,
   };

@@ -107,8 +107,14 @@ test("outcomes: one that the store refuses does not hold up the others", async (
 test("outcomes: tasks that are kept alike share one entry, written at their revision", async () => {
   const { writer, calls, entries } = await setup();
   const endings = [
-    ...[kept("a", 1), kept("b", 1), kept("c", 2), outcome("retried"), kept("d", 1)],
-    ...[kept("e", 1, { logged: true }), kept("f", 1, { queue: "other" }), kept("a/b", 1)],
+    kept("a", 1),
+    kept("b", 1),
+    kept("c", 2),
+    outcome("retried"),
+    kept("d", 1),
+    kept("e", 1, { logged: true }),
+    kept("f", 1, { queue: "other" }),
+    kept("a/b", 1),
   ];
   const results = await Promise.all(endings.map((ending) => writer.commit(ending)));
   expect(calls).toEqual([endings.length + 4]);

@@ -103,9 +103,18 @@ function hostOf(
     throw new Error("A handler that runs without a worker cannot start tasks or sleep.");
   };
   return {
-    ...{ store, attempt, spec, middleware: [], resultBytesMax: 262_144 },
-    ...{ aborted: undefined, cancel: undefined, isStopping: false },
-    ...{ fail, delivers: nothing, nextSequence: unused, leave: unused },
+    store,
+    attempt,
+    spec,
+    middleware: [],
+    resultBytesMax: 262_144,
+    aborted: undefined,
+    cancel: undefined,
+    isStopping: false,
+    fail,
+    delivers: nothing,
+    nextSequence: unused,
+    leave: unused,
     runtime: { clock, random: systemRandom },
     giveUp: new AbortController().signal,
     calledAt: clock.monotonic(),

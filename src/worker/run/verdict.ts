@@ -169,7 +169,8 @@ export function snoozeVerdict(judged: Judged, given: Snooze): Outcome {
   // An agent may be available before the pause is over.
   if (!calls && isOverAfter(judged, delayMs)) return totalTimeoutVerdict(judged);
   return {
-    ...{ kind: "snoozed", delayMs },
+    kind: "snoozed",
+    delayMs,
     ...(reason === undefined ? undefined : { waitsFor: reason }),
     ...(calls && { calls }),
     ...(stopped !== undefined && { stopped: true }),

@@ -55,8 +55,7 @@ test("capacity: a host that stays too full takes slots away, down to the lower b
   const slots = after(16, times(40, full));
   expect(slots.slice(0, 5)).toEqual(Array(5).fill(16));
   expect([5, 10, 15, 20, 25, 30, 39].map((second) => slots[second])).toEqual([
-    ...[12, 9, 6, 4, 3, 2],
-    2,
+    12, 9, 6, 4, 3, 2, 2,
   ]);
   const short = times(40, full).map((moment, second): Moment => {
     return second % 4 === 0 ? { ...moment, host: "same" } : moment;

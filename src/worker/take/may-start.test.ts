@@ -29,7 +29,11 @@ function workerWith({ places = 4, queue, hasRoom = true, running = [] }: Case = 
   settings.reset(queue ? [{ ...entry, value: encodeRecord(queue) }] : [], 1);
   const tasks = { find: (name: string) => (name === "t" ? ({} as never) : undefined) };
   const here: Here = {
-    ...{ runtime, slots, settings, tasks, hasRoom: () => hasRoom },
+    runtime,
+    slots,
+    settings,
+    tasks,
+    hasRoom: () => hasRoom,
     options: resolveWorkerOptions({ queues: ["q"], concurrency: places }),
     endedTrees: { has: ({ record }) => record.parent?.id === "over" },
     probation: new Probation(runtime.clock, () => {}),
@@ -47,7 +51,10 @@ function taskOf(
   position: Partial<ReadyPosition> = {},
 ): ReadyEntry {
   return {
-    ...{ key: "k", modRevision: 1, bytes: 0, record: { id: "a", name: "t", ...record } },
+    key: "k",
+    modRevision: 1,
+    bytes: 0,
+    record: { id: "a", name: "t", ...record },
     position: { queue: "q", priority: 5, sequence: "s", ...position },
   };
 }

@@ -129,8 +129,23 @@ test("scan: a page begins at its cursor, and one before the shard is its start",
 
 test("scan: keys that are not ours are passed on and stop nothing", async () => {
   const strays = [
-    ...["!", "5", "5x", "5zzzzzzzzzzzzzzzzzzzzzzzzzz", "5~", "97ZZZZZZZZZZ", "w", "z", "~"],
-    ...["x", "x!", "x5", "x5zzzzzzzzzzzzzzzzzzzzzzzzzz", "x97ZZZZZZZZZZ", "xz", "xx", "y"],
+    "!",
+    "5",
+    "5x",
+    "5zzzzzzzzzzzzzzzzzzzzzzzzzz",
+    "5~",
+    "97ZZZZZZZZZZ",
+    "w",
+    "z",
+    "~",
+    "x",
+    "x!",
+    "x5",
+    "x5zzzzzzzzzzzzzzzzzzzzzzzzzz",
+    "x97ZZZZZZZZZZ",
+    "xz",
+    "xx",
+    "y",
   ];
   const ours = [4, 4].map((priority, index) => ({ priority, ms: NOW, idle: index === 1 }));
   const keys = [...strays.map((tail) => PREFIX + tail), ...keysAt(ours)];

@@ -286,6 +286,21 @@ function banned(node: ts.Node): string | undefined {
   return undefined;
 }
 
+test("tidy: no literal is spread only to save lines", () => {
+  const findingsIn = (source: Source) =>
+    nodesIn(source.tree)
+      .filter(isSpreadLiteral)
+      .map((node) => `${at(source, node)} spreads a literal: write its members in its place`);
+  const sample = parse("src/a.ts", "f({ ...{ a }, ...(b && { b }) }, [...[c], ...[d].flat()]);");
+  expectNone(findingsIn(sample).length === 2 ? [] : ["the sample has two such spreads"]);
+  expectNone(sources.flatMap(findingsIn));
+});
+
+function isSpreadLiteral(node: ts.Node): boolean {
+  if (ts.isSpreadAssignment(node)) return ts.isObjectLiteralExpression(node.expression);
+  return ts.isSpreadElement(node) && ts.isArrayLiteralExpression(node.expression);
+}
+
 test("tidy: every exported declaration says what it promises", () => {
   const findings = product.flatMap((source) => {
     // Overloads are documented once, at the first.

@@ -8,13 +8,16 @@ type More = Partial<StepStatus>;
 
 const NOW = 1_000;
 const RUN: RunStatus = {
-  ...{ last: START, historyEnd: START, fence: 10, journal: "saved", wokeAt: 1 },
-  ...{
-    isWorking: false,
-    isCancelled: false,
-    undoReplay: undefined,
-    isStopping: false,
-  },
+  last: START,
+  historyEnd: START,
+  fence: 10,
+  journal: "saved",
+  wokeAt: 1,
+
+  isWorking: false,
+  isCancelled: false,
+  undoReplay: undefined,
+  isStopping: false,
   restMs: () => 5_000,
   holdMs: () => 0,
 };
@@ -36,8 +39,11 @@ const ready = (name: string, more?: More) => step(name, "function", { is: "ready
 const paused = (name: string, until: number) => step(name, "function", { is: "paused", until });
 const ended = (name: string, revision: number, kind: Named["kind"] = "function") =>
   step(name, kind, {
-    ...{ is: "ended", position: [revision, name, 0], revision },
-    ...{ time: 500, result: { value: 1 } },
+    is: "ended",
+    position: [revision, name, 0],
+    revision,
+    time: 500,
+    result: { value: 1 },
   });
 const open = (name: string, seenAt = 99) =>
   step(name, "signal", { is: "open", seenAt, seenTime: NOW });

@@ -31,11 +31,27 @@ interface Connection {
 }
 
 const AWAY = [
-  ...["57P01", "57P02", "57P03", "57P05", "25P03", "25P04", "53300"], // PostgreSQL
-  ...["08006", "08P01"], // poolers
-  ...["ECONNREFUSED", "ECONNRESET", "EPIPE", "ETIMEDOUT", "EHOSTUNREACH", "ENOTFOUND", "EAI_AGAIN"],
-  ...["CONNECTION_CLOSED", "CONNECT_TIMEOUT"], // postgres.js
-  ...["P1001", "P1002", "P1017"], // Prisma
+  "57P01",
+  "57P02",
+  "57P03",
+  "57P05",
+  "25P03",
+  "25P04",
+  "53300", // PostgreSQL
+  "08006",
+  "08P01", // poolers
+  "ECONNREFUSED",
+  "ECONNRESET",
+  "EPIPE",
+  "ETIMEDOUT",
+  "EHOSTUNREACH",
+  "ENOTFOUND",
+  "EAI_AGAIN",
+  "CONNECTION_CLOSED",
+  "CONNECT_TIMEOUT", // postgres.js
+  "P1001",
+  "P1002",
+  "P1017", // Prisma
 ];
 const CLOSED = /Connection terminated unexpectedly|connection error and is not queryable/;
 

@@ -18,7 +18,9 @@ function waiting(key: string, priority: number, modRevision: number): Entry {
   return {
     key: lineKey(lineOf(limits), { queue: "default", priority, sequence }),
     value: formOf(record).encode(record),
-    ...{ createRevision: modRevision, modRevision, version: 1 },
+    createRevision: modRevision,
+    modRevision,
+    version: 1,
   };
 }
 

@@ -7,7 +7,10 @@ import { createVirtualClock } from "../../../testing/virtual-clock.ts";
 import { PermitView } from "./permit-view.ts";
 
 const entry: ReadyEntry = {
-  ...{ key: "ready/q/9/api/00//0", modRevision: 1, record: { id: "t", name: "t" }, bytes: 0 },
+  key: "ready/q/9/api/00//0",
+  modRevision: 1,
+  record: { id: "t", name: "t" },
+  bytes: 0,
   position: { queue: "q", priority: 5, sequence: "" },
 };
 const limit: LimitRecord = { name: "api", kind: "starts", count: 1_000, perMs: 1_000 };
