@@ -141,13 +141,13 @@ function othersIn(
 
 /** The order of each tab. */
 const ORDERS: Readonly<Record<TaskTab, TaskOrder>> = {
-  ...({
-    recent: "latest",
-    waiting: "waiting",
-    scheduled: "scheduled",
-    running: "running",
-  } as const),
-  ...({ workflows: "workflows", failed: "failed", all: "id" } as const),
+  recent: "latest",
+  waiting: "waiting",
+  scheduled: "scheduled",
+  running: "running",
+  workflows: "workflows",
+  failed: "failed",
+  all: "id",
 };
 const TABS = Object.keys(ORDERS) as readonly TaskTab[];
 const BY_NODE = ["node", "agent"];

@@ -1,10 +1,15 @@
 /**
- * Postpones tasks that no agent can handle now. They go back without using up an attempt and wait
- * for a change of their agent's key, not for a time; so they occupy no slots, however many they
- * are. A task that no agent has accepted goes back as one that has never begun.
+ * Postpones tasks that no agent can handle now.
  *
- * Beat releases them when the key changes (`beat/callers.ts`). Nevertheless they are also checked
- * after some time: often if no Beat leads, or if the agent does not report its free slots.
+ * The worker snoozes such a task, which uses up no attempt and frees the slot. The task joins a
+ * *line*: the tasks that wait for the same agent, or for the same labels. When an agent comes back
+ * or gets room, its key changes, and the Beat releases tasks from its lines (`beat/callers.ts`).
+ *
+ * A postponed task also has a due time, in case no release comes. That time is near if no Beat
+ * leads, or if the agent does not report its free slots.
+ *
+ * `unbegun` marks a snooze for which no agent has accepted the call. The task has then done no work
+ * in this attempt, so it may still expire, and `atMostOnce` lets it run.
  */
 
 import type { EtaskError } from "../../base/errors.ts";
@@ -151,10 +156,11 @@ async function inLine(
   const leader = await readLeader(context.store);
   const isNamed = typeof wanted === "string";
   const choice = isNamed ? wanted : encodeSelector(wanted);
+  // A task that allows or excludes certain nodes checks soon, because it may widen that choice.
   const isNarrowed = !isNamed && (wanted.only ?? wanted.except) !== undefined;
-  const lateMs = leader ? mostMs : POLL_SOON_MS;
-  const spread = 0.75 + 0.5 * directory.runtime.random.next();
-  const delayMs = Math.round(Math.min(lateMs, isNarrowed ? EARLIER_CALL_MS : lateMs) * spread);
+  const checkMs = leader ? mostMs : POLL_SOON_MS;
+  const jitter = 0.75 + 0.5 * directory.runtime.random.next();
+  const delayMs = Math.round(Math.min(checkMs, isNarrowed ? EARLIER_CALL_MS : checkMs) * jitter);
   const forgottenSeen = context.calls?.forgottenSeen;
   return { ...snooze(delayMs, reason), calls: { choice, ...wait, forgottenSeen } };
 }
