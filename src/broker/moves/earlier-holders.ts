@@ -26,7 +26,7 @@ import {
   readRecords,
   type StoredTask,
 } from "../../task/read/task-reader.ts";
-import { currentState, hasSteps, isInDoubt, mayHaveWorked } from "../../task/records/current.ts";
+import { currentState, hasSteps, isDeferred, isInDoubt, mayHaveWorked } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
@@ -94,6 +94,8 @@ async function standingOf(
   const { task, readRevision } = read;
   const end = task && claimOf(task.spec) === claim && currentState(task.spec, task.state);
   if (end && !isFinal(end.state)) return "active";
+  // `signalOrStart` may have restarted it without the key, while its old children are stopping.
+  if (task && !end && isDeferred(task.state) && (await hasOpenChild(store, task))) return "active";
   let hasDoubt = false;
   if (end && hasSteps(end)) {
     for await (const { task: child } of tasksBelow(store, id, { since: readRevision })) {
@@ -109,6 +111,13 @@ async function standingOf(
   if (isPlain && !hasDoubt && !mayHaveWorked(end, task.spec.atMostOnce === 1)) return "stopped";
   const mark = await getSince(store, replacedKey(claim, id), readRevision);
   return hasDoubt || mark ? "in-doubt" : "stopped";
+}
+
+async function hasOpenChild(store: Store, { id, readRevision }: StoredTask): Promise<boolean> {
+  for await (const { task } of tasksBelow(store, id, { since: readRevision })) {
+    if (!isFinal(currentState(task.spec, task.state).state)) return true;
+  }
+  return false;
 }
 
 /**

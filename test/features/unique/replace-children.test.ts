@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { defineSignal } from "../../../src/task/define/signal.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { createWorld } from "../../support/world.ts";
@@ -36,4 +37,35 @@ test.each([
   const end = await world.drive(edit.settle());
   const code = state === "failed" ? "REPLACED_TOO_LATE" : undefined;
   expect([end.state, Object(end).error?.code]).toEqual([state, code]);
+});
+
+test("replace: waits for the child of a holder that is restarted without the key", async () => {
+  await using world = createWorld();
+  const log: string[] = [];
+  const child = defineTask({
+    name: "child",
+    async run() {
+      log.push("child begins");
+      await world.clock.sleep(5_000);
+      log.push("child ends");
+    },
+  });
+  const sync = defineTask({
+    name: "sync",
+    async run(text: string, ctx: TaskContext) {
+      if (text === "first") await ctx.run(child, undefined);
+      if (text === "next") log.push(text);
+    },
+  });
+  const app = await world.app([child, sync]);
+  await app.createWorker().start();
+  const unique = { key: "k", replace: "always" } as const;
+  const first = await world.drive(sync.delay("first", { id: "first", unique }));
+  await world.until(() => log.length > 0);
+  const next = await world.drive(sync.delay("next", { unique }));
+  await world.drive(first.settle());
+  const note = defineSignal<null>("note");
+  await world.drive(sync.signalOrStart("restarted", note, null, { id: "first" }));
+  await world.drive(next.result());
+  expect(log).toEqual(["child begins", "child ends", "next"]);
 });
