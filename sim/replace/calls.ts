@@ -7,7 +7,7 @@ import { NOTE, type Post, STAGES, WORKS } from "./tasks.ts";
 
 /** For how long users make calls. */
 export const CALLS_MS = 4_000;
-const POSTS = 10;
+const POSTS = 9;
 /** Calls come in bursts, so that they compete. */
 const BURST_MS = 500;
 
@@ -44,6 +44,17 @@ export function planCalls(seed: number, scheduler: Scheduler, producers: readonl
     later(chance.between(0, CALLS_MS), signalOf(chance, "inbox"));
   }
   later(chance.between(0, CALLS_MS), changeOf(chance, "inbox"));
+  if (chance.happens(0.4)) planTimer(chance, later);
+}
+
+/** Resets a timer while its task runs, and then several times before the next one is due. */
+function planTimer(chance: Chance, later: Later): void {
+  const input: Post = { n: 0, ms: 400, work: "ignores a cancel" };
+  const unique = { key: "timer", replace: true };
+  later(0, (app) => app.tasks.enqueue("post", input, { unique }));
+  for (const at of [200, chance.between(1_300, 2_600), chance.between(2_400, CALLS_MS)]) {
+    later(at, (app) => app.tasks.enqueue("post", input, { unique, in: 2_500 }));
+  }
 }
 
 function postOf(chance: Chance): Post {

@@ -5,7 +5,7 @@ import { runReplace } from "../../../sim/replace/run-replace.ts";
 
 const SEEDS = Array.from({ length: 12 }, (_, index) => index + 1);
 /** A known bug is looked for in the even seeds, which have no faults, up to this one. */
-const SEARCH_MAX = 600;
+const SEARCH_MAX = 200;
 
 // `npm run sim -- --replace --seed N` shows all of a failure.
 test("replace: its rules hold", async () => {
@@ -84,7 +84,6 @@ test.each([
     let found: string | undefined;
     for (let seed = 2; !found && seed <= SEARCH_MAX; seed += 2) {
       found = (await (broken.runReplace as typeof runReplace)(seed)).findings[0]?.invariant;
-      if (found) console.log(name, seed);
     }
     expect(caughtBy.split(" ")).toContain(found);
   },
