@@ -20,6 +20,10 @@ const LOOP: Program = { ...SLEEPING, laps: 1 };
 const BOOKING: Program = {
   stages: [strict({ kind: "function", tries: [], undo: ["fail for good"] }), strict(SLEEP)],
 };
+/** The same, and the second try of its undo takes a while. */
+const SLOW_REFUND: Program = {
+  stages: [strict({ kind: "function", tries: [], undo: ["fail for good", "dawdle"] }), strict(SLEEP)],
+};
 const NESTED: Program = {
   stages: [
     strict({ kind: "saga", program: { stages: [strict({ kind: "saga", program: BOOKING })] } }),
@@ -202,6 +206,29 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
         at(500, enqueue(NESTED)),
         at(1_500, CANCEL, { kind: "retry", input: inputOf(NESTED, 1) }),
       ],
+    }),
+  },
+  {
+    name: "a retried undo is removed",
+    bug: "One operator retries a refund while another removes its workflow, and the refund never runs.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/task/removal/belongings.ts",
+        find: "return stepEnded(below) && isUndoing(below.task.state);",
+        replace: "return below === undefined;",
+      },
+    ],
+    caughtBy: ["R11"],
+    when: "The commit of a removal is slow, and a failed undo below is retried meanwhile.",
+    plan: definePlan({
+      steps: [
+        at(500, enqueue({ stages: [strict({ kind: "saga", program: SLOW_REFUND })] })),
+        at(1_500, CANCEL),
+        at(6_000, { kind: "remove" }),
+        { ...at(6_200, { kind: "retry below" }), actor: "beat" },
+      ],
+      incidents: [{ at: 5_900, kind: "slow", on: "+removing/g", ms: 500 }],
     }),
   },
   {

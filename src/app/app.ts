@@ -258,7 +258,7 @@ export class App implements AsyncDisposable {
       middleware: this.#plan.middleware,
       resultBytesMax: this.#plan.payloadBytesMax,
       streamBytesMax: this.#plan.streamBytesMax,
-      enqueuedAt: () => this.#workforce.store.last,
+      enqueuedAt: () => this.#workforce.enqueuedAt,
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
       starting: async () => {
         await publishDefinitions(this.store, registry.tasks, this.#plan);

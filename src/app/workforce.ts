@@ -12,8 +12,9 @@ import type { StopSignalName } from "../base/process/stop-signals.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Beat } from "../beat/beat.ts";
 import type { BeginNew } from "../broker/enqueue/enqueue.ts";
-import { ReadyWrites } from "../broker/ready-writes.ts";
-import type { Store } from "../store/store.ts";
+import { readiedAt } from "../broker/ready-writes.ts";
+import { ObservedStore } from "../store/observed-store.ts";
+import type { Revision, Store } from "../store/store.ts";
 import type { Worker } from "../worker/worker.ts";
 
 /** How long a stop waits for the loop beside the workers, which is safe to interrupt. */
@@ -22,7 +23,12 @@ const STOP_MS = 1_000;
 /** The workers and Beats of one app in this process. */
 export class Workforce {
   /** The store for the app's broker. It tells these workers when a task was put into a queue. */
-  readonly store: ReadyWrites;
+  readonly store: Store;
+  /**
+   * The revision of the last such commit; 0 if there was none. A worker learns of that task from
+   * its watch a moment later, and must not let another one go first meanwhile.
+   */
+  enqueuedAt: Revision = 0;
   readonly #clock: Clock;
   readonly #alerter: AsyncDisposable | undefined;
   readonly #workers = new Set<Worker>();
@@ -36,7 +42,12 @@ export class Workforce {
 
   constructor(store: Store, clock: Clock, alerter?: AsyncDisposable) {
     this.#alerter = alerter;
-    this.store = new ReadyWrites(store, () => this.#workers.size > 0);
+    this.store = new ObservedStore(store, (parts) => {
+      if (this.#workers.size === 0) return undefined;
+      return (results) => {
+        this.enqueuedAt = Math.max(this.enqueuedAt, readiedAt(parts, results));
+      };
+    });
     this.#clock = clock;
   }
 

@@ -2,6 +2,7 @@
 
 import type { Clock } from "../base/time/clock.ts";
 import type { Epoch } from "../store/epochs.ts";
+import { ObservedStore } from "../store/observed-store.ts";
 import type { Part } from "../store/part.ts";
 import { PassingStore } from "../store/passing-store.ts";
 import type { KeyRange } from "../store/range.ts";
@@ -51,7 +52,18 @@ export class OwnWrites {
 
   /** A view whose commits are remembered, and whose ranges show all that is remembered. */
   through<S extends Store>(store: S): ViewOf<S> {
-    return sameView(store, new AfterOwnWrites(store, this));
+    const observed = new ObservedStore(store, (parts) => {
+      const epoch = store.epochs?.current;
+      return (results) => {
+        // It is not known in which history they were applied.
+        if (epoch?.ended.aborted) return;
+        for (let index = 0; index < results.length; index += 1) {
+          const { applied, revision } = results[index] as PartResult;
+          if (applied) this.note(parts[index] as Part, revision);
+        }
+      };
+    });
+    return sameView(store, new ReadsAfterWrites(observed, this));
   }
 
   /** Notes a part that was applied. */
@@ -94,25 +106,13 @@ export class OwnWrites {
   }
 }
 
-class AfterOwnWrites extends PassingStore {
+/** Repeats a range that does not show the last write yet. */
+class ReadsAfterWrites extends PassingStore {
   readonly #writes: OwnWrites;
 
   constructor(below: Store, writes: OwnWrites) {
     super(below);
     this.#writes = writes;
-  }
-
-  override commit(parts: readonly Part[]): Promise<PartResult[]> {
-    const epoch = this.epochs?.current;
-    return this.below.commit(parts).then((results) => {
-      // It is not known in which history they were applied.
-      if (epoch?.ended.aborted) return results;
-      for (let index = 0; index < results.length; index += 1) {
-        const { applied, revision } = results[index] as PartResult;
-        if (applied) this.#writes.note(parts[index] as Part, revision);
-      }
-      return results;
-    });
   }
 
   override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {

@@ -32,7 +32,7 @@ import type { SharedWatch } from "../coordination/shared-watch.ts";
 import { TopicWatches } from "../coordination/topic-watches.ts";
 import { untilAnswered } from "../coordination/until-answered.ts";
 import { keyRange } from "../store/range.ts";
-import { getSince, readingSince } from "../store/read-since.ts";
+import { getSince, StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store, WatchEvent } from "../store/store.ts";
 import {
   HistoryLostError,
@@ -297,7 +297,7 @@ export class Waiters {
       this.#resetPast(watch, openAt, openAt);
       return openAt;
     }
-    const source = readingSince(this.#store, openAt);
+    const source = new StoreSince(this.#store, openAt);
     const ended = this.#store.epochs?.current.ended;
     const { entries, revision } = await source.range(keyRange(taskKey(id, "state")), { limit: 1 });
     if (ended?.aborted) return this.#findNarrowStart(watch, id);

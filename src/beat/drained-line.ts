@@ -1,7 +1,7 @@
 /** Finds the tasks with `whileDrained` in the line of a drained agent, behind any others. */
 import { inLanes } from "../base/async/lanes.ts";
 import { type KeyRange, pagesOf } from "../store/range.ts";
-import { readingSince } from "../store/read-since.ts";
+import { StoreSince } from "../store/read-since.ts";
 import type { Entry, Revision, Store } from "../store/store.ts";
 import { parseCallKey } from "../task/keys/call-keys.ts";
 import { runsWhileDrained } from "../task/nodes/nodes.ts";
@@ -21,7 +21,7 @@ export class DrainedLine {
     const searched = this.#searched?.range.end === range.end ? this.#searched.revision : 0;
     const found: Entry[] = [];
     let oldest = Number.POSITIVE_INFINITY;
-    for await (const { entries, revision } of pagesOf(readingSince(store, since), range)) {
+    for await (const { entries, revision } of pagesOf(new StoreSince(store, since), range)) {
       oldest = Math.min(oldest, revision);
       const fresh = entries.filter(({ modRevision }) => modRevision > searched);
       const exempt = await inLanes(fresh, async ({ key, modRevision }) => {

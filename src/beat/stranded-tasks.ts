@@ -13,7 +13,7 @@ import { failDuePart } from "../broker/moves/promote.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { keyAbsent, type Part, put } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
-import { getSince, readingSince } from "../store/read-since.ts";
+import { getSince, StoreSince } from "../store/read-since.ts";
 import type { Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
@@ -125,7 +125,7 @@ async function withoutIndexEntry(
   const since = Math.max(...reads.map(({ specRevision }) => specRevision));
   let keys = 0;
   for (const index of [dueRange(INSTANT_MS_MAX), readyRange()]) {
-    for await (const { entries } of pagesOf(readingSince(new PageReader(store), since), index)) {
+    for await (const { entries } of pagesOf(new PageReader(new StoreSince(store, since)), index)) {
       for (const entry of entries) {
         const isDue = entry.key.startsWith(PREFIX.due);
         unlisted.delete((isDue ? idOfDueKey(entry.key) : readOr(entry, decodeReady)?.id) ?? "");

@@ -135,6 +135,10 @@ type TiedPart = Part & { readonly [ENDS_WITH]?: Epoch };
  * Ties a part to an epoch, although it is committed through a store that outlasts it. Once the
  * epoch has ended, the part is refused as if a guard had failed. Its witness still shows whether an
  * earlier copy was applied.
+ *
+ * An `EpochStore` cannot do this: its commit rejects with `HISTORY_LOST`, which would fail the
+ * other callers of a group commit, and leave the producer without the answer of the witness. Nor
+ * can this replace it: a life must not mistake the end of its epoch for a failed guard.
  */
 export function tiedTo(epoch: Epoch | undefined, part: Part): Part {
   return epoch ? ({ ...part, [ENDS_WITH]: epoch } as TiedPart) : part;

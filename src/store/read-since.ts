@@ -2,7 +2,6 @@
  * For code that acts on missing entries, or on entries that no guard covers. A read may be older
  * than what is already known, for instance with etcd 3.4.23, and then proves nothing.
  */
-import type { RangeSource } from "./page-reader.ts";
 import { PassingStore } from "./passing-store.ts";
 import { type KeyRange, keyRange } from "./range.ts";
 import type { Entry, RangeOptions, RangePage, Revision, Store } from "./store.ts";
@@ -24,17 +23,6 @@ export async function getSince(
   return entries[0];
 }
 
-/** The pages of `source`, each as of revision `since` or later; throws like {@link getSince}. */
-export function readingSince(source: RangeSource, since: Revision): RangeSource {
-  return {
-    range: async (range, options) => {
-      const page = await source.range(range, options);
-      requireSince(since, page.revision);
-      return page;
-    },
-  };
-}
-
 /** A store whose reads are as of revision `since` or later; they throw like {@link getSince}. */
 export class StoreSince extends PassingStore {
   readonly #since: Revision;
@@ -48,8 +36,10 @@ export class StoreSince extends PassingStore {
     return getSince(this.below, key, this.#since);
   }
 
-  override range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
-    return readingSince(this.below, this.#since).range(range, options);
+  override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
+    const page = await this.below.range(range, options);
+    requireSince(this.#since, page.revision);
+    return page;
   }
 }
 

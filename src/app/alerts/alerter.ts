@@ -19,8 +19,7 @@ import { UNALERTED } from "../../diagnosis/codes.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { forAlerts } from "../../diagnosis/gist.ts";
 import { DIAGNOSIS } from "../../diagnosis/on-demand.ts";
-import type { Part } from "../../store/part.ts";
-import { PassingStore } from "../../store/passing-store.ts";
+import { ObservedStore } from "../../store/observed-store.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreClosedError, StoreError } from "../../store/store-errors.ts";
 import { alertsKey } from "../../task/keys/diagnosis-keys.ts";
@@ -75,15 +74,10 @@ export class Alerter implements AsyncDisposable {
 
   /** Returns `store` for a producer, which takes part while it writes. */
   observing(store: Store): Store {
-    const noteWrite = () => {
+    return new ObservedStore(store, () => {
       this.#roundsLeft = PRODUCER_ROUNDS;
-    };
-    return new (class extends PassingStore {
-      override commit(parts: readonly Part[]) {
-        noteWrite();
-        return super.commit(parts);
-      }
-    })(store);
+      return undefined;
+    });
   }
 
   /** Stops, after a post that is under way has been recorded. */

@@ -63,13 +63,25 @@ export async function readNodeCalls(store: Store, agent: string): Promise<NodeCa
   const running = new Set(await listHeld(store));
   for (const { id } of await listAcceptances(store)) running.delete(id);
   for (const { id } of recorded) running.delete(id);
-  const others = await inLanes([...running], async (id): Promise<NodeCall[]> => {
-    const task = await readTask(store, id);
-    if (!task?.state || agentRunning(task) !== agent) return [];
-    const startedAt = new Date(task.state.takenAt ?? task.state.at);
-    return [{ id, name: task.spec.name, state: "running", status: "running", startedAt }];
+  const others = (await readUnrecordedCalls(store, [...running]))
+    .filter((call) => call.agent === agent)
+    .map(({ id, name, at }): NodeCall => {
+      return { id, name, state: "running", status: "running", startedAt: new Date(at) };
+    });
+  return [...recorded, ...others];
+}
+
+/** The calls that these running tasks say they make, with the names of the tasks. */
+async function readUnrecordedCalls(store: Store, ids: readonly string[]) {
+  const calls = await inLanes(ids, async (id) => {
+    // Most tasks call no node, and their inputs may be large.
+    const progress = await store.get(taskKey(id, "progress"));
+    const task = progress && readOr(progress, decodeProgress)?.agent && (await readTask(store, id));
+    const agent = task && agentRunning(task);
+    if (!agent || !task.state) return [];
+    return [{ agent, id, name: task.spec.name, at: task.state.takenAt ?? task.state.at }];
   });
-  return [...recorded, ...others.flat()];
+  return calls.flat();
 }
 
 /** Adds the lost calls whose methods the agent still runs. They hold no permits. */
@@ -108,15 +120,10 @@ export async function readCallsOfNodes(
     .map(({ agent, id, record }) => ({ agent, id, at: record.at }));
   const running = new Set(held);
   for (const { id } of recorded) running.delete(id);
-  const others = await inLanes([...running].slice(0, RUNNING_READS_MAX), async (id) => {
-    // Most tasks call no node, and their inputs may be large.
-    const progress = await store.get(taskKey(id, "progress"));
-    const task = progress && readOr(progress, decodeProgress)?.agent && (await readTask(store, id));
-    const agent = task && agentRunning(task);
-    return agent && task.state ? [{ agent, id, at: task.state.takenAt ?? task.state.at }] : [];
-  });
+  const unrecorded = await readUnrecordedCalls(store, [...running].slice(0, RUNNING_READS_MAX));
+  const others = unrecorded.map(({ agent, id, at }) => ({ agent, id, at }));
   const strays = straysOf(live, accepted);
-  const all = [...recorded, ...others.flat(), ...strays].sort((a, b) => a.at - b.at);
+  const all = [...recorded, ...others, ...strays].sort((a, b) => a.at - b.at);
   return { calls: groupBy(all, ({ agent }) => agent), complete: running.size <= RUNNING_READS_MAX };
 }
 

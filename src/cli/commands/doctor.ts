@@ -12,7 +12,6 @@ import { checkSpace } from "../../diagnosis/space.ts";
 import { probeStore } from "../../diagnosis/store-latency.ts";
 import type { Store } from "../../index.ts";
 import { openStore } from "../../store/open-store.ts";
-import type { PostgresLocation } from "../../store/postgres/url.ts";
 import { redactStoreUrl, type StoreConfig, storeLocationOf } from "../../store/store-url.ts";
 import {
   type Cli,
@@ -93,8 +92,11 @@ async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): P
     });
     // Opening waits out a failover, which can take a minute. Say at once what it waits for.
     if (!(await within(checking, { ms: OPENING_MS, clock: cli.clock })) && !opened) {
-      const location = storeLocationOf(options.storeConfig ?? url);
-      if (location.driver === "postgres") early = await printBlockers(cli, location);
+      const store = options.storeConfig ?? url;
+      const isPostgres = storeLocationOf(store).driver === "postgres";
+      early = isPostgres ? (await checkServers(store)).filter(blocksWrites) : [];
+      for (const finding of early) printFinding(cli, finding);
+      if (early.length > 0) cli.exitCode = EXIT.failed;
     }
     await checking;
   } catch (thrown) {
@@ -118,14 +120,6 @@ async function* examine(store: Store, url: string, cli: Cli): AsyncGenerator<Fin
     // Also if a check has failed, because the servers may have said why.
     yield* causesFirst(found);
   }
-}
-
-/** Prints and returns the findings that say why PostgreSQL accepts no writes. */
-async function printBlockers(cli: Cli, location: PostgresLocation): Promise<Finding[]> {
-  const blockers = (await checkPostgres(location).catch(() => [])).filter(blocksWrites);
-  for (const finding of blockers) printFinding(cli, finding);
-  if (blockers.length > 0) cli.exitCode = EXIT.failed;
-  return blockers;
 }
 
 /** Checks the servers of a store that cannot be opened. */

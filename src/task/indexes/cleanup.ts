@@ -17,7 +17,7 @@ import { isKey, PART_OPS_MAX } from "../../store/limits.ts";
 import { PageReader, type RangeSource } from "../../store/page-reader.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { afterKey, type KeyRange, overlap, pagesOf, prefixRange } from "../../store/range.ts";
-import { readingSince, StoreSince } from "../../store/read-since.ts";
+import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   cleanupBelowRange,
@@ -68,7 +68,7 @@ export async function cleanUpAfter(
   const isOver = ({ key, modRevision }: Entry) =>
     modRevision <= (gone.get(idOfCleanupKey(key) ?? "") ?? 0);
   while (ranges.length > 0) {
-    const entries = await entriesIn(readingSince(store, since), ranges.splice(0, TASKS_AT_ONCE));
+    const entries = await entriesIn(new StoreSince(store, since), ranges.splice(0, TASKS_AT_ONCE));
     await carryOut(store, entries.filter(isOver));
   }
 }

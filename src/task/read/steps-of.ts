@@ -1,7 +1,7 @@
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { sizeOf } from "../../store/range.ts";
-import { readingSince } from "../../store/read-since.ts";
+import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { TASK_KEYS_MAX, tasksRange } from "../keys/keyspace.ts";
 import { hasSteps } from "../records/current.ts";
@@ -36,10 +36,10 @@ export async function* tasksBelow(
   id: string,
   { revision, since = 0 }: ReadAt,
 ): AsyncGenerator<TaskBelow, void> {
-  const reader = new PageReader(store);
+  const reader = new PageReader(revision === undefined ? new StoreSince(store, since) : store);
   const source: Pick<PageReader, "range"> =
     revision === undefined
-      ? readingSince(reader, since)
+      ? reader
       : { range: (range, options) => reader.range(range, { ...options, revision }) };
   const parents = new Set([id]);
   let limit = PAGE_FIRST;

@@ -29,7 +29,8 @@ export interface Belongings {
 
 /**
  * Reads what belongs to a task as of `since` or later; `undefined` if that is more than `most`
- * keys. It reads little beyond these, because each may have a payload.
+ * keys, or if a task below it {@link mayBeRetried}, which takes further guards. It reads little
+ * beyond these keys, because each may have a payload.
  *
  * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when the store shows an earlier revision.
  */
@@ -50,6 +51,7 @@ export async function readBelongings(
   const owners = new Set([id]);
   const read = { groups: groupsOf(below.entries), revision: below.revision };
   const tasks = [...amongThese(read, owners)];
+  if (tasks.some(mayBeRetried)) return undefined;
   const storedSteps = pages.flatMap(({ entries }) => entries.map(({ key }) => key));
   const keys = [
     ...tasks.flatMap(keysOf),
@@ -70,6 +72,11 @@ export function marksOf(id: string): string[] {
 /** Whether a step has ended. */
 export function stepEnded({ task: { spec, state } }: TaskBelow): boolean {
   return isFinal(currentState(spec, state).state);
+}
+
+/** Whether a step's undo has failed. Only such a step can be retried without its workflow. */
+export function mayBeRetried(below: TaskBelow): boolean {
+  return stepEnded(below) && isUndoing(below.task.state);
 }
 
 /** All keys of a step that is a task. They fit into one part. */

@@ -8,19 +8,31 @@
  * if the process dies half way, the next one finds the rest. The commit that removes the task
  * itself, last of all, deletes `removing/{id}` as well.
  *
+ * A step whose undo has failed can be retried until `removing/{id}` exists. So the commit that
+ * writes that key is also guarded by the states of such steps.
+ *
  * For a top-level task, the first commit is a recorded intent ({@link removalOf}): readers no
  * longer show the task, and the Beat finishes the removal if its caller dies.
  */
 
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import { PageReader, type RangeSource } from "../../store/page-reader.ts";
-import { del, type Guard, keyPresent, type Part, put, type Write } from "../../store/part.ts";
+import {
+  del,
+  type Guard,
+  keyPresent,
+  keyUnchanged,
+  type Part,
+  put,
+  type Write,
+} from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
-import { readingSince } from "../../store/read-since.ts";
+import { StoreSince } from "../../store/read-since.ts";
 import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { progressWrite } from "../attempts/progress.ts";
 import { taskAsRead } from "../changes/change.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
+import { taskKey } from "../keys/keyspace.ts";
 import { bellKey, removingKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "../read/steps-of.ts";
 import type { StoredTask } from "../read/task-reader.ts";
@@ -29,11 +41,14 @@ import { currentState, hasSteps } from "../records/current.ts";
 import { WITH_STEPS } from "../records/form.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { overWrite } from "../steps/over.ts";
-import { keysOf, marksOf, readBelongings, stepEnded } from "./belongings.ts";
+import { keysOf, marksOf, mayBeRetried, readBelongings, stepEnded } from "./belongings.ts";
 import { removePart } from "./remove-part.ts";
 
 /** Most deletions per commit, a small share of the store's time. */
 export const DELETIONS_MAX = 200;
+
+/** With more failed undos than this, a part may have no room to guard them all. */
+const UNDO_GUARDS_MAX = 20;
 
 /** Entries per read. One of the mail may have 150 kB. */
 const PAGE: Record<RemovedBy<"tree">, number> = { step: DELETIONS_MAX, mail: 50 };
@@ -114,8 +129,7 @@ async function* emptying(store: Store, task: TreeRemoval): AsyncGenerator<void, 
   const first = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
   const few = await readBelongings(store, id, since, DELETIONS_MAX);
   if (few) return few.ended && commitAll(store, guards, [...first, ...few.keys.map(del)]);
-  for await (const below of tasksBelow(store, id, { since })) if (!stepEnded(below)) return false;
-  if (!(await commitAll(store, guards, first))) return false;
+  if (!(await beginRemoval(store, task, first))) return false;
   const begun = [keyPresent(removingKey(id))];
   let deletes: Write[] = [];
   for await (const keys of keysInOrder(store, task)) {
@@ -129,12 +143,34 @@ async function* emptying(store: Store, task: TreeRemoval): AsyncGenerator<void, 
   return commitAll(store, begun, deletes);
 }
 
+/** Commits `first` if all tasks below have ended. Returns whether they may be deleted now. */
+async function beginRemoval(
+  store: Store,
+  { id, since, guards }: TreeRemoval,
+  first: readonly Write[],
+): Promise<boolean> {
+  const unretried: Guard[] = [];
+  for await (const below of tasksBelow(store, id, { since })) {
+    if (!stepEnded(below)) return false;
+    if (!mayBeRetried(below) || unretried.length > UNDO_GUARDS_MAX) continue;
+    unretried.push(keyUnchanged(taskKey(below.task.id, "state"), below.task.stateRevision));
+  }
+  const [result] = await store.commit([{ guards: [...guards, ...unretried], writes: first }]);
+  if (!result?.applied) return false;
+  if (unretried.length <= UNDO_GUARDS_MAX) return true;
+  // Some steps had no guard. If one was retried, the removal goes on once it has ended again.
+  for await (const below of tasksBelow(store, id, { since: result.revision })) {
+    if (!stepEnded(below)) return false;
+  }
+  return true;
+}
+
 /** The keys of all that belongs to a task, children first, in groups that go in one commit. */
 async function* keysInOrder(
   store: Store,
   { id, since }: TreeRemoval,
 ): AsyncGenerator<readonly string[], void> {
-  const source = readingSince(new PageReader(store), since);
+  const source = new PageReader(new StoreSince(store, since));
   const parents: { readonly id: string; readonly keys: readonly string[] }[] = [];
   for await (const below of tasksBelow(store, id, { since })) {
     const keys = keysOf(below);

@@ -2,7 +2,7 @@
 
 import { PageReader } from "../../store/page-reader.ts";
 import { pagesOf } from "../../store/range.ts";
-import { getSince, readingSince } from "../../store/read-since.ts";
+import { getSince, StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { startKey } from "../keys/signal-keys.ts";
@@ -30,7 +30,7 @@ export async function readUnread(
   id: string,
   since: Revision,
 ): Promise<UnreadSignal[]> {
-  const source = readingSince(new PageReader(store), since);
+  const source = new PageReader(new StoreSince(store, since));
   const unread: (UnreadSignal & { readonly asks: boolean })[] = [];
   for await (const { entries } of pagesOf(source, signalsRange(id), { limit: PAGE_ENTRIES })) {
     for (const entry of entries) {

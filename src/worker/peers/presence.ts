@@ -3,8 +3,8 @@
  *
  * The key is attached to the session's lease and every put is guarded by the session, so nothing
  * can bring it back once it is gone. Changes are written at most every {@link PAUSE_MS}, each time
- * with the latest values; without changes nothing is written. A failed write is repeated after the
- * same pause: the changes only inform, and no outcome depends on them.
+ * with the latest values; without changes nothing is written. The session repeats a failed write at
+ * its next check of the key: the changes only inform, and no outcome depends on them.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
@@ -64,16 +64,12 @@ export class Presence {
     this.#waiting?.();
     this.#waiting = undefined;
     if (this.#ended || record === this.#written) return;
-    const written = this.#session.put(encodeRecord(record)).then(
-      () => {
-        this.#written = record;
-      },
-      (error: unknown) => {
-        // The end of the session, as after a restore, is reported already.
-        if (this.#ended || this.#session.lost.aborted) return;
-        publish("etask:loop:failed", { loop: "presence", error });
-      },
-    );
+    this.#written = record;
+    const written = this.#session.put(encodeRecord(record)).catch((error: unknown) => {
+      // The end of the session, as after a restore, is reported already.
+      if (this.#ended || this.#session.lost.aborted) return;
+      publish("etask:loop:failed", { loop: "presence", error });
+    });
     // The pause starts now; a write still in flight at its end is awaited first.
     this.#waiting = this.#runtime.clock.after(PAUSE_MS, () => {
       written.then(() => this.#write());

@@ -4,6 +4,7 @@ import { runTask } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { runChunk } from "../steps/map/chunk.ts";
+import { requireNoHook } from "../steps/map/chunk-hook.ts";
 import type { Rehearsal } from "../steps/rehearsal.ts";
 import type { AttemptContext } from "./attempt-context.ts";
 import type { AttemptRun } from "./attempt-run.ts";
@@ -42,6 +43,7 @@ export function callHandler(
   const call =
     spec.tags && suspicion ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
   if (spec.chunk) {
+    requireNoHook(task);
     const inputs = [...(input as unknown[])];
     for (const index of spec.absent ?? []) if (inputs[index] === null) inputs[index] = undefined;
     return runChunk(run.steps, inputs, async (one, prefix) => {

@@ -64,6 +64,27 @@ describe.each(WAYS)("after %s", (_, way) => {
     expect(calls).toEqual(["load", "debit", "debit", "credit"]);
   });
 
+  test("an enqueue that outlasts the restore does not give its task to the old life", async () => {
+    await using world = createWorld();
+    const runs: string[] = [];
+    const charge = defineTask({
+      name: "charge",
+      atMostOnce: true,
+      run: (which: string) => void runs.push(which),
+    });
+    const { worker, mark, back } = await start(world, [charge]);
+    await world.drive(worker.start());
+    await world.drive((await world.drive(charge.delay("first"))).result());
+    await world.clock.advance(100);
+    mark();
+    // The store is away at once, so the commit with the take is sent again after the restore.
+    const restored = back({ ...way, outageMs: 200 });
+    const enqueued = charge.delay("second");
+    await Promise.race([restored, enqueued]);
+    await world.drive((await world.drive(enqueued)).result());
+    expect(runs).toEqual(["first", "second"]);
+  });
+
   test("a task whose end is lost runs again without blame, though its batch has ended", {
     tags: "long",
   }, async () => {

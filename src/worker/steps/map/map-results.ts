@@ -2,7 +2,7 @@ import { copyJson } from "../../../base/values/json.ts";
 import { untilAnswered } from "../../../coordination/until-answered.ts";
 import { PageReader } from "../../../store/page-reader.ts";
 import type { KeyRange } from "../../../store/range.ts";
-import { readingSince } from "../../../store/read-since.ts";
+import { StoreSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
 import { StepFailedError, type StepResults } from "../../../task/define/steps.ts";
 import { tasksRange } from "../../../task/keys/keyspace.ts";
@@ -37,7 +37,7 @@ export async function* readMany(
 ): AsyncGenerator<StoredTask, void> {
   const parent = attempt.id;
   const prefix = `${parent}/${name}.`;
-  const reader = readingSince(new PageReader(store), since);
+  const reader = new PageReader(new StoreSince(store, since));
   const startOf = (index: number) => tasksRange(`${parent}/${nameOfOne(name, index)}`).start;
   const [start, end] = [startOf(from), to === undefined ? tasksRange(prefix).end : startOf(to)];
   for (let range: KeyRange | undefined = { start, end }; range; ) {

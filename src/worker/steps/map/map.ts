@@ -38,6 +38,7 @@ import {
 import { PermitsAbove } from "../kinds/held-above.ts";
 import { redriveChild } from "../kinds/redrive-child.ts";
 import { Tries } from "../kinds/tries.ts";
+import { requireNoPublishedHook } from "./chunk-hook.ts";
 import { countOf, type GivenInputs, takeInputs } from "./given-inputs.ts";
 import { MANY_MAX, MapInputs, tooManyTasks } from "./map-inputs.ts";
 import { indexInStep, MapResults, nameOfOne } from "./map-results.ts";
@@ -51,6 +52,7 @@ export class MapWork implements StepWork {
   readonly step: Step;
   readonly kind = "tasks";
   readonly #inputs: MapInputs;
+  readonly #task: RegisteredTask;
   readonly #tasks: MapTasks;
   readonly #tries: Tries;
   readonly #openMax: number;
@@ -86,6 +88,7 @@ export class MapWork implements StepWork {
     { open = MANY_MAX, failures = "stop", chunk, ...options }: Omit<MapOptions, "as">,
   ) {
     this.step = step;
+    this.#task = task;
     const { engine, stored, key } = step;
     const { host, journal } = engine;
     const record = stored?.record;
@@ -253,6 +256,9 @@ export class MapWork implements StepWork {
 
   /** Stores the inputs, unless that was done, and starts as many tasks as there is room for. */
   async #startTasks(): Promise<void> {
+    if (this.#chunk !== undefined && this.#begun === 0) {
+      await requireNoPublishedHook(this.step.engine.host, this.#task);
+    }
     this.#total ??= await this.#storeInputs();
     const room = this.#openMax - this.#open.length;
     if (this.#tasks.again.length > 0) return this.#startAgain(this.#tasks.takeAgain(room));

@@ -12,7 +12,7 @@ import type { Runtime } from "../../../base/async/loop.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { RangeSource } from "../../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../../store/range.ts";
-import { readingSince } from "../../../store/read-since.ts";
+import { StoreSince } from "../../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../../store/store.ts";
 import {
   LINE_BUCKETS,
@@ -93,7 +93,7 @@ export class LineFollower implements TakingSource {
     const after = await currentRevision(store);
     this.window.restart(after);
     // With older data, a line could stay hidden until the next round.
-    const reading = this.#readAll(readingSince(store, after), range, signal);
+    const reading = this.#readAll(new StoreSince(store, after), range, signal);
     // Events that arrive meanwhile do not wait for the end of this.
     reading.catch(() => this.#rounds.end());
     try {
