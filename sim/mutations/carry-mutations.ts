@@ -22,7 +22,10 @@ const BOOKING: Program = {
 };
 /** The same, and the second try of its undo takes a while. */
 const SLOW_REFUND: Program = {
-  stages: [strict({ kind: "function", tries: [], undo: ["fail for good", "dawdle"] }), strict(SLEEP)],
+  stages: [
+    strict({ kind: "function", tries: [], undo: ["fail for good", "dawdle"] }),
+    strict(SLEEP),
+  ],
 };
 const NESTED: Program = {
   stages: [

@@ -28,6 +28,7 @@ async function setup() {
       if (!away) return inner.commit(...given);
       return Promise.reject(new StoreUnavailableError("It is away.", "no"));
     },
+    range: (...given: Parameters<Store["range"]>) => inner.range(...given),
     grant: (ttlMs: number) => inner.grant(ttlMs),
     keepAlive: (lease: LeaseId) => inner.keepAlive(lease),
     revoke: (lease: LeaseId) => inner.revoke(lease),
