@@ -20,13 +20,6 @@ const LOOP: Program = { ...SLEEPING, laps: 1 };
 const BOOKING: Program = {
   stages: [strict({ kind: "function", tries: [], undo: ["fail for good"] }), strict(SLEEP)],
 };
-/** The same, and the second try of its undo takes a while. */
-const SLOW_REFUND: Program = {
-  stages: [
-    strict({ kind: "function", tries: [], undo: ["fail for good", "dawdle"] }),
-    strict(SLEEP),
-  ],
-};
 const NESTED: Program = {
   stages: [
     strict({ kind: "saga", program: { stages: [strict({ kind: "saga", program: BOOKING })] } }),
@@ -226,12 +219,15 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     when: "The commit of a removal is slow, and a failed undo below is retried meanwhile.",
     plan: definePlan({
       steps: [
-        at(500, enqueue({ stages: [strict({ kind: "saga", program: SLOW_REFUND })] })),
+        at(500, enqueue({ stages: [strict({ kind: "saga", program: BOOKING })] })),
         at(1_500, CANCEL),
         at(6_000, { kind: "remove" }),
         { ...at(6_200, { kind: "retry below" }), actor: "beat" },
       ],
-      incidents: [{ at: 5_900, kind: "slow", on: "+removing/g", ms: 500 }],
+      incidents: [
+        { at: 5_000, kind: "kill", actor: "worker", ms: 3_000 },
+        { at: 5_900, kind: "slow", on: "+removing/g", ms: 500 },
+      ],
     }),
   },
   {
