@@ -215,7 +215,7 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
         replace: "return below === undefined;",
       },
     ],
-    caughtBy: ["R11"],
+    caughtBy: ["I2"],
     when: "The commit of a removal is slow, and a failed undo below is retried meanwhile.",
     plan: definePlan({
       steps: [

@@ -96,16 +96,9 @@ export class SurvivalCheck {
     }
   }
 
-  /**
-   * A failed undo stays until it is repeated or resolved, or the topmost task is removed. One that
-   * is being repeated is never removed.
-   */
+  /** A failed undo stays until it is repeated or resolved, or the topmost task is removed. */
   #checkUndo({ revision, id, before, next }: TaskStep): void {
-    if (!before || !undoes(before)) return;
-    if (!isFinal(before.state)) {
-      if (!next) this.#find("R11", revision, id, "it is removed before its undo has ended");
-      return;
-    }
+    if (!before || !isFinal(before.state) || !undoes(before)) return;
     const find = (what: string) => this.#find("R11", revision, id, `its undo has failed, ${what}`);
     if (!next && !this.#isGoing(id.split("/")[0] as string)) find("and it is removed");
     if (next && !isFinal(next.state) && !undoes(next)) find("and it begins a new run");
