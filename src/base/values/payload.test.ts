@@ -1,6 +1,8 @@
+import { isDeepStrictEqual } from "node:util";
 import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { digestOf } from "./digest.ts";
 import { decodeJson, encodeJson } from "./json.ts";
 import { JSON_DEPTH_MAX, payloadOf } from "./payload.ts";
 
@@ -14,12 +16,14 @@ const tooLarge = (message: RegExp) =>
     message: expect.stringMatching(message),
   });
 
-test("payload: comes out of the store as JSON.stringify would have written it", () => {
+test("payload: every accepted value equals its stored form, as JSON.stringify writes it", () => {
   const given = fc.letrec<{ value: unknown }>((tie) => ({
     value: fc.oneof(
       { maxDepth: 4 },
       fc.constantFrom(null, true, false, undefined, -0),
-      fc.string(),
+      fc.constantFrom({ toJSON: () => -0 }, Object.create(null), new Array(2), "\ud800"),
+      fc.constantFrom(runInNewContext("({ list: [-0] })"), { [Symbol("hidden")]: 1 }),
+      fc.string({ unit: "binary" }),
       fc.integer(),
       fc.double({ noNaN: true, noDefaultInfinity: true }),
       fc.date({ noInvalidDate: true }),
@@ -35,9 +39,13 @@ test("payload: comes out of the store as JSON.stringify would have written it", 
     fc.property(given, (value) => {
       const copy = taken(value);
       expect(JSON.stringify(copy)).toBe(JSON.stringify(value));
-      if (value !== undefined)
-        expect(decodeJson(encodeJson(copy))).toEqual(decodeJson(encodeJson(value)));
+      if (value === undefined) return;
+      const stored = decodeJson(encodeJson(value));
+      expect(isDeepStrictEqual(copy, stored)).toBe(true);
+      // Keys that were derived from the stored value stay valid.
+      expect(digestOf(copy)).toBe(digestOf(stored));
     }),
+    { seed: 90, numRuns: 1_000, examples: [[-0], [{ lines: [-0] }]] },
   );
 });
 

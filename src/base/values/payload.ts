@@ -4,7 +4,8 @@
  * It is copied immediately, as `JSON.stringify` would write it: fields that are `undefined` are
  * left out, in a list they become null, and `toJSON` is called. Anything else that JSON would
  * change or lose is refused with its path. So later changes by the caller have no effect, and
- * writing the copy cannot fail.
+ * writing the copy cannot fail. The copy equals what is read back from the store, so it can be
+ * compared with a stored value.
  *
  * A value that is far too large is refused as soon as that is known, before all of it was read.
  */
@@ -148,7 +149,8 @@ class Copier {
         return value;
       case "number":
         this.#count(1, NUMBER_BYTES_MAX);
-        if (Number.isFinite(value)) return value;
+        // JSON writes -0 as 0.
+        if (Number.isFinite(value)) return value === 0 ? 0 : value;
         throw this.notJson(String(value), "JSON has no such number");
       case "boolean":
         this.#count(4, 5);

@@ -12,7 +12,7 @@ import type { BudgetWriter } from "./budget-writer.ts";
 import { StartCosts } from "./start-costs.ts";
 
 /** The costs of a try. */
-export type TryCosts = Pick<AttemptCosts, "begin" | "set" | "close">;
+export type TryCosts = Pick<AttemptCosts, "begin" | "set" | "close"> & Pick<StartCosts, "startBy">;
 
 /** Reserves `cost` in each of the budgets. */
 export function reserveTry(

@@ -69,7 +69,7 @@ function learnedOf(task: StoredTask, types: TimesByType): Allowance | undefined 
     if (!asleep.signals || asleep.on.length > 0 || asleep.failing || mayExpire) return undefined;
     return learned("steps", state.at, lasted);
   }
-  if (state.error || snoozesOf(state) - (state.refused ?? 0) < SNOOZES_MIN) return undefined;
+  if (state.error || snoozesOf(state) < SNOOZES_MIN) return undefined;
   const since = state.firstAt ?? spec.dueAt ?? spec.createdAt;
   return learned("put-off", since, lasted.count > 0 ? lasted : ran, spec.totalMs);
 }

@@ -7,19 +7,18 @@
  *
  * | function | question | decides |
  * |---|---|---|
- * | `isUnstarted` | Has no worker had it? | whether a step can be cancelled without a trace |
- * | `hasBegun` | May a handler have run, in any run? | expiry, debounce, undo, new keys |
+ * | `isUnstarted` | Does this run wait for its first start? | what a failing map cancels |
+ * | `hasBegun` | May its handler have run? | expiry, debounce, undo, new keys |
  * | `hasBegunThisRun` | Is an attempt counted for this run? | whether an end interrupted it |
  * | `hasShownWork` | Would a person say that it is under way? | only the status that is shown |
  * | `mayHaveCalls` | May an agent have a record of a call? | whether to search for one |
  * | `mayHaveWorked` | May an ended task have had its effect? | whether its replacement starts |
  *
- * A task that a worker took and gave back is neither unstarted nor begun. One whose handler failed
- * or obeyed a cancel has begun, but has not worked.
+ * A task that a worker took and gave back is neither unstarted nor begun; one that was retried by
+ * hand is both. One whose handler failed or obeyed a cancel has begun, but has not worked.
  */
 import { isOutcomeUnknown } from "../failure.ts";
 import type { Counts, ReadyRecord, SpecRecord, StateRecord } from "./records.ts";
-import { isFinal } from "./state.ts";
 
 /** A task's state; without a state record the task waits as its spec says. */
 export function currentState(spec: SpecRecord, state: StateRecord | undefined): StateRecord {
@@ -80,7 +79,8 @@ export function snoozesOf({ snoozed = 0, slept = 0 }: Partial<Counts>): number {
 /** Whether a task waits, and no worker has taken it yet, or no agent has accepted it. */
 export function isUnstarted(state: StateRecord | undefined): boolean {
   if (!state) return true;
-  if (state.state === "running" || isFinal(state.state)) return false;
+  // An undo begins with a new record, which has no `takenAt`.
+  if (waitOf(state) === undefined || isUndoing(state)) return false;
   if (state.takenAt === undefined) return true;
   return Boolean(state.refused) && outcomesOf(state) === 0 && !hasSteps(state);
 }

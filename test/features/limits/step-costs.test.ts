@@ -81,6 +81,26 @@ test("each failed try, a step without an estimate and an undo are charged", asyn
   expect(await t.used()).toBe(47);
 });
 
+test.each([false, true])(
+  "a step that only waited for its budget has not begun (undoIfUnsure: %s)",
+  async (undoIfUnsure) => {
+    const undone: string[] = [];
+    await using t = await open(async (_, ctx) => {
+      for (const name of ["first", "second"]) {
+        const undo = () => void undone.push(name);
+        await ctx.step(name, () => name, { cost: 150, undo, undoIfUnsure });
+      }
+    });
+    const handle = await t.task.delay();
+    await t.clock.advance(20_000);
+    expect((await handle.state()).state).toBe("pending");
+    await handle.cancel();
+    await t.until(handle.settle());
+    const { warnings } = await t.app.tasks.retry(handle.id, { dryRun: true });
+    expect([undone, warnings]).toEqual([["first"], []]);
+  },
+);
+
 test("an overdrawn budget holds the next step in its line, until it is raised", async () => {
   await using t = await open(async (call) => {
     await call("a", 10, 150);

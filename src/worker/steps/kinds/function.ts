@@ -140,9 +140,9 @@ export class FunctionWork implements StepWork {
     const since = host.runtime.clock.now();
     this.#blocked = undefined;
     this.#isCalledOff = false;
-    const declared = undos.begins(this.step);
-    const isStopped = declared && (await declared.then(() => host.cancel ?? host.isStopping));
-    if (isStopped || (this.#cost !== undefined && host.budgets && !(await this.#pay(this.#cost)))) {
+    const cost = host.budgets && this.#cost;
+    const mayBegin = cost === undefined ? this.#declareUndo() : this.#pay(cost);
+    if (mayBegin && !(await mayBegin)) {
       this.step.state = { is: "deferred" };
       return;
     }
@@ -174,13 +174,31 @@ export class FunctionWork implements StepWork {
     this.step.end(await this.step.save({ ...done, ...result }));
   }
 
-  /** Charges the next try. Returns whether it may begin. */
+  /** Records the step's undo, if that is still to do. Resolves to whether the try may begin. */
+  #declareUndo(): Promise<boolean> | undefined {
+    const { host, undos } = this.step.engine;
+    return undos.begins(this.step)?.then(() => !host.cancel && !host.isStopping);
+  }
+
+  /**
+   * Charges the next try, and only then records its undo: a step that waits for its budget has not
+   * begun, and needs none. Returns whether the try may begin.
+   */
   async #pay(cost: number): Promise<boolean> {
     const { host } = this.step.engine;
+    const isStopped = () => this.#isCalledOff || host.cancel || host.isStopping;
     const costs = await host.budgets?.charge(cost);
-    if (!costs || this.#isCalledOff || host.cancel || host.isStopping) {
-      await costs?.close();
-      return false;
+    if (!costs) return false;
+    const declared = isStopped() ? undefined : this.#declareUndo();
+    await declared?.catch(async (error) => {
+      await costs.close();
+      throw error;
+    });
+    // A try that begins after the date of its charge would not count for a whole period.
+    const isLate = declared && host.runtime.clock.now() > (costs.startBy ?? Infinity);
+    if (isStopped() || isLate) {
+      await costs.close();
+      return !isStopped() && this.#pay(cost);
     }
     costs.begin();
     this.#costs = costs;
