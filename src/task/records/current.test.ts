@@ -8,7 +8,8 @@ import {
   UNDO,
   waitOf,
 } from "./current.ts";
-import type { SpecRecord, StateRecord } from "./records.ts";
+import type { SpecRecord } from "./records.ts";
+import type { StateRecord } from "./state-record.ts";
 
 const SPEC: SpecRecord = { id: "a", name: "a", queue: "default", priority: 5, createdAt: 0 };
 

@@ -19,7 +19,8 @@ test("a failing map does not cancel an item whose undo waits for a worker", asyn
     name: "trip",
     run: async (_, ctx) => void (await ctx.map(book, ["hotel", "flight"])),
   });
-  await using t = await testApp({ tasks: [book, trip], clock, logger: false });
+  const worker = { queues: ["default", "bookings"] };
+  await using t = await testApp({ tasks: [book, trip], clock, worker, logger: false });
   const handle = await trip.delay();
   await clock.advance(1_000);
   await t.app.queues.pause("bookings");
