@@ -15,7 +15,8 @@ const NAMESAKES: Readonly<Record<string, RegExp>> = {
 };
 
 /** Sources and types from which a counter must not be destructured. */
-const COUNTS = /\b(state|current|last|end|counts|ready|Counts|StateRecord|ReadyRecord|suspect|currentState|countsOf)\b/;
+const COUNTS =
+  /\b(state|current|last|end|counts|ready|Counts|StateRecord|ReadyRecord|suspect|currentState|countsOf)\b/;
 
 const DEFAULTS = /\bsteps [!=]== 1\b|[{,] (generation|round) = 1\b|\b(generation|round) \?\? 1\b/;
 
