@@ -87,8 +87,8 @@ test.each([false, true])(
     const undone: string[] = [];
     await using t = await open(async (_, ctx) => {
       for (const name of ["first", "second"]) {
-        const undo = () => void undone.push(name);
-        await ctx.step(name, () => name, { cost: 150, undo, undoIfUnsure });
+        const options = { cost: 150, undo: () => void undone.push(name) };
+        await ctx.step(name, () => name, undoIfUnsure ? { ...options, undoIfUnsure } : options);
       }
     });
     const handle = await t.task.delay();
