@@ -83,7 +83,10 @@ export function taskPlan(task: RegisteredTask, shared: SharedOptions): TaskPlan 
   return plan;
 }
 
-/** The fields of a plan that older versions know; the keys of claims depend on them alone. */
+/**
+ * The fields of a plan that older versions know; the keys of claims depend on them alone;
+ * compat(data).
+ */
 const CLAIMED = ["task", "queue", "priority", "totalTimeout", "expiresIn"];
 
 /** The text by which canvases with the same claim are told apart. */
@@ -102,9 +105,12 @@ export function claimText(plan: unknown): string {
  */
 export function stepOf(plan: TaskPlan, known: RegisteredTask | undefined): BaseTask {
   const step: Record<string, unknown> = {
-    ...{ name: plan.task, input: known?.input, agentOf: known?.agentOf },
+    name: plan.task,
+    input: known?.input,
+    agentOf: known?.agentOf,
     callsAgent: known ? known.callsAgent : plan.whileDrained,
-    ...{ run: nowhere, bind: nowhere },
+    run: nowhere,
+    bind: nowhere,
   };
   // Every part of a canvas passes here whenever it is played.
   for (const option of TASK_OPTIONS as (keyof TaskOptions)[]) {

@@ -59,28 +59,36 @@ interface OwnTimeRule extends Rule {
 /** The rows that `too-long.ts` applies. `late` is any wait beyond the task's `warnAfter`. */
 export const OWN_TIME: Readonly<Record<"running" | "steps" | "put-off" | "late", OwnTimeRule>> = {
   running: {
-    ...{ check: "durations", code: "running-too-long", factor: 4, afterMs: 600_000, cancels: true },
+    check: "durations",
+    code: "running-too-long",
+    factor: 4,
+    afterMs: 600_000,
+    cancels: true,
     says: "running too long",
     advice: "If that is normal, set a longer warnAfter. If they hang, set a timeout, and run:",
   },
   steps: {
-    ...{ check: "signals", code: "signal-overdue", factor: 10, afterMs: 7 * 86_400_000 },
+    check: "signals",
+    code: "signal-overdue",
+    factor: 10,
+    afterMs: 7 * 86_400_000,
     says: "waiting too long for a signal or callback",
     advice: "If that is normal, set a longer warnAfter. Otherwise check the sender, and run:",
   },
   "put-off": {
-    ...{
-      check: "durations",
-      code: "snoozing-too-long",
-      factor: 4,
-      afterMs: 900_000,
-      cancels: true,
-    },
+    check: "durations",
+    code: "snoozing-too-long",
+    factor: 4,
+    afterMs: 900_000,
+    cancels: true,
     says: "snoozing again and again",
     advice: "Check what they wait for. If it will never come, set a totalTimeout, and run:",
   },
   late: {
-    ...{ check: "durations", code: "task-late", factor: 1, afterMs: Infinity },
+    check: "durations",
+    code: "task-late",
+    factor: 1,
+    afterMs: Infinity,
     says: "still unfinished",
     advice: "Remove the obstacle, or set a longer warnAfter:",
   },
@@ -101,6 +109,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     check: "kinds",
     waitFor: () => "a worker that knows the task type",
   },
+  // compat(api): no longer reported.
   "workers-outdated": {
     ...MISSING,
     check: "kinds",
