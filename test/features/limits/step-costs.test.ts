@@ -88,7 +88,8 @@ test.each([false, true])(
     await using t = await open(async (_, ctx) => {
       for (const name of ["first", "second"]) {
         const options = { cost: 150, undo: () => void undone.push(name) };
-        await ctx.step(name, () => name, undoIfUnsure ? { ...options, undoIfUnsure } : options);
+        if (undoIfUnsure) await ctx.step(name, () => name, { ...options, undoIfUnsure });
+        else await ctx.step(name, () => name, options);
       }
     });
     const handle = await t.task.delay();
