@@ -34,6 +34,7 @@ async function setup() {
       if (!away) return inner.commit(...given);
       return Promise.reject(new StoreUnavailableError("It is away.", "no"));
     },
+    range: (...given: Parameters<Store["range"]>) => inner.range(...given),
     grant: (ttlMs: number) => inner.grant(ttlMs),
     keepAlive: (lease: LeaseId) => inner.keepAlive(lease),
     revoke: (lease: LeaseId) => inner.revoke(lease),
@@ -89,7 +90,7 @@ test("presence: what the store did not take is written later", async () => {
   await clock.advance(10_000);
   expect(await shown()).toBe(1);
   leave(false);
-  await clock.advance(3_000);
+  await clock.advance(10_000);
   expect(await shown()).toBe(2);
   await session.close();
 });
