@@ -14,14 +14,14 @@ import { testApp } from "../../../src/testing/index.ts";
 
 const fail = (_input?: unknown): Promise<unknown> => Promise.reject(new Error("Sold out."));
 
-/** A failing task, and one above it. The hook takes 40 s. */
+/** A failing task, and one above it. The hook takes 3 s. */
 function shipping() {
   const events: string[] = [];
   const ship = defineTask({
     name: "ship",
     run: fail,
     onFailed: async (_failed, ctx) => {
-      await ctx.sleep("provider", "40s");
+      await ctx.sleep("provider", "3s");
       events.push("refund");
     },
   });
@@ -49,11 +49,11 @@ test("a round that waits for a grandchild's hook uses no start, and why names th
   });
   await using t = await testApp({ tasks: [ship, order, loop] });
   await loop.delay(1, { id: "a" });
-  await t.skip("10s");
+  await t.skip("1s");
   const hook = await hookOf(t.app, "a/order/ship");
   const { reasons } = await t.app.tasks.why("a");
   expect(reasons[0]?.text).toContain(`hook ${hook} of task a/order/ship has ended`);
-  await t.skip("1m");
+  await t.skip("3s");
   expect(events).toEqual(["refund", "round 2"]);
 });
 
@@ -65,7 +65,7 @@ test("a task that waits for the one it replaces uses no start, and why names tha
     unique: { key: "shop", replace: true },
     run: async (version: number, ctx) => {
       if (version === 2) return void events.push("second");
-      const undo = () => (events.push("undo") === 1 ? snooze("1m") : undefined);
+      const undo = () => (events.push("undo") === 1 ? snooze("6s") : undefined);
       await ctx.step("lock", () => 1, { undo });
       await ctx.sleep("later", "1d");
     },
@@ -74,10 +74,10 @@ test("a task that waits for the one it replaces uses no start, and why names tha
   await sync.delay(1, { id: "a" });
   await t.skip("1s");
   await sync.delay(2, { id: "b" });
-  await t.skip("30s");
+  await t.skip("5s");
   const { reasons } = await t.app.tasks.why("b");
   expect(reasons[0]?.text).toContain("task a, which it replaces");
-  await t.skip("31s");
+  await t.skip("1s");
   expect(events).toEqual(["undo", "undo", "second"]);
 });
 
@@ -99,12 +99,12 @@ test.for([
   });
   await using t = await testApp({ tasks: [ship, order, customer] });
   await customer.signalOrStart(1, ordered, null, { id: "a" });
-  await t.skip("10s");
+  await t.skip("1s");
   const hook = await hookOf(t.app, "a/order/ship");
   isFirst = false;
   if (way === "signalOrStart") await customer.signalOrStart(1, ordered, null, { id: "a" });
   else await t.app.tasks.retry("a", way.endsWith("input") ? { input: 2 } : { from: "order" });
-  await t.skip("1m");
+  await t.skip("3s");
   expect((await t.app.tasks.get(hook))?.state).toBe(expected.hook);
   expect(events).toEqual(expected.events);
 });
@@ -118,10 +118,10 @@ test("a retry of a later round leaves the hook of an earlier one", async () => {
   });
   await using t = await testApp({ tasks: [ship, loop] });
   await loop.delay(1, { id: "a" });
-  await t.skip("10s");
+  await t.skip("1s");
   await t.app.tasks.cancel("a");
   await t.app.tasks.retry("a");
-  await t.skip("1m");
+  await t.skip("3s");
   expect(events).toEqual(["refund", "round 2"]);
 });
 
@@ -153,7 +153,7 @@ test("a round stops waiting for a hook that no worker has, with a finding", asyn
   expect((await t.app.tasks.get("a"))?.state).toBe("succeeded");
   expect((await t.app.findings.list()).items).toMatchObject([{ code: "hook-missing", id: hook }]);
   await t.restart({ tasks: [ship] });
-  await t.skip("1m");
+  await t.skip("3s");
   expect((await t.app.tasks.get(hook))?.state).toBe("succeeded");
   expect((await t.app.store.range(findingRange())).entries).toEqual([]);
 });
@@ -161,7 +161,7 @@ test("a round stops waiting for a hook that no worker has, with a finding", asyn
 test("a round keeps waiting for a hook whose queue has no workers", async () => {
   const { t } = await withRemovedHook(["default"]);
   await using _test = t;
-  await t.skip("1m");
+  await t.skip("25s");
   expect((await t.app.tasks.get("a"))?.state).toBe("scheduled");
   expect((await t.app.findings.list()).items).toEqual([]);
 });
@@ -177,7 +177,7 @@ test.for(["retry", "resolve", "retry of the workflow", "resolve of the step"])(
       await ctx.step("heal", async () => {
         await (way.startsWith("retry") ? tasks.retry("a") : tasks.resolve(id, { result: 1 }));
       });
-      await ctx.sleep("later", "1m");
+      await ctx.sleep("later", "2s");
       events.push(`hook after ${(await tasks.get("a"))?.state}`);
     };
     const run = (_: null) => (events.push("run") === 1 ? fail() : 1);
@@ -185,7 +185,7 @@ test.for(["retry", "resolve", "retry of the workflow", "resolve of the step"])(
     const flow = defineTask({ name: "flow", run: (_: null, ctx) => ctx.run(job, null) });
     await using t = await testApp({ tasks: [job, flow] });
     await (id === "a" ? job : flow).delay(null, { id: "a" });
-    await t.skip("2m");
+    await t.skip("4s");
     expect(events.at(-1)).toBe("hook after succeeded");
   },
 );
@@ -204,7 +204,7 @@ test("a hook gets the error's own fields, as a catch does", async () => {
   });
   await using t = await testApp({ tasks: [plain, flow] });
   await Promise.all([plain.delay("plain"), flow.delay("flow")]);
-  await t.skip("1m");
+  await t.skip("3s");
   const own = { status: 402, fields: { status: 402 } };
   expect(errors).toMatchObject({ plain: own, flow: { cause: own } });
 });
