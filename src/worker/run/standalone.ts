@@ -80,13 +80,13 @@ export async function runStandalone<Out>(
   }
 }
 
-interface HostParts extends Pick<StepsHost, "store" | "fail">, Pick<HostSlot, "wait"> {
+interface StandaloneHostDeps extends Pick<StepsHost, "store" | "fail">, Pick<HostSlot, "wait"> {
   readonly clock: Clock;
 }
 
 function hostOf(
   { task, spec }: Standalone,
-  { store, clock, wait, fail }: HostParts,
+  { store, clock, wait, fail }: StandaloneHostDeps,
   state: { readonly isCalling: boolean },
 ): StepsHost {
   const { id, name, queue, priority, createdAt: at } = spec;
@@ -103,9 +103,18 @@ function hostOf(
     throw new Error("A handler that runs without a worker cannot start tasks or sleep.");
   };
   return {
-    ...{ store, attempt, spec, middleware: [], resultBytesMax: 262_144 },
-    ...{ aborted: undefined, cancel: undefined, isStopping: false },
-    ...{ fail, delivers: nothing, nextSequence: unused, leave: unused },
+    store,
+    attempt,
+    spec,
+    middleware: [],
+    resultBytesMax: 262_144,
+    aborted: undefined,
+    cancel: undefined,
+    isStopping: false,
+    fail,
+    delivers: nothing,
+    nextSequence: unused,
+    leave: unused,
     runtime: { clock, random: systemRandom },
     giveUp: new AbortController().signal,
     calledAt: clock.monotonic(),
