@@ -1,6 +1,7 @@
 /**
  * Runs a world whose tasks fail in many ways and have hooks, while users retry, resolve and cancel
- * them, and workflows start over or are replaced. Odd seeds have faults of the store and of processes.
+ * them, and workflows start over or are replaced. Odd seeds have faults
+ * of the store and of processes.
  */
 
 import type { App } from "../../src/app/app.ts";

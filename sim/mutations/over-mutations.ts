@@ -18,8 +18,8 @@ const CANCEL = { at: 2_000, act: { kind: "cancel", id: "t1", graceMs: 0 } } as c
 const OLDER_RETRY: readonly Edit[] = [
   {
     file: "src/broker/retry/begin-run.ts",
-    find: "sequence, hasOpenSteps });",
-    replace: "sequence, hasOpenSteps: false });",
+    find: "sequence, hasOpenSteps, byHook",
+    replace: "sequence, hasOpenSteps: false, byHook",
   },
   {
     file: "sim/sagas/old-work-check.ts",

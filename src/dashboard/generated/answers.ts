@@ -1314,7 +1314,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
     "properties": {
       "code": {
         "type": "string",
-        "enum": ["hook-failed","outcome-unknown","replaced-too-late","undo-failed"]
+        "enum": ["hook-failed","hook-missing","outcome-unknown","replaced-too-late","undo-failed"]
       },
       "id": {"type":"string"},
       "name": {"type":"string"},

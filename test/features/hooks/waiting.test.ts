@@ -77,7 +77,7 @@ test("a task that waits for the one it replaces uses no start, and why names tha
   await t.skip("5s");
   const { reasons } = await t.app.tasks.why("b");
   expect(reasons[0]?.text).toContain("task a, which it replaces");
-  await t.skip("1s");
+  await t.skip("3s");
   expect(events).toEqual(["undo", "undo", "second"]);
 });
 
