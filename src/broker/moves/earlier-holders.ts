@@ -26,7 +26,13 @@ import {
   readRecords,
   type StoredTask,
 } from "../../task/read/task-reader.ts";
-import { currentState, hasSteps, isDeferred, isInDoubt, mayHaveWorked } from "../../task/records/current.ts";
+import {
+  currentState,
+  hasSteps,
+  isDeferred,
+  isInDoubt,
+  mayHaveWorked,
+} from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
 import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { defineSignal } from "../../../src/task/define/signal.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
+import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { createWorld } from "../../support/world.ts";
 
