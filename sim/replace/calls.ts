@@ -1,5 +1,6 @@
 /** What users do in the worlds of this folder. */
 import type { App } from "../../src/app/app.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Scheduler } from "../engine/scheduler.ts";
 import type { Actor } from "../world/actor.ts";
@@ -71,7 +72,10 @@ function workflowOf(chance: Chance, first: NonNullable<Post["stages"]>): Post {
 /** Signals the task with this id, or starts it, also again after its end. */
 function signalOf(chance: Chance, id: string): (app: App) => Promise<unknown> {
   const input = workflowOf(chance, ["listens"]);
-  return (app) => app.registry.get("post").signalOrStart(input as never, NOTE, id, { id });
+  return (app) => {
+    const post = app.registry.get("post") as unknown as BaseTask<Post, unknown>;
+    return post.signalOrStart(input, NOTE, id, { id });
+  };
 }
 
 function changeOf(chance: Chance, id: string): (app: App) => Promise<unknown> {

@@ -93,7 +93,7 @@ export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord 
   if (op === "signal" || op === "cancel") return { ...record, value };
   const { signalId = parseRequestKey(entry.key).place, ...options } = record.options as {
     signalId?: string;
-    unique?: UniqueOptions;
+    unique?: UniqueOptions & { readonly key: string };
   };
   if (record.replacesAlways && options.unique) {
     options.unique = { ...options.unique, replace: "always" };
