@@ -343,8 +343,8 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     edits: [
       edit(
         "src/broker/retry/begin-run.ts",
-        "sequence, hasOpenSteps }",
-        "sequence, hasOpenSteps: false }",
+        "sequence, hasOpenSteps, byHook",
+        "sequence, hasOpenSteps: false, byHook",
       ),
     ],
     shownBy: { mode: "hurry", seeds: [2, 11] },
