@@ -2,7 +2,9 @@
 import { describe, expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type BaseTask, defineStream, defineTask } from "../../../src/index.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import type { LeaseId } from "../../../src/store/store.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
 import { type Restore, restorable } from "../../support/restorable.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -72,16 +74,27 @@ describe.each(WAYS)("after %s", (_, way) => {
       atMostOnce: true,
       run: (which: string) => void runs.push(which),
     });
-    const { worker, mark, back } = await start(world, [charge]);
-    await world.drive(worker.start());
-    await world.drive((await world.drive(charge.delay("first"))).result());
+    // The old life's key outlasts the restore, so the guards of its take still hold.
+    class SlowRevoke extends PassingStore {
+      override async revoke(lease: LeaseId) {
+        await world.clock.sleep(2_000);
+        return this.below.revoke(lease);
+      }
+    }
+    const { decorate, mark, back } = restorable(world);
+    const app = await world.app([charge], { decorate: (store) => decorate(new SlowRevoke(store)) });
+    await world.drive(app.createWorker({ drain: 0 }).start());
+    const { worker: old } = await world.drive((await world.drive(charge.delay("first"))).settle());
+    expect(old).toBeDefined();
     await world.clock.advance(100);
     mark();
     // The store is away at once, so the commit with the take is sent again after the restore.
     const restored = back({ ...way, outageMs: 200 });
     const enqueued = charge.delay("second");
     await Promise.race([restored, enqueued]);
-    await world.drive((await world.drive(enqueued)).result());
+    const task = await world.drive(enqueued);
+    expect((await readTask(world.store, task.id))?.state?.worker).not.toBe(old);
+    await world.drive(task.result());
     expect(runs).toEqual(["first", "second"]);
   });
 
