@@ -84,7 +84,9 @@ describe.each(WAYS)("after %s", (_, way) => {
     const { decorate, mark, back } = restorable(world);
     const app = await world.app([charge], { decorate: (store) => decorate(new SlowRevoke(store)) });
     await world.drive(app.createWorker({ drain: 0 }).start());
-    const { worker: old } = await world.drive((await world.drive(charge.delay("first"))).settle());
+    const first = await world.drive(charge.delay("first"));
+    await world.drive(first.result());
+    const old = (await readTask(world.store, first.id))?.state?.worker;
     expect(old).toBeDefined();
     await world.clock.advance(100);
     mark();
