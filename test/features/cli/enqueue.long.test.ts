@@ -150,8 +150,7 @@ test("enqueue: --replace-always cancels the task that has the key", async () => 
   const call = ["enqueue", "--replace-always", "alarm", "--unique", "s1"];
   const first = await place.etask(...call);
   const second = await place.etask(...call);
-  const app = await place.app();
-  const stored = await app.store.get(`task/${second.stdout}#spec`);
+  const stored = await place.within((app) => app.store.get(`task/${second.stdout}#spec`));
   const { replace } = JSON.parse(Buffer.from(stored?.value ?? []).toString());
   expect(replace).toEqual({ key: "s1", always: 1, of: first.stdout });
 });
