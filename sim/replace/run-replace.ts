@@ -1,7 +1,7 @@
 /**
- * Runs a world in which `unique.replace`, hooks, `again` and `signalOrStart` meet on the same tasks.
- * The oracle and the checks of hooks and of `replace` see each revision. Then the faults stop, and
- * every task must end.
+ * Runs a world in which `unique.replace`, hooks, `again` and `signalOrStart` meet on the same
+ * tasks. The oracle and the checks of hooks and of `replace` see each revision. Then the faults
+ * stop, and every task must end.
  */
 import { chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";

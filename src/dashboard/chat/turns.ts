@@ -63,7 +63,7 @@ export async function cancelTurns(app: App, chat: ChatKey, except?: string): Pro
 
 /**
  * Calls `start`, which enqueues the turn `id`. compat(live, 0.5): a worker of 0.5.0 reads
- * `replace: "always"` as `true`, and fails a turn if the one before succeeds in spite of its cancel.
+ * `replace: "always"` as `true`, and fails a turn if the one before succeeds despite its cancel.
  */
 export async function startTurn(
   app: App,

@@ -13,9 +13,9 @@
  * task. If tasks share a promise, a timer or a connection, that is the task that created it. Before
  * Node 24 such a storage makes every promise of the process slower, and a short task allocates a
  * third more. On those versions it is used only for hooks, for tasks that have tags or a `unique`
- * key or have lost a worker before, and for any task that starts while it is in use. Without it, the
- * log names all possible tasks, and the loss counts against each running one. That is harmless: the
- * next time, the storage is in use.
+ * key or have lost a worker before, and for any task that starts while it is in use. Without it,
+ * the log names all possible tasks, and the loss counts against each running one. That is harmless:
+ * the next time, the storage is in use.
  *
  * The thread that renews the lease writes the record, because the main thread gets no further turn;
  * this may take {@link LAST_MS} at most. All workers of a process die together, so each of them
