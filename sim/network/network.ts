@@ -9,6 +9,7 @@ import { type AllLimits, ETCD_LIMITS } from "../../src/store/limits.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/index.ts";
 import type { Part } from "../../src/store/part.ts";
 import type { LeaseId, PartResult, Revision, WatchBatch } from "../../src/store/store.ts";
+import { type WrongState, wrongStateIn } from "../../test/support/written-states.ts";
 import type { Chance } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
@@ -94,6 +95,8 @@ export class Network {
   /** Number of faults of each kind. */
   readonly faults = new Map<string, number>();
   readonly leases: LeaseId[] = [];
+  /** The first wrong state that a process has written, and the revision of that write. */
+  wrongState: (WrongState & { readonly revision: Revision }) | undefined;
   #writer: Writer | undefined;
 
   constructor(scheduler: Scheduler, chance: Chance, limits: AllLimits = ETCD_LIMITS) {
@@ -148,7 +151,9 @@ export class Network {
     const judged = this.database?.prepare(parts) ?? parts;
     this.#writer = { process, parts, late };
     try {
+      const wrong = wrongStateIn(judged, this.storage);
       const results = this.storage.commit(judged);
+      this.wrongState ??= wrong && { ...wrong, revision: this.storage.revision };
       this.onResults(this.#writer, results);
       return results;
     } finally {

@@ -7,6 +7,7 @@ import type { RegisteredTask } from "../../src/task/define/task.ts";
 import { createSeededRandom } from "../../src/testing/seeded-random.ts";
 import { createVirtualClock, type VirtualClock } from "../../src/testing/virtual-clock.ts";
 import { undeclaredIn } from "./declared-keys.ts";
+import { wrongStateIn } from "./written-states.ts";
 
 const DRIVE_MS_MAX = 3_600_000;
 
@@ -28,12 +29,13 @@ export interface World extends AsyncDisposable {
   until(holds: () => boolean | Promise<boolean>): Promise<void>;
 }
 
-/** Opens a client that refuses keys which the table of key families lacks. */
+/** Opens a client that refuses wrong states, and keys that the table of key families lacks. */
 function openStrictly(storage: MemoryStorage, refusals: Error[]): Store {
   const store = storage.open();
   const commit = store.commit.bind(store);
   store.commit = (parts) => {
-    const refusal = undeclaredIn(parts);
+    const wrong = wrongStateIn(parts, storage);
+    const refusal = wrong ? new Error(`Task ${wrong.id}: ${wrong.what}.`) : undeclaredIn(parts);
     if (!refusal) return commit(parts);
     refusals.push(refusal);
     return Promise.reject(refusal);

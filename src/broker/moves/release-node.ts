@@ -81,5 +81,5 @@ async function disinherit(store: Store, id: string): Promise<void> {
   const state = task?.state;
   const waits = state?.state === "pending" || state?.state === "scheduled";
   if (!task?.spec.inherited || !waits || hasSteps(state) || state.kept) return;
-  await store.commit([move(task, state, { spec: withOwnLimits(task.spec) })]);
+  await store.commit([move(task, amended(state, {}), { spec: withOwnLimits(task.spec) })]);
 }
