@@ -96,8 +96,7 @@ function start({ seed, scheduler, producer, cli, workers, nodes }: Fleet): void 
 
 function reportOf({ scheduler, network, journal }: Fleet, { ids }: Operator): Omit<Report, "plan"> {
   return {
-    findings: journal.findings,
-    ...measuresOf(scheduler, network),
+    ...measuresOf(scheduler, network, journal.findings),
     tasks: ids.length,
     takes: journal.runs.length,
     ends: journal.history.tasks.size - journal.openTasks().length,

@@ -82,7 +82,7 @@ export async function runHooks(
   if (!hasFailed()) for (const id of check.open()) check.fail("I15", id, "it does not end");
   const { findings, takes, ends, hooks } = check;
   const played = new Map([["hook", hooks.size]]);
-  return { findings, ...measuresOf(scheduler, network), played, tasks: IDS.length, takes, ends };
+  return { ...measuresOf(scheduler, network, findings), played, tasks: IDS.length, takes, ends };
 }
 
 function call({ tasks }: App, chance: Chance): Promise<unknown> {

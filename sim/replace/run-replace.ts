@@ -88,7 +88,7 @@ export async function runReplace(
     );
   }
   const counts = { tasks: tasks.length, takes: starts.size, ends: tasks.length };
-  return { findings, ...measuresOf(scheduler, network), played: new Map(), ...counts };
+  return { ...measuresOf(scheduler, network, findings), played: new Map(), ...counts };
 }
 
 function publishTask({ clock, process }: SimLife, began: (id: string) => void) {

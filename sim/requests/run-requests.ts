@@ -53,8 +53,7 @@ export async function runRequests(
   await network.restores?.expectRescued(() => journal.findings.length > 0);
   await finish(world, users);
   return {
-    findings: journal.findings,
-    ...measuresOf(scheduler, network),
+    ...measuresOf(scheduler, network, journal.findings),
     played: journal.played,
     tasks: journal.calls.length,
     takes: journal.takes,

@@ -180,16 +180,10 @@ class World {
   report(): Report {
     return {
       plan: this.#plan,
-      findings: this.#oracle.findings,
-      trace: this.#trace,
-      digest: this.#trace.digest(),
-      events: this.#scheduler.handled,
-      revisions: this.#network.storage.revision,
+      ...measuresOf(this.#scheduler, this.#network, this.#oracle.findings),
       tasks: this.#ledger.orders.length,
       takes: this.#oracle.attempts.takes,
       ends: this.#oracle.ends,
-      virtualMs: this.#scheduler.now,
-      faults: this.#network.faults,
       played: this.#ledger.diary.played,
     };
   }
@@ -466,8 +460,18 @@ function stackOf(error: unknown): string {
 export function measuresOf(
   scheduler: Scheduler,
   network: Network,
-): Pick<Report, "trace" | "digest" | "events" | "virtualMs" | "revisions" | "faults"> {
+  findings: readonly Finding[],
+): Pick<Report, "findings" | "trace" | "digest" | "events" | "virtualMs" | "revisions" | "faults"> {
+  const { wrongState } = network;
+  const wrong: Finding | undefined = wrongState && {
+    invariant: "I3",
+    revision: wrongState.revision,
+    subject: wrongState.id,
+    what: wrongState.what,
+  };
   return {
+    // The oracles' findings come first, because they say what a user would lose.
+    findings: wrong ? [...findings, wrong] : findings,
     trace: scheduler.trace,
     digest: scheduler.trace.digest(),
     events: scheduler.handled,

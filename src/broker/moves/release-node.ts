@@ -19,6 +19,7 @@ import {
 import { listRestarts } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { editionOf, hasSteps } from "../../task/records/current.ts";
+import { amended } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { releaseHolds } from "../limits/held-permits.ts";
 import { withOwnLimits } from "./change-spec.ts";

@@ -40,7 +40,7 @@ import {
   encodeRecord,
   type SpecRecord,
 } from "../../task/records/records.ts";
-import type { SharedFields, StateRecord } from "../../task/records/state-record.ts";
+import type { StateRecord } from "../../task/records/state-record.ts";
 import { MISSING_KEY } from "../../task/steps/paused.ts";
 import { attemptWithExit } from "../../task/stopped-program.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
@@ -52,13 +52,13 @@ import { acquitted } from "./suspects.ts";
 /** Records an attempt that did not end its task. */
 export function attemptWrite(
   id: string,
-  state: SharedFields & Pick<AttemptRecord, "lateExit">,
+  state: StateRecord,
   endedAt: number,
   outcome: AttemptOutcome,
   error?: TaskFailure,
-  retryAt?: number,
+  { retryAt, lateExit }: Pick<AttemptRecord, "retryAt" | "lateExit"> = {},
 ): Write {
-  const { attempt, worker = "", release, agent, attemptAt, takenAt, at, lateExit } = state;
+  const { attempt, worker = "", release, agent, attemptAt, takenAt, at } = state;
   const record: AttemptRecord = {
     attempt,
     worker,
@@ -95,7 +95,8 @@ export function retried(
     ...firstStartOf(attempt.state),
     ...(attempt.state.attemptAt && { attemptAt: 0 }),
   };
-  const history = attemptWrite(attempt.id, attempt.state, at, outcome, error, at + delayMs);
+  const retryAt = at + delayMs;
+  const history = attemptWrite(attempt.id, attempt.state, at, outcome, error, { retryAt });
   const also = [history, ...facts.also];
   if (step) {
     also.push(step, ...deadlinesWithSteps(attempt, facts.spec));

@@ -141,7 +141,7 @@ export function lastAttempt({ spec, attempts, progress }: StoredTask, ended: Sta
   if (attempt === 0 || worker === undefined || takenAt === undefined) return [];
   if (attempts.at(-1)?.attempt === attempt) return [];
   const late = progress?.lateExit?.attempt === attempt && { lateExit: progress.lateExit };
-  return [attemptWrite(spec.id, { ...ended, ...late }, ended.at, outcomeOf(ended), error)];
+  return [attemptWrite(spec.id, ended, ended.at, outcomeOf(ended), error, late)];
 }
 
 function outcomeOf({ state, reason }: StateRecord): AttemptOutcome {

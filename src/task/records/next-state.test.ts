@@ -6,7 +6,7 @@ import type { StateRecord } from "./state-record.ts";
 
 const stored = (state: object): StateRecord => decodeState(encodeRecord(state));
 
-const SHARED = { v: 1, attempt: 2, worker: "w", takenAt: 3, queue: "mail", logged: 1 };
+const SHARED = { attempt: 2, worker: "w", takenAt: 3, queue: "mail", logged: 1 };
 
 /** More than any release has left behind at once. */
 const STALE = {
@@ -17,7 +17,7 @@ const STALE = {
   calls: "node-1",
   waitsFor: "a lock",
   reserved: "node-1",
-  permits: ["permit/a/0"],
+  permits: ["permit/a/#0"],
   began: 1,
   adopted: 1,
   expireAt: 60,
@@ -60,7 +60,7 @@ test("next state: the fields that 0.5.0 reads in a later state are still there",
 });
 
 test("next state: permits that a task keeps last until its end", () => {
-  const kept = ["permit/a/0"];
+  const kept = ["permit/a/#0"];
   const waits = toPending(stored({ state: "running", attempt: 1, at: 1, worker: "w", kept }), 2);
   expect(waits.kept).toEqual(kept);
   expect(stored(toEnded(waits, "cancelled", 3, 0))).not.toHaveProperty("kept");
@@ -74,6 +74,6 @@ test("next state: a deferred run stays deferred, unless an older Beat has starte
     deferred: { checkAt: 10_005, dueAt: 7, loop: 1 },
   });
   const started = stored({ ...run, state: "pending" });
-  const later = { v: 1, state: "scheduled", attempt: 1, at: 5, dueAt: 7 };
+  const later = { state: "scheduled", attempt: 1, at: 5, dueAt: 7 };
   expect(stored(waitingState(started, 5, { dueAt: 7 }))).toEqual(later);
 });

@@ -8,7 +8,7 @@ const HOME = "src/task/records/next-state.ts";
 
 test("tidy: only the constructors make or copy a task's state", () => {
   const paths = readSources("src")
-    .filter(({ path, isTest }) => !isTest && path !== HOME)
+    .filter((source) => !source.test && source.path !== HOME)
     .map(({ path }) => join(ROOT, path));
   const { config } = ts.readConfigFile(join(ROOT, "tsconfig.json"), ts.sys.readFile);
   const { options } = ts.parseJsonConfigFileContent(config, ts.sys, ROOT);
