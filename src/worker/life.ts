@@ -43,7 +43,7 @@ import { Departure } from "./departure.ts";
 import { drainWorker } from "./drain.ts";
 import type { Isolation } from "./isolation/isolation.ts";
 import { DeferredRuns } from "./peers/deferred-runs.ts";
-import { Inbox } from "./peers/inbox.ts";
+import { CancelInbox } from "./peers/inbox.ts";
 import { watchLeftQueues } from "./peers/left-queues.ts";
 import { Presence } from "./peers/presence.ts";
 import { RecentOutcomes } from "./peers/recent-outcomes.ts";
@@ -127,7 +127,7 @@ export class Incarnation {
   readonly #taker: Taker;
   readonly #executor: Executor;
   readonly #settings: QueueSettings;
-  readonly #inbox: Inbox;
+  readonly #inbox: CancelInbox;
   readonly #roster: Roster;
   readonly #turns: Turns;
   readonly #mark: OwnMark;
@@ -185,8 +185,12 @@ export class Incarnation {
       coder: deps.coder,
       runtime: deps.runtime,
       registry: this.#tasks,
-      ...{ host: deps.host, middleware: deps.middleware, tookByName: deps.tookByName },
-      ...{ takenBatches, worker, resultBytesMax },
+      host: deps.host,
+      middleware: deps.middleware,
+      tookByName: deps.tookByName,
+      takenBatches,
+      worker,
+      resultBytesMax,
       streamBytesMax: deps.streamBytesMax,
       settings: this.#settings,
       book: this.#book,
@@ -276,8 +280,8 @@ export class Incarnation {
     return new EndedTrees({ store, runtime, rescan, deferredRuns: this.#deferredRuns });
   }
 
-  #createInbox(): Inbox {
-    return new Inbox(this.#deps.store, this.#deps.runtime, this.worker, {
+  #createInbox(): CancelInbox {
+    return new CancelInbox(this.#deps.store, this.#deps.runtime, this.worker, {
       cancelWanted: (id, cancelRequest) => this.#executor.cancel(id, cancelRequest),
       runs: (id) => this.#executor.runs(id),
     });
@@ -306,7 +310,11 @@ export class Incarnation {
   #createUnattended(takenBatches: TakenBatches): Unattended {
     const { store, runtime, options } = this.#deps;
     return new Unattended({
-      ...{ store, runtime, worker: this.worker, session: this.#session, takenBatches },
+      store,
+      runtime,
+      worker: this.worker,
+      session: this.#session,
+      takenBatches,
       serves: (name, queue) =>
         !this.#stopTaking.signal.aborted &&
         takesFrom(options.queues, queue) &&
@@ -355,7 +363,9 @@ export class Incarnation {
   #followQueues(): Followers {
     const { store, runtime, options, registry } = this.#deps;
     const following = {
-      ...{ store, runtime, queues: options.queues },
+      store,
+      runtime,
+      queues: options.queues,
       roster: this.#roster,
       turns: this.#turns,
       retries: this.#retries,
@@ -460,7 +470,9 @@ export class Incarnation {
     const following = this.#following.run();
     const taking = runLoop("taker", runtime, takingEnds, (signal) => this.#taker.run(signal));
     publish("etask:worker:started", {
-      ...{ worker: this.worker, queues, kinds: registry.names },
+      worker: this.worker,
+      queues,
+      kinds: registry.names,
       store: store.url && redactStoreUrl(store.url),
     });
     const forgetLoss = onAbort(this.#session.lost, () => this.#loseLease(stop));

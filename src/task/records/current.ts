@@ -103,7 +103,11 @@ export function hasShownWork(spec: SpecRecord, counts: Counts): boolean {
   return hasSteps(counts) || snoozesOf(counts) > 0 || loopRound(spec) > 1;
 }
 
-/** The state counts the calls, unless an attempt was ended by another process than its worker. */
+/**
+ * Whether an agent may have accepted a call of the task. A worker notes accepted calls in the state
+ * with the attempt's outcome. If another process ended an attempt, as a rescue, a forced cancel or
+ * the total timeout does, that note may be missing, so the answer is yes.
+ */
 export function mayHaveCalls(state: StateRecord): boolean {
   const { accepted, agent, by, lost, spent, cancel, reason } = state;
   const wasTakenAway = by || lost || spent || cancel?.forced || reason === "total-timeout";
@@ -159,7 +163,7 @@ export function roundOf(record: { readonly round?: number | undefined } | undefi
 
 /** The round of a loop as people count it: from 1, since it was last given an input. */
 export function loopRound({ round = 1, firstRound = 1 }: SpecRecord): number {
-  // A release before 0.5.0 may have reset `round`.
+  // compat(data): a release before 0.5.0 may have reset `round`.
   return round >= firstRound ? round - firstRound + 1 : round;
 }
 
