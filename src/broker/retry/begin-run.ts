@@ -140,7 +140,7 @@ export function lastAttempt({ spec, attempts, progress }: StoredTask, ended: Sta
   const { attempt, worker, takenAt, error } = ended;
   if (attempt === 0 || worker === undefined || takenAt === undefined) return [];
   if (attempts.at(-1)?.attempt === attempt) return [];
-  const late = progress?.lateExit?.attempt === attempt && { lateExit: progress.lateExit };
+  const late = progress?.lateExit?.attempt === attempt ? { lateExit: progress.lateExit } : {};
   return [attemptWrite(spec.id, ended, ended.at, outcomeOf(ended), error, late)];
 }
 
