@@ -205,6 +205,32 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
     }),
   },
   {
+    name: "a retried undo is removed",
+    bug: "One operator retries a refund while another removes its workflow, and the refund never runs.",
+    source: "etask 0.5.0",
+    edits: [
+      {
+        file: "src/task/removal/belongings.ts",
+        find: "return stepEnded(below) && isUndoing(below.task.state);",
+        replace: "return below === undefined;",
+      },
+    ],
+    caughtBy: ["I2"],
+    when: "The commit of a removal is slow, and a failed undo below is retried meanwhile.",
+    plan: definePlan({
+      steps: [
+        at(500, enqueue({ stages: [strict({ kind: "saga", program: BOOKING })] })),
+        at(1_500, CANCEL),
+        at(6_000, { kind: "remove" }),
+        { ...at(6_200, { kind: "retry below" }), actor: "beat" },
+      ],
+      incidents: [
+        { at: 5_000, kind: "kill", actor: "worker", ms: 3_000 },
+        { at: 5_900, kind: "slow", on: "+removing/g", ms: 500 },
+      ],
+    }),
+  },
+  {
     name: "an ask that nobody answers",
     bug: "The sender of an ask waits until its timeout, although the run that received it is gone.",
     source: "an earlier etask",
