@@ -30,11 +30,11 @@ export interface World extends AsyncDisposable {
 }
 
 /** Opens a client that refuses wrong states, and keys that the table of key families lacks. */
-function openStrictly(storage: MemoryStorage, refusals: Error[]): Store {
+function openStrictly(storage: MemoryStorage, refusals: Error[], checksStates: boolean): Store {
   const store = storage.open();
   const commit = store.commit.bind(store);
   store.commit = (parts) => {
-    const wrong = wrongStateIn(parts, storage);
+    const wrong = checksStates && wrongStateIn(parts, storage);
     const refusal = wrong ? new Error(`Task ${wrong.id}: ${wrong.what}.`) : undeclaredIn(parts);
     if (!refusal) return commit(parts);
     refusals.push(refusal);
@@ -44,7 +44,11 @@ function openStrictly(storage: MemoryStorage, refusals: Error[]): Store {
 }
 
 /** Creates a {@link World}, by default with etcd's limits; chance follows from `seed`. */
-export function createWorld(seed = 1, limits: AllLimits = ETCD_LIMITS): World {
+export function createWorld(
+  seed = 1,
+  limits: AllLimits = ETCD_LIMITS,
+  { checksStates = true } = {},
+): World {
   const clock = createVirtualClock();
   const random = createSeededRandom(seed);
   const storage = createMemoryStorage({ clock, limits });
@@ -74,7 +78,7 @@ export function createWorld(seed = 1, limits: AllLimits = ETCD_LIMITS): World {
     storage,
     store: storage.open(),
     app: async (tasks = [], { decorate = (store: Store) => store, ...options } = {}) => {
-      const store = decorate(openStrictly(storage, refusals));
+      const store = decorate(openStrictly(storage, refusals, checksStates));
       const app = await drive(
         createApp({ store, tasks, clock, random, logger: false, ...options }),
       );

@@ -1,4 +1,3 @@
-import { fieldsIn } from "../../src/base/values/json.ts";
 import type { MemoryStorage } from "../../src/store/memory/index.ts";
 import { guardHolds, type Part } from "../../src/store/part.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
@@ -51,7 +50,7 @@ function faultOf(before: StateRecord | undefined, value: Uint8Array): string | u
   } catch (error) {
     return `its state cannot be read: ${error}`;
   }
-  const stale = Object.keys(fieldsIn(value)).find((field) => !mayHave(next, field, before));
+  const stale = Object.keys(next).find((field) => !mayHave(next, field, before));
   if (stale) return `it is ${next.state}, but has the field ${stale}`;
   if (next.state === "scheduled" && !("dueAt" in next)) return "it is scheduled without dueAt";
   if (isEnded(next) && next.expireAt === undefined) return "it has ended without expireAt";

@@ -31,7 +31,8 @@ export interface Fleet extends AsyncDisposable {
 
 /** Creates a {@link Fleet} without members and without a Beat. */
 export function createFleet(seed?: number): Fleet {
-  const world = createWorld(seed);
+  // The check decodes each state, which would count as a cost of the task.
+  const world = createWorld(seed, undefined, { checksStates: false });
   const finished = noteEvents("etask:task:finished");
   let seen = 0;
   const travel = () => world.clock.sleep(TRAVEL_MS);
