@@ -21,6 +21,7 @@ import { del } from "../store/part.ts";
 import type { PartResult, Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import { type Attempt, attemptWith } from "../task/attempts/attempt.ts";
+import { failureWithFields } from "../task/attempts/error-fields.ts";
 import { clampPercent, detailOf, progressPart } from "../task/attempts/progress.ts";
 import { requireKey } from "../task/codec/codec.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
@@ -322,7 +323,8 @@ export class Consumer {
       },
       fail: async (error, ...extra) => {
         requireNoOptions("fail", extra);
-        await finish({ kind: "failed", error: failureOf(error), reason: "error" });
+        const failure = spec.onFailed ? failureWithFields(error) : failureOf(error);
+        await finish({ kind: "failed", error: failure, reason: "error" });
       },
       release: async (...extra) => {
         requireNoOptions("release", extra);

@@ -31,9 +31,8 @@ import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { Outcome } from "./attempt-outcome.ts";
 import { restoredClaim } from "./claim-holder.ts";
+import { deferredOutcome, untilStopped } from "./defer.ts";
 
-/** How often a task checks earlier holders for which its limit does not hold it back. */
-const POLL_MS = 1_000;
 /** Most marks that one commit deletes. A key has one or two. */
 const MARKS_MAX = 16;
 
@@ -104,10 +103,8 @@ async function checkEarlier(store: Store, spec: SpecRecord, fence: Revision, now
   }
   const seen = { key: claim, modRevision: Math.max(fence, entry?.modRevision ?? 0) };
   const { earlier, inDoubt } = await standingsOf(store, seen, record.earlier ?? [], record);
-  if (earlier.length > 0) {
-    const waitsFor = `task ${earlier[0]}, which it replaces, to stop`;
-    return { kind: "snoozed", delayMs: POLL_MS, waitsFor } as const;
-  }
+  // Usually the task was deferred until they had stopped; see `wait-for-replaced.ts`.
+  if (earlier[0] !== undefined) return deferredOutcome(store, untilStopped(earlier[0]));
   if (inDoubt === undefined) return undefined;
   return { kind: "failed", ...tooLate(spec.id, inDoubt) } as const;
 }

@@ -17,6 +17,7 @@ import {
   indexedTask,
 } from "../../task/attempts/attempt.ts";
 import { uniqueDeletes } from "../../task/define/claim.ts";
+import { missingHookDeletes } from "../../task/indexes/lasting-findings.ts";
 import { ADMISSION_KEY, expireKey, signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { hasFamily, UNDO } from "../../task/records/current.ts";
@@ -37,6 +38,7 @@ import type { ParentSeen } from "./parent-news.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
 import {
+  deferred,
   redefined,
   released,
   retried,
@@ -166,6 +168,7 @@ export function finishPart(
         ? waitsWith(attempt, facts.startOver, facts)
         : snoozed(attempt, outcome, facts);
     case "released":
+      if (outcome.defers) return deferred(attempt, outcome.defers, facts);
       return outcome.spec ? redefined(attempt, outcome.spec, facts) : released(attempt, facts);
     case "asleep":
       return sleeps(attempt, outcome, facts);
@@ -225,7 +228,7 @@ function succeeded(attempt: Attempt, result: unknown, facts: FinishFacts): Finis
   const holds = attemptHolds(attempt);
   const stateKey = holds.key;
   const writes = [put(stateKey, encoded)];
-  writes.push(...uniqueDeletes(task), ...permitDeletes(state));
+  writes.push(...uniqueDeletes(task), ...permitDeletes(state), ...missingHookDeletes(task));
   // A task that needed several attempts may be retried by hand, which must delete its entry.
   const shares = earlier === 0 && keepMs > 0;
   if (!shares) writes.push(expiryWrite(expiry));

@@ -41,10 +41,12 @@ import {
   type SpecRecord,
 } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { overWrite } from "../../task/steps/over.ts";
 import { MISSING_KEY } from "../../task/steps/paused.ts";
 import { attemptWithExit } from "../../task/stopped-program.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
-import type { FinishFacts, FinishPart, Outcome, StartOver } from "./attempt-outcome.ts";
+import type { Deferral, FinishFacts, FinishPart, Outcome, StartOver } from "./attempt-outcome.ts";
+import { deferredFor } from "./defer.ts";
 import { movePart } from "./move.ts";
 import { permitsMoved } from "./permits.ts";
 import { acquitted } from "./suspects.ts";
@@ -114,6 +116,18 @@ export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
   const starts = hasSteps(attempt.state) && startsOf(attempt.state);
   const state = toPending(attempt.state, facts.at, { ...waits, ...starts });
   return waitsAgain(attempt, state, withExpiry(attempt, facts));
+}
+
+/** The task waits as if it had not been taken, and is not taken until other tasks have ended. */
+export function deferred(attempt: Attempt, deferral: Deferral, facts: FinishFacts): FinishPart {
+  const { waitsFor, pauseMs } = deferral;
+  const { at } = facts;
+  const waits = waiting(attempt, attempt.state.attempt - 1);
+  const starts = hasSteps(attempt.state) && startsOf(attempt.state);
+  const deferring = deferredFor(waitsFor, at, pauseMs > 0 ? at + pauseMs : undefined);
+  const state = toScheduled(attempt.state, at, { ...waits, ...starts, ...deferring });
+  const also = [overWrite(attempt.id, at), ...facts.also];
+  return waitsAgain(attempt, state, withExpiry(attempt, { ...facts, also }));
 }
 
 /** The task waits as if it had not been taken, with a spec that may have more limits and times. */

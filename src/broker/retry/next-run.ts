@@ -38,6 +38,7 @@ import { tagsAfter } from "../../task/tags.ts";
 import { ownPosition, withoutDeadlines } from "../moves/begin-undo.ts";
 import type { ChangedTask, NewInput } from "../moves/change-spec.ts";
 import { changedSpec, isOtherInput, withOwnLimits } from "../moves/change-spec.ts";
+import { untilHookEnded } from "../moves/defer.ts";
 import type { Edit } from "../moves/edit.ts";
 import { movedTo } from "../moves/edit.ts";
 
@@ -73,6 +74,10 @@ export interface NextRunFacts {
   readonly hasOpenSteps: boolean;
   /** The hooks of earlier failures that have not stopped. */
   readonly hooks?: readonly string[];
+  /** A task of a forgotten step whose hook has not ended; see `forgotten-hooks.ts`. */
+  readonly hookedStep?: string;
+  /** The hook that retries the task. */
+  readonly byHook?: string | undefined;
 }
 
 /** The records of a new run. */
@@ -83,32 +88,38 @@ export interface NextRun {
 
 /** The spec and the state of the next run. */
 export function nextRun(task: LastRun, way: Way, facts: NextRunFacts): NextRun {
-  const { at, sequence, hasOpenSteps, hooks = [] } = facts;
+  const { at, sequence, hooks = [], byHook } = facts;
   const edit = way.is === "retry" ? way.edit : {};
   const call = way.is === "restart" ? way.call : undefined;
   const wanted = edit.dueAt ?? call?.dueAt ?? at;
-  const spec = nextSpec(task, way, Math.max(wanted, at));
+  const retriedBy = byHook !== undefined && hasSteps(task.state) && { byHook };
+  const spec = { ...nextSpec(task, way, Math.max(wanted, at)), ...retriedBy };
   const counts = nextCounts(task, way, spec);
   const place = {
     ...(call ? positionOf(call, undefined) : { ...ownPosition(task.spec, task.state), sequence }),
     ...movedTo(edit),
   };
   const dueAt = wanted > at ? wanted : undefined;
-  if (!hasOpenSteps && hooks.length === 0) {
+  const waitsFor = awaitedBy(facts);
+  if (waitsFor === undefined) {
     const dated = edit.dated ?? call?.dated === 1;
     return { spec, state: waitingState(counts, at, { dueAt, dated }, place) };
   }
   const state = toScheduled(counts, at, {
     ...place,
-    waitsFor: hasOpenSteps ? OLD_STEPS : OLD_HOOK,
+    waitsFor,
     hooks: hooks.length > 0 ? hooks : undefined,
-    ...deferredUntil(dueAt, at + DEFERRED_CHECK_MS, hasOpenSteps && way.is === "again"),
+    ...deferredUntil(dueAt, at + DEFERRED_CHECK_MS, way.is === "again"),
   });
   return { spec, state };
 }
 
-const OLD_HOOK = "an onFailed hook to stop";
-const OLD_STEPS = "its earlier steps to stop";
+/** What the run waits for, in words; `undefined` if it is not deferred. */
+function awaitedBy({ hasOpenSteps, hooks = [], hookedStep }: NextRunFacts): string | undefined {
+  if (hasOpenSteps) return "its earlier steps to stop";
+  if (hooks.length > 0) return "an onFailed hook to stop";
+  return hookedStep === undefined ? undefined : untilHookEnded(hookedStep);
+}
 
 /** What the commit of a new run writes besides its spec, its state and their entries. */
 export function nextRunWrites(task: LastRun, way: Way, { spec, state }: NextRun): Write[] {
@@ -156,7 +167,12 @@ export function beginsAnew({ spec, state }: ChangedTask, { input }: Edit): boole
 
 /** Drops what was only valid for one run. Of its claims, `unique` stays. */
 function withoutLastRun(spec: SpecRecord): SpecRecord {
-  const { dueAt: _due, ending: _end, ...timeless } = withoutDeadlines(withOwnLimits(spec));
+  const {
+    dueAt: _due,
+    ending: _end,
+    byHook: _hook,
+    ...timeless
+  } = withoutDeadlines(withOwnLimits(spec));
   const { throttle: _throttle, debounce: _debounce, requestRevision: _old, ...rest } = timeless;
   return rest;
 }

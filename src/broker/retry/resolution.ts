@@ -5,6 +5,7 @@ import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import { type Guard, keyAbsent, put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
+import { hookHere } from "../../task/attempts/attempt-here.ts";
 import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { isRaceKey, recordKey, removingKey } from "../../task/keys/step-keys.ts";
@@ -60,9 +61,11 @@ export async function taskResolution(
   // A step keeps its time, so that no timer which has fired since wins a race against it.
   const at = spec.parent ? ended.at : given.resolved.at;
   const noFailure = { error: undefined, reason: undefined, cancel: undefined };
-  const state = toEnded(ended, "succeeded", at, succeededMs, { ...noFailure, ...given });
+  const byHook = hookHere();
+  const changes = { ...noFailure, ...given, hooks: ended.hooks?.filter((id) => id !== byHook) };
+  const state = toEnded(ended, "succeeded", at, succeededMs, changes);
   const run = await runAgain(store, spec, { isResolve: true });
-  const hooks = await stopHooks(store, task, given.resolved.at);
+  const hooks = await stopHooks(store, task, given.resolved.at, byHook);
   return {
     stopping: hooks.open,
     guards: [...taskAsRead(task), keyAbsent(removingKey(id)), ...run.guards, ...hooks.guards],

@@ -14,6 +14,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireBoolean, requireKnownKeys, requireText, shown } from "../../base/values/options.ts";
 import type { Part } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
+import { hookHere } from "../../task/attempts/attempt-here.ts";
 import type { Decision } from "../../task/changes/change.ts";
 import type { RetryPlanOptions } from "../../task/define/control.ts";
 import { TaskHasParentError, TaskNotEndedError } from "../../task/failure.ts";
@@ -71,7 +72,7 @@ export async function planAndRetry(
   const { dryRun } = edit;
   const part = isPaused(task.state)
     ? replayPausedPart(task, edit, facts.clock.now())
-    : await retryPart(store, task, edit, { ...facts, dryRun });
+    : await retryPart(store, task, edit, { ...facts, dryRun, byHook: hookHere() });
   const plan = await planRetry(store, task, edit, facts.amendment);
   return { ...(!dryRun && { part }), answer: plan };
 }

@@ -159,7 +159,7 @@ export function waitingState(
 
 /**
  * The fields of a deferred run whose own due time is `dueAt`. The Beat checks it at the later of
- * both times. `loop`: it is the next round of a loop.
+ * both times. `loop`: its total timeout keeps counting, as in the next round of a loop.
  */
 export function deferredUntil(
   dueAt: number | undefined,

@@ -183,6 +183,8 @@ export const SPEC = {
   seed: "text?",
   /** Set if it runs the hook of a failed task. */
   hookOf: "hookOf?",
+  /** The hook that has retried this workflow, and so is neither cancelled nor awaited. */
+  byHook: "id?",
 } as const;
 
 /** The checked fields of {@link HookRecord}. */
@@ -441,7 +443,7 @@ export const DEFERRED = {
   checkAt: "number?",
   /** The run's own due time. */
   dueAt: "number?",
-  /** 1: it is the next round of a loop, so its total timeout keeps counting. */
+  /** 1: its total timeout has begun and keeps counting, as in the next round of a loop. */
   loop: "number?",
 } as const;
 

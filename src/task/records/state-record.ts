@@ -51,7 +51,7 @@ const OWN = {
   dated: "number?",
   /** It sleeps between two of its steps: what wakes it. */
   asleep: "asleep?",
-  /** It is a new run that waits until the tasks of earlier ones have ended. */
+  /** It waits until earlier steps, hooks or replaced tasks have ended. */
   deferred: "deferred?",
   /** Ended or deferred: the hooks that may not have ended. That of its own failure is the last. */
   hooks: "ids?",

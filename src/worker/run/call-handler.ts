@@ -2,6 +2,7 @@ import { copyJson } from "../../base/values/json.ts";
 import { parseWith } from "../../task/define/input.ts";
 import { runTask } from "../../task/define/run-task.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
+import { hookAtOrAbove } from "../../task/keys/hook-names.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { runChunk } from "../steps/map/chunk.ts";
 import { requireNoHook } from "../steps/map/chunk-hook.ts";
@@ -39,9 +40,9 @@ export function callHandler(
     }
   };
   const { suspicion } = run;
-  // If the handler erases its own tag, `erase` must be able to identify the calling task.
-  const call =
-    spec.tags && suspicion ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
+  // `erase` must identify a task that erases its own tag, and `retry` and `resolve` a hook.
+  const isIdentified = suspicion && (spec.tags || hookAtOrAbove(spec.id));
+  const call = isIdentified ? (given: unknown) => suspicion.identified(() => plain(given)) : plain;
   if (spec.chunk) {
     requireNoHook(task);
     const inputs = [...(input as unknown[])];
