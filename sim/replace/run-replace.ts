@@ -72,7 +72,7 @@ export async function runReplace(
   if (!hasFailed()) oracle.finish();
   const played = new Map([...replacing.played, ["hook", hooks.hooks.size]]);
   const counts = { tasks: ledger.runsOf.size, takes: oracle.attempts.takes, ends: oracle.ends };
-  return { findings, ...measuresOf(scheduler, network), played, ...counts };
+  return { ...measuresOf(scheduler, network, findings), played, ...counts };
 }
 
 /** Connects all checks to a world. `hasFailed` collects their findings in those of the oracle. */

@@ -19,6 +19,7 @@ import {
 import { listRestarts } from "../../task/read/live-agents.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { editionOf, hasSteps } from "../../task/records/current.ts";
+import { amended } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { releaseHolds } from "../limits/held-permits.ts";
 import { withOwnLimits } from "./change-spec.ts";
@@ -81,5 +82,5 @@ async function disinherit(store: Store, id: string): Promise<void> {
   const state = task?.state;
   const waits = state?.state === "pending" || state?.state === "scheduled";
   if (!task?.spec.inherited || !waits || hasSteps(state) || state.kept) return;
-  await store.commit([move(task, state, { spec: withOwnLimits(task.spec) })]);
+  await store.commit([move(task, amended(state, {}), { spec: withOwnLimits(task.spec) })]);
 }

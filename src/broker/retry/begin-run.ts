@@ -147,8 +147,8 @@ export function lastAttempt({ spec, attempts, progress }: StoredTask, ended: Sta
   const { attempt, worker, takenAt, error } = ended;
   if (attempt === 0 || worker === undefined || takenAt === undefined) return [];
   if (attempts.at(-1)?.attempt === attempt) return [];
-  const late = progress?.lateExit?.attempt === attempt && { lateExit: progress.lateExit };
-  return [attemptWrite(spec.id, { ...ended, ...late }, ended.at, outcomeOf(ended), error)];
+  const late = progress?.lateExit?.attempt === attempt ? { lateExit: progress.lateExit } : {};
+  return [attemptWrite(spec.id, ended, ended.at, outcomeOf(ended), error, late)];
 }
 
 function outcomeOf({ state, reason }: StateRecord): AttemptOutcome {
