@@ -45,6 +45,10 @@ export class HookCheck implements HookScene {
     return spec !== undefined && (!state || !isFinal(state.state));
   }
 
+  isActive(id: string): boolean {
+    return this.open().some((each) => each === id || each.startsWith(`${id}/`));
+  }
+
   above(id: string): Above[] {
     const { tasks } = this.history;
     const parent = tasks.get(id)?.spec?.parent?.id;

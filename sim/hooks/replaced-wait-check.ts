@@ -5,7 +5,7 @@
 import { isFinal } from "../../src/task/records/state.ts";
 import type { HookScene, Move } from "./scene.ts";
 
-/** Follows the tasks whose replaced task has not ended. */
+/** Follows the tasks whose replaced task, or a task below that, has not ended. */
 export class ReplacedWaitCheck {
   readonly #scene: HookScene;
   readonly #waits = new Map<string, { readonly replaced: string; hasBegun: boolean }>();
@@ -15,13 +15,13 @@ export class ReplacedWaitCheck {
   }
 
   created(id: string, replaced: string): void {
-    if (this.#scene.isOpen(replaced)) this.#waits.set(id, { replaced, hasBegun: false });
+    if (this.#scene.isActive(replaced)) this.#waits.set(id, { replaced, hasBegun: false });
   }
 
   moved({ id, from, to, state }: Move): void {
     if (isFinal(to)) {
       for (const [waiter, { replaced }] of this.#waits) {
-        if (waiter === id || replaced === id) this.#waits.delete(waiter);
+        if (waiter === id || !this.#scene.isActive(replaced)) this.#waits.delete(waiter);
       }
     }
     const wait = this.#waits.get(id);

@@ -24,6 +24,7 @@ export interface Above {
 /** The store as of the current revision. */
 export interface HookScene {
   above(id: string): readonly Above[];
-  isOpen(id: string): boolean;
+  /** Whether a task, or one below it, has not ended. */
+  isActive(id: string): boolean;
   fail(invariant: Finding["invariant"], subject: string, what: string): void;
 }

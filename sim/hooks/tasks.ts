@@ -84,10 +84,7 @@ function startingOver(work: Work) {
   });
   const sync = defineTask({
     name: "sync",
-    run: async (_: null, ctx) => {
-      await ctx.step("lock", () => work(0), { undo: () => work(0) });
-      await ctx.run(order, null);
-    },
+    run: (_: null, ctx) => ctx.run(order, null),
     onFailed,
   });
   return [ship, order, loop, customer, sync];
