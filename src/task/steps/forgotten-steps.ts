@@ -47,9 +47,11 @@ export function isForgotten(spec: Forgetting, key: string): boolean {
 
 /** Whether a retry has forgotten this forgotten step, and not `again` or a restart for a signal. */
 export function isForgottenByRetry(
-  { round = 1, firstRound, chunk }: Pick<SpecRecord, "round" | "firstRound" | "chunk">,
+  spec: Pick<SpecRecord, "round" | "firstRound" | "chunk">,
   key: string,
 ): boolean {
+  const { firstRound, chunk } = spec;
+  const round = roundOf(spec);
   const step = chunk ? key.replace(/^\d+\./, "") : key;
   const itsRound = Number(/^_(\d+)/.exec(step)?.[1] ?? 1);
   // Only a retry forgets steps within a round, or begins a round with another input.

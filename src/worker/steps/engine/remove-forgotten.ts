@@ -116,8 +116,10 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
 
 /**
  * Whether no hook of a forgotten step can still run beside the step that takes its place. Usually
- * the run was deferred until then (`broker/retry/forgotten-hooks.ts`). But a Beat of 0.5.0 starts
- * it early, and a person may have retried a failed hook since.
+ * the run was deferred until then (`broker/retry/forgotten-hooks.ts`). But a person may have retried
+ * a failed hook since.
+ *
+ * compat(live, 0.5): its Beat starts such a run early.
  */
 async function hooksEnded(host: StepsHost, task: StoredTask, key: string): Promise<boolean> {
   const { store, runtime, spec } = host;
