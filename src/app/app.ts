@@ -304,7 +304,8 @@ export class App implements AsyncDisposable {
       const task = this.registry.find(name);
       return task && factsOf(task, false).tags !== undefined;
     };
-    return { ...this.#runtime, ...own, hasTags };
+    const hasHook = (name: string) => Boolean(this.registry.find(name)?.onFailed);
+    return { ...this.#runtime, ...own, hasTags, hasHook };
   }
 
   /**

@@ -10,7 +10,7 @@ const NAMED_MAX = 3;
 
 const REMEDIES: Partial<Record<WhyCode, string>> = {
   "unknown-kind": "List it in testApp({ tasks }).",
-  "no-worker": "testApp starts a worker for it unless worker: false is set.",
+  "no-worker": 'Pass worker: { queues: "*" } to testApp.',
   paused: "Resume it with t.app.queues.resume(name).",
   "limit-paused": "Resume it with t.app.limits.resume(name).",
   "over-budget": "Raise it with t.app.limits.set(name, { starts }).",

@@ -695,7 +695,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   }),
 
   "findings.list": operation({
-    help: "Lists failed undos and unknown outcomes that nobody has dealt with.",
+    help: "Lists failures that need a person, such as failed undos and missing hooks.",
     right: "read",
     options: onlyFields(PAGING, ["limit", "cursor"]),
     returns: PAGE,

@@ -186,7 +186,7 @@ export const LOG_LINES: {
     `the step ${step} could not be undone; fix the cause, then run: etask tasks retry ${id}`,
   ],
   "etask:task:option-ignored": ({ warning }) => ["warn", warning],
-  "etask:task:retry-warning": ["warn", "task retried despite a warning"],
+  "etask:task:retry-warning": ["warn", "task retried or resolved despite a warning"],
   "etask:task:paused": [
     "error",
     "the workflow is paused, because its replay threw; roll back or fix the deploy",

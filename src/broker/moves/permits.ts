@@ -123,6 +123,9 @@ export async function freePermits(
       if (found && !state) return true;
       if (state && permitsIn(state).includes(key)) {
         if (state.state !== "running") return true;
+        // Another worker may have taken the task between the two reads, which rewrites the permit.
+        const now = await getSince(store, key, Math.max(since, found?.modRevision ?? 0));
+        if (now?.modRevision !== entry.modRevision) return AGAIN;
         throw new StoreUnavailableError(`The store returned a stale state of task ${id}.`, "no");
       }
       const guards = [

@@ -44,6 +44,8 @@ export interface RequestDeps extends Runtime {
   readonly nextSequence: IdSource;
   /** Whether this app's definition of a type has tags; `undefined` if it has no definition. */
   hasTags?(name: string): boolean | undefined;
+  /** Whether this app's definition of a type has `onFailed`, which may not be published yet. */
+  readonly hasHook?: (name: string) => boolean;
   readonly noteProgress?: NoteProgress;
   /** Gets the options of each enqueue from SQL, which cannot be warned itself. Never rejects. */
   noteSqlCall?(name: string, options: object): Promise<void>;
@@ -137,7 +139,7 @@ async function carryOutPage(
 
 function planned(deps: RequestDeps, entry: Entry): Planned {
   const facts = { createdAt: deps.clock.now(), sequence: deps.nextSequence() };
-  const refuse = (reason: unknown) => refuseRequest(deps.store, entry, reason, facts);
+  const refuse = (reason: unknown) => refuseRequest(deps.store, entry, reason, facts, deps.hasHook);
   try {
     const request = readRequest(entry, deps.payloadBytesMax);
     const { op, id, at, task } = request;

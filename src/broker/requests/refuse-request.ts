@@ -32,6 +32,7 @@ export async function refuseRequest(
   entry: Entry,
   reason: unknown,
   facts: SpecFacts,
+  hasHook?: (name: string) => boolean,
 ): Promise<void> {
   const record = requestIn(entry.value);
   const { op, id, name, signal, sql, task, hadProto } = record;
@@ -53,6 +54,7 @@ export async function refuseRequest(
     ...settings,
     input: kept,
     ...(task?.byUndo && { byUndo: 1 }),
+    ...(isTask && hasHook?.(name) && { onFailed: 1 }),
     ...facts,
   };
   const consumption = new Consumption(entry);

@@ -102,7 +102,8 @@ export function readRequest(entry: NewValue, bytesMax: BytesMax): RequestRecord 
   const task = requestOf(name, inputOf(sql.input, bytesMax, name), bytesMax, options);
   if (cancelsHolder((task as EnqueueRequest).claim) && !record.mayCancel) {
     throw new InvalidOptionsError(
-      "unique.replace needs newer SQL functions. Let the schema's owner run the output of: " +
+      "This unique.replace needs newer SQL functions than the schema had at the call. Repeat " +
+        "the call. If it fails again, let the schema's owner run the output of: " +
         "npx etask postgres sql",
     );
   }

@@ -15,7 +15,7 @@ export function addFindings(program: Command, cli: Cli): void {
   const findings = program
     .command("findings")
     .summary("list and dismiss failures that need a person")
-    .description("Shows failed undos and unknown outcomes. For all other findings: etask doctor")
+    .description("Shows failures that need a person. For all other findings: etask doctor")
     .addHelpText("after", EXAMPLES);
   addOperations(findings, cli, {
     list: { examples: [""], render: printFindings },
@@ -30,8 +30,9 @@ export function addFindings(program: Command, cli: Cli): void {
 function printFindings({ output, clock }: Cli, { items }: Page<LastingFinding>): void {
   const rows = items.map(({ id, name, code, failedAt, removed, tags }) => {
     const since = ageText(clock.now() - failedAt.getTime());
-    return [id, name, code, since, removed ? "removed" : "failed", tags.join(",") || "-"];
+    const state = code === "hook-missing" ? "unfinished" : "failed";
+    return [id, name, code, since, removed ? "removed" : state, tags.join(",") || "-"];
   });
-  const none = "No failed undos or unknown outcomes.";
+  const none = "No failure needs a person.";
   output.table(["ID", "NAME", "FINDING", "SINCE", "TASK", "TAGS"], rows, none);
 }

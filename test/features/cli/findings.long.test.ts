@@ -1,6 +1,8 @@
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
+import { missingHookWrite } from "../../../src/task/indexes/lasting-findings.ts";
+import { readTask, type StoredTask } from "../../../src/task/read/task-reader.ts";
 import { defineFailingRefund } from "../../support/failed-refund.ts";
 import { makePlace } from "./command.ts";
 
@@ -18,6 +20,16 @@ test("findings: the commands list and dismiss a failed undo", SLOW, async () => 
   expect(await said("findings", "list")).toMatch(/\no +order +undo-failed /);
   expect(await said("findings", "dismiss", "o")).toBe("o dismissed");
   expect(await said("findings", "dismiss", "o")).toBe("o has no finding; nothing changed");
+});
+
+test("findings: a hook that no worker has is not listed as failed", SLOW, async () => {
+  await using place = await makePlace();
+  await using app = await createApp({ store: place.store, logger: false });
+  await app.tasks.enqueue("refund", null, { id: "h" });
+  const hook = (await readTask(app.store, "h")) as StoredTask;
+  await app.store.commit([{ guards: [], writes: [missingHookWrite(hook, Date.now())] }]);
+  const { stdout } = await place.etask("findings", "list");
+  expect(stdout).toMatch(/\nh +refund +hook-missing +\S+ +unfinished /);
 });
 
 test("findings: a worker is reported while its event loop is blocked", SLOW, async () => {

@@ -1,5 +1,10 @@
 import { expect, test } from "vitest";
+import { freePermits } from "../../../src/broker/moves/permits.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
+import type { Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { readOr } from "../../../src/task/read/task-reader.ts";
+import { decodePermit } from "../../../src/task/records/decode-limit.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { permitsIn } from "./support.ts";
@@ -79,4 +84,37 @@ test("limits: a permit that is kept comes back from whoever ran the task last", 
   await world.drive(second.result());
   expect(order).toEqual(["a1", "a2", "b1"]);
   await world.until(() => permitsIn(world).length === 0);
+});
+
+test("limits: a rescuer leaves a kept permit whose task is taken between its reads", async () => {
+  await using world = createWorld();
+  const task = defineTask<void>({
+    name: "step",
+    limit: { unfinished: 1 },
+    retry: { attempts: 2, delay: "1s" },
+    async run(_, { attempt, signal }) {
+      if (attempt === 1) throw new Error("Not yet.");
+      await world.clock.sleep(3_600_000, signal);
+    },
+  });
+  const app = await world.app([task]);
+  await app.createWorker().start();
+  const handle = await task.delay();
+  await world.until(async () => (await handle.state()).state === "scheduled");
+  const keys = permitsIn(world);
+  const entry = await app.store.get(keys[0] ?? "");
+  const worker = (entry && readOr(entry, decodePermit))?.worker ?? "";
+
+  let reads = 0;
+  class SlowStore extends PassingStore {
+    override async range(...args: Parameters<Store["range"]>) {
+      reads += 1;
+      if (reads === 2) await world.until(async () => (await handle.state()).state === "running");
+      return this.below.range(...args);
+    }
+  }
+  const its = { id: handle.id, worker, since: entry?.modRevision ?? 0 };
+  await freePermits(new SlowStore(app.store), its, keys);
+  expect((await handle.state()).state).toBe("running");
+  expect(permitsIn(world)).toEqual(["permit/step/#0"]);
 });

@@ -149,6 +149,14 @@ describe("a test app says what to do", () => {
     await expect(t.run(order, 1)).rejects.toThrow("Resume it with t.app.queues.resume");
   });
 
+  test("when the worker does not serve the task's queue", async () => {
+    const t = await open({ tasks: [trial] });
+    const remedy = 'No live worker serves queue mail. Pass worker: { queues: "*" } to testApp.';
+    await expect(t.run(trial, "anna", { queue: "mail" })).rejects.toThrow(remedy);
+    await t.restart({ worker: { queues: "*" } });
+    expect(await t.run(trial, "ben", { queue: "mail" })).toBe("reminded ben");
+  });
+
   test("when fake timers are on", async () => {
     const t = await open({ tasks: [order] });
     vi.useFakeTimers();
