@@ -49,6 +49,10 @@ export class HookCheck implements HookScene {
     return this.open().some((each) => each === id || each.startsWith(`${id}/`));
   }
 
+  isActiveBelow(id: string): boolean {
+    return this.open().some((each) => each.startsWith(`${id}/`));
+  }
+
   above(id: string): Above[] {
     const { tasks } = this.history;
     const parent = tasks.get(id)?.spec?.parent?.id;

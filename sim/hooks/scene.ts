@@ -26,5 +26,7 @@ export interface HookScene {
   above(id: string): readonly Above[];
   /** Whether a task, or one below it, has not ended. */
   isActive(id: string): boolean;
+  /** Whether a task below it has not ended. */
+  isActiveBelow(id: string): boolean;
   fail(invariant: Finding["invariant"], subject: string, what: string): void;
 }
