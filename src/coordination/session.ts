@@ -12,7 +12,8 @@
  * should stop its work instead of doing it twice. The key is read about once in that time.
  *
  * **The key keeps the last value that was put.** Its process writes only changes, and a write may
- * fail or be lost. If the read finds another value, the last is put again.
+ * fail or be lost. The last value is put again {@link REPEAT_MS} after a failure, and whenever the
+ * read finds another value.
  *
  * Renewals run off the main thread, so a blocked event loop does not end a session, except with
  * `here`; the process only learns late of its end. A lost session closes itself: if it were renewed
@@ -41,6 +42,7 @@ import { StoreRefusedError } from "../store/store-errors.ts";
 import { type LeaseKeeper, startLeaseKeeper } from "./lease-keeper.ts";
 
 const TRUST = 0.9;
+const REPEAT_MS = 3_000;
 
 /** Options of a session. */
 export interface SessionOptions {
@@ -75,6 +77,7 @@ export class Session implements AsyncDisposable {
   /** The last value that was put, even if its write has failed. */
   #value: Uint8Array;
   #cancelCheck: CancelTimer = () => {};
+  #cancelRepeat: CancelTimer = () => {};
   readonly #forgetEnds: (() => void) | undefined;
   #closed: Promise<void> | undefined;
 
@@ -119,7 +122,10 @@ export class Session implements AsyncDisposable {
    */
   put(value: Uint8Array): Promise<boolean> {
     this.#value = value;
-    return this.#write(this.alive());
+    this.#cancelRepeat();
+    const written = this.#write(this.alive());
+    written.catch(() => this.#repeatLater(value));
+    return written;
   }
 
   /** Commits synchronously while the process exits; see {@link LeaseKeeper.writeNow}. */
@@ -152,8 +158,15 @@ export class Session implements AsyncDisposable {
     return result?.applied === true;
   }
 
+  #repeatLater(value: Uint8Array): void {
+    if (this.#closed || value !== this.#value) return;
+    this.#cancelRepeat();
+    this.#cancelRepeat = this.#runtime.clock.after(REPEAT_MS, () => void this.put(value));
+  }
+
   async #end(): Promise<void> {
     this.#cancelCheck();
+    this.#cancelRepeat();
     this.#forgetEnds?.();
     await this.#keeper.stop();
     if (this.revokesLease) await this.#store.revoke(this.lease.id).catch(() => {});

@@ -90,7 +90,7 @@ test("presence: what the store did not take is written later", async () => {
   await clock.advance(10_000);
   expect(await shown()).toBe(1);
   leave(false);
-  await clock.advance(10_000);
+  await clock.advance(3_000);
   expect(await shown()).toBe(2);
   await session.close();
 });

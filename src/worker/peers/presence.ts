@@ -3,8 +3,8 @@
  *
  * The key is attached to the session's lease and every put is guarded by the session, so nothing
  * can bring it back once it is gone. Changes are written at most every {@link PAUSE_MS}, each time
- * with the latest values; without changes nothing is written. The session repeats a failed write at
- * its next check of the key: the changes only inform, and no outcome depends on them.
+ * with the latest values; without changes nothing is written. The session repeats a failed write:
+ * the changes only inform, and no outcome depends on them.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
