@@ -12,10 +12,11 @@
  * the store, so that no other task is blamed for the loss. An `AsyncLocalStorage` identifies the
  * task. If tasks share a promise, a timer or a connection, that is the task that created it. Before
  * Node 24 such a storage makes every promise of the process slower, and a short task allocates a
- * third more. On those versions it is used only for hooks, for tasks that have tags or a `unique`
- * key or have lost a worker before, and for any task that starts while it is in use. Without it,
- * the log names all possible tasks, and the loss counts against each running one. That is harmless:
- * the next time, the storage is in use.
+ * third more. On those versions it is enabled only while a task runs that needs it: a hook, or one
+ * that has tags or a `unique` key, or has lost a worker before. Other tasks use it meanwhile, but
+ * do not keep it enabled, or a busy worker would never be rid of it. Without it, the log names all
+ * possible tasks, and the loss counts against each running one. That is harmless: the next time,
+ * the storage is in use.
  *
  * The thread that renews the lease writes the record, because the main thread gets no further turn;
  * this may take {@link LAST_MS} at most. All workers of a process die together, so each of them
@@ -48,7 +49,8 @@ const ENDED_MAX = 10;
 const running = new LinkedList<Attempt>();
 /** The last attempts that have ended. */
 const ended: Attempt[] = [];
-let known = 0;
+/** How many running attempts need the storage. */
+let needing = 0;
 const witnesses = new Set<Witness>();
 /** The attempt whose error may end the process, and when that came. */
 let named: { readonly source: Attempt; readonly at: number } | undefined;
@@ -62,44 +64,47 @@ let forgetRejections = () => {};
  */
 export class Suspicion {
   readonly #attempt: Attempt;
-  /** Whether the storage identifies the attempt. */
-  #isKnown: boolean;
-  /** Whether {@link identified} may still use the storage. */
+  /** Whether the attempt keeps the storage enabled. */
+  #needsStorage = false;
+  /** False if the handler serves several tasks, or has ended. */
   #mayIdentify: boolean;
   readonly #remove: () => void;
 
   constructor(attempt: Attempt, isShared: boolean) {
     this.#attempt = attempt;
-    this.#isKnown = !isShared && (IS_CHEAP || lossesOf(attempt.state) > 0 || known > 0);
     this.#mayIdentify = !isShared;
     this.#remove = running.add(attempt);
-    if (this.#isKnown) known += 1;
+    if (IS_CHEAP || lossesOf(attempt.state) > 0) this.#needStorage();
   }
 
   /** Calls the handler. */
   around<Out>(handler: () => Out): Out {
-    return known > 0 ? handlers.run(this.#isKnown ? this.#attempt : undefined, handler) : handler();
+    if (needing === 0) return handler();
+    return handlers.run(this.#mayIdentify ? this.#attempt : undefined, handler);
   }
 
   /** Calls the handler so that `callingTask` works inside it, even before Node 24. */
   identified<Out>(handler: () => Out): Out {
-    if (this.#mayIdentify && !this.#isKnown) {
-      this.#isKnown = true;
-      known += 1;
-    }
+    this.#needStorage();
     return this.around(handler);
   }
 
   /** Called once, when the handler has ended. */
   end(): void {
     this.#mayIdentify = false;
-    if (this.#isKnown) {
-      known -= 1;
-      if (known === 0 && !IS_CHEAP) handlers.disable();
+    if (this.#needsStorage) {
+      needing -= 1;
+      if (needing === 0 && !IS_CHEAP) handlers.disable();
     }
     this.#remove();
     ended.push(this.#attempt);
     if (ended.length > ENDED_MAX) ended.shift();
+  }
+
+  #needStorage(): void {
+    if (!this.#mayIdentify || this.#needsStorage) return;
+    this.#needsStorage = true;
+    needing += 1;
   }
 }
 
