@@ -11,7 +11,7 @@ import { TaskHasParentError, TaskNotFoundError, TaskRunningError } from "../fail
 import { cleanUpTrees } from "../indexes/cleanup.ts";
 import { dismissFindings, mayHaveFinding } from "../indexes/lasting-findings.ts";
 import type { StoredTask } from "../read/task-reader.ts";
-import { readRecords } from "../read/task-reader.ts";
+import { isBeingRemoved, readRecords } from "../read/task-reader.ts";
 import { currentState, hasSteps } from "../records/current.ts";
 import { isFinal } from "../records/state.ts";
 import { removePart } from "./remove-part.ts";
@@ -41,11 +41,7 @@ export async function removeTask(
     if (!hasSteps(task.state)) return { part: removePart(task), answer: task };
     const revision = isFinal(state) ? await removeWorkflow(store, task) : undefined;
     if (revision !== undefined) return { answer: { ...task, readRevision: revision } };
-    const undoes = task.state?.undo ? " and undo the finished ones, for every tenant" : "";
-    throw new TaskRunningError(
-      `Task ${id} has unfinished steps. Remove it once they have ended. A cancel would stop all ` +
-        `its steps${undoes}. To see them: etask tasks tree ${id}`,
-    );
+    throw await stillActive(store, task);
   };
   try {
     const { answer: task, revision } = await changeTask(store, id, decide, options);
@@ -63,6 +59,22 @@ export async function removeTask(
     if (error instanceof TaskNotFoundError) return false;
     throw error;
   }
+}
+
+/** The error for a workflow that stays for now, although its removal may have begun. */
+async function stillActive(store: Store, { id, state }: StoredTask): Promise<TaskRunningError> {
+  const { task } = await readRecords(store, id);
+  if (task && isBeingRemoved(task)) {
+    return new TaskRunningError(
+      `Task ${id} is being removed, but a failed undo of one of its steps was just retried. The ` +
+        "Beat finishes the removal once that undo has ended.",
+    );
+  }
+  const undoes = state?.undo ? " and undo the finished ones, for every tenant" : "";
+  return new TaskRunningError(
+    `Task ${id} has unfinished steps. Remove it once they have ended. A cancel would stop all ` +
+      `its steps${undoes}. To see them: etask tasks tree ${id}`,
+  );
 }
 
 /**

@@ -60,7 +60,10 @@ test("remove: it is refused if an undo below was just retried", async () => {
 test("remove: with more failed undos than guards, it waits for the one that was retried", async () => {
   await using world = createWorld();
   const { app, bank } = await failOrder(world, 22);
-  await expect(world.drive(app.tasks.remove("o"))).rejects.toMatchObject({ code: "TASK_RUNNING" });
+  await expect(world.drive(app.tasks.remove("o"))).rejects.toMatchObject({
+    code: "TASK_RUNNING",
+    message: expect.stringContaining("The Beat finishes the removal"),
+  });
   await world.until(async () => (await world.store.get("task/o#spec")) === undefined);
   expect(bank.refunds).toBe(1);
 });
