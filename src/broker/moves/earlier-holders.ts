@@ -25,9 +25,11 @@ import {
   readOr,
   readRecords,
   type StoredTask,
+  type TaskRecords,
 } from "../../task/read/task-reader.ts";
 import {
   currentState,
+  hadAtMostOnce,
   hasSteps,
   isDeferred,
   isInDoubt,
@@ -64,12 +66,19 @@ export async function standingsOf(
   const earlier: string[] = [];
   const settled: string[] = [];
   let doubt: Doubt | undefined;
+  let refused: StoredTask | undefined;
   for (const id of ids) {
-    const standing = await standingOf(store, key, id, modRevision);
+    const read = await readRecords(store, id);
+    requireSince(modRevision, read.readRevision);
+    const standing = await standingOf(store, key, read);
+    if (read.task && isRefused(read.task)) refused ??= read.task;
     (standing === "active" ? earlier : settled).push(id);
     if (standing === "in-doubt" && id !== recorded.inDoubt) doubt ??= { inDoubt: id };
   }
-  return { earlier, settled, doubt: doubt ?? doubtIn(recorded) };
+  doubt ??= doubtIn(recorded);
+  // A task may be refused just as it is replaced, and is the doubt's first refusal even so.
+  if (doubt && refused) doubt = { doubtUntil: refused.spec.dueAt ?? 0, ...doubt };
+  return { earlier, settled, doubt };
 }
 
 function doubtIn({ inDoubt, doubtUntil }: Partial<Doubt>): Doubt | undefined {
@@ -91,13 +100,10 @@ export function endOfDoubt(doubt: Doubt, newest: StoredTask | undefined): number
 async function standingOf(
   store: Store,
   claim: string,
-  id: string,
-  since: Revision,
+  read: TaskRecords,
 ): Promise<"active" | "in-doubt" | "stopped"> {
-  const read = await readRecords(store, id);
-  requireSince(since, read.readRevision);
   if (mustKeepEntries(read)) return "active";
-  const { task, readRevision } = read;
+  const { id, task, readRevision } = read;
   const end = task && claimOf(task.spec) === claim && currentState(task.spec, task.state);
   if (end && !isFinal(end.state)) return "active";
   // `signalOrStart` may have restarted it without the key, while its old children are stopping.
@@ -114,7 +120,7 @@ async function standingOf(
     }
   }
   const isPlain = end && task.spec.unique !== undefined;
-  if (isPlain && !hasDoubt && !mayHaveWorked(end, task.spec.atMostOnce === 1)) return "stopped";
+  if (isPlain && !hasDoubt && !mayHaveWorked(end, hadAtMostOnce(task.spec, end))) return "stopped";
   const mark = await getSince(store, replacedKey(claim, id), readRevision);
   return hasDoubt || mark ? "in-doubt" : "stopped";
 }
@@ -132,7 +138,7 @@ async function hasOpenChild(store: Store, { id, readRevision }: StoredTask): Pro
  */
 async function hasLastingEffect(store: Store, child: StoredTask, root: string): Promise<boolean> {
   const { spec, state, readRevision } = child;
-  if (spec.atMostOnce !== 1 || !state || !mayHaveWorked(state, true)) return false;
+  if (!state || !hadAtMostOnce(spec, state) || !mayHaveWorked(state, true)) return false;
   for (let id = child.id; id.length > root.length; ) {
     const parent = id.slice(0, id.lastIndexOf("/"));
     const key = recordKey(parent, attachedKey(id.slice(parent.length + 1), "undo"));

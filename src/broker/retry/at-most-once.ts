@@ -10,7 +10,7 @@ import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
-import { hasBegunThisRun, mayHaveCalls } from "../../task/records/current.ts";
+import { hadAtMostOnce, hasBegunThisRun, mayHaveCalls } from "../../task/records/current.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
 import { amendedTask } from "./amendment.ts";
 import { type EndedRun, readEndedRun, undoneSteps } from "./ended-run.ts";
@@ -41,7 +41,7 @@ export async function forgottenAtMostOnce(
     const [childName = ""] = task.id.slice(id.length + 1).split("/");
     if (undoneTasks.has(task.spec.parent?.id ?? "")) undoneTasks.add(task.id);
     if (undoneTasks.has(task.id) || !steps.has(stepOfTask(childName, run.records))) continue;
-    if (task.spec.atMostOnce || hasUnknownOutcome(task)) found.push(task);
+    if (hasAtMostOnce(task) || hasUnknownOutcome(task)) found.push(task);
     if (!task.state.undo) continue;
     const flow = await readEndedRun(store, task, run.amendment);
     for (const undoneId of undoneIn(flow)) undoneTasks.add(undoneId);
@@ -76,7 +76,7 @@ export function atMostOnceWarnings(
   const interrupted = repeated.filter((task) => wasInterrupted(task) && !unknown.includes(task));
   const withLateResult = repeated.filter((task) => hasLateResult(task) && !wasInterrupted(task));
   const succeeded = repeated.filter(
-    ({ spec, state }) => spec.atMostOnce && state.state === "succeeded",
+    (task) => hasAtMostOnce(task) && task.state.state === "succeeded",
   );
   const warn = (names: readonly string[], verb: string, rest: string) =>
     names.length > 0 ? [`The retry ${verb} ${firstFew(names, NAMES_SHOWN)}, ${rest}`] : [];
@@ -133,9 +133,8 @@ function hasUnknownOutcome({ state }: TaskAtEnd): boolean {
   return state.error?.code === "OUTCOME_UNKNOWN";
 }
 
-/** The spec of a task that was enqueued by name lacks the option, but its state has `began`. */
 function hasAtMostOnce({ spec, state }: TaskAtEnd): boolean {
-  return Boolean(spec.atMostOnce || state.began);
+  return hadAtMostOnce(spec, state);
 }
 
 /** Whether a task with `atMostOnce` was lost, killed, cancelled or timed out after it had begun. */

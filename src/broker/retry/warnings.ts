@@ -3,6 +3,7 @@
 import { firstFew } from "../../base/text/first-few.ts";
 import { shellWord } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
+import { hadAtMostOnce } from "../../task/records/current.ts";
 import { racesIn } from "../../task/steps/step-record.ts";
 import { undosIn } from "../../task/steps/undo.ts";
 import { nameInPlan, type StepsDecision, stepsOfRun } from "./decision.ts";
@@ -147,9 +148,11 @@ function aboutStaleSteps(decision: StepsDecision, path: readonly string[]): stri
     const older = stale.find((key) => run.task.spec.retried?.stale.includes(key));
     const from = nameOfStep(run, older ?? (undone[0] as string));
     // `from` would also repeat a whole child, all tasks of a map, and work with atMostOnce.
-    const isTooBroad =
-      path.length > 0 ||
-      stale.some((key) => isMap(run, key) || run.tasks.get(key)?.spec.atMostOnce);
+    const isOnce = (key: string) => {
+      const task = run.tasks.get(key);
+      return task !== undefined && hadAtMostOnce(task.spec, task.state);
+    };
+    const isTooBroad = path.length > 0 || stale.some((key) => isMap(run, key) || isOnce(key));
     const all = isTooBroad ? "" : ` If all of them must, retry from ${shown(from)}.`;
     warnings.push(
       `The retry keeps the work of ${list(kept)}, which ran after the undone ${list(undone)}. ` +

@@ -114,6 +114,14 @@ export function mayHaveCalls(state: StateRecord): boolean {
   return Boolean(accepted || agent || wasTakenAway);
 }
 
+/**
+ * Whether an ended task had `atMostOnce`. The spec of one that was started by its name or through a
+ * declaration may lack the option, but its state has `began`.
+ */
+export function hadAtMostOnce({ atMostOnce }: SpecRecord, end: StateRecord): boolean {
+  return Boolean(atMostOnce || end.began);
+}
+
 /** Whether a task with this end may have done its work. `began`: under `atMostOnce`. */
 export function mayHaveWorked(end: StateRecord, began: boolean): boolean {
   if (end.state === "succeeded" || isInDoubt(end)) return true;

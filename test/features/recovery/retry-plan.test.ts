@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { chain } from "../../../src/canvas/index.ts";
 import { defineSignal, type ManualRetryOptions, type TaskContext } from "../../../src/index.ts";
 import { del } from "../../../src/store/part.ts";
+import { declareTask } from "../../../src/task/define/declaration.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { stepKey } from "../../../src/task/keys/step-keys.ts";
 import { PASSED_STEPS } from "../../../src/task/steps/step-record.ts";
@@ -379,4 +380,22 @@ test("retry plan: it warns of a step that a cancel has interrupted", async () =>
     return ctx.step("charge", charge, { undo: () => {} });
   });
   expect((await plan()).warnings).toEqual([expect.stringContaining("interrupted and not undone")]);
+});
+
+test("retry plan: it warns of a declared child whose definition has atMostOnce", async () => {
+  await using world = createWorld();
+  const send = defineTask({ name: "send", atMostOnce: true, run() {} });
+  const declared = declareTask({ name: "send" });
+  const flow = defineTask({
+    name: "flow",
+    async run(_: undefined, ctx) {
+      await ctx.run(declared, undefined);
+      throw new Error("Sold out.");
+    },
+  });
+  const app = await world.app([send, flow]);
+  await app.createWorker().start();
+  await world.drive((await world.drive(flow.delay(undefined, { id: "w" }))).settle());
+  const plan = await world.drive(app.tasks.retry("w", { from: "send", dryRun: true }));
+  expect(plan.warnings).toContainEqual(expect.stringContaining("atMostOnce, has succeeded"));
 });

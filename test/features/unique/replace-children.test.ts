@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import type { TaskContext } from "../../../src/task/define/context.ts";
+import { declareTask } from "../../../src/task/define/declaration.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { createWorld } from "../../support/world.ts";
@@ -7,6 +8,7 @@ import { createWorld } from "../../support/world.ts";
 test.each([
   ["child", "failed"],
   ["grandchild", "failed"],
+  ["declared child", "failed"],
   ["undone child", "succeeded"],
 ] as const)("replace: after a late %s with atMostOnce, the task has %s", async (how, state) => {
   await using world = createWorld();
@@ -19,6 +21,7 @@ test.each([
       await world.clock.sleep(3_000);
     },
   });
+  const declared = declareTask<undefined, void>({ name: "send" });
   const relay = defineTask({ name: "relay", run: (_: unknown, ctx) => ctx.run(send, undefined) });
   const publish = defineTask({
     name: "publish",
@@ -26,6 +29,7 @@ test.each([
     async run(isFirst: boolean, ctx: TaskContext) {
       if (!isFirst) return;
       if (how === "grandchild") await ctx.run(relay, undefined);
+      else if (how === "declared child") await ctx.run(declared, undefined);
       else await ctx.run(send, undefined, how === "child" ? {} : { undo: () => {} });
     },
   });

@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { listen } from "../../../src/base/events/events.ts";
 import { operate } from "../../../src/dashboard/operate.ts";
+import type { Part } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
 import type { TaskContext } from "../../../src/task/define/context.ts";
@@ -150,6 +151,25 @@ test("replace: a refused task that is due at once does not shorten a doubt", asy
   await t.end(await t.call({ text: "B" }, { in: "3d" }));
   await t.end(await t.call({ text: "C" }));
   expect((await t.end(await t.call({ text: "D" })))?.error?.code).toBe("REPLACED_TOO_LATE");
+});
+
+test("replace: a task that is refused while it is replaced ends the doubt too", async () => {
+  await using t = await setUp();
+  await t.begin("deaf");
+  const commit = t.app.store.commit.bind(t.app.store);
+  let later: Promise<{ id: string }> | undefined;
+  using _held = vi.spyOn(t.app.store, "commit").mockImplementation(async (parts) => {
+    const refuses = ({ writes }: Part) =>
+      writes.some(({ key, op }) => op === "put" && key.startsWith("finding/b#"));
+    if (!later && parts.some(refuses)) {
+      later = t.publish.delay({ text: "C" }, { in: "8d" });
+      await later;
+    }
+    return commit(parts);
+  });
+  expect((await t.end(await t.call({ text: "B" }, { id: "b" })))?.state).toBe("failed");
+  await t.end(await (later as NonNullable<typeof later>));
+  expect((await t.end(await t.call({ text: "D" })))?.state).toBe("succeeded");
 });
 
 test("replace: a cancel of the new task does not hide the earlier holder", async () => {
