@@ -5,10 +5,17 @@
 import { isFinal } from "../../src/task/records/state.ts";
 import type { HookScene, Move } from "./scene.ts";
 
+interface Wait {
+  readonly replaced: string;
+  hasBegun: boolean;
+  /** The replaced run has ended. A later run for a signal has no key, and is not awaited. */
+  hasEnded?: boolean;
+}
+
 /** Follows the tasks whose replaced task, or a task below that, has not ended. */
 export class ReplacedWaitCheck {
   readonly #scene: HookScene;
-  readonly #waits = new Map<string, { readonly replaced: string; hasBegun: boolean }>();
+  readonly #waits = new Map<string, Wait>();
 
   constructor(scene: HookScene) {
     this.#scene = scene;
@@ -20,8 +27,9 @@ export class ReplacedWaitCheck {
 
   moved({ id, from, to, state }: Move): void {
     if (isFinal(to)) {
-      for (const [waiter, { replaced }] of this.#waits) {
-        if (waiter === id || !this.#scene.isActive(replaced)) this.#waits.delete(waiter);
+      for (const [waiter, wait] of this.#waits) {
+        if (id === wait.replaced) wait.hasEnded = true;
+        if (waiter === id || this.#isOver(wait)) this.#waits.delete(waiter);
       }
     }
     const wait = this.#waits.get(id);
@@ -30,5 +38,9 @@ export class ReplacedWaitCheck {
     if (to === "running" && wait.hasBegun) {
       this.#scene.fail("H5", id, `it is taken while it waits for ${wait.replaced}`);
     }
+  }
+
+  #isOver({ replaced, hasEnded }: Wait): boolean {
+    return !(hasEnded ? this.#scene.isActiveBelow(replaced) : this.#scene.isActive(replaced));
   }
 }

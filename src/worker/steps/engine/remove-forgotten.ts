@@ -116,8 +116,8 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
 
 /**
  * Whether no hook of a forgotten step can still run beside the step that takes its place. Usually
- * the run was deferred until then (`broker/retry/forgotten-hooks.ts`). But a person may have retried
- * a failed hook since.
+ * the run was deferred until then (`broker/retry/forgotten-hooks.ts`). But a person may have
+ * retried a failed hook since.
  *
  * compat(live, 0.5): its Beat starts such a run early.
  */
