@@ -3,8 +3,8 @@
  * moment an agent's key goes until the agent is back, for {@link KEPT_MS} at most.
  *
  * Only changes during a Beat's leadership are seen; the next leader corrects the records as far as
- * possible. compat(api): they serve explanations, and keep nodes with older or foreign agents
- * known.
+ * possible. They serve explanations. compat(api): they also keep nodes with older or foreign
+ * agents known.
  */
 import { Wakeup } from "../base/async/wakeup.ts";
 import { listAll } from "../coordination/follower.ts";
