@@ -67,8 +67,13 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
         find: 'const keys = state.state === "running" ? [...permits, ...kept] : kept;',
         replace: "const keys = [...permits, ...kept];",
       },
+      {
+        file: "src/task/records/next-state.ts",
+        find: "const NOT_TO_SCHEDULED = allBut(",
+        replace: 'const NOT_TO_SCHEDULED = allBut("permits", ',
+      },
     ],
-    caughtBy: ["W9"],
+    caughtBy: ["I3"],
     when: "No fault: a task fails once, and is retried.",
     plan: definePlan({
       steps: [{ at: 500, act: order(1, { name: "patient", moves: ["fail"], limit: ONE }) }],

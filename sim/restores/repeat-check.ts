@@ -19,9 +19,11 @@ export function checkRepeats({ network, seed, fail }: RestoredWorld, restores: R
   const firsts = new Map<string, { readonly key: string; readonly history: number }>();
 
   const workOf = (entry: Entry): string => {
-    const { input, round, newInputs } = specIn(entry);
+    const { input, round, newInputs, parent, schedule, sequence } = specIn(entry);
+    // A call of `signalOrStart` gives a task its own sequence. Another call asks for other work.
+    const call = parent || schedule ? undefined : sequence;
     const origin = origins.get(`${entry.key}@${entry.createRevision}`);
-    return `${origin} ${JSON.stringify([input, round, newInputs])}`;
+    return `${origin} ${JSON.stringify([input, round, newInputs, call])}`;
   };
   const originOf = ({ id, name, parent, schedule, createdAt, sequence }: SpecRecord): string => {
     const above = parent && storage.get(taskKey(parent.id, "spec"));

@@ -25,7 +25,7 @@ test.each([
     file: HOLDERS,
     find: 'if (!isFinal(step.state)) return "active";',
     replace: "",
-    caughtBy: "U1",
+    caughtBy: "U1 H5",
   },
   {
     name: "a replaced task leaves no mark",
