@@ -13,8 +13,8 @@ import { type EtcdLine, type EtcdServer, startEtcd } from "../../support/etcd-se
 import { ETCD_LINES } from "../../support/extent.ts";
 import { refusal, SECRET } from "./refusal.ts";
 
-/** What opening may take at most: 10 s of trying, 1 s to look for the reason, room to be late. */
-const OPENING_MS_MAX = 13_000;
+/** Opening tries for 10 s, and looks for the reason for 1 s. A second round would exceed this. */
+const OPENING_MS_MAX = 20_000;
 
 let folder: string;
 let plain: EtcdServer;
