@@ -72,7 +72,7 @@ const OWN = {
   expireAt: "number?",
 } as const;
 
-/** The fields that only some states have; {@link FIELDS_OF} says which. */
+/** The fields that only some states have; `FIELDS_OF` says which. */
 interface OwnFields extends RecordOf<typeof OWN, TaskKinds> {
   /** The agent that must have room for it. */
   readonly calls?: AgentChoice;
