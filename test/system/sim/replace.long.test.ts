@@ -44,8 +44,8 @@ test.each([
   {
     name: "a child with atMostOnce that succeeds after the cancel does not count",
     file: HOLDERS,
-    find: "spec.atMostOnce !== 1 ||",
-    replace: "spec.atMostOnce !== 2 ||",
+    find: "!hadAtMostOnce(spec, state) ||",
+    replace: "true ||",
     caughtBy: "U2",
   },
   {
