@@ -26,7 +26,7 @@ const TIDY = "test/{repo/tidy/*,system/compat/user-types}.test.ts";
 
 const UNIT = "src/**/*.test.ts";
 /** Unit tests that depend on the path of a source file, or load it twice. */
-const UNIT_OF_FILES = "src/**/{init-project,origin-modules,outside}.test.ts";
+const UNIT_OF_FILES = "src/**/{init-project,origin-modules,outside,strays}.test.ts";
 /**
  * Unit tests load the sources, so they need no build. A run of all tests has a build anyway, and is
  * faster if they use its modules too. scripts/test.mjs sets the variable.
