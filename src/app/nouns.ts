@@ -88,7 +88,7 @@ import { inputOf } from "../task/read/task-payloads.ts";
 import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
-import { removeTask } from "../task/removal/remove-task.ts";
+import { removeTask, TooLargeForFullEtcdError } from "../task/removal/remove-task.ts";
 import type { TaskServices } from "./task-services.ts";
 
 /** One page of tasks. With `partial`, older ones may be missing; see {@link Tasks.list}. */
@@ -406,14 +406,26 @@ export class Tasks {
     });
   }
 
-  /** Removes all matching tasks except running ones and steps, which go with their workflows. */
+  /**
+   * Removes all matching tasks except running ones and steps, which go with their workflows.
+   *
+   * @throws StoreFullError (`STORE_FULL`) after the others are gone, when a workflow is too large
+   *   to be removed from a full etcd.
+   */
   async removeMany(filter: TaskFilter, options: ManyOptions = {}): Promise<ManyReport> {
     const { many } = splitManyOptions("removeMany", options, []);
     const can = ({ state, parent }: TaskView) => state !== "running" && parent === undefined;
     const removable = { state: TASK_STATES, can };
-    return this.#many(filter, removable, many, (id, seen) =>
-      removeTask(this.#services.writer, id, seen, "keep"),
+    let refusal: TooLargeForFullEtcdError | undefined;
+    const report = await this.#many(filter, removable, many, (id, seen) =>
+      removeTask(this.#services.writer, id, seen, "keep").catch((error: unknown) => {
+        if (!(error instanceof TooLargeForFullEtcdError)) throw error;
+        refusal ??= error;
+        return false;
+      }),
     );
+    if (refusal) throw refusal;
+    return report;
   }
 
   /**

@@ -1,3 +1,4 @@
+import { isEtaskError } from "../base/errors.ts";
 import { inLanes } from "../base/async/lanes.ts";
 import { pause, type Runtime } from "../base/async/loop.ts";
 import { COMMIT_PARTS_MAX, PART_OPS_MAX } from "../store/limits.ts";
@@ -11,7 +12,7 @@ import { isBeingRemoved, readOr, readRecords, readTask } from "../task/read/task
 import { decodeState } from "../task/records/decode.ts";
 import { formOf } from "../task/records/form.ts";
 import { isFinal } from "../task/records/state.ts";
-import { readBelongings } from "../task/removal/belongings.ts";
+import { readBelongings, withBelongings } from "../task/removal/belongings.ts";
 import { DELETIONS_MAX, hidingWrites, removeTree } from "../task/removal/remove-tree.ts";
 import { readStartSignals, startsAgain } from "../task/steps/unread-signals.ts";
 import { sweepParts } from "./moves/sweep.ts";
@@ -67,7 +68,7 @@ export async function sweepEntries(
     const others = group.filter((entry) => !swept.has(entry));
     const freed = await inLanes(
       others,
-      async (entry) => (signal.aborted ? null : removeBelongings(store, entry)),
+      async (entry) => (signal.aborted ? null : removeBelongings(store, entry).catch(stayIfFull)),
       SWEEP_WRITES_MAX / DELETIONS_MAX,
     );
     for (const chunk of chunksOf(freed)) await remove(chunk);
@@ -110,12 +111,11 @@ async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null>
   if (!isId(id) || !own) return null;
   const belongings = await readBelongings(store, id, modRevision, PART_OPS_MAX);
   if (!belongings?.ended) return null;
-  // It may have to start again, which `removeBelongings` checks.
-  if (belongings.keys.includes(startKey(id))) return null;
-  const writes = [...own.writes, ...belongings.keys.map(del)];
-  if (writes.length > PART_OPS_MAX) return null;
+  const hasStartSignals = belongings.keys.includes(startKey(id));
+  if (hasStartSignals && (await awaitsRestart(store, id, modRevision))) return null;
   const guards = [...own.guards, keyUnchanged(taskKey(id, "state"), modRevision)];
-  return { entry, parts: [{ guards, writes }] };
+  const whole = withBelongings({ ...own, guards }, belongings);
+  return whole ? { entry, parts: [whole] } : null;
 }
 
 /**
@@ -146,12 +146,20 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }
 
+/** A large tree stays for a later sweep, so that the smaller ones behind it can make room. */
+function stayIfFull(error: unknown): null {
+  if (isEtaskError(error) && error.code === "STORE_FULL") return null;
+  throw error;
+}
+
 /** Whether a task has succeeded over a signal for which `unread-signals.ts` will start it again. */
 async function awaitsRestart(store: Store, id: string, since: Revision): Promise<boolean> {
   const signals = await readStartSignals(store, id, since);
   if (signals.unread === 0) return false;
   const { task, unreadable } = await readRecords(store, id);
-  return task ? !isBeingRemoved(task) && startsAgain(task.spec, signals) : unreadable !== undefined;
+  if (!task) return unreadable !== undefined;
+  const hasSucceeded = task.state?.state === "succeeded";
+  return hasSucceeded && !isBeingRemoved(task) && startsAgain(task.spec, signals);
 }
 
 /**

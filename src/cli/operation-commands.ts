@@ -3,6 +3,7 @@
  * entry, and prints the result as JSON unless a {@link Presentation} says more.
  */
 
+import { shellOption } from "../base/text/shell-word.ts";
 import { userInfo } from "node:os";
 import type { Command } from "commander";
 import type { App } from "../app/app.ts";
@@ -107,7 +108,7 @@ export function print(run: CommandRun, result: unknown, render: Presentation["re
   if (render && !output.json) render(run.cli, result as never, run.input as never, run);
   else for (const each of items ?? [result]) output.record(each);
   if (items && cursor !== undefined) {
-    output.note(`More results: add --cursor ${cursor}`, { cursor, revision });
+    output.note(`More results: add ${shellOption("--cursor", cursor)}`, { cursor, revision });
   }
 }
 

@@ -1,5 +1,5 @@
 /** The operations that findings advise, as data from which the dashboard makes its buttons. */
-import { shellWord } from "../base/text/shell-word.ts";
+import { shellOption, shellWord } from "../base/text/shell-word.ts";
 import type { FailReason } from "../task/records/entry-records.ts";
 
 /** Selects ended tasks, as `tasks.retryMany` does. */
@@ -23,7 +23,7 @@ export type FindingRemedy =
 /** A selection as the options of a command. */
 export function selectionText(filter: EndedSelection): string {
   return Object.entries(filter)
-    .map(([name, value]) => `--${name} ${shellWord(value)}`)
+    .map(([name, value]) => shellOption(`--${name}`, value))
     .join(" ");
 }
 

@@ -1,7 +1,7 @@
 /** What a person must check before a manual retry, because the history cannot tell. */
 
 import { firstFew } from "../../base/text/first-few.ts";
-import { shellWord } from "../../base/text/shell-word.ts";
+import { shellOption } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
 import { hadAtMostOnce } from "../../task/records/current.ts";
 import { racesIn } from "../../task/steps/step-record.ts";
@@ -85,7 +85,8 @@ export function aboutKeptAnswers(
       return [
         `The retry keeps the ${isOpen ? "token of" : "answer to"} ${shown(name)}, which came after ` +
           `${quotedNames([...above, ...namesInPlan(run, seen, path)])}. That runs again, so the ` +
-          `answer may no longer apply. To wait for a new one, pass --rerun ${shellWord(name)}` +
+          `answer may no longer apply. To wait for a new one, pass ` +
+          shellOption("--rerun", name) +
           `${askers.length > 0 ? also : ""}.`,
       ];
     });

@@ -1,3 +1,4 @@
+import { shellOption } from "../../base/text/shell-word.ts";
 import { createHash, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, isIP } from "node:net";
@@ -116,7 +117,9 @@ function isOurs({ url }: Request, hosts: readonly string[]): boolean {
 
 function strange({ url }: Request): Response {
   const { hostname } = new URL(url);
-  const message = `The host name ${hostname} is not allowed. If it is yours, start the dashboard with --allow-host ${hostname}.`;
+  const message =
+    `The host name ${hostname} is not allowed. If it is yours, start the dashboard with ` +
+    `${shellOption("--allow-host", hostname)}.`;
   return Response.json({ code: "FORBIDDEN", message }, { status: 403 });
 }
 

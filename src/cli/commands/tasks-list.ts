@@ -2,7 +2,7 @@
 import { textField } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { shortened } from "../../base/text/printable.ts";
-import { shellWord } from "../../base/text/shell-word.ts";
+import { shellOption } from "../../base/text/shell-word.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { ageText } from "../../base/time/duration.ts";
 import { requireText } from "../../base/values/options.ts";
@@ -115,7 +115,7 @@ async function printMatches<Item extends { readonly id: string }>(
     // A script must not take an interrupted search for a complete one.
     if (left > 0) cli.exitCode = EXIT.failed;
     const why = left > 0 ? "Not all tasks were searched" : "More results";
-    output.note(`${why}: add --cursor ${shellWord(cursor)}`, { cursor, revision });
+    output.note(`${why}: add ${shellOption("--cursor", cursor)}`, { cursor, revision });
   } else if (printed.size === 0 && !output.json) {
     const { latest: _order, limit: _size, at: _moment, ...filters } = input;
     output.note(noneText(what, storeUrlOf(cli, run.given), filters));

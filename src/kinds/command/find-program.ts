@@ -1,3 +1,4 @@
+import { shellWord } from "../../base/text/shell-word.ts";
 import { access, constants, stat } from "node:fs/promises";
 import { delimiter, join, resolve } from "node:path";
 import { CommandNotExecutableError, CommandNotFoundError } from "./command-errors.ts";
@@ -31,7 +32,8 @@ export async function findProgram(
   }
   if (found !== undefined) {
     throw new CommandNotExecutableError(
-      `${found} is not executable for the user that etask runs as. Run: chmod +x ${found}`,
+      `${found} is not executable for the user that etask runs as. ` +
+        `Run: chmod +x ${shellWord(found)}`,
     );
   }
   const where = named ? resolve(cwd, program) : `${program} in ${path}`;

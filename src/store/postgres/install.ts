@@ -1,3 +1,4 @@
+import { shellOption } from "../../base/text/shell-word.ts";
 import { publish } from "../../base/events/events.ts";
 import { type AllLimits, LARGE_LIMITS, POSTGRES_LIMITS } from "../limits.ts";
 import { StoreDeniedError, StoreRefusedError } from "../store-errors.ts";
@@ -214,7 +215,7 @@ export function explained(
     );
   }
   if (state !== "42501") return error;
-  const sql = `npx etask postgres sql --schema ${schema} --role ${user}`;
+  const sql = `npx etask postgres sql --schema ${schema} ${shellOption("--role", user)}`;
   const why = cause instanceof Error ? `${cause.message}.` : (error as Error).message;
   const text = isInstalled
     ? `may not use the tables in schema ${schema} at ${address}: ${why} Let their owner run the ` +

@@ -3,10 +3,12 @@
  * step records of each. Most workflows are small, so three reads return all of it, and one commit
  * can remove it; `remove-tree.ts` handles larger ones.
  */
+import { PART_OPS_MAX } from "../../store/limits.ts";
+import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { RangePage, Revision, Store } from "../../store/store.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
-import { tasksRange } from "../keys/keyspace.ts";
+import { taskKey, tasksRange } from "../keys/keyspace.ts";
 import { logKeys } from "../keys/log-keys.ts";
 import { bellKey, mailBelowRange, ownerInKey, stepsBelowRange } from "../keys/step-keys.ts";
 import { groupsOf } from "../read/read-tasks.ts";
@@ -25,12 +27,13 @@ export interface Belongings {
   /** Whether all tasks below it have ended. */
   readonly ended: boolean;
   readonly keys: readonly string[];
+  /** Hold while no task below it that {@link mayBeRetried} was retried. */
+  readonly guards: readonly Guard[];
 }
 
 /**
  * Reads what belongs to a task as of `since` or later; `undefined` if that is more than `most`
- * keys, or if a task below it {@link mayBeRetried}, which takes further guards. It reads little
- * beyond these keys, because each may have a payload.
+ * keys. It reads little beyond these keys, because each may have a payload.
  *
  * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when the store shows an earlier revision.
  */
@@ -51,7 +54,6 @@ export async function readBelongings(
   const owners = new Set([id]);
   const read = { groups: groupsOf(below.entries), revision: below.revision };
   const tasks = [...amongThese(read, owners)];
-  if (tasks.some(mayBeRetried)) return undefined;
   const storedSteps = pages.flatMap(({ entries }) => entries.map(({ key }) => key));
   const keys = [
     ...tasks.flatMap(keysOf),
@@ -61,7 +63,23 @@ export async function readBelongings(
     ...[...owners].slice(1).flatMap(marksOf),
   ];
   if (keys.length > most) return undefined;
-  return { ended: tasks.every(stepEnded), keys };
+  return { ended: tasks.every(stepEnded), keys, guards: tasks.filter(mayBeRetried).map(unretried) };
+}
+
+/** The guard that holds until a step is retried. */
+export function unretried({ task }: TaskBelow): Guard {
+  return keyUnchanged(taskKey(task.id, "state"), task.stateRevision);
+}
+
+/**
+ * Extends the part that removes a task to all that belongs to it; `undefined` if one part cannot
+ * hold that. Several parts would not stand or fall together: none may be guarded by a key that
+ * another deletes. Of two writes to a key, the later one counts.
+ */
+export function withBelongings(own: Part, { keys, guards }: Belongings): Part | undefined {
+  const byKey = new Map([...own.writes, ...keys.map(del)].map((write) => [write.key, write]));
+  const part = { ...own, guards: [...own.guards, ...guards], writes: [...byKey.values()] };
+  return Math.max(part.guards.length, part.writes.length) <= PART_OPS_MAX ? part : undefined;
 }
 
 /** The marks that a child workflow may have. The removal of a forgotten one may have begun. */

@@ -1,5 +1,7 @@
 /** Removes a task on request. Retention reads less; see `broker/sweep-entries.ts`. */
 
+import { PART_OPS_MAX } from "../../store/limits.ts";
+import { StoreFullError } from "../../store/store-errors.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import type { Write } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
@@ -16,6 +18,20 @@ import { currentState, hasSteps } from "../records/current.ts";
 import { isFinal } from "../records/state.ts";
 import { removePart } from "./remove-part.ts";
 import { removalOf, removeTree } from "./remove-tree.ts";
+
+/** Thrown for a workflow that can only be removed once etcd has room again. Others still can. */
+export class TooLargeForFullEtcdError extends StoreFullError {
+  constructor(id: string, cause: StoreFullError) {
+    super(
+      `Workflow ${id} is too large to be removed from a full etcd: it has more than ` +
+        `${PART_OPS_MAX} keys, so its removal takes several commits and begins with a write. ` +
+        "Remove smaller tasks or raise --quota-backend-bytes. Then compact, defragment, disarm " +
+        `the alarm and run: etask tasks remove ${id}`,
+      cause.applied,
+      cause,
+    );
+  }
+}
 
 /**
  * Removes a task that waits or has ended, with all its records and steps. Returns whether the task
@@ -81,13 +97,18 @@ async function stillActive(store: Store, { id, state }: StoredTask): Promise<Tas
  * Removes an ended top-level task with all its steps. Returns a revision at which its id was free,
  * whichever process has finished that; `undefined` if it stays, because it or a step is active.
  * `also` is written with the first commit.
+ *
+ * @throws TooLargeForFullEtcdError (`STORE_FULL`) when etcd is full and one part is not enough.
  */
 export async function removeWorkflow(
   store: Store,
   task: StoredTask,
   also: readonly Write[] = [],
 ): Promise<Revision | undefined> {
-  const { result } = await removeTree(store, removalOf(task, also));
+  const { result } = await removeTree(store, removalOf(task, also)).catch((error: unknown) => {
+    const isFullEtcd = error instanceof StoreFullError && store.url?.startsWith("etcd");
+    throw isFullEtcd ? new TooLargeForFullEtcdError(task.id, error) : error;
+  });
   if (result?.applied) return result.revision;
   const now = await readRecords(store, task.id);
   requireSince(result?.revision ?? task.readRevision, now.readRevision);

@@ -2,11 +2,14 @@
  * Removes a tree: an ended task, all tasks below it, and the records of their steps. Retention,
  * `remove`, `erase` and the Beat differ only in the {@link TreeRemoval} that they pass.
  *
- * Nothing is removed before all of them have ended. Then `removing/{id}` is written, after which
- * the task cannot be retried; it also guards all further deletions. If little belongs to the task,
- * the same commit deletes everything. Otherwise children are deleted before their parents, so that
- * if the process dies half way, the next one finds the rest. The commit that removes the task
- * itself, last of all, deletes `removing/{id}` as well.
+ * Nothing is removed before all of them have ended. A tree that fits one part is removed by that
+ * part, which only deletes, so a full etcd accepts it.
+ *
+ * For a larger one, `removing/{id}` is written, after which the task cannot be retried; it also
+ * guards all further deletions. If little belongs to the task, the same commit deletes all of that.
+ * Otherwise children are deleted before their parents, so that if the process dies half way, the
+ * next one finds the rest. The commit that removes the task itself, last of all, deletes
+ * `removing/{id}` as well.
  *
  * A step whose undo has failed can be retried until `removing/{id}` exists. So the commit that
  * writes that key is also guarded by the states of such steps.
@@ -21,7 +24,6 @@ import {
   del,
   type Guard,
   keyPresent,
-  keyUnchanged,
   type Part,
   put,
   type Write,
@@ -32,7 +34,6 @@ import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { progressWrite } from "../attempts/progress.ts";
 import { taskAsRead } from "../changes/change.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
-import { taskKey } from "../keys/keyspace.ts";
 import { bellKey, removingKey } from "../keys/step-keys.ts";
 import { tasksBelow } from "../read/steps-of.ts";
 import type { StoredTask } from "../read/task-reader.ts";
@@ -41,7 +42,7 @@ import { currentState, hasSteps } from "../records/current.ts";
 import { WITH_STEPS } from "../records/form.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { overWrite } from "../steps/over.ts";
-import { keysOf, marksOf, mayBeRetried, readBelongings, stepEnded } from "./belongings.ts";
+import { type Belongings, keysOf, marksOf, mayBeRetried, readBelongings, stepEnded, unretried, withBelongings } from "./belongings.ts";
 import { removePart } from "./remove-part.ts";
 
 /** Most deletions per commit, a small share of the store's time. */
@@ -119,16 +120,34 @@ export async function* removingTree(
   store: Store,
   tree: TreeRemoval,
 ): AsyncGenerator<void, RemovedTree> {
-  const isEmpty = yield* emptying(store, tree);
+  const few = await readBelongings(store, tree.id, tree.since, DELETIONS_MAX);
+  if (few && !few.ended) return { isEmpty: false };
+  const whole = few && wholePart(tree, few);
+  if (whole) {
+    const [result] = await store.commit([whole]);
+    return { isEmpty: result?.applied === true, result };
+  }
+  const isEmpty = yield* emptying(store, tree, few);
   const [result] = isEmpty && tree.last ? await store.commit([tree.last]) : [];
   return { isEmpty, result };
 }
 
-async function* emptying(store: Store, task: TreeRemoval): AsyncGenerator<void, boolean> {
-  const { id, since, guards, intent = [] } = task;
+/** The whole removal in one part, if it fits. `last` deletes what `intent` would put. */
+function wholePart({ guards, intent = [], last }: TreeRemoval, few: Belongings): Part | undefined {
+  if (!last) return undefined;
+  const writes = [...intent, ...last.writes];
+  return withBelongings({ ...last, guards: [...guards, ...last.guards], writes }, few);
+}
+
+async function* emptying(
+  store: Store,
+  task: TreeRemoval,
+  few: Belongings | undefined,
+): AsyncGenerator<void, boolean> {
+  const { id, guards, intent = [] } = task;
   const first = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
-  const few = await readBelongings(store, id, since, DELETIONS_MAX);
-  if (few) return few.ended && commitAll(store, guards, [...first, ...few.keys.map(del)]);
+  // Each part has all guards, so they must not name a key that one of the parts deletes.
+  if (few?.guards.length === 0) return commitAll(store, guards, [...first, ...few.keys.map(del)]);
   if (!(await beginRemoval(store, task, first))) return false;
   const begun = [keyPresent(removingKey(id))];
   let deletes: Write[] = [];
@@ -149,15 +168,15 @@ async function beginRemoval(
   { id, since, guards }: TreeRemoval,
   first: readonly Write[],
 ): Promise<boolean> {
-  const unretried: Guard[] = [];
+  const undos: Guard[] = [];
   for await (const below of tasksBelow(store, id, { since })) {
     if (!stepEnded(below)) return false;
-    if (!mayBeRetried(below) || unretried.length > UNDO_GUARDS_MAX) continue;
-    unretried.push(keyUnchanged(taskKey(below.task.id, "state"), below.task.stateRevision));
+    if (!mayBeRetried(below) || undos.length > UNDO_GUARDS_MAX) continue;
+    undos.push(unretried(below));
   }
-  const [result] = await store.commit([{ guards: [...guards, ...unretried], writes: first }]);
+  const [result] = await store.commit([{ guards: [...guards, ...undos], writes: first }]);
   if (!result?.applied) return false;
-  if (unretried.length <= UNDO_GUARDS_MAX) return true;
+  if (undos.length <= UNDO_GUARDS_MAX) return true;
   // Some steps had no guard. If one was retried, the removal goes on once it has ended again.
   for await (const below of tasksBelow(store, id, { since: result.revision })) {
     if (!stepEnded(below)) return false;

@@ -4,7 +4,7 @@ import { defineTask } from "../../../src/task/define/task.ts";
 import { makePlace } from "./command.ts";
 
 const TAG = "a, b\n\u001b[2J";
-const WORD = String.raw`$'a, b\012\033[2J'`;
+const WORD = String.raw`"$(printf 'a, b\n\033[2J')"`;
 
 test("--tag: tags tasks and schedules, and any text is shown as a shell word", async () => {
   await using place = await makePlace();
