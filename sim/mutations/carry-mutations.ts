@@ -226,7 +226,7 @@ export const CARRY_MUTATIONS: readonly Mutation[] = [
       ],
       incidents: [
         { at: 5_000, kind: "kill", actor: "worker", ms: 3_000 },
-        { at: 5_900, kind: "slow", on: "+removing/g", ms: 500 },
+        { at: 5_900, kind: "slow", on: "-task/g#spec", ms: 500 },
       ],
     }),
   },

@@ -1,3 +1,4 @@
+import { throwReplaced } from "../base/package-folder.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { requireNoOptions } from "../base/values/options.ts";
 import { type NodeDetails, readNodeDetails } from "../broker/nodes/details.ts";
@@ -28,7 +29,7 @@ export class Agents {
   async list(options?: ListAgentsOptions): Promise<Page<AgentView>> {
     const revision = await currentRevision(this.#store);
     // Loaded on demand, so that an app that lists no agents does not load gRPC.
-    const { listAgents } = await import("../kinds/rpc/list-agents.ts");
+    const { listAgents } = await import("../kinds/rpc/list-agents.ts").catch(throwReplaced);
     return { items: await listAgents(this.#store, options), cursor: undefined, revision };
   }
 

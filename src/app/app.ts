@@ -1,3 +1,4 @@
+import { loadAll } from "../base/async/on-demand.ts";
 import { within } from "../base/async/within.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
@@ -7,6 +8,7 @@ import { requireNoOptions } from "../base/values/options.ts";
 import { PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
 import { Beat } from "../beat/beat.ts";
+import { LEADER } from "../beat/on-demand.ts";
 import { runTicker } from "../beat/ticker.ts";
 import { publishDefinitions } from "../broker/definitions/publish-definitions.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
@@ -139,6 +141,7 @@ export class App implements AsyncDisposable {
   readonly #layout: LayoutMonitor;
   readonly #unbinds: (() => void)[];
   readonly #workforce: Workforce;
+  readonly #alerter: Alerter | undefined;
   /** Its own members, which a test does not replace. */
   readonly #own: Pick<App, (typeof ON_STORE)[number]>;
   #closed: Promise<void> | undefined;
@@ -156,6 +159,7 @@ export class App implements AsyncDisposable {
     this.queues = new Queues(store, this.#runtime);
     this.limits = new Limits(store, this.#runtime);
     const alerter = alerterFor(store, plan, () => this.#workforce.isWorking);
+    this.#alerter = alerter;
     const workforce = new Workforce(alerter?.observing(decoded) ?? decoded, clock, alerter);
     this.#workforce = workforce;
     this.services = new TaskServices(decoded, this.#runtime, payloadBytesMax, {
@@ -272,6 +276,9 @@ export class App implements AsyncDisposable {
       enqueuedAt: () => this.#workforce.enqueuedAt,
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
       starting: async () => {
+        const loading = this.#plan.beat && loadAll([LEADER, DIAGNOSIS]);
+        if (loading) await loading;
+        if (this.#alerter) await this.#alerter.prepare();
         await publishDefinitions(this.store, registry.tasks, this.#plan);
         startedAt = this.#runtime.clock.now();
       },
@@ -331,7 +338,9 @@ export class App implements AsyncDisposable {
       middleware,
       { logFindings, ticker },
       this.#layout,
+      [DIAGNOSIS],
     );
+    void this.#alerter?.prepare();
     this.#workforce.addBeat(beat);
     return beat;
   }

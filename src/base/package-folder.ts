@@ -3,12 +3,17 @@
  *
  * Threads, runner processes and native libraries are separate files, which bundlers leave behind.
  * So bundled code uses those of the package that is installed where the program runs.
+ *
+ * A deploy may remove or replace these files under a running process. So a worker, Beat or agent
+ * loads at its start all code that it may need later. Only a new thread or process reads files
+ * again. What is missing then fails with `PACKAGE_REPLACED`, which ends the one that needed it.
+ * `test/repo/tidy/late-loads.test.ts` lists every place that loads something late.
  */
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 // Bundlers rewrite `createRequire` if it is imported by name.
 import nodeModule from "node:module";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { EtaskError } from "./errors.ts";
 import { VERSION } from "./version.ts";
 
@@ -26,7 +31,10 @@ export class PackageReplacedError extends EtaskError {
   readonly code = "PACKAGE_REPLACED";
 }
 
-let folder: URL | undefined;
+/** Looked up at once, because a folder that was removed later would pass for a bundle's. */
+const BESIDE = besideThis();
+let folder = BESIDE;
+const libraries = new Map<string, unknown>();
 
 /**
  * The folder that contains `base/` and its neighbours: `dist/`, or `src/` when run from source.
@@ -34,7 +42,7 @@ let folder: URL | undefined;
  * @throws PackageBundledError (`PACKAGE_BUNDLED`) saying which setting of the bundler helps.
  */
 export function packageFolder(): URL {
-  folder ??= besideThis() ?? installed();
+  folder ??= installed();
   return folder;
 }
 
@@ -45,6 +53,27 @@ export function packageFolder(): URL {
  */
 export function packageRequire(): NodeJS.Require {
   return nodeModule.createRequire(packageFolder());
+}
+
+/** A library by {@link packageRequire}. Only the first call needs its files. */
+export function library(name: string): unknown {
+  if (!libraries.has(name)) libraries.set(name, packageRequire()(name));
+  return libraries.get(name);
+}
+
+/** @throws PackageReplacedError (`PACKAGE_REPLACED`) when the folder holds another version now. */
+export function requireSameVersion(): void {
+  const { name, version } = manifestAbove(packageFolder());
+  if (name !== "etask" || version === VERSION) return;
+  throw missingFile(`Its folder now has version ${version}.`);
+}
+
+function manifestAbove(dist: URL): { readonly name?: string; readonly version?: string } {
+  try {
+    return JSON.parse(readFileSync(join(fileURLToPath(dist), "..", "package.json"), "utf8"));
+  } catch {
+    return {};
+  }
 }
 
 /**
@@ -95,12 +124,23 @@ function installedFor(place: string): { manifest: URL; version: string } | undef
  */
 export function replaced(error: unknown): unknown {
   const { code, message } = Object(error) as NodeJS.ErrnoException;
-  // A missing library has the same code, with "Cannot find package".
-  if (code !== "ERR_MODULE_NOT_FOUND" || !message.startsWith("Cannot find module")) return error;
+  // A missing library has the same codes, with "Cannot find package", or a name that is no path.
+  const isImported = code === "ERR_MODULE_NOT_FOUND" && message.startsWith("Cannot find module");
+  const isRequired = code === "MODULE_NOT_FOUND" && /^Cannot find module '[./]/.test(message);
+  return isImported || isRequired ? missingFile(message, error) : error;
+}
+
+/** The handler for a failed `import()` of one of our modules; see {@link replaced}. */
+export function throwReplaced(error: unknown): never {
+  throw replaced(error);
+}
+
+/** The error for a file that was there when the process started. */
+export function missingFile(detail: string, cause?: unknown): PackageReplacedError {
   return new PackageReplacedError(
     `A file of etask ${VERSION} is missing, probably because node_modules was replaced after this ` +
-      `process started. Restart the process. ${message}`,
-    { cause: error },
+      `process started. Restart the process. ${detail}`,
+    cause === undefined ? undefined : { cause },
   );
 }
 
@@ -109,7 +149,7 @@ export function replaced(error: unknown): unknown {
  * bundler is the likely cause.
  */
 export function unloadable(error: unknown): unknown {
-  if (error instanceof EtaskError || besideThis() !== undefined) return error;
+  if (error instanceof EtaskError || BESIDE !== undefined) return error;
   return bundled(`cannot load a library from it: ${String(error)}.`, error);
 }
 

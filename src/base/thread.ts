@@ -1,7 +1,12 @@
 import { existsSync } from "node:fs";
-import { pathToFileURL } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { SHARE_ENV, Worker, type WorkerOptions } from "node:worker_threads";
-import { packageFolder, packageRequire } from "./package-folder.ts";
+import {
+  missingFile,
+  packageFolder,
+  packageRequire,
+  requireSameVersion,
+} from "./package-folder.ts";
 
 /** An entry module for a thread or process, and the options that Node needs to run it. */
 export interface ThreadEntry {
@@ -14,18 +19,22 @@ export interface ThreadEntry {
  * this module. Works in the compiled package, from within a bundle, and when run from source.
  *
  * @throws PackageBundledError (`PACKAGE_BUNDLED`) when it was not installed with the bundle.
+ * @throws PackageReplacedError (`PACKAGE_REPLACED`) when a deploy has removed or replaced it.
  */
 export function threadEntryOf(name: string): ThreadEntry {
   const folder = packageFolder();
   const compiled = new URL(`${name}.js`, folder);
+  requireSameVersion();
   if (existsSync(compiled)) return { url: compiled, execArgv: [] };
+  const source = new URL(`${name}.ts`, folder);
+  if (!existsSync(source)) throw missingFile(`Cannot find ${fileURLToPath(compiled)}.`);
   // `--import tsx` has no effect in a thread, and would resolve tsx from the working directory. The
   // module that tsx offers to `require` does not find its other files, and a bundler would follow
   // an import.
   const path = packageRequire().resolve("tsx/esm/api").replace(/cjs$/, "mjs");
   const tsx = JSON.stringify(pathToFileURL(path));
   const loader = `data:text/javascript,import{register}from${tsx};register()`;
-  return { url: new URL(`${name}.ts`, folder), execArgv: ["--import", loader] };
+  return { url: source, execArgv: ["--import", loader] };
 }
 
 /** Options of a thread besides its data. */

@@ -7,10 +7,13 @@
  * leader's clock, so a Beat whose clock may be ahead does not lead (`clock-doubt.ts`). A
  * leadership ends with its epoch (`store/epochs.ts`).
  */
+
 import { hostname } from "node:os";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
+import { loadAll, type OnDemand } from "../base/async/on-demand.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
+import { PackageReplacedError } from "../base/package-folder.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import { inEachEpoch } from "../coordination/each-epoch.ts";
@@ -38,6 +41,9 @@ export class Beat implements AsyncDisposable {
   readonly #moreLoops: Loops;
   readonly #layout: LayoutMonitor | undefined;
   readonly #ending = new AbortController();
+  /** What its further loops need. */
+  readonly #modules: readonly OnDemand<unknown>[];
+  #replaced: PackageReplacedError | undefined;
   #running: Promise<void> | undefined;
   #leader: string | undefined;
 
@@ -52,6 +58,7 @@ export class Beat implements AsyncDisposable {
     middleware: readonly Middleware[] = [],
     moreLoops: Loops = {},
     layout?: LayoutMonitor,
+    modules: readonly OnDemand<unknown>[] = [],
   ) {
     this.#store = store;
     this.#runtime = runtime;
@@ -59,6 +66,7 @@ export class Beat implements AsyncDisposable {
     this.#middleware = middleware;
     this.#moreLoops = moreLoops;
     this.#layout = layout;
+    this.#modules = modules;
   }
 
   /** @internal */
@@ -95,6 +103,7 @@ export class Beat implements AsyncDisposable {
    * Starts, and stops at SIGTERM, SIGINT or SIGHUP, or when `signal` aborts. Resolves once it has
    * stopped. If the program has its own listener for SIGHUP, that signal does not stop the Beat.
    *
+   * @throws PackageReplacedError (`PACKAGE_REPLACED`) when a deploy has removed its code.
    * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
@@ -103,7 +112,8 @@ export class Beat implements AsyncDisposable {
     await stoppedBySignals(this.#runtime.clock, stop, options.signal, async () => {
       if (!this.#ending.signal.aborted) this.start();
       await this.#running;
-      if (this.#layout?.error) throw this.#layout.error;
+      const error = this.#replaced ?? this.#layout?.error;
+      if (error) throw error;
     });
   }
 
@@ -121,7 +131,8 @@ export class Beat implements AsyncDisposable {
 
   async #stand(store: Store, signal: AbortSignal): Promise<void> {
     // Before the election, so that a Beat which cannot load its loops never leads.
-    if (!LEADER.loaded) await LEADER.load();
+    const loading = loadAll([LEADER, ...this.#modules]);
+    if (loading) await loading.catch((error: unknown) => this.#endIfReplaced(error));
     if (this.#layout?.isStale) await this.#layout.refresh();
     const { clock, random } = this.#runtime;
     let id = "";
@@ -166,6 +177,16 @@ export class Beat implements AsyncDisposable {
     OWN_LEADERS.delete(leader);
     const lost = !this.#ending.signal.aborted && !doubted.signal.aborted;
     publish("etask:beat:resigned", { leader, lost });
+  }
+
+  /** @throws `error`, after stopping the Beat if only a restart can help. */
+  #endIfReplaced(error: unknown): never {
+    if (error instanceof PackageReplacedError) {
+      this.#replaced = error;
+      this.#ending.abort();
+      publish("etask:package:replaced", { error });
+    }
+    throw error;
   }
 
   #doubt(leader: string, aheadMs: number, doubted: AbortController): void {

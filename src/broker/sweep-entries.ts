@@ -1,6 +1,6 @@
-import { isEtaskError } from "../base/errors.ts";
 import { inLanes } from "../base/async/lanes.ts";
 import { pause, type Runtime } from "../base/async/loop.ts";
+import { isEtaskError } from "../base/errors.ts";
 import { COMMIT_PARTS_MAX, PART_OPS_MAX } from "../store/limits.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { getSince } from "../store/read-since.ts";

@@ -3,7 +3,6 @@
  * entry, and prints the result as JSON unless a {@link Presentation} says more.
  */
 
-import { shellOption } from "../base/text/shell-word.ts";
 import { userInfo } from "node:os";
 import type { Command } from "commander";
 import type { App } from "../app/app.ts";
@@ -16,6 +15,7 @@ import {
   withAuthor,
 } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";
+import { shellOption } from "../base/text/shell-word.ts";
 import type { Page } from "../index.ts";
 import { type Cli, storeAlone, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";

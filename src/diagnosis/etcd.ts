@@ -1,3 +1,4 @@
+import { throwReplaced } from "../base/package-folder.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import type { EtcdEndpointStatus, EtcdSilentMember } from "../store/etcd/cluster-report.ts";
 import type { EtcdLocation } from "../store/store-url.ts";
@@ -14,7 +15,7 @@ const WORTH_DEFRAGMENTING_BYTES = 256 * 1024 ** 2;
  */
 export async function checkEtcd({ driver: _, ...address }: EtcdLocation): Promise<Finding[]> {
   // Loaded only when needed, because it loads gRPC.
-  const { reportCluster } = await import("../store/etcd/cluster-report.ts");
+  const { reportCluster } = await import("../store/etcd/cluster-report.ts").catch(throwReplaced);
   const { servers, others } = await reportCluster(address);
   if (servers.every(({ error, denied }) => error !== undefined && denied !== true)) return [];
   return [...etcdFindings(servers), ...others.map(otherFinding)];

@@ -1,3 +1,4 @@
+import { throwReplaced } from "../base/package-folder.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { READ_ONLY_ADVICE } from "../store/postgres/failure.ts";
 import type { PostgresReport, PostgresState } from "../store/postgres/report.ts";
@@ -15,7 +16,7 @@ const ROLES_MAX = 200;
 
 /** Asks the server about itself. */
 export async function checkPostgres(location: PostgresLocation): Promise<Finding[]> {
-  const { reportPostgres } = await import("../store/postgres/report.ts");
+  const { reportPostgres } = await import("../store/postgres/report.ts").catch(throwReplaced);
   return postgresFindings(location, await reportPostgres(location));
 }
 

@@ -5,17 +5,19 @@
  * Clients may ask as often as they like. The store is read sparingly, and an answer never waits for
  * it longer than the client would.
  */
+
 import type { App } from "../app/app.ts";
 import { SparingReader } from "../base/async/sparing-reader.ts";
 import { within } from "../base/async/within.ts";
 import { remember } from "../base/collections/remember.ts";
 import { isEtaskError, messageOf } from "../base/errors.ts";
+import { listen } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { AppMetrics } from "../metrics/app-metrics.ts";
 import { CONTENT_TYPE, metricText } from "../metrics/text.ts";
 import { ADMISSION_KEY } from "../task/keys/keyspace.ts";
 import { requireQueue } from "../task/keys/names.ts";
-import { answerText, type WebAnswer } from "./http.ts";
+import { answerText, REPLACED, type WebAnswer } from "./http.ts";
 import { readScale, type Scale, soonMs } from "./scale.ts";
 
 /** Kubernetes waits for 1 s by default. */
@@ -33,10 +35,17 @@ export class Answers implements Disposable {
   #asking = false;
   #silentSince: number | undefined;
   #isReadOnly = false;
+  #isReplaced = false;
+  readonly #stopListening: () => void;
   /** Ensures that only one reading is under way at a time. */
   #turn: Promise<unknown> = Promise.resolve();
 
-  constructor(app: App, clock: Clock) {
+  /** `replaced` is called when `/livez` begins to fail. */
+  constructor(app: App, clock: Clock, replaced?: () => void) {
+    this.#stopListening = listen("etask:package:replaced", () => {
+      this.#isReplaced = true;
+      replaced?.();
+    });
     this.#app = app;
     this.#clock = clock;
     this.#metrics = new AppMetrics(app, clock);
@@ -47,7 +56,7 @@ export class Answers implements Disposable {
     const [path = "", query] = target.split("?", 2);
     switch (path.split("/").at(-1)) {
       case "livez":
-        return answerText(200, "ok");
+        return this.#isReplaced ? REPLACED : answerText(200, "ok");
       case "readyz":
         return this.#ready();
       case "metrics":
@@ -65,10 +74,12 @@ export class Answers implements Disposable {
 
   /** Stops counting. */
   [Symbol.dispose](): void {
+    this.#stopListening();
     this.#metrics[Symbol.dispose]();
   }
 
   async #ready(): Promise<WebAnswer> {
+    if (this.#isReplaced) return REPLACED;
     const { ownWorkers } = this.#app;
     if (ownWorkers.some(({ stopping }) => stopping))
       return answerText(503, "The worker is stopping.");

@@ -24,3 +24,9 @@ export function headersFor(type: string): Record<string, string> {
     "x-content-type-options": "nosniff",
   };
 }
+
+/** The answer of `/livez` and `/readyz` once a worker, Beat or agent has ended for this reason. */
+export const REPLACED: WebAnswer = answerText(
+  503,
+  "PACKAGE_REPLACED: a deploy has removed files of etask. Restart the process.",
+);

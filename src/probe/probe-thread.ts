@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { parentPort, workerData } from "node:worker_threads";
 import { systemClock } from "../base/time/clock.ts";
 import { durationMs } from "../base/time/duration.ts";
-import { answerText, headersFor, refusal, type WebAnswer } from "./http.ts";
+import { answerText, headersFor, REPLACED, refusal, type WebAnswer } from "./http.ts";
 import type { ProbeAddress, ProbeQuestion, ProbeReply } from "./serve-probe.ts";
 
 /** The main thread answers sooner, unless a handler blocks it. */
@@ -58,12 +58,14 @@ function answerTo(url: string): Promise<WebAnswer> {
 
 /** Since when the main thread has not answered a trivial question. */
 let owedSince: number | undefined;
+let isReplaced = false;
 
 /**
  * A busy process is alive. Only a request that names the longest acceptable time learns of one that
  * hangs.
  */
 function answerToLivez(url: string): WebAnswer {
+  if (isReplaced) return REPLACED;
   const given = new URLSearchParams(url.split("?")[1]).get("busy");
   if (given === null) return answerText(200, "ok");
   try {
@@ -97,6 +99,7 @@ server.on("error", (error: NodeJS.ErrnoException) => {
 port.on("message", (reply: ProbeReply) => {
   if ("answer" in reply) asked.get(reply.id)?.(reply.answer);
   else if ("pong" in reply) owedSince = undefined;
+  else if ("replaced" in reply) isReplaced = true;
   else {
     server.close(() => port.close());
     server.closeAllConnections();

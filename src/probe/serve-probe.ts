@@ -32,9 +32,10 @@ export type ProbeQuestion =
   | { readonly ping: true }
   | { readonly id: number; readonly url: string };
 
-/** Messages to the thread: an answer, or the order to end. */
+/** Messages to the thread: an answer, that `/livez` must fail, or the order to end. */
 export type ProbeReply =
   | { readonly pong: true }
+  | { readonly replaced: true }
   | { readonly id: number; readonly answer: WebAnswer }
   | { readonly stop: true };
 
@@ -58,8 +59,9 @@ export async function serveProbe(app: App, address: ProbeAddress): Promise<Probe
   requireKnownKeys("serveProbe", address, ["host", "port"]);
   const host = requireText("host", address.host ?? HOST_DEFAULT, HOST_LENGTH_MAX);
   const port = requireInteger("port", address.port, 0, 65_535);
-  const answers = new Answers(app, systemClock);
   const thread = startThread("probe/probe-thread", { host, port });
+  const replaced = () => thread.postMessage({ replaced: true } satisfies ProbeReply);
+  const answers = new Answers(app, systemClock, replaced);
   const listening = createDeferred<number>();
   thread.on("message", (question: ProbeQuestion) => {
     if ("listening" in question) listening.resolve(question.listening);

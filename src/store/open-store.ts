@@ -2,7 +2,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import type { Events } from "../base/events/event-payloads.ts";
 import { hasListeners, publish } from "../base/events/events.ts";
-import { replaced, unloadable } from "../base/package-folder.ts";
+import { replaced, throwReplaced, unloadable } from "../base/package-folder.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
@@ -81,7 +81,7 @@ async function openDriver(
   const runtime = { clock: options.clock ?? systemClock, random: options.random ?? systemRandom };
   switch (location.driver) {
     case "memory": {
-      const { openMemoryStore } = await import("./memory/index.ts").catch(refuseOwn);
+      const { openMemoryStore } = await import("./memory/index.ts").catch(throwReplaced);
       return openMemoryStore({ clock: runtime.clock });
     }
     case "embedded": {
@@ -96,7 +96,9 @@ async function openDriver(
       return openEtcdStore({ ...runtime, ...address, url });
     }
     case "postgres": {
-      const { openPostgresStore } = await import("./postgres/postgres-store.ts").catch(refuseOwn);
+      const { openPostgresStore } = await import("./postgres/postgres-store.ts").catch(
+        throwReplaced,
+      );
       const { inline = false, tend = true } = options;
       return openPostgresStore(location, { ...runtime, url, tend, isLeaseThread: inline && !tend });
     }
@@ -108,17 +110,13 @@ export async function openCopyTarget(
   location: PostgresLocation,
   runtime: Runtime,
 ): Promise<CopyTarget> {
-  const { CopyTarget } = await import("./postgres/postgres-store.ts").catch(refuseOwn);
+  const { CopyTarget } = await import("./postgres/postgres-store.ts").catch(throwReplaced);
   return new CopyTarget(location, runtime);
 }
 
+/** For a driver whose module imports a library. */
 function refuse(error: unknown): never {
   throw unloadable(replaced(error));
-}
-
-/** For a driver whose module imports no library. */
-function refuseOwn(error: unknown): never {
-  throw replaced(error);
 }
 
 /** Remembers the configuration that opened a store, because its URL cannot open it again. */

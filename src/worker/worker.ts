@@ -3,6 +3,7 @@ import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import { outside } from "../base/events/outside.ts";
+import { PackageReplacedError } from "../base/package-folder.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import type { BytesMax } from "../base/values/payload.ts";
@@ -90,7 +91,7 @@ export class Worker implements AsyncDisposable {
   #started: Promise<void> | undefined;
   #lives: Promise<void> | undefined;
   /** The error for which the worker stopped by itself. */
-  #refused: StoreRefusedError | undefined;
+  #refused: StoreRefusedError | PackageReplacedError | undefined;
 
   /**
    * @internal Use `app.createWorker()`.
@@ -106,6 +107,7 @@ export class Worker implements AsyncDisposable {
       options: options.isolation,
       inTest: options.rehearsal !== undefined,
       sizeMax: concurrencyMax(options),
+      replaced: (error) => this.#endAsReplaced(error),
     });
     this.#parts = parts;
     const { clock } = parts.runtime;
@@ -201,6 +203,7 @@ export class Worker implements AsyncDisposable {
     }
     this.#started ??= outside(() => this.#begin()).catch((error: unknown) => {
       this.#started = undefined;
+      if (error instanceof PackageReplacedError) this.#endAsReplaced(error);
       throw error;
     });
     return this.#started;
@@ -227,6 +230,8 @@ export class Worker implements AsyncDisposable {
    *
    * @throws StoreRefusedError (`STORE_REFUSED`) when the store can no longer be used, for example
    *   because its folder was deleted.
+   * @throws PackageReplacedError (`PACKAGE_REPLACED`) when a deploy has removed a file that the
+   *   worker needs to go on.
    * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
@@ -310,10 +315,18 @@ export class Worker implements AsyncDisposable {
 
   /** @throws `error`, unless a retry cannot help: then the worker stops and reports why. */
   #endIfRefused(error: unknown): undefined {
+    if (error instanceof PackageReplacedError) return this.#endAsReplaced(error);
     if (!(error instanceof StoreRefusedError)) throw error;
     this.#refused = error;
     this.#stop.abort();
     publish("etask:worker:refused", { error });
+  }
+
+  #endAsReplaced(error: PackageReplacedError): undefined {
+    if (this.#refused) return;
+    this.#refused = error;
+    this.#stop.abort();
+    publish("etask:package:replaced", { error });
   }
 }
 

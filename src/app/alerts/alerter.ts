@@ -8,8 +8,10 @@
  * - Without the store nobody can agree on anything. The last poster reports that from its memory,
  *   and the deputy later, because the poster may be gone too.
  */
+
 import { hostname } from "node:os";
 import type { Runtime } from "../../base/async/loop.ts";
+import { loadAll } from "../../base/async/on-demand.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import { outside } from "../../base/events/outside.ts";
@@ -33,7 +35,7 @@ import {
   ROUND_MS,
 } from "./ledger.ts";
 import { AlertRole } from "./role.ts";
-import { postBody, postTo } from "./webhook.ts";
+import { HTTP_CLIENT, postBody, postTo } from "./webhook.ts";
 
 /** Early, so that a process that keeps crashing gets a round in. */
 const FIRST_ROUND_MS = 2_000;
@@ -72,6 +74,14 @@ export class Alerter implements AsyncDisposable {
     outside(() => this.#roundAfter(FIRST_ROUND_MS));
   }
 
+  /**
+   * Loads all that a post needs, before a deploy can remove it. Never rejects: a round loads again,
+   * and reports a failure.
+   */
+  async prepare(): Promise<void> {
+    await loadAll([DIAGNOSIS, HTTP_CLIENT])?.catch(() => {});
+  }
+
   /** Returns `store` for a producer, which takes part while it writes. */
   observing(store: Store): Store {
     return new ObservedStore(store, () => {
@@ -96,6 +106,7 @@ export class Alerter implements AsyncDisposable {
 
   async #round(): Promise<void> {
     const { title, expectsWork } = this.#deps;
+    void this.prepare();
     const isOpen = this.#outage.alerts.some(({ status }) => status !== "resolved");
     const takesPart = this.#roundsLeft > 0 || expectsWork() || isOpen;
     this.#roundsLeft = Math.max(0, this.#roundsLeft - 1);

@@ -1,11 +1,15 @@
 /** The webhook's option and requests. Its URL is a secret, so no message here contains it. */
+
+import { OnDemand } from "../../base/async/on-demand.ts";
 import { byCause } from "../../base/collections/by-cause.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { PackageReplacedError } from "../../base/package-folder.ts";
 import { printable } from "../../base/text/printable.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { VERSION } from "../../base/version.ts";
 import { retryAfterMs } from "../../kinds/http/retry-after.ts";
+import { preloadParser } from "../../kinds/http/undici-parser.ts";
 import type { LedgerEntry } from "./ledger.ts";
 
 const ANSWER_MS = 10_000;
@@ -16,6 +20,19 @@ const HEADERS = {
   "user-agent": `etask/${VERSION}`,
   connection: "close",
 };
+
+type HttpModule = typeof import("../../kinds/http/http-client.ts");
+
+/** undici is loaded only by a process that has a webhook. */
+export const HTTP_CLIENT: OnDemand<{
+  readonly HttpClient: HttpModule["HttpClient"];
+  readonly undici: Awaited<ReturnType<HttpModule["loadUndici"]>>;
+}> = new OnDemand(async () => {
+  const { HttpClient, loadUndici } = await import("../../kinds/http/http-client.ts");
+  const undici = await loadUndici();
+  preloadParser();
+  return { HttpClient, undici };
+});
 
 /** The `alerts` option of an app. */
 export interface AlertOptions {
@@ -101,9 +118,7 @@ export async function postTo(
   const late = new AbortController();
   const cancel = clock.after(ANSWER_MS, () => late.abort());
   try {
-    // undici is loaded only by a process that posts.
-    const { HttpClient, loadUndici } = await import("../../kinds/http/http-client.ts");
-    const undici = await loadUndici();
+    const { HttpClient, undici } = HTTP_CLIENT.loaded ?? (await HTTP_CLIENT.load());
     const client = new HttpClient({
       undici,
       responseTimeoutMs: 2 * ANSWER_MS,
@@ -118,6 +133,7 @@ export async function postTo(
     return { reason: `status ${status}`, waitMs: retryAfterMs(header, clock.now()) };
   } catch (error) {
     if (late.signal.aborted) return { reason: `no answer within ${ANSWER_MS / 1_000} s` };
+    if (error instanceof PackageReplacedError) return { reason: `${error.code}: ${error.message}` };
     // An error with a cause names the URL. One without is about the proxy's variable.
     const { cause, message } = Object(error);
     const ofProxy = /^Proxy (response \(\d+\)|Authentication Required)/.exec(cause?.message)?.[0];

@@ -66,6 +66,8 @@ export interface Events {
   "etask:worker:lease-lost": { worker: string; running: number };
   /** A worker ended because its store refuses it for good; trying again would not help. */
   "etask:worker:refused": { error: unknown };
+  /** A worker, Beat or agent stops, because a deploy has removed a file that it needs. */
+  "etask:package:replaced": { error: unknown };
   /**
    * No living worker takes from a queue whose tasks this worker knows; `queues` are the ones to
    * configure instead.

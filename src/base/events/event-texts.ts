@@ -57,6 +57,10 @@ export const LOG_LINES: {
   ],
   "etask:worker:lease-lost": ["error", "the worker lost its lease, registering again"],
   "etask:worker:refused": ["error", "the worker stopped because its store is no longer usable"],
+  "etask:package:replaced": [
+    "error",
+    "stopping with PACKAGE_REPLACED: a deploy has removed files of etask; restart the process",
+  ],
   "etask:worker:queue-left": ({ queue, queues }) => [
     "warn",
     `this worker knows tasks of queue "${queue}", but no worker serves that queue; add it: ` +

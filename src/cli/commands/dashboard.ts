@@ -1,4 +1,3 @@
-import { shellOption } from "../../base/text/shell-word.ts";
 import { createHash, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, isIP } from "node:net";
@@ -7,6 +6,7 @@ import { aborted } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { bearerOf } from "../../base/security/bearer.ts";
 import { addressText } from "../../base/text/address-text.ts";
+import { shellOption } from "../../base/text/shell-word.ts";
 import { collectOption, wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
 import { catchStopSignals } from "../stop-signal.ts";

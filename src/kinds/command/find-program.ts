@@ -1,6 +1,6 @@
-import { shellWord } from "../../base/text/shell-word.ts";
 import { access, constants, stat } from "node:fs/promises";
 import { delimiter, join, resolve } from "node:path";
+import { shellWord } from "../../base/text/shell-word.ts";
 import { CommandNotExecutableError, CommandNotFoundError } from "./command-errors.ts";
 
 /** The search path if the program's environment has no `PATH`. */

@@ -35,6 +35,7 @@ import {
 import { isPending, poll } from "./poll.ts";
 import { readAnswer } from "./read-answer.ts";
 import { signBody } from "./signature.ts";
+import { preloadParser } from "./undici-parser.ts";
 
 /**
  * Defines a task that calls a URL, with JSON in and out. The answer is its result.
@@ -55,6 +56,7 @@ export function httpTask<Parsed = unknown, Out = unknown, In = Parsed>(
   const resolved = resolveHttpOptions(options);
   const { url, allowAll, guard, responseTimeoutMs, responseBytesMax } = resolved;
   const trusted = url instanceof URL ? url.origin : undefined;
+  preloadParser();
   const client = new HttpClient({
     undici,
     guard,

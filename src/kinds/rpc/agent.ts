@@ -18,11 +18,13 @@
  * presence and the server stay until the last such method ends. They do not keep the process alive,
  * and if it exits first, the calls are lost.
  */
+
 import { hostname } from "node:os";
 import { aborted, onAbort } from "../../base/async/aborted.ts";
 import { runLoop } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
+import { PackageReplacedError } from "../../base/package-folder.ts";
 import { beforeProcessEnds, leaveAtSignals } from "../../base/process/leave-at-signals.ts";
 import { stoppedBySignals } from "../../base/process/stop-signals.ts";
 import { isSystemClock } from "../../base/time/clock.ts";
@@ -95,6 +97,7 @@ export class Agent implements AsyncDisposable {
   /** Its role in the store lets it record calls. */
   #records = false;
   #hasEnrolled = false;
+  #missingFile: PackageReplacedError | undefined;
   #lives: Promise<unknown> | undefined;
   #forgetSignals = () => {};
   #stopped: Promise<void> | undefined;
@@ -230,6 +233,8 @@ export class Agent implements AsyncDisposable {
    * `signal` aborts. If the program has its own listener for SIGHUP, that signal does not stop the
    * agent.
    *
+   * @throws PackageReplacedError (`PACKAGE_REPLACED`) when a deploy has removed a file that the
+   *   agent needs to register again.
    * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
@@ -239,7 +244,8 @@ export class Agent implements AsyncDisposable {
     await stoppedBySignals(this.#options.clock, stop, options.signal, async () => {
       await aborted(this.#stop.signal);
       await this.stop();
-      if (this.#layout.error) throw this.#layout.error;
+      const error = this.#missingFile ?? this.#layout.error;
+      if (error) throw error;
     });
   }
 
@@ -257,6 +263,7 @@ export class Agent implements AsyncDisposable {
       await runLoop("agent", this.#options, stop, () =>
         this.#register(this.#dispatcher.incarnation).catch((error: unknown) => {
           if (error instanceof AgentNameTakenError) this.#replaced(error);
+          if (error instanceof PackageReplacedError) this.#endWithoutFiles(error);
           throw error;
         }),
       );
@@ -343,6 +350,13 @@ export class Agent implements AsyncDisposable {
     this.#dispatcher.open = false;
     this.#dispatcher.incarnation = newIncarnation(this.#options.random);
     this.#dispatcher.abortAll("agent-lease-lost");
+  }
+
+  #endWithoutFiles(error: PackageReplacedError): void {
+    this.#missingFile = error;
+    publish("etask:package:replaced", { error });
+    // `run` throws its error.
+    this.stop().catch(() => {});
   }
 
   async #end(drainMs: number): Promise<void> {

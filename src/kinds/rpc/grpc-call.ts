@@ -7,6 +7,7 @@ import type {
   ServiceError,
 } from "@grpc/grpc-js";
 import { createDeferred } from "../../base/async/deferred.ts";
+import { OnDemand } from "../../base/async/on-demand.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { PayloadTooLargeError } from "../../base/values/payload.ts";
@@ -18,6 +19,11 @@ import { MESSAGE_BYTES_MAX, traceMetadata } from "./protocol.ts";
 
 /** Most messages of a stream that are collected if nobody handles them one by one. */
 const MESSAGES_MAX = 1_000;
+
+/** The check of requests. Agents share this entry, and need no reflection. */
+export const FIELDS: OnDemand<typeof import("./grpc-fields.ts")> = new OnDemand(
+  () => import("./grpc-fields.ts"),
+);
 
 /** What to call, and how to judge its statuses. */
 export interface GrpcTarget {
@@ -75,7 +81,7 @@ export async function callGrpc(
  */
 export async function encodedRequest(target: GrpcTarget, request: unknown): Promise<Buffer> {
   const { method, name, rules } = target;
-  const { withKnownFields } = await import("./grpc-fields.ts");
+  const { withKnownFields } = FIELDS.loaded ?? (await FIELDS.load());
   try {
     return method.requestSerialize(withKnownFields(method, request, rules) as GrpcMessage);
   } catch (error) {

@@ -2,7 +2,7 @@
  * Checks the fields of a request. proto-loader's encoder picks the names that it knows and ignores
  * the rest, so a misspelt field, or one spelled as in the description, would silently arrive empty.
  *
- * Loaded with the first call: agents need no reflection.
+ * Loaded with the first `grpcTask`: agents need no reflection.
  */
 import { types } from "node:util";
 import type { MessageTypeDefinition } from "@grpc/proto-loader";

@@ -12,7 +12,7 @@ import {
   type TaskDefinition,
 } from "../../task/define/task-kind.ts";
 import { ClientPool } from "./client-pool.ts";
-import { callGrpc, encodedRequest, type GrpcTarget, requestMetadata } from "./grpc-call.ts";
+import { callGrpc, encodedRequest, FIELDS, type GrpcTarget, requestMetadata } from "./grpc-call.ts";
 import { type GrpcMessage, type GrpcServiceOptions, loadMethod } from "./grpc-service.ts";
 import { type GrpcVerdicts, requireVerdicts } from "./grpc-status.ts";
 import type { RpcTlsOptions } from "./rpc-task.ts";
@@ -116,6 +116,8 @@ export function grpcTask<In = void, Out = unknown, Progress = unknown, Parsed = 
   };
   requireFunctions(given, target);
   if (typeof address !== "function") requireText("address", address, ADDRESS_LENGTH_MAX);
+  // Now, because a deploy may remove the file before the first call, which reports a failure.
+  FIELDS.load().catch(() => {});
   const pool = new ClientPool(tls && readTls(tls), systemClock);
   const { proto, includeDirs, descriptor, request, onMessage, response, metadata, ...own } = rest;
   const definition: TaskDefinition<Parsed, Out, Progress> & { input?: StandardSchemaV1 } = {

@@ -1,5 +1,5 @@
 import type * as Pg from "pg";
-import { packageRequire } from "../../base/package-folder.ts";
+import { library } from "../../base/package-folder.ts";
 
 /** The message of the error that ends a login without channel binding. */
 export const NOT_BOUND = "the login did not use channel binding";
@@ -9,7 +9,7 @@ export const NOT_BOUND = "the login did not use channel binding";
  * only prefers it, and would give the password to any server that asks in another way.
  */
 export function boundConnection({ ssl, sslnegotiation }: Pg.ClientConfig): Pg.Connection {
-  const pg = packageRequire()("pg") as typeof Pg;
+  const pg = library("pg") as typeof Pg;
   const canBind = "enableChannelBinding" in new pg.Client({ ssl });
   const keepAlive = { keepAlive: true, keepAliveInitialDelayMillis: 10_000 };
   const config = { ssl, sslNegotiation: sslnegotiation, ...keepAlive };

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import type * as Pg from "pg";
 import { createDeferred } from "../../base/async/deferred.ts";
-import { packageRequire } from "../../base/package-folder.ts";
+import { library, packageRequire } from "../../base/package-folder.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import { StoreRefusedError } from "../store-errors.ts";
@@ -70,8 +70,11 @@ type Client = Pg.Client & {
   unref(): void;
 };
 
+let loadedPg: typeof Pg | undefined;
+
 /** @throws StoreRefusedError (`STORE_REFUSED`) when `pg` is not installed. */
 export function loadPg(): typeof Pg {
+  if (loadedPg) return loadedPg;
   // Not imported, because bundlers would fail for all who have not installed it.
   const load = packageRequire();
   try {
@@ -81,7 +84,8 @@ export function loadPg(): typeof Pg {
       "A postgres: store needs the package pg, which is not installed. Run: npm install pg";
     throw new StoreRefusedError(text, { cause });
   }
-  return load("pg") as typeof Pg;
+  loadedPg = library("pg") as typeof Pg;
+  return loadedPg;
 }
 
 /**

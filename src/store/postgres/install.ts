@@ -1,5 +1,5 @@
-import { shellOption } from "../../base/text/shell-word.ts";
 import { publish } from "../../base/events/events.ts";
+import { shellOption } from "../../base/text/shell-word.ts";
 import { type AllLimits, LARGE_LIMITS, POSTGRES_LIMITS } from "../limits.ts";
 import { StoreDeniedError, StoreRefusedError } from "../store-errors.ts";
 import type { Column } from "./answer.ts";

@@ -12,7 +12,7 @@ import { Wakeup } from "../../base/async/wakeup.ts";
 import { within } from "../../base/async/within.ts";
 import { messageOf } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
-import { packageRequire } from "../../base/package-folder.ts";
+import { library } from "../../base/package-folder.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { acceptedCertificates, PASSWORD_FAILED } from "./client-config.ts";
 import { copyOfSsl } from "./tls-options.ts";
@@ -149,5 +149,5 @@ export function setPgDefaults(defaults: ClientSettings): void {
 }
 
 function pgDefaults(): ClientSettings {
-  return packageRequire()("pg").defaults;
+  return (library("pg") as { defaults: ClientSettings }).defaults;
 }

@@ -41,6 +41,8 @@ export function copyOfSsl(ssl: Ssl): Ssl {
 
 const PEM_PARAMETERS = { ca: "sslrootcert", cert: "sslcert", key: "sslkey" };
 
+let urlParser: { parse(url: string): { ssl?: Ssl } } | undefined;
+
 /** What `sslmode` means depends on the version of `pg`, so the installed one is asked. */
 function readByPg(tls: UrlParameters): Ssl {
   const { ssl, sslcert, sslkey, sslrootcert, uselibpqcompat } = tls;
@@ -52,9 +54,8 @@ function readByPg(tls: UrlParameters): Ssl {
     ...(sslcert && (sslkey ? { sslcert } : { sslrootcert: sslcert })),
     ...(sslrootcert && sslrootcert !== "system" && { sslrootcert }),
   });
-  const load = nodeModule.createRequire(packageRequire().resolve("pg"));
-  const { parse } = load("pg-connection-string") as { parse(url: string): { ssl?: Ssl } };
-  const read = parse(`postgres://localhost/?${query}`).ssl;
+  urlParser ??= nodeModule.createRequire(packageRequire().resolve("pg"))("pg-connection-string");
+  const read = urlParser?.parse(`postgres://localhost/?${query}`).ssl;
   for (const [field, name] of Object.entries(PEM_PARAMETERS)) {
     const file = query.get(name);
     if (file && Object(read)[field]) Object(read)[field] = readPem(name, file);

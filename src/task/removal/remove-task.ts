@@ -1,11 +1,11 @@
 /** Removes a task on request. Retention reads less; see `broker/sweep-entries.ts`. */
 
-import { PART_OPS_MAX } from "../../store/limits.ts";
-import { StoreFullError } from "../../store/store-errors.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
+import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Write } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { StoreFullError } from "../../store/store-errors.ts";
 import type { Decision } from "../changes/change.ts";
 import { changeTask } from "../changes/change.ts";
 import type { IfRevision } from "../changes/if-revision.ts";

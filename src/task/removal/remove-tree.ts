@@ -20,14 +20,7 @@
 
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import { PageReader, type RangeSource } from "../../store/page-reader.ts";
-import {
-  del,
-  type Guard,
-  keyPresent,
-  type Part,
-  put,
-  type Write,
-} from "../../store/part.ts";
+import { del, type Guard, keyPresent, type Part, put, type Write } from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { PartResult, Revision, Store } from "../../store/store.ts";
@@ -42,7 +35,16 @@ import { currentState, hasSteps } from "../records/current.ts";
 import { WITH_STEPS } from "../records/form.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { overWrite } from "../steps/over.ts";
-import { type Belongings, keysOf, marksOf, mayBeRetried, readBelongings, stepEnded, unretried, withBelongings } from "./belongings.ts";
+import {
+  type Belongings,
+  keysOf,
+  marksOf,
+  mayBeRetried,
+  readBelongings,
+  stepEnded,
+  unretried,
+  withBelongings,
+} from "./belongings.ts";
 import { removePart } from "./remove-part.ts";
 
 /** Most deletions per commit, a small share of the store's time. */

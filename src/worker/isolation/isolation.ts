@@ -14,6 +14,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { messageOf } from "../../base/errors.ts";
+import { PackageReplacedError } from "../../base/package-folder.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
@@ -37,6 +38,8 @@ const OBEY_MS = 5_000;
 export interface Killable {
   /** Kills the handler, whatever it does. Set while the attempt has a runner. */
   kill: (() => void) | undefined;
+  /** Gives the task back without counting the attempt. */
+  abort(reason: "shutdown"): void;
 }
 
 /** A runner reserved for one attempt. Dispose of it after the handler's call. */
@@ -59,6 +62,8 @@ interface IsolationDeps {
   readonly sizeMax: number;
   /** Whether the worker is that of a test app. */
   readonly inTest: boolean;
+  /** Called when no runner can start any more, because a deploy has removed its files. */
+  readonly replaced: (error: PackageReplacedError) => void;
 }
 
 interface Isolated {
@@ -114,7 +119,7 @@ export class Isolation {
     const isolated = this.#of(task);
     if (isolated === "inline") throw new Error(`Task ${task.name} runs inline.`);
     const { make, place } = isolated;
-    const runner = this.#pool.take(make);
+    const runner = this.#take(make, attempt);
     attempt.kill = () => runner.kill("over");
     const leave = () => {
       attempt.kill = undefined;
@@ -135,6 +140,18 @@ export class Isolation {
   /** Ends all runners and the attempts in them. */
   close(): Promise<void> {
     return this.#pool.close();
+  }
+
+  #take(make: RunnerMake, attempt: Killable): Runner {
+    try {
+      return this.#pool.take(make);
+    } catch (error) {
+      if (error instanceof PackageReplacedError) {
+        this.#deps.replaced(error);
+        attempt.abort("shutdown");
+      }
+      throw error;
+    }
   }
 
   #of(task: RegisteredTask): Isolated | "inline" {

@@ -1,4 +1,5 @@
 /** Follows the manual's recipe for a full etcd, on one that is full. */
+
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -13,8 +14,10 @@ import { runWorkflowSweeper } from "../../../src/beat/sweeper.ts";
 import { put } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
+import { createWrongClock } from "../../support/wrong-clock.ts";
 
 const MIB = 1024 ** 2;
+const FILLER = Buffer.alloc(MIB / 2);
 const REASON = "Workflow a-large is too large to be removed from a full etcd";
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -24,7 +27,9 @@ const flow = defineTask({
   retention: "1h",
   run: async ({ steps = 0, children = 0 }: Size, ctx) => {
     for (let index = 0; index < steps; index += 1) await ctx.step(`step ${index}`, () => index);
-    for (let index = 0; index < children; index += 1) await ctx.run(`child ${index}`, child);
+    for (let index = 0; index < children; index += 1) {
+      await ctx.run(child, undefined, { as: `child ${index}` });
+    }
   },
 });
 const bulky = defineTask({ name: "bulky", run: (_text: string, ctx) => ctx.step("only", () => 1) });
@@ -40,7 +45,7 @@ async function fill(app: App, server: EtcdServer, sizes: Record<string, Size>): 
   await worker.start();
   for (const [id, size] of Object.entries(sizes)) await (await flow.delay(size, { id })).result();
   for (const id of ["bulky-1", "bulky-2"]) {
-    await (await bulky.delay("x".repeat(500_000), { id })).result();
+    await (await bulky.delay("x".repeat(250_000), { id })).result();
   }
   await worker.stop();
   const write = () => app.store.commit([{ guards: [], writes: [put("filler", FILLER)] }]);
@@ -51,7 +56,6 @@ async function fill(app: App, server: EtcdServer, sizes: Record<string, Size>): 
   await server.ctl("del", "--prefix", "etask/filler");
   expect(await server.ctl("alarm", "list")).toContain("NOSPACE");
 }
-const FILLER = Buffer.alloc(MIB / 2);
 
 /** The commands of the recipe, by the line. */
 async function recipe(): Promise<string[]> {
@@ -61,7 +65,7 @@ async function recipe(): Promise<string[]> {
 }
 
 async function shell(server: EtcdServer, command: string) {
-  const { etcdctl } = (await findEtcd("3.5")) as { etcdctl: string };
+  const { etcdctl } = await findEtcd("3.5");
   const { host, port } = server.endpoint;
   const script = `etask() { "$NODE" "$MAIN" "$@"; }; etcdctl() { "$CTL" "$@"; }; ${command}`;
   const env = {
@@ -116,9 +120,9 @@ test("the Beat sweeps past a large workflow, which goes once the quota is raised
   await fill(app, server, { "a-large": { steps: 40 }, ...Object.fromEntries(small) });
   const sweepUntil = async (left: readonly string[]) => {
     const ending = new AbortController();
-    const clock = Object.assign(Object.create(systemClock), { now: () => Date.now() + 2 ** 33 });
+    const clock = createWrongClock(systemClock, 7_200_000);
     const beat = { store: app.store, clock, random: systemRandom };
-    const sweeping = runWorkflowSweeper(beat as never, ending.signal);
+    const sweeping = runWorkflowSweeper(beat, ending.signal);
     const isSwept = expect.poll(() => idsIn(app), { timeout: 60_000 }).toEqual(left);
     await Promise.all([sweeping, isSwept.finally(() => ending.abort())]);
   };
