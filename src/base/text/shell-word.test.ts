@@ -8,7 +8,13 @@ const SHELLS = ["sh", "dash", "bash", "zsh"].filter((name) => !spawnSync(name, [
 
 const PIECES = [
   ..."\n\t\r\u001b\u0001\u007f\u0081\u0088\u2028\u202e '\"\\`$!%-=~*#;&|(){}07nüÁ😀",
-  ...["\n\n", "$(echo RAN)", "; echo RAN #", "%s", "\\c", "--", "=sh"],
+  "\n\n",
+  "$(echo RAN)",
+  "; echo RAN #",
+  "%s",
+  "\\c",
+  "--",
+  "=sh",
 ];
 const piece = fc.oneof(
   { weight: 5, arbitrary: fc.constantFrom(...PIECES) },

@@ -30,7 +30,7 @@ async function halfRemoved(world: World, count: number) {
   return { app, handle, whole };
 }
 
-test.each([10, 300])("the Beat finishes the removal of %i steps", async (count) => {
+test.each([25, 300])("the Beat finishes the removal of %i steps", async (count) => {
   await using world = createWorld();
   const { app, handle } = await halfRemoved(world, count);
   expect(await app.tasks.tree("w").catch(() => undefined)).toBeUndefined();
@@ -78,7 +78,7 @@ test.each(["delay", "delayMany", "signalOrStart"])(
   { tags: "long" },
   async (how) => {
     await using world = createWorld();
-    const { app, whole } = await halfRemoved(world, 10);
+    const { app, whole } = await halfRemoved(world, 25);
     const { createRevision = 0 } = (await world.store.get("task/w#spec")) ?? {};
     if (how === "delay") await world.drive(whole.delay(0, { id: "w" }));
     if (how === "delayMany") await world.drive(whole.delayMany([0], () => ({ id: "w" })));
