@@ -5,6 +5,7 @@
 // every command, thread and process would load hundreds.
 import { existsSync } from "node:fs";
 import {
+  appendFile,
   chmod,
   cp,
   mkdir,
@@ -109,6 +110,12 @@ async function arrangeTypes(work) {
     if (sourceOf(entry) === entry) continue;
     const source = relative(dirname(entry), sourceOf(entry)).replace(/\.d\.ts$/, ".js");
     await writeFile(join(folder, entry), `export * from "${source}";\n`);
+  }
+  // In a user's declarations, the compiler can name only the exports of entries that it has loaded.
+  for (const entry of entries.map((path) => relative("dist", path))) {
+    if (entry === "index.d.ts") continue;
+    const main = relative(dirname(entry), "index.js").replaceAll(sep, "/");
+    await appendFile(join(folder, entry), `export type {} from "${main}";\n`);
   }
   const used = new Set(entries.map((path) => join(folder, relative("dist", path))));
   for (const path of used) {

@@ -18,6 +18,7 @@ export type { PollOptions, TaskOperations } from "./app/operations/table.ts";
 export type { StepView, TaskTree, WholeTree } from "./backend/task-tree.ts";
 export type { ProgressUpdate } from "./backend/update-progress.ts";
 export type { ChangeKind, ChangePage, TaskChange } from "./backend/watch-tasks.ts";
+export type { Arrived, ArrivesSo, InputMistake, OnlyIfChanged } from "./base/async/arrived.ts";
 export {
   type Applied,
   type ErrorCode,
@@ -28,10 +29,12 @@ export {
   WaitTimeoutError,
 } from "./base/errors.ts";
 export type { LogFacts, Logger } from "./base/events/event-log.ts";
+export type { Failure as EventFailure } from "./base/events/event-payloads.ts";
 export type { LogLevel } from "./base/events/event-texts.ts";
 export type { AllEvents as Events } from "./base/events/retired-events.ts";
 export { PackageBundledError, PackageReplacedError } from "./base/package-folder.ts";
-export type { Clock } from "./base/time/clock.ts";
+export type { TlsOptions } from "./base/security/tls-files.ts";
+export type { CancelTimer, Clock } from "./base/time/clock.ts";
 export type { Instant } from "./base/time/date.ts";
 export type { Duration } from "./base/time/duration.ts";
 export type { ByteSize } from "./base/values/byte-size.ts";
@@ -40,6 +43,7 @@ export type { Random } from "./base/values/random.ts";
 export { Beat } from "./beat/beat.ts";
 export type { BeatOptions } from "./beat/beat-options.ts";
 export type { TakenTask } from "./broker/consumer.ts";
+export type { EnqueueReceipt } from "./broker/enqueue/enqueue.ts";
 export {
   type LimitChange,
   LimitConflictError,
@@ -79,7 +83,7 @@ export type {
   DeadLetterPage,
 } from "./broker/queues/dead-letters.ts";
 export type { QueueOptions } from "./broker/queues/queue-settings.ts";
-export type { QueueView } from "./broker/queues/queue-view.ts";
+export type { PauseView, StoredQueueOptions, QueueView } from "./broker/queues/queue-view.ts";
 export type { WaitingPage, WaitingTask } from "./broker/queues/waiting-tasks.ts";
 export type {
   LostWorkerView,
@@ -95,9 +99,11 @@ export type {
   RetryManyOptions,
   RetryManyReport,
 } from "./broker/retry/retry-many.ts";
-export type { TaskWhy, WhyCode, WhyReason } from "./broker/why/reason.ts";
+export type { TaskWhy, WhyCode, WhyLimit, WhyReason } from "./broker/why/reason.ts";
 export type { EndedSelection, FindingRemedy } from "./diagnosis/remedy.ts";
 export type { IdleOptions } from "./host/room/idle-options.ts";
+export type { AgentView, ListAgentsOptions } from "./kinds/rpc/list-agents.ts";
+export type { DstRecord } from "./schedule/cron-ticks.ts";
 export {
   type DeclaredSchedule,
   defineSchedule,
@@ -109,12 +115,34 @@ export {
   ScheduleExistsError,
   ScheduleNotFoundError,
 } from "./schedule/schedule-errors.ts";
-export type { DstOptions, ScheduleOptions, ScheduleSettings } from "./schedule/schedule-options.ts";
+export type {
+  DstOptions,
+  ScheduledCall,
+  ScheduleOptions,
+  ScheduleSettings,
+} from "./schedule/schedule-options.ts";
 export type { Overlap } from "./schedule/schedule-record.ts";
 export type { DeclaredView, RunView, ScheduleView } from "./schedule/schedule-view.ts";
 export { type SchedulePage, Schedules } from "./schedule/schedules.ts";
+export type { AllLimits } from "./store/limits.ts";
+export type { OpenStoreOptions } from "./store/open-store.ts";
 export { openStore } from "./store/open-store.ts";
-export type { Revision, Store, StoreLimits } from "./store/store.ts";
+export type { Guard, Part, Write } from "./store/part.ts";
+export type {
+  Entry,
+  KeyRange,
+  Lease,
+  LeaseId,
+  PartResult,
+  RangeOptions,
+  RangePage,
+  Revision,
+  Store,
+  StoreLimits,
+  WatchBatch,
+  WatchEvent,
+  WatchOptions,
+} from "./store/store.ts";
 export {
   HistoryLostError,
   LeaseLostError,
@@ -153,6 +181,7 @@ export type {
   ClaimOptions,
   DebounceOptions,
   KeyOf,
+  ResolvedDebounce,
   ThrottleOptions,
   UniqueOptions,
 } from "./task/define/claim.ts";
@@ -168,15 +197,24 @@ export type {
   Reschedule,
   RetryPlan,
   RetryPlanOptions,
+  SignalArguments,
   TaskControl,
 } from "./task/define/control.ts";
+export type { DeclaredBy } from "./task/define/declaration.ts";
 export {
   type DeclarationOptions,
   declareTask,
   type TaskDeclaration,
 } from "./task/define/declaration.ts";
-export type { DelayOptions, RetentionOptions, TaskOptions } from "./task/define/enqueue-options.ts";
-export type { EnqueuedKind } from "./task/define/enqueuer.ts";
+export type { HintedDefinition } from "./task/define/definition.ts";
+export type {
+  DelayOptions,
+  FixedLimit,
+  KeyedOptions,
+  RetentionOptions,
+  TaskOptions,
+} from "./task/define/enqueue-options.ts";
+export type { EnqueuedKind, EnqueueRequest } from "./task/define/enqueuer.ts";
 export {
   EnqueueCutError,
   type EnqueuedCount,
@@ -188,6 +226,7 @@ export {
 export type { FailedTask } from "./task/define/failed-task.ts";
 export type { AskOptions, Settlement, TaskHandle, WaitOptions } from "./task/define/handle.ts";
 export { InvalidInputError } from "./task/define/input.ts";
+export type { OptionsOfEach, Source as InputSource } from "./task/define/inputs.ts";
 export type { IsolateKind, IsolateOptions } from "./task/define/isolate.ts";
 export type { LimitOptions, LimitsOption } from "./task/define/limit-options.ts";
 export type {
@@ -249,6 +288,7 @@ export {
   type StreamWriter,
   type TaskStream,
 } from "./task/define/stream.ts";
+export type { DefinedBy, MistakenTask, RegisteredTask } from "./task/define/task.ts";
 export {
   BaseTask,
   defineTask,
@@ -270,6 +310,7 @@ export type {
   ResultOf,
 } from "./task/define/typed-by-name.ts";
 export { TaskCancellingError } from "./task/enqueue/cancelling.ts";
+export type { CopiedCause, TaskInTree } from "./task/failure.ts";
 export {
   type AbortReason,
   AttemptAbortedError,
@@ -290,11 +331,13 @@ export {
   TaskRunningError,
   TimeoutError,
 } from "./task/failure.ts";
+export type { AgentChoice } from "./task/keys/names.ts";
 export type { NodePermit } from "./task/nodes/node-permits.ts";
 export type { ManyOptions, ManyProgress, ManyReport } from "./task/query/act-on-many.ts";
 export type { ListOptions, RootFilter, TaskFilter } from "./task/query/filter.ts";
 export type { AtOption, PastMoment } from "./task/read/as-of.ts";
 export type { Page } from "./task/read/page.ts";
+export type { ShownState } from "./task/read/summary.ts";
 export type {
   AttemptView,
   CancelView,
@@ -307,8 +350,14 @@ export type { TimeSummary, WorkSummary } from "./task/read/work-summary.ts";
 export type { FailReason } from "./task/records/entry-records.ts";
 export type { LimitKind, LimitNumber } from "./task/records/limit-record.ts";
 export { SchemaVersionError } from "./task/records/meta.ts";
-export type { AttemptOutcome } from "./task/records/records.ts";
+export type {
+  AttemptOutcome,
+  RetentionRecord,
+  RetryRecord,
+  TimeoutRecord,
+} from "./task/records/records.ts";
 export type { FinalState, TaskState } from "./task/records/state.ts";
+export type { AttemptEnding } from "./task/records/statistics.ts";
 export type { StepKind } from "./task/steps/step-record.ts";
 export type { TryView } from "./task/steps/step-tries.ts";
 export { TagMismatchError, type TagsOption } from "./task/tags.ts";

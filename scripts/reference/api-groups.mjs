@@ -20,7 +20,9 @@ const ERROR_BASICS = "isEtaskError ErrorCode EtaskError FinalError Applied";
 /** Only for those who open, write or test a store themselves. */
 const STORE_INTERNALS = `openStore Store Revision StoreUpkeep StoreUsage HistoryLostError
   LeaseLostError RecordMalformedError storeCases StoreCases StoreHarness RestartOptions
-  createMemoryStorage openMemoryStore MemoryStorage MemoryStorageOptions`;
+  createMemoryStorage openMemoryStore MemoryStorage MemoryStorageOptions OpenStoreOptions AllLimits
+  Entry Part Guard Write PartResult KeyRange RangeOptions RangePage WatchOptions WatchBatch
+  WatchEvent Lease LeaseId StoreCase ChangeListener`;
 
 const FUNCTIONS = "Functions and classes";
 const TYPES = "Other types";

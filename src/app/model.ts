@@ -18,7 +18,6 @@ import { listWaitingTasks, type WaitingPage } from "../broker/queues/waiting-tas
 import { listWorkers, type WorkerView } from "../broker/queues/worker-view.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { withoutCodec } from "../store/views.ts";
-import type { Attempt } from "../task/attempts/attempt.ts";
 import type {
   EditOptions,
   ManualRetryOptions,
@@ -96,7 +95,7 @@ export class Broker implements TaskControl {
     return this.#services.producer.enqueue(task, inputOrWait as WaitOptions | undefined);
   }
 
-  /** @deprecated Use `app.tasks.enqueueMany`. */
+  /** @internal Use `app.tasks.enqueueMany`. */
   enqueueMany(
     requests: Iterable<Coming<EnqueueRequest>>,
     handleOf: HandleMaker,
@@ -105,7 +104,7 @@ export class Broker implements TaskControl {
     return this.#services.producer.enqueueMany(requests, handleOf, wait);
   }
 
-  /** @deprecated Use `task.delayMany`. */
+  /** @internal Use `task.delayMany`. */
   enqueueEach(...args: Parameters<Producer["enqueueEach"]>): Promise<EnqueuedCount> {
     return this.#services.producer.enqueueEach(...args);
   }
@@ -280,7 +279,7 @@ export class Backend {
    * @throws AttemptStaleError (`ATTEMPT_STALE`) unless that attempt is still running.
    * @throws TaskNotFoundError (`TASK_NOT_FOUND`) for an unknown id.
    */
-  update(attempt: Pick<Attempt, "id" | "fence">, given: ProgressUpdate): Promise<void> {
+  update(attempt: Pick<TakenTask, "id" | "fence">, given: ProgressUpdate): Promise<void> {
     return updateProgress(this.#services.store, this.#services.clock, attempt, given);
   }
 

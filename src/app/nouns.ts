@@ -145,6 +145,7 @@ export interface TasksDeps {
 export class Tasks {
   readonly #app: TasksDeps;
 
+  /** @internal Use `app.tasks`. */
   constructor(app: TasksDeps) {
     this.#app = app;
   }

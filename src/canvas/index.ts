@@ -37,7 +37,7 @@ export interface EachOptions {
  * A task, without its types: with them, the compiler would look for those of a derived task here
  * instead of in its base.
  */
-interface CanvasPart {
+export interface CanvasPart {
   readonly name: string;
 }
 
@@ -54,7 +54,7 @@ type Fits<Given, In> = [Given] extends [In] ? unknown : Misfit<Given>;
 type After<First, Next> = Fits<ResultOf<First>, InputOf<Next>>;
 
 /** What the compiler says of a part that cannot get the result of the one before. */
-interface Misfit<Given> {
+export interface Misfit<Given> {
   readonly "this task does not accept the input it would receive here": Given;
 }
 

@@ -15,7 +15,7 @@ import { FollowError, followTasks } from "./follow-task.ts";
 import { readerOfFrames } from "./followed-stream.ts";
 import { subscribe } from "./subscription.ts";
 
-export type { FollowChatOptions, FollowedChat };
+export type { ChatHeaders, FollowChatOptions, FollowedChat };
 
 /** Options of {@link DurableChatTransport}. */
 export interface DurableChatOptions {
@@ -26,14 +26,15 @@ export interface DurableChatOptions {
 }
 
 /** What `useChat` passes with each call. */
-interface ChatCall {
+export interface ChatCall {
   readonly chatId: string;
   readonly abortSignal?: AbortSignal | undefined;
   readonly headers?: ChatHeaders | undefined;
   readonly body?: object | undefined;
 }
 
-interface SendCall extends ChatCall {
+/** What `useChat` passes when it sends a message. */
+export interface SendCall extends ChatCall {
   readonly trigger: string;
   readonly messageId: string | undefined;
   readonly messages: readonly { id: string; role: string; parts: readonly object[] }[];

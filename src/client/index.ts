@@ -44,6 +44,9 @@ import type { NodeList, NodeQuery } from "./node-answer.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
 import type { TreeAnswer } from "./tree-answer.ts";
 
+export type { QueueLoad } from "../broker/queues/queue-view.ts";
+export type { HeldTasks, LimitWaiter } from "../broker/why/reason.ts";
+export type { AgentFacts } from "../kinds/rpc/list-agents.ts";
 export type { TaskState } from "../task/records/state.ts";
 export * from "./chat-transport.ts";
 export type * from "./contract.ts";

@@ -25,6 +25,7 @@ import type { Redact } from "./redaction.ts";
 import { failedAnswer, Responder } from "./responder.ts";
 import { Viewer } from "./viewer.ts";
 
+export type { Right } from "../base/security/rights.ts";
 export {
   type ChatHandler,
   type ChatHandlerOptions,

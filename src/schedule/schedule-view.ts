@@ -1,6 +1,7 @@
 import { shownPayload } from "../base/values/envelope.ts";
 import type { PauseView } from "../broker/queues/queue-view.ts";
 import type { Revision } from "../store/store.ts";
+import type { ResolvedDebounce } from "../task/define/claim.ts";
 import { keyText } from "../task/keys/key-text.ts";
 import {
   dateOf,
@@ -14,7 +15,7 @@ import type { TaskState } from "../task/records/state.ts";
 import type { StoredSchedule } from "./change-schedule.ts";
 import type { DstRecord } from "./cron-ticks.ts";
 import type { RunNow } from "./runs.ts";
-import type { DefinitionRecord, Overlap } from "./schedule-record.ts";
+import type { Overlap } from "./schedule-record.ts";
 
 /** A schedule as the API returns it. Durations are in milliseconds. */
 export interface ScheduleView extends SettingsView {
@@ -40,8 +41,8 @@ export interface ScheduleView extends SettingsView {
   /** The key by which its tasks are unique. */
   readonly unique: string | undefined;
   /** The claim that the task's definition sets for all calls, if that is not `unique`. */
-  readonly throttle: DefinitionRecord["throttle"];
-  readonly debounce: DefinitionRecord["debounce"];
+  readonly throttle: { readonly key: string; readonly perMs: number } | undefined;
+  readonly debounce: ({ readonly key: string } & ResolvedDebounce) | undefined;
   readonly timeout: TimeoutRecord | undefined;
   readonly retry: RetryRecord | undefined;
   readonly retention: RetentionRecord | undefined;

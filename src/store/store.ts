@@ -49,7 +49,10 @@ export interface Store extends AsyncDisposable {
   /** Maintenance that the store leaves to its clients; absent if it needs none. */
   readonly upkeep?: StoreUpkeep | undefined;
 
-  /** Writes within the caller's own transactions; absent if the store is not in such a database. */
+  /**
+   * @internal Writes within the caller's own transactions; absent if the store is not in such a
+   * database.
+   */
   readonly inbox?: StoreInbox | undefined;
 
   /** @internal Absent if the store cannot go back in time while it is open. */

@@ -58,6 +58,18 @@ function requireFew(tags: readonly string[]): void {
   );
 }
 
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless a definition can have these tags. */
+export function checkTagsOption(given: TagsOption): void {
+  if (tagsFollowInput(given)) return;
+  if (!Array.isArray(given)) {
+    throw new InvalidOptionsError(
+      'tags must be a function of the input, as in ({ tenant }) => ["tenant:" + tenant], or a ' +
+        `list of strings that every task gets; got ${shown(given)}.`,
+    );
+  }
+  requireTags(given);
+}
+
 /** Whether the tags can only be computed from an input. */
 export function tagsFollowInput(tags: TagsOption | undefined): boolean {
   return typeof tags === "function";

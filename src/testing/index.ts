@@ -1,7 +1,13 @@
 /** An app for tests, in which time passes when the test says so. */
 
-export { type StoreCases, type StoreHarness, storeCases } from "../store/conformance/index.ts";
 export {
+  type StoreCase,
+  type StoreCases,
+  type StoreHarness,
+  storeCases,
+} from "../store/conformance/index.ts";
+export {
+  type ChangeListener,
   createMemoryStorage,
   type MemoryStorage,
   type MemoryStorageOptions,

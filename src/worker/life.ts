@@ -506,10 +506,10 @@ export class Incarnation {
   }
 
   #watchLeftQueues(signal: AbortSignal): Promise<void> {
-    const { runtime, options, registry } = this.#deps;
+    const { store, runtime, options, registry } = this.#deps;
     const isServed = (queue: string) => this.#roster.isServed(queue);
     const { queues } = options;
-    const left = { worker: this.worker, queues, tasks: registry.tasks, isServed };
+    const left = { store, worker: this.worker, queues, tasks: registry.tasks, isServed };
     return watchLeftQueues(left, runtime, signal);
   }
 

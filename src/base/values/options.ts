@@ -65,7 +65,7 @@ export function requireKnownKeys(what: string, given: object, known: readonly st
   for (const key of Object.keys(given)) {
     if (known.includes(key)) continue;
     const fits = (needed: readonly string[]) => needed.every((each) => known.includes(each));
-    const advice = FOREIGN.find(([foreign, needed]) => foreign === key && fits(needed))?.[2];
+    const advice = FOREIGN.find(([names, needed]) => names.includes(key) && fits(needed))?.[2];
     const hint = advice === undefined ? "" : ` ${advice}`;
     throw new InvalidOptionsError(
       `${what} has no option ${shown(key)}; known options: ${known.join(", ")}.${hint}`,
@@ -86,23 +86,31 @@ export function requireNoOptions(what: string, [given]: readonly unknown[]): voi
   throw new InvalidOptionsError(`${what} has no option ${shown(key)}. Remove its last argument.`);
 }
 
+const ATTEMPTS = ["attempts", "retries", "maxAttempts", "maxRetries", "retryLimit"];
+const RECURRING = ["cron", "every", "repeat", "schedule", "interval", "pattern"];
+const DEDUPLICATING = ["deduplication", "singleton", "singletonKey", "jobKey", "idempotencyKey"];
+const SCHEDULE = 'defineSchedule({ name, task, cron: "0 3 * * *" })';
+
 /** Options of other queues. The first advice applies whose `needed` options the call has. */
-const FOREIGN: readonly (readonly [foreign: string, needed: string[], advice: string])[] = [
-  ["delay", ["in"], 'To start later, write in: "5s".'],
-  ["jobId", ["id"], "Use id."],
-  ["handler", ["run"], "Use run."],
-  ["connection", ["store"], "Use store."],
-  ["attempts", ["retry"], "Write retry: { attempts: 5 }."],
-  ["retries", ["retry"], "Write retry: { attempts: 5 }."],
-  ["backoff", ["retry"], 'Write retry: { attempts: 5, backoff: "exponential", delay: "1s" }.'],
-  ["removeOnComplete", ["retention"], "Use retention."],
-  ["removeOnFail", ["retention"], "Use retention."],
-  ["repeat", ["every", "cron"], "Use every or cron."],
-  ["repeat", ["idPrefix"], "For a recurring task, use defineSchedule."],
-  ["concurrency", ["open"], "Write open: 5."],
-  ["concurrency", ["running"], "Write running: 5."],
-  ["concurrency", ["retry", "limit"], "Write limit: { running: 5 }."],
-  ["concurrency", ["queue", "retry"], "Add limit: { running: 5 } to the task's definition."],
-  ["limiter", ["concurrency", "queues"], 'Give the task limit: { starts: "100/1m" }.'],
-  ["max", ["starts"], 'Write starts: "100/1m".'],
+const FOREIGN: readonly (readonly [names: string[], needed: string[], advice: string])[] = [
+  [["delay", "countdown", "startAfter"], ["in"], 'To start later, write in: "5s".'],
+  [["eta", "runAt"], ["at", "idPrefix"], "Use at."],
+  [["jobId"], ["id"], "Use id."],
+  [["handler"], ["run"], "Use run."],
+  [["connection"], ["store"], "Use store."],
+  [ATTEMPTS, ["retry"], "Write retry: { attempts: 5 }."],
+  [["backoff"], ["retry"], 'Write retry: { attempts: 5, backoff: "exponential", delay: "1s" }.'],
+  [["removeOnComplete", "removeOnFail"], ["retention"], "Use retention."],
+  [RECURRING, ["every", "cron"], "Use every or cron."],
+  [RECURRING, ["idPrefix"], `For a recurring task, use ${SCHEDULE}.`],
+  [RECURRING, ["schedules"], `For a recurring task, write schedules: [${SCHEDULE}].`],
+  [DEDUPLICATING, ["unique", "in"], "Pass the key itself, as in unique: user.id."],
+  [DEDUPLICATING, ["unique", "name"], "Write unique: ({ userId }) => userId."],
+  [["rateLimit", "limiter"], ["retry", "limit"], 'Write limit: { starts: "100/1m" }.'],
+  [["concurrency"], ["open"], "Write open: 5."],
+  [["concurrency"], ["running"], "Write running: 5."],
+  [["concurrency"], ["retry", "limit"], "Write limit: { running: 5 }."],
+  [["concurrency"], ["queue", "retry"], "Add limit: { running: 5 } to the task's definition."],
+  [["limiter"], ["concurrency", "queues"], 'Give the task limit: { starts: "100/1m" }.'],
+  [["max"], ["starts"], 'Write starts: "100/1m".'],
 ];

@@ -47,7 +47,7 @@ export interface EnqueueReceipt {
   readonly created: boolean;
   /** True if the existing task now has the input of this call. */
   readonly replaced?: boolean;
-  /** The task, if it was enqueued in a transaction; it is created after `revision`. */
+  /** @internal The task, if it was enqueued in a transaction; it is created after `revision`. */
   readonly deposited?: JoiningCall;
   /** True if it is decided only after that transaction whether the task joins another one. */
   readonly requested?: boolean;

@@ -99,7 +99,12 @@ export class EtcdStore implements Store, StoreUpkeep {
     });
   }
 
-  /** Connects, inspects the servers and checks that the cluster answers. @throws StoreError */
+  /**
+   * @internal Use `openEtcdStore`. Connects, inspects the servers and checks that the cluster
+   * answers.
+   *
+   * @throws StoreError
+   */
   static async open(options: ResolvedEtcdOptions): Promise<EtcdStore> {
     const store = new EtcdStore(options);
     try {

@@ -40,14 +40,6 @@ test("claim: a debounce has its defaults, and its longest wait is ten times its 
 
 const bad: [string, unknown, RegExp][] = [
   ["two claims", { unique: "a", throttle: { key: "a", per: "1s" } }, /either unique or throttle/],
-  ["a key without text", { unique: "" }, /^unique must be a string of 1 to 2000 .*; got ""/],
-  [
-    "a key that is too long",
-    { unique: "a".repeat(2_001) },
-    /^unique must be a string of 1 to 2000/,
-  ],
-  ["a key that is no text", { unique: 7 }, /^unique must be a string .*; got 7/],
-  ["a throttle without a key", { throttle: { per: "1s" } }, /^throttle\.key must be a string/],
   ["a throttle that is no object", { throttle: "a" }, /^throttle must be an object/],
   ["a throttle of no time", { throttle: { key: "a", per: 0 } }, /throttle\.per/],
   ["an unknown member", { debounce: { key: "a", wait: 100, max: 1 } }, /has no option "max"/],
@@ -60,6 +52,24 @@ test.each(bad)("claim: %s is refused", (_what, given, message) => {
   const options = given as ClaimOptions;
   expect(() => resolveClaim({}, options, 1)).toThrow(message);
   expect(() => checkClaims(options)).toThrow(message);
+});
+
+const badKeys: [string, unknown, RegExp][] = [
+  ["an empty key", { unique: "" }, /^unique must be a string of 1 to 2000 .*; got ""/],
+  ["a long key", { unique: "a".repeat(2_001) }, /^unique must be a string of 1 to 2000/],
+  ["a number", { unique: 7 }, /^unique must be a string .*; got 7/],
+  ["true", { unique: true }, /^unique must be the key itself, .*; got true/],
+  ["a list of fields", { unique: { key: ["id"] } }, /^unique\.key must be the key itself/],
+  ["a throttle without a key", { throttle: { per: "1s" } }, /^throttle\.key must be the key/],
+  ["a debounce without a key", { debounce: { wait: "1s" } }, /^debounce\.key must be the key/],
+];
+
+test.each(badKeys)("claim: for %s, a definition is shown the function", (_what, given, ofCall) => {
+  const options = given as ClaimOptions;
+  expect(() => resolveClaim({}, options, 1)).toThrow(ofCall);
+  expect(() => checkClaims(options)).toThrow(
+    "must be a function of the input, as in ({ userId }) => userId; got ",
+  );
 });
 
 test("claim: a key that the input does not give is refused", () => {

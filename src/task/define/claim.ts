@@ -20,7 +20,7 @@ import {
 } from "../../base/values/options.ts";
 import { del, type Write } from "../../store/part.ts";
 import { CLAIM_KINDS, type ClaimKind, claimKey } from "../keys/claim-keys.ts";
-import { LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
+import { isKeyText, LIMIT_KEY_LENGTH_MAX, storedKey } from "../keys/key-text.ts";
 import type { SpecRecord } from "../records/records.ts";
 
 /**
@@ -110,6 +110,7 @@ export const THROTTLE_MS_MAX: number = YEAR_MS;
 const PER_MS_MIN = 100;
 const WAIT_MS_MIN = 10;
 const MAX_WAIT_FACTOR = 10;
+const KEY_FUNCTION = "({ userId }) => userId";
 const UNIQUE_MEMBERS = ["key", "again", "replace"];
 /**
  * Options refused with a debounce, which itself decides when the task is due and which task it is.
@@ -147,7 +148,27 @@ export function checkClaims(definition: ClaimOptions): void {
   const kind = kindOf(definition);
   if (kind === undefined || definition.unique === false) return;
   const { key } = settingsOf(definition, kind);
-  if (typeof key !== "function") storedKey(optionOf(definition, kind), key);
+  if (typeof key === "function" || isKeyText(key)) return;
+  // Asking for a string would lead to the name of a field, by which all calls would share one task.
+  throw new InvalidOptionsError(
+    `${optionOf(definition, kind)} must be a function of the input, as in ${KEY_FUNCTION}; got ` +
+      `${shown(key)}. A string is a fixed key: all calls share it, whatever their input.`,
+  );
+}
+
+/**
+ * Refuses `true` and the like as the key of one call. An empty or long string, or a number, is left
+ * to `storedKey`.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) showing both ways to give a key.
+ */
+export function requireKeyOfCall(option: string, given: unknown): void {
+  if (["string", "number", "function"].includes(typeof given)) return;
+  throw new InvalidOptionsError(
+    `${option} must be the key itself, such as user.id, and not the name of a field; got ` +
+      `${shown(given)}. Or give the task's definition a function of the input, as in ` +
+      `${KEY_FUNCTION}.`,
+  );
 }
 
 /** Whether a call with this claim cancels the task that holds it. */
@@ -172,11 +193,13 @@ export function replaces(options: ClaimOptions, option: string): boolean {
 
 function keyed(options: ClaimOptions, kind: ClaimKind, input: unknown): ResolvedClaim | undefined {
   const { key: wanted, ...settings } = settingsOf(options, kind);
+  const option = optionOf(options, kind);
+  requireKeyOfCall(option, wanted);
   const key = typeof wanted === "function" ? wanted(input as never) : wanted;
   if (key === undefined && typeof wanted === "function") return undefined;
   // With `again` or `replace` the key is also that of a limit.
   const lengthMax = "again" in settings || "replace" in settings ? LIMIT_KEY_LENGTH_MAX : undefined;
-  return { ...settings, key: storedKey(optionOf(options, kind), key, lengthMax) };
+  return { ...settings, key: storedKey(option, key, lengthMax) };
 }
 
 function optionOf({ unique }: ClaimOptions, kind: ClaimKind): string {

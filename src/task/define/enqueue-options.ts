@@ -21,7 +21,7 @@ import type {
   TaskSettings,
   TimeoutRecord,
 } from "../records/records.ts";
-import { requireTags, type TagsOption, tagsFollowInput } from "../tags.ts";
+import { checkTagsOption, requireTags, type TagsOption } from "../tags.ts";
 import {
   type ClaimOptions,
   checkClaims,
@@ -544,7 +544,7 @@ export function checkTaskOptions(definition: TaskOptions): void {
   resolveDelayOptions(definition);
   checkClaims(definition);
   const { tags } = definition;
-  if (tags !== undefined && !tagsFollowInput(tags)) requireTags(tags);
+  if (tags !== undefined) checkTagsOption(tags);
   if (definition.retry !== undefined) resolveRetry(definition.retry);
   if (definition.timeout !== undefined) resolveTimeout(definition.timeout);
   resolveIsolate(definition.isolate);

@@ -10,11 +10,11 @@ import type { Signal } from "./signal.ts";
 export interface EnqueueRequest {
   readonly name: string;
   readonly input: unknown;
-  readonly options: ResolvedDelayOptions;
-  readonly claim?: ResolvedClaim | undefined;
+  /** @internal */ readonly options: ResolvedDelayOptions;
+  /** @internal */ readonly claim?: ResolvedClaim | undefined;
   /** The schedule that creates the task, and for which instant. */
   readonly schedule?: { readonly name: string; readonly tick: number };
-  /** The task of which it is a step. */
+  /** @internal The task of which it is a step. */
   readonly parent?: ParentRecord;
   /** The agent that it will call. */
   readonly agent?: string;

@@ -16,7 +16,7 @@ import {
   type LimitSettings,
 } from "../records/limit-record.ts";
 import type { LayoutNeed } from "../records/meta.ts";
-import { cancelsHolder, type KeyOf, type ResolvedClaim } from "./claim.ts";
+import { cancelsHolder, type KeyOf, type ResolvedClaim, requireKeyOfCall } from "./claim.ts";
 
 /** Most limits of one task. */
 export const LIMITS_MAX = 3;
@@ -66,6 +66,8 @@ export interface LimitOptions<In = never> {
 /** The limits of a definition or an enqueue; `false` means none. */
 export type LimitsOption<In = never> = LimitOptions<In> | readonly LimitOptions<In>[] | false;
 
+const COST_ADVICE =
+  " A definition can also take a function of the input, as in ({ tokens }) => tokens.";
 const MEMBERS = ["key", "across", ...LIMIT_KINDS, "cost"];
 
 /**
@@ -162,11 +164,11 @@ export function hasBudget(limits: LimitsOption | undefined): boolean {
 }
 
 /** A cost, rounded up. @throws InvalidOptionsError (`INVALID_OPTIONS`) naming `option`. */
-export function requireCost(option: string, cost: unknown): number {
+export function requireCost(option: string, cost: unknown, advice = ""): number {
   if (typeof cost === "number" && cost >= 0 && cost <= COST_MAX) return Math.ceil(cost) || 0;
   throw new InvalidOptionsError(
     `${option} must be a number from 0 to ${COST_MAX}, such as a count of tokens; got ` +
-      `${shown(cost)}.`,
+      `${shown(cost)}.${advice}`,
   );
 }
 
@@ -206,7 +208,9 @@ function listOf(task: string, given: LimitOptions | readonly LimitOptions[]): re
     if (cost !== undefined && limit.starts === undefined) {
       throw new InvalidOptionsError(`${at}.cost requires starts, as in starts: "90000/1m".`);
     }
-    if (cost !== undefined && typeof cost !== "function") requireCost(`${at}.cost`, cost);
+    if (cost !== undefined && typeof cost !== "function") {
+      requireCost(`${at}.cost`, cost, COST_ADVICE);
+    }
     return { name, ...limitNumberIn(at, limit, cost !== undefined), limit, at };
   });
   for (const [index, { name }] of read.entries()) {
@@ -249,6 +253,7 @@ export function numberText({
 }
 
 function keyOf(wanted: KeyOf<never> | undefined, at: string, input: unknown): string | undefined {
+  if (wanted !== undefined) requireKeyOfCall(`${at}.key`, wanted);
   const key = valueFor(wanted, `${at}.key`, input);
   return key === undefined ? undefined : storedLimitKey(`${at}.key`, key);
 }

@@ -510,5 +510,6 @@ export interface RegisteredTask extends TaskOptions {
   wrap?(input: unknown, options?: DelayOptions): unknown;
   /** Prefix of its claims' keys, for different tasks that share a name. */
   readonly claimScope?: string;
+  /** @internal */
   bind(enqueuer: Enqueuer): () => void;
 }

@@ -20,6 +20,11 @@ const MARK = "text:";
 const DIGEST_LENGTH = 22;
 const CUT = new RegExp(`^(.+)…#([A-Za-z0-9_-]{${DIGEST_LENGTH}})$`, "su");
 
+/** Whether users can give this as a key. */
+export function isKeyText(given: unknown): given is string {
+  return typeof given === "string" && given !== "" && given.length <= KEY_TEXT_LENGTH_MAX;
+}
+
 /**
  * A key as it is stored, in at most `lengthMax` characters.
  *
@@ -30,7 +35,7 @@ export function storedKey(
   given: unknown,
   lengthMax: number = ID_LENGTH_MAX,
 ): string {
-  if (typeof given !== "string" || given === "" || given.length > KEY_TEXT_LENGTH_MAX) {
+  if (!isKeyText(given)) {
     throw new InvalidOptionsError(
       `${option} must be a string of 1 to ${KEY_TEXT_LENGTH_MAX} characters; got ${shown(given)}.` +
         (typeof given === "number" ? " Convert the number to a string." : ""),

@@ -35,3 +35,30 @@ test.each([
   const { code, stderr } = await place.etaskWith({}, "tasks", "list", "--app", file);
   expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
 });
+
+const STAMPED = `
+  import { defineTask } from "${LIBRARY}";
+  export const task = defineTask({ name: "t", run: () => {} });
+  const stamp = { enqueue: (_call, next) => next({ stamped: "yes" }) };`;
+
+test.each([
+  "export const app = createApp({ tasks: [task], middleware: [stamp] });",
+  "export const middleware = [stamp];",
+])("--app: enqueue and the HTTP API run the middleware of `%s`", { tags: "long" }, async (line) => {
+  await using place = await makePlace();
+  const file = await writeModule(place, `${STAMPED}\n${line}`);
+  await place.etask("enqueue", "t", "--id", "with", "--app", file);
+  await place.etask("enqueue", "t", "--id", "without");
+  const dashboard = place.start("dashboard", "--port", "0", "--no-auth", "--json", "--app", file);
+  const { url } = JSON.parse(await dashboard.line("stdout", (each) => each.includes("url")));
+  const { status } = await fetch(`${url}api/tasks.enqueue`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ name: "t", id: "http" }),
+  });
+  expect(status).toBe(200);
+  const listed = await place.within((app) => app.tasks.list());
+  const stamps = listed.items.map(({ id, headers }) => [id, headers.stamped]);
+  expect(Object.fromEntries(stamps)).toEqual({ with: "yes", without: undefined, http: "yes" });
+  expect(stamps).toHaveLength(3);
+});

@@ -60,12 +60,18 @@ test("waiting: a step of a task that no worker knows is named, though no program
   expect(said.seen[0]?.why).toContain("charge: list it in createApp({ tasks })");
 });
 
-test("worker: a queue of its tasks that nobody takes from is named, and again when one waits", async () => {
+test("worker: a queue of its tasks that nobody takes from is named only once a task waits", async () => {
   await using world = createWorld();
   using left = noteEvents("etask:worker:queue-left");
   using said = noteEvents("etask:beat:finding");
   const mail = defineQuickTask("mail", { queue: "mail" });
   const [app, others] = [await world.app([mail]), await world.app([defineQuickTask("mail")])];
+  await app.createWorker().start();
+  await world.clock.advance(10_000);
+  expect([left.seen, said.seen]).toEqual([[], []]);
+  const waits = await mail.delay({ n: 7 });
+  await world.until(() => said.seen.length === 1);
+  expect(said.seen[0]?.advice).toContain("--queue mail");
   const worker = app.createWorker();
   await worker.start();
   await world.until(() => left.seen.length === 1);
@@ -75,10 +81,6 @@ test("worker: a queue of its tasks that nobody takes from is named, and again wh
     kinds: ["mail"],
     queues: ["default", "mail"],
   });
-  expect(said.seen).toEqual([]);
-  const waits = await mail.delay({ n: 7 });
-  await world.until(() => said.seen.length === 1);
-  expect(said.seen[0]?.advice).toContain("--queue mail");
   // Where somebody takes from it, there is nothing to say.
   await others.createWorker({ queues: ["mail"] }).start();
   expect(await world.drive(waits.result())).toBe(7);

@@ -82,7 +82,8 @@ function without(names: readonly string[], others: readonly string[]): string[] 
   return names.filter((name) => !others.includes(name));
 }
 
-function compile(root: string, edit = (text: string) => text) {
+/** The exports of all entry points of the package in `root`, and their type checker. */
+export function compile(root: string, edit = (text: string) => text) {
   const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   const entries = Object.entries<{ types?: { default?: string } }>(exports).flatMap(
     ([path, { types }]) => (types?.default ? [{ path, file: join(root, types.default) }] : []),
@@ -98,13 +99,21 @@ function compile(root: string, edit = (text: string) => text) {
   const program = ts.createProgram({ rootNames: entries.map(({ file }) => file), options, host });
   const checker = program.getTypeChecker();
   const exported = entries.flatMap(({ path, file }) => {
-    const module = checker.getSymbolAtLocation(program.getSourceFile(file) as ts.SourceFile);
+    const entry = program.getSourceFile(file) as ts.SourceFile;
+    const module = checker.getSymbolAtLocation(entry);
     return checker.getExportsOfModule(module as ts.Symbol).map((each) => ({
+      entry,
       name: `${path}/${each.name}`.slice("./".length),
       symbol: each.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(each) : each,
     }));
   });
   return { checker, exported };
+}
+
+/** Whether a declaration has the comment into which the build turns the mark `@internal`. */
+export function isInternal(node: ts.Node): boolean {
+  const comment = node.getFullText().slice(0, node.getLeadingTriviaWidth());
+  return comment.includes("@deprecated Internal.");
 }
 
 function isAbstract({ declarations = [] }: ts.Symbol): boolean {
@@ -200,10 +209,8 @@ class TypeWalk {
     return declarations.some((each) => each.getSourceFile().fileName.startsWith(this.#dist));
   }
 
-  /** Whether etask declares it for users. The build gives internal declarations this comment. */
+  /** Whether etask declares it for users. */
   #isPublic(node: ts.Node): boolean {
-    const comment = node.getFullText().slice(0, node.getLeadingTriviaWidth());
-    const isInternal = comment.includes("@deprecated Internal.");
-    return !isInternal && node.getSourceFile().fileName.startsWith(this.#dist);
+    return !isInternal(node) && node.getSourceFile().fileName.startsWith(this.#dist);
   }
 }
