@@ -83,7 +83,7 @@ export type {
   DeadLetterPage,
 } from "./broker/queues/dead-letters.ts";
 export type { QueueOptions } from "./broker/queues/queue-settings.ts";
-export type { PauseView, StoredQueueOptions, QueueView } from "./broker/queues/queue-view.ts";
+export type { PauseView, QueueView } from "./broker/queues/queue-view.ts";
 export type { WaitingPage, WaitingTask } from "./broker/queues/waiting-tasks.ts";
 export type {
   LostWorkerView,
@@ -350,6 +350,7 @@ export type { TimeSummary, WorkSummary } from "./task/read/work-summary.ts";
 export type { FailReason } from "./task/records/entry-records.ts";
 export type { LimitKind, LimitNumber } from "./task/records/limit-record.ts";
 export { SchemaVersionError } from "./task/records/meta.ts";
+export type { PauseRecord, QueueRecord } from "./task/records/queue-record.ts";
 export type {
   AttemptOutcome,
   RetentionRecord,

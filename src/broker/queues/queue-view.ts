@@ -75,16 +75,13 @@ export interface QueueLoad {
   /** The pause of the queue, if it is paused. */
   readonly paused: PauseView | undefined;
   /** The settings for its tasks. */
-  readonly settings: StoredQueueOptions;
+  readonly settings: Omit<QueueRecord, "paused">;
   /** Revision of the last change of its pause or settings; 0 if there was none. */
   readonly revision: Revision;
 }
 
 /** A queue with its tasks by state, and its workers. */
 export interface QueueView extends QueueLoad, QueueCounts {}
-
-/** The stored settings of a queue. Durations are in milliseconds. */
-export interface StoredQueueOptions extends Omit<QueueRecord, "paused"> {}
 
 /** A pause: since when, by whom and why. */
 export interface PauseView {

@@ -23,8 +23,8 @@ const PROGRAMS = {
     export const copies = { chain, group, declareTask, defineTask };
     export const methods = ({ tasks }: App) => [tasks.ask, tasks.signal, tasks.enqueue] as const;`,
   alone: `
-    import { openEtcdStore } from "etask/store/etcd";
-    export const entry = async () => (await openEtcdStore("etcd://unused")).get("key");`,
+    import type { EtcdStore } from "etask/store/etcd";
+    export const entry = (store: EtcdStore) => store.get("key");`,
 };
 
 test("types: every type in a public signature is exported", () => {
