@@ -30,6 +30,21 @@ async function halfRemoved(world: World, count: number) {
   return { app, handle, whole };
 }
 
+test("a small workflow is removed by one part that only deletes", async () => {
+  await using world = createWorld();
+  const one = defineTask({ name: "one", run: () => 1 });
+  const small = defineTask({ name: "small", run: (_: unknown, ctx) => ctx.run(one, undefined) });
+  const app = await world.app([small, one], { beat: false });
+  await app.createWorker().start();
+  await world.drive((await small.delay(0, { id: "w" })).result());
+  const { app: caller, store } = await troubledApp(world, []);
+  const before = store.commits.length;
+  expect(await world.drive(caller.tasks.remove("w"))).toBe(true);
+  const parts = store.commits.slice(before).flat();
+  expect(parts.map(({ writes }) => writes.every(({ op }) => op === "delete"))).toEqual([true]);
+  expect((await world.store.range(prefixRange("task/"))).entries).toEqual([]);
+});
+
 test.each([25, 300])("the Beat finishes the removal of %i steps", async (count) => {
   await using world = createWorld();
   const { app, handle } = await halfRemoved(world, count);
