@@ -60,7 +60,7 @@ import { type CallStream, type Refusal, refuse } from "./outbox.ts";
 import { type CallRequest, type CancelRequest, PROTOCOL } from "./protocol.ts";
 import { busy, GONE, NOT_HOLDER, STALE, UNCONFIRMED, undecodable } from "./refusals.ts";
 import { abortReasonOf, type CallAbortReason } from "./rpc-errors.ts";
-import { type KeepOptions, ServedCall } from "./served-call.ts";
+import { type KeepOptions, NOT_BEGUN, ServedCall } from "./served-call.ts";
 
 const SUPERSEDE_MS = 30_000;
 /** How long to wait for the store's answer whether a call is still wanted. */
@@ -283,8 +283,10 @@ export class CallDispatcher {
   refuseRest(): void {
     for (const call of this.#calls.open) {
       if (call.state === "begun") continue;
+      // The record that a waiting call finds is that of the older call, which has begun.
+      const end = call.state === "admitted" ? NOT_BEGUN : STOPPED;
       call.refuse(GONE);
-      if (call.state !== "rebooting") this.#deps.book.ended(call.request.task, STOPPED, false);
+      if (call.state !== "rebooting") this.#deps.book.ended(call.request.task, end, false);
     }
   }
 

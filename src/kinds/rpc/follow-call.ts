@@ -211,10 +211,13 @@ class RecordedCall {
     // A copy of the store has no addresses.
     const text = `agent ${this.#agent}${record.address ? ` at ${record.address}` : ""}`;
     const { context } = this.#options;
-    if (end.log) relayLog(context, end.log);
-    else if (!this.#hasListened) context.log(LOG_END_MISSING);
     const isUsed = end.is === "result" || end.is === "failure";
     this.#calls.note(this.#agent, { is: isUsed ? "returned" : end.is });
+    if (end.is === "stopped" && end.notBegun && this.#calls.withdrawn()) {
+      throw new NotAccepted(new AgentGoneError(`The ${text} stopped before the method began.`));
+    }
+    if (end.log) relayLog(context, end.log);
+    else if (!this.#hasListened) context.log(LOG_END_MISSING);
     if (end.is === "result") return end.result;
     if (end.is === "failure") throw errorOf(end.failure);
     if (end.is === "stopped") {

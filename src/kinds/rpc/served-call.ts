@@ -34,6 +34,9 @@ import type { WantedCall } from "./task-wanted.ts";
 const POLL_MS = 2_000;
 const ID_BYTES = 6;
 
+/** The end of a call that was refused after all, although its record may have been written. */
+export const NOT_BEGUN: MethodEnd = { is: "stopped", notBegun: true };
+
 /** What happens to calls without a caller. */
 export interface KeepOptions extends AgentEndDeps {
   /** How long they continue; 0: not at all. */
@@ -231,7 +234,10 @@ export class ServedCall {
    * what its record is to say; to `undefined` if it ends the agent. Never rejects.
    */
   async run(method: AgentMethod): Promise<MethodEnd | undefined> {
-    if (!this.change("begin")) return { is: "stopped" };
+    // The agent may have begun to stop while it waited for the call's record.
+    const stop = this.signal.aborted && STOPS[(this.signal.reason as CallAbortedError).reason];
+    if (stop) this.refuse(stop);
+    if (!this.change("begin")) return NOT_BEGUN;
     // The message must be out before a method blocks the event loop.
     await nextTurn(this.#deps.clock);
     const end = await this.#call(method);

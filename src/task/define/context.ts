@@ -78,6 +78,8 @@ export interface AgentCalls {
   accepted(agent: string, begun: number): void;
   /** The method that was accepted last has done nothing, so `atMostOnce` may allow a retry. */
   notStarted(): void;
+  /** The call that was accepted last was refused after all. False if other work has begun. */
+  withdrawn(): boolean;
   /** Reads how many lines of earlier calls the task's log has. */
   recallLog(): Promise<void>;
   /** How many lines the log has of one run of a method. */

@@ -262,9 +262,9 @@ export type MethodEnd = { readonly log?: LogTail } & (
   | { readonly is: "failure"; readonly failure: TaskFailure }
   /**
    * It was told to stop, by its agent or a worker that stopped in good order, or preempted.
-   * `failure`: how its program ended.
+   * `failure`: how its program ended. `notBegun`: that happened before the method was called.
    */
-  | { readonly is: "stopped"; readonly failure?: TaskFailure }
+  | { readonly is: "stopped"; readonly failure?: TaskFailure; readonly notBegun?: true }
   /** Its agent is gone, and has left no result. `forgotten`: an operator has given the node up. */
   | { readonly is: "lost"; readonly code: CallLoss; readonly forgotten?: true }
 );

@@ -205,6 +205,13 @@ export class AttemptCalls implements AgentCalls {
     if (spec && spec.expiresAt === undefined && !workflow) this.#run.hasBegun = false;
   }
 
+  withdrawn(): boolean {
+    if (!this.#isOnlyCall || this.#run.workflow) return false;
+    this.facts = undefined;
+    this.#run.hasBegun = false;
+    return true;
+  }
+
   async recallLog(): Promise<void> {
     const { store, runtime } = this.#deps;
     const { attempt, output, signal } = this.#run;

@@ -46,14 +46,15 @@ async function openStalled({ request, key }: (typeof STAGES)[number]) {
     }
     return send(...args);
   });
+  const held = () => until(() => isHeld);
   const changeWorker = async () => {
-    await until(() => isHeld);
+    await held();
     const takeOver = vi.spyOn(ServedCall.prototype, "takeOver");
     await worker.stop();
     await cluster.startWorker();
     await until(() => takeOver.mock.calls.length > 0);
   };
-  return { ...cluster, changeWorker, resume: resumed.resolve };
+  return { ...cluster, held, changeWorker, resume: resumed.resolve };
 }
 
 test.each(STAGES)("a task that expires while its agent $stage does not begin", async (stage) => {
@@ -118,5 +119,22 @@ test("an agent that stops while it cannot reach the store leaves the task to its
   await stopped;
   await cluster.startAgent("node", { methods: { work: () => "done" } });
   expect(await cluster.handle.result(WAIT)).toBe("done");
+  expect(cluster.works).toHaveLength(0);
+});
+
+test("a call that is recorded too late for its stopping agent has not begun, and expires", async () => {
+  await using cluster = await openStalled(STAGES[1]);
+  const handle = await cluster.format.delay(undefined, { expiresIn: "20s" });
+  await cluster.held();
+  const abort = vi.spyOn(ServedCall.prototype, "abort");
+  const stopped = cluster.agent.stop();
+  await until(() => abort.mock.calls.length > 0);
+  cluster.resume();
+  await stopped;
+  await until(async () => !["running", "pending"].includes((await handle.state()).state));
+  expect((await handle.state()).state).toBe("scheduled");
+  cluster.clock.skewMs = 20_000;
+  await cluster.startAgent("node", { clock: cluster.clock });
+  expect((await handle.settle(WAIT)).state).toBe("expired");
   expect(cluster.works).toHaveLength(0);
 });
