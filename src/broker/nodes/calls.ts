@@ -3,12 +3,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import type { Store } from "../../store/store.ts";
 import { agentKey, taskKey } from "../../task/keys/keyspace.ts";
-import {
-  type Acceptance,
-  isUnderWay,
-  listAcceptances,
-  readAcceptance,
-} from "../../task/nodes/acceptances.ts";
+import { type Acceptance, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
 import { type AgentRecord, agentIn, readRestart } from "../../task/read/live-agents.ts";
 import { listHeld, RUNNING_READS_MAX } from "../../task/read/running-view.ts";
 import { agentRunning } from "../../task/read/task-agent.ts";
@@ -91,12 +86,13 @@ export async function withStrayCalls(
   calls: readonly NodeCall[],
 ): Promise<NodeCall[]> {
   const entry = await store.get(agentKey(agent));
-  const { strays = [], startedAt = 0 } = (entry && agentIn(entry)) ?? {};
-  const ids = strays.filter((id) => !calls.some((call) => call.id === id));
-  const others = await inLanes(ids, async (id): Promise<NodeCall> => {
+  const live = entry && agentIn(entry);
+  if (!live?.strays?.length) return [...calls];
+  const strays = straysOf(agent, live, await listAcceptances(store, { agent }));
+  const missing = strays.filter(({ id }) => !calls.some((call) => call.id === id));
+  const others = await inLanes(missing, async ({ id, at }): Promise<NodeCall> => {
     const task = await readTask(store, id);
     const state = task && currentState(task.spec, task.state).state;
-    const at = (await readAcceptance(store, { agent, id }, 0))?.record.at ?? startedAt;
     return { id, name: task?.spec.name, state, status: "abandoned", startedAt: new Date(at) };
   });
   return [...others, ...calls];
@@ -122,19 +118,19 @@ export async function readCallsOfNodes(
   for (const { id } of recorded) running.delete(id);
   const unrecorded = await readUnrecordedCalls(store, [...running].slice(0, RUNNING_READS_MAX));
   const others = unrecorded.map(({ agent, id, at }) => ({ agent, id, at }));
-  const strays = straysOf(live, accepted);
+  const strays = [...live].flatMap(([agent, record]) => straysOf(agent, record, accepted));
   const all = [...recorded, ...others, ...strays].sort((a, b) => a.at - b.at);
   return { calls: groupBy(all, ({ agent }) => agent), complete: running.size <= RUNNING_READS_MAX };
 }
 
+/** The calls that an agent says it still runs, although their records have ended or are gone. */
 function straysOf(
-  live: ReadonlyMap<string, AgentRecord>,
+  agent: string,
+  { strays = [], startedAt }: AgentRecord,
   accepted: readonly Acceptance[],
 ): CallOfNode[] {
-  return [...live].flatMap(([agent, { strays = [], startedAt }]) =>
-    strays.flatMap((id) => {
-      const call = accepted.find((each) => each.agent === agent && each.id === id);
-      return call && isUnderWay(call) ? [] : [{ agent, id, at: call?.record.at ?? startedAt }];
-    }),
-  );
+  return strays.flatMap((id) => {
+    const call = accepted.find((each) => each.agent === agent && each.id === id);
+    return call && isUnderWay(call) ? [] : [{ agent, id, at: call?.record.at ?? startedAt }];
+  });
 }

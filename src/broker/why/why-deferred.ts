@@ -3,6 +3,7 @@ import type { Store } from "../../store/store.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
 import { isUndoing } from "../../task/records/current.ts";
+import { untilStopped } from "../moves/defer.ts";
 import { type Awaited, OPEN_MAX, readAwaited } from "../retry/deferral.ts";
 import { because, type WhyReason } from "./reason.ts";
 
@@ -24,8 +25,8 @@ export async function whyDeferred(
     case "hooks":
       return whyHooks(awaited);
     case "replaced": {
-      const [id] = awaited.ids;
-      const text = `It waits for task ${id}, which it replaces, to stop, and starts then${due}`;
+      const id = awaited.ids[0] as string;
+      const text = `It waits for ${untilStopped(id)}, and starts then${due}`;
       return because("earlier-steps", text, `etask tasks why ${id}`);
     }
     case "nothing": {
