@@ -77,8 +77,8 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/run/attempt-calls.ts",
-        find: "this.#run.hasBegun = false;",
-        replace: ";",
+        find: "!workflow) this.#run.hasBegun = false;",
+        replace: "!workflow);",
       },
     ],
     caughtBy: ["A20"],
