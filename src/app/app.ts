@@ -8,6 +8,7 @@ import { PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
 import { Beat } from "../beat/beat.ts";
 import { runTicker } from "../beat/ticker.ts";
+import { type Compare, openDeclarationCheck } from "../broker/declarations/declaration-check.ts";
 import { publishDefinitions } from "../broker/definitions/publish-definitions.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
 import { Limits } from "../broker/limits.ts";
@@ -106,6 +107,12 @@ const ON_STORE = [
 /** Releases what was opened for an app. With `inUse`, the store is closed later, after that. */
 type Release = (inUse?: Promise<unknown>) => Promise<void>;
 
+/** What opening an app has prepared. */
+interface Opened {
+  readonly layout: LayoutMonitor;
+  readonly declared: readonly Compare[];
+}
+
 /** The entry point: tasks connected with a store. Close it after use, or use `await using`. */
 export class App implements AsyncDisposable {
   /** Its records are as they are stored, so a codec does not apply. */
@@ -137,6 +144,8 @@ export class App implements AsyncDisposable {
   readonly #runtime: { clock: Clock; random: Random };
   readonly #release: Release;
   readonly #layout: LayoutMonitor;
+  /** The schedules and limits in its code. */
+  readonly #declared: readonly Compare[];
   readonly #unbinds: (() => void)[];
   readonly #workforce: Workforce;
   /** Its own members, which a test does not replace. */
@@ -144,7 +153,7 @@ export class App implements AsyncDisposable {
   #closed: Promise<void> | undefined;
 
   /** @internal Use {@link createApp}. */
-  constructor(store: Store, plan: AppPlan, release: Release, layout: LayoutMonitor) {
+  constructor(store: Store, plan: AppPlan, release: Release, { layout, declared }: Opened) {
     const { clock, random, registry, payloadBytesMax, middleware } = plan;
     this.store = store;
     this.registry = registry;
@@ -152,6 +161,7 @@ export class App implements AsyncDisposable {
     this.#runtime = { clock, random };
     this.#release = release;
     this.#layout = layout;
+    this.#declared = declared;
     const decoded = withCodec(store, plan);
     this.queues = new Queues(store, this.#runtime);
     this.limits = new Limits(store, this.#runtime);
@@ -272,15 +282,18 @@ export class App implements AsyncDisposable {
       enqueuedAt: () => this.#workforce.enqueuedAt,
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
       starting: async () => {
-        await publishDefinitions(this.store, registry.tasks, this.#plan);
+        const types = await publishDefinitions(this.store, registry.tasks, this.#plan);
         startedAt = this.#runtime.clock.now();
+        const declared = types ? [...this.#declared, types] : this.#declared;
+        return openDeclarationCheck(this.store, this.#runtime, declared);
       },
       tookByName: (spec: SpecRecord) => this.#own.services.byName.noteTaken(spec, startedAt),
       stopped: (departure?: Promise<void>) => this.#workforce.remove(worker, departure),
       ran: () => this.#workforce.dismissCompanion(),
     };
     const worker: Worker = new Worker(parts, options);
-    this.#workforce.addWorker(worker, () => (this.#plan.beat ? this.createBeat() : undefined));
+    // The workers check the declarations for the Beat that starts with them.
+    this.#workforce.addWorker(worker, () => (this.#plan.beat ? this.addBeat() : undefined));
     if (this.store.inbox?.requests)
       this.#workforce.runBeside((signal) =>
         inEachEpoch(this.store, signal, (store, ends) =>
@@ -318,6 +331,11 @@ export class App implements AsyncDisposable {
     if (test) return test.app.createBeat();
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createBeat() before app.close().");
+    return this.addBeat(this.#declared);
+  }
+
+  /** @internal Creates a Beat that, by default, declares nothing. */
+  addBeat(declared: readonly Compare[] = []): Beat {
     const { beat: options, middleware, coder } = this.#plan;
     // A schedule from before the codec has a plain input. Its next run encodes it.
     const ticker: typeof runTicker = (beat, signal) =>
@@ -331,6 +349,7 @@ export class App implements AsyncDisposable {
       middleware,
       { logFindings, ticker },
       this.#layout,
+      declared,
     );
     this.#workforce.addBeat(beat);
     return beat;
@@ -423,7 +442,7 @@ async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan
 }
 
 async function openApp(plan: AppPlan): Promise<App> {
-  const { given, registry, schedules, name } = plan;
+  const { given, registry, schedules } = plan;
   const { clock, random, logger, telemetry } = plan;
   if (logger && !plan.definition.store && given === DEFAULT_STORE) {
     const warning = fallbackWarning(given, process.env);
@@ -457,19 +476,7 @@ async function openApp(plan: AppPlan): Promise<App> {
     if (testFor(plan)) throw new StoreClosedError("A test app was opened meanwhile.");
     const layout = new LayoutMonitor(store, { clock, random });
     await layout.open(plan.layoutNeeds);
-    await declareLimits(store, registry.tasks, plan.watched);
-    if (schedules.length > 0) {
-      const find = (task: string) => registry.find(task);
-      await declareSchedules(
-        withCodec(store, plan),
-        { clock, random },
-        name,
-        schedules,
-        find,
-        plan.watched,
-      );
-    }
-    app = new App(store, plan, release, layout);
+    app = new App(store, plan, release, { layout, declared: await declare(store, plan) });
     for (const { options } of schedules) {
       const { task } = options;
       if (typeof task !== "string" || registry.find(task)) continue;
@@ -481,6 +488,18 @@ async function openApp(plan: AppPlan): Promise<App> {
     await (app ? app.close() : release()).catch(() => {});
     throw error;
   }
+}
+
+/** Stores the app's limits and schedules, and returns their comparisons with the store. */
+async function declare(store: Store, plan: AppPlan): Promise<Compare[]> {
+  const { registry, schedules, name, watched, clock, random } = plan;
+  const limits = await declareLimits(store, registry.tasks, watched);
+  const declared = limits ? [limits] : [];
+  if (schedules.length === 0) return declared;
+  const find = (task: string) => registry.find(task);
+  const [plain, runtime] = [withCodec(store, plan), { clock, random }];
+  const compare = await declareSchedules(plain, runtime, name, schedules, find, watched, store);
+  return [...declared, compare];
 }
 
 function alerterFor(store: Store, plan: AppPlan, isWorking: () => boolean): Alerter | undefined {

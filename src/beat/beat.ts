@@ -13,6 +13,8 @@ import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
+import type { Compare } from "../broker/declarations/declaration-check.ts";
+import { runDeclaring } from "./declaring.ts";
 import { inEachEpoch } from "../coordination/each-epoch.ts";
 import { standForElection } from "../coordination/election.ts";
 import type { Session } from "../coordination/session.ts";
@@ -37,6 +39,7 @@ export class Beat implements AsyncDisposable {
   readonly #middleware: readonly Middleware[];
   readonly #moreLoops: Loops;
   readonly #layout: LayoutMonitor | undefined;
+  readonly #declared: readonly Compare[];
   readonly #ending = new AbortController();
   #running: Promise<void> | undefined;
   #leader: string | undefined;
@@ -52,6 +55,7 @@ export class Beat implements AsyncDisposable {
     middleware: readonly Middleware[] = [],
     moreLoops: Loops = {},
     layout?: LayoutMonitor,
+    declared: readonly Compare[] = [],
   ) {
     this.#store = store;
     this.#runtime = runtime;
@@ -59,6 +63,7 @@ export class Beat implements AsyncDisposable {
     this.#middleware = middleware;
     this.#moreLoops = moreLoops;
     this.#layout = layout;
+    this.#declared = declared;
   }
 
   /** @internal */
@@ -113,9 +118,14 @@ export class Beat implements AsyncDisposable {
 
   async #runUntilStopped(): Promise<void> {
     const stopWatching = this.#layout?.onNewer(() => this.#ending.abort());
+    const deps = { ...this.#runtime, store: this.#store };
+    const declaring =
+      this.#declared.length > 0 &&
+      runDeclaring(deps, this.#declared, this.#options.leaseTtlMs, this.#ending.signal);
     await runLoop("beat", this.#runtime, this.#ending.signal, (signal) =>
       inEachEpoch(this.#store, signal, (store, ends) => this.#stand(store, ends)),
     );
+    if (declaring) await declaring;
     stopWatching?.();
   }
 

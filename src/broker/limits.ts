@@ -100,8 +100,8 @@ export class Limits {
   }
 
   /**
-   * Sets the number of a limit, for all keys or for one. It applies until the code declares another
-   * number. Tasks that run already go on.
+   * Sets the number of a limit, for all keys or for one. It applies until the code declares a
+   * number that it has not had before. Tasks that run already go on.
    *
    * @throws LimitNotFoundError (`LIMIT_NOT_FOUND`) when no app has declared it.
    * @throws LimitConflictError (`LIMIT_CONFLICT`) when the limit counts something else.
@@ -119,7 +119,8 @@ export class Limits {
       if (number) requireKind(name, number.kind, before);
       // Only a budget may have so high a number.
       if (number && !before.budget) limitNumberIn("set", numbers);
-      if (of === undefined) return { ...before, ...number };
+      const { kept: _kept, ...settings } = before;
+      if (of === undefined) return { ...settings, ...number };
       requireKeyed(name, of, before);
       const { [of]: _before, ...keys } = before.keys ?? {};
       const { kind: _kind, ...own } = number ?? { kind: undefined };

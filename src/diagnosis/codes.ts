@@ -59,6 +59,7 @@ export const CHECK_OF = {
   "schedule-late": "schedules",
   "schedule-skips": "schedules",
   "schedule-dropped": "schedules",
+  "definition-differs": "definitions",
   "signal-overdue": "signals",
   "signals-unread": "signals",
   "sql-options-missing": "calls",

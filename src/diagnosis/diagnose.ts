@@ -18,6 +18,7 @@ import { checkBeat } from "./beat.ts";
 import { withCauses } from "./causes.ts";
 import { clockFindings } from "./clocks.ts";
 import { checkClusters } from "./clusters.ts";
+import { checkDefinitions } from "./definitions.ts";
 import { advise, error, type Finding, firstFindings, ok } from "./finding.ts";
 import { checkKeyWaits } from "./key-waits.ts";
 import { checkLasting } from "./lasting.ts";
@@ -134,11 +135,12 @@ export async function checkWork(
   const schedules = firstFindings(ofSchedules, "schedule");
   const down = nodes.length > 0 ? [...outages, ...(await checkDownNodes(store))] : [];
   if (nodes.length > 0) down.push(...(await checkRestarts(scene)));
-  const [restored, lasting, blocked, clusters] = await Promise.all([
+  const [restored, lasting, blocked, clusters, definitions] = await Promise.all([
     checkLostWrites(scene),
     checkLasting(scene),
     checkBlockedWorkers(scene, work),
     checkClusters(scene, workers),
+    checkDefinitions(store),
   ]);
   const keys = await checkKeyWaits(scene, workers);
   const causes = [...down, ...keys, ...lasting, ...firstFindings(blocked, "worker"), ...clusters];
@@ -150,6 +152,7 @@ export async function checkWork(
     ...lost,
     ...firstFindings([...unread, ...ofSql], "task type"),
     ...stuck,
+    ...definitions,
     ok("queues", `${counted(waiting, "waiting task")}, no queue without a worker`),
     ok("kinds", "the first tasks of each queue have types that its workers know"),
     ok("running", `${counted(running.tasks.length, "running task")}, none without a worker${more}`),

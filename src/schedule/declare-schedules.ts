@@ -2,18 +2,8 @@
  * Stores the schedules that an app declares in its code when the app opens, also while other
  * versions of the app run.
  *
- * Each stored schedule keeps the hash of its definition and the hashes of those that it replaced. A
- * process that opens the app
- *
- * - with the stored definition changes nothing;
- * - with a new definition replaces the stored one; the instants handled so far, the pause, the runs
- *   and the counts stay;
- * - with a definition that was replaced before is an old version that restarts: its definition is
- *   ignored, unless its `version` is higher than the stored one, which is how to go back on
- *   purpose;
- * - with a lower `version` than the stored one is an old version as well.
- *
- * A worker under `--watch` is never an old version, so its definition always replaces.
+ * `broker/declarations/rule.ts` says whose definition is stored. When one replaces another, the
+ * instants handled so far, the pause, the runs and the counts stay.
  *
  * A schedule belongs to an app, which may be several programs: a web server that gives the app's
  * name, and `etask worker`, which loads the same module without a name. So a program without a name
@@ -26,9 +16,15 @@
  * (`dropped-schedules.ts`).
  */
 
+import { inLanes } from "../base/async/lanes.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import { digestOf } from "../base/values/digest.ts";
+import type { Compare, Comparison } from "../broker/declarations/declaration-check.ts";
+import { type ObstacleText, obstacleText } from "../broker/declarations/obstacle-text.ts";
+import { historyWith, isSameHistory, type Obstacle, obstacleAtOpening } from "../broker/declarations/rule.ts";
+import { scheduleKey } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
 import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import type { Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
@@ -44,10 +40,9 @@ import { noteDropped } from "./dropped-schedules.ts";
 import { withNextTick } from "./reckoning.ts";
 import { resolveSchedule } from "./resolve-schedule.ts";
 import { ScheduleConflictError } from "./schedule-errors.ts";
-import type { DeclaredRecord, DefinitionRecord } from "./schedule-record.ts";
+import { type DeclaredRecord, type DefinitionRecord, decodeSchedule } from "./schedule-record.ts";
 import { reportAbbreviation } from "./zone-abbreviations.ts";
 
-const SUPERSEDED_MAX = 20;
 /** The app of programs that give no name. */
 export const NAMELESS = "default";
 
@@ -62,7 +57,8 @@ interface Declaration {
 /**
  * Stores the schedules that an app declares, unless newer ones are stored. `find` returns a task of
  * the app by name. `isNewest` says that this code is known to be the newest, even if it returns to
- * an earlier definition or version.
+ * an earlier definition or version. Returns their comparison with the records in `undecoded`, a
+ * view of the store that needs no codec.
  *
  * @throws InvalidScheduleError, InvalidOptionsError, InvalidInputError before anything is written.
  * @throws ScheduleConflictError (`SCHEDULE_CONFLICT`) when a name is declared twice, belongs to
@@ -75,7 +71,8 @@ export async function declareSchedules(
   schedules: readonly DeclaredSchedule[],
   find: (task: string) => RegisteredTask | undefined = () => undefined,
   isNewest = false,
-): Promise<void> {
+  undecoded: Store = store,
+): Promise<Compare> {
   const declarations = await resolveAll(app, requireDeclared(schedules), find);
   await Promise.all(
     declarations.map(async (each) => {
@@ -87,7 +84,11 @@ export async function declareSchedules(
     }),
   );
   await Promise.all(declarations.map((each) => declare(store, runtime, each, isNewest)));
-  if (declarations.length === 0) return;
+  const compare = () =>
+    inLanes(declarations, async (each) =>
+      comparisonOf(store, runtime, each, await readDeclared(undecoded, each.name)),
+    );
+  if (declarations.length === 0) return compare;
   const names = new Set(declarations.map(({ name }) => name));
   await noteDropped(store, runtime.clock.now(), ({ name, record: { declared, definition } }) => {
     // Apps without a name recognize their own schedules by their tasks.
@@ -95,6 +96,24 @@ export async function declareSchedules(
       declared?.app === app && (app !== NAMELESS || find(definition.task) !== undefined);
     return isOurs && !names.has(name);
   });
+  return compare;
+}
+
+/** What the store has of a declared schedule. A damaged record has neither member. */
+export interface FoundSchedule {
+  readonly declared?: DeclaredRecord;
+  /** Why there is no declaration. */
+  readonly byOperator?: Obstacle;
+}
+
+/** Reads the declaration of a schedule. */
+export async function readDeclared(store: Store, name: string): Promise<FoundSchedule> {
+  const entry = await store.get(scheduleKey(name));
+  if (!entry) return { byOperator: { is: "removed" } };
+  const record = readOr(entry, decodeSchedule);
+  if (!record) return {};
+  const { declared } = record;
+  return declared ? { declared } : { byOperator: { is: "created-by-hand" } };
 }
 
 async function resolveAll(
@@ -126,20 +145,48 @@ async function declare(
 ): Promise<void> {
   const now = runtime.clock.now();
   reportAbbreviation(declaration.name, declaration.definition.rhythm);
-  let by: DeclaredRecord | undefined;
-  await changeSchedule(store, runtime, declaration.name, (stored) => {
-    by = undefined;
+  const obstacleIn = (declared: DeclaredRecord) =>
+    isNewest ? undefined : obstacleAtOpening(declaration, declared);
+  const { record } = await changeSchedule(store, runtime, declaration.name, (stored) => {
     if (!stored) return created(declaration, now);
     const declared = requireOwn(declaration, stored);
-    if (!isNewest && isSuperseded(declaration, declared)) {
-      by = declared;
-      return undefined;
-    }
-    return replaced(declaration, stored, declared, now);
+    return obstacleIn(declared) ? undefined : replaced(declaration, stored, declared, now);
   });
-  if (by === undefined) return;
-  const { name: schedule, version } = declaration;
-  publish("etask:schedule:superseded", { schedule, version, storedVersion: by.version });
+  const { declared } = record;
+  const obstacle = declared && declared.hash !== declaration.hash && obstacleIn(declared);
+  if (obstacle) reportDifference(declaration, declared, obstacleText(obstacle));
+}
+
+function comparisonOf(
+  store: Store,
+  runtime: Runtime,
+  declaration: Declaration,
+  { declared, byOperator }: FoundSchedule,
+): Comparison {
+  const { name, hash, version } = declaration;
+  return {
+    key: scheduleKey(name),
+    hash,
+    version,
+    stored: declared,
+    byOperator,
+    restore: async (judged) => {
+      await changeSchedule(store, runtime, name, (stored) => {
+        if (!stored || !isSameHistory(judged, stored.record.declared)) return undefined;
+        return replaced(declaration, stored, requireOwn(declaration, stored), runtime.clock.now());
+      });
+    },
+    report: (text) => reportDifference(declaration, declared, text),
+  };
+}
+
+function reportDifference(
+  { name: schedule, version }: Declaration,
+  declared: DeclaredRecord | undefined,
+  text: ObstacleText,
+): void {
+  const storedVersion = declared?.version ?? 0;
+  publish("etask:schedule:superseded", { schedule, version, storedVersion, ...text });
 }
 
 /** The stored declaration, with the app that owns it from now on. */
@@ -186,11 +233,6 @@ function appText(app: string): string {
   return app === NAMELESS ? "an unnamed app" : `the app ${app}`;
 }
 
-function isSuperseded({ hash, version }: Declaration, declared: DeclaredRecord): boolean {
-  if (version > declared.version) return false;
-  return version < declared.version || declared.superseded.includes(hash);
-}
-
 function created({ app, hash, version, definition }: Declaration, now: number): ScheduleChange {
   const record: ScheduleChange = {
     definition,
@@ -214,8 +256,7 @@ function replaced(
   const { app } = declared;
   const known = declared.hash === hash && declared.version === version;
   if (known && record.declared?.app === app && !declared.droppedAt) return undefined;
-  const others = [...declared.superseded, declared.hash].filter((each) => each !== hash);
-  const superseded = others.slice(-SUPERSEDED_MAX);
+  const { superseded } = historyWith(hash, declared);
   const next = {
     ...record,
     definition,

@@ -15,8 +15,8 @@ export type ScheduleDeclaration<In> = ScheduleOptions<In> & {
   /** Prefix of its tasks' ids: 1 to 100 letters, digits and `_ . -`. */
   readonly name: string;
   /**
-   * Raise it to go back to an earlier definition; see the guide on deploys. Default 0, up to
-   * 1,000,000,000.
+   * A higher version replaces the stored definition at once, and a lower one never does.
+   * Default 0, up to 1,000,000,000.
    */
   readonly version?: number;
 };

@@ -265,7 +265,8 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
   t = new TestApp({ options: given, clock, store, apps, time, stuck });
   try {
     // Also for an app whose Beat runs elsewhere: here is nobody else to make delayed tasks ready.
-    app.createBeat().start();
+    // It declares nothing, because it outlasts `deploy`.
+    app.addBeat().start();
     await startWorker(time, worker, "app" in given);
     return t;
   } catch (error) {

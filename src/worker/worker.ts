@@ -8,6 +8,7 @@ import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import type { BytesMax } from "../base/values/payload.ts";
 import { allowedBytes, MESSAGE_PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { VERSION } from "../base/version.ts";
+import type { DeclarationCheck } from "../broker/declarations/declaration-check.ts";
 import { openSession } from "../coordination/session.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
@@ -53,8 +54,8 @@ export interface WorkerServices {
   readonly streamBytesMax?: number;
   /** The revision at which the app last put a task into a queue. */
   readonly enqueuedAt?: () => Revision;
-  /** Called before the worker first registers, which waits for it. */
-  readonly starting?: () => Promise<void>;
+  /** Called before the worker first registers. Returns the check of what its code declares. */
+  readonly starting?: () => Promise<DeclarationCheck | undefined>;
   /**
    * Called when the worker has stopped and can be forgotten. With `departure`, it needs the store
    * until that resolves.
@@ -87,6 +88,7 @@ export class Worker implements AsyncDisposable {
   #current: Incarnation | undefined;
   /** Lives that have lost their lease, and still run tasks with `atMostOnce`. */
   readonly #reclaiming = new Set<Incarnation>();
+  #declarations: DeclarationCheck | undefined;
   #started: Promise<void> | undefined;
   #lives: Promise<void> | undefined;
   /** The error for which the worker stopped by itself. */
@@ -256,10 +258,12 @@ export class Worker implements AsyncDisposable {
     const { layout } = this.#parts;
     if (layout?.isStale) await layout.refresh();
     if (layout?.error) throw layout.error;
-    const first = await beginIncarnation(this.#deps, this.#parts.starting);
+    this.#declarations = await this.#parts.starting?.();
+    const first = await beginIncarnation(this.#deps, this.#declarations);
     this.#current = first;
     this.#lives = this.#live(first);
     if (process.pid === 1) publish("etask:worker:no-init", { pid: 1 });
+    if (this.#declarations) await this.#declarations.first(this.#stop.signal);
   }
 
   /** Handles a new sample of the host. */
@@ -273,11 +277,13 @@ export class Worker implements AsyncDisposable {
 
   async #live(first: Incarnation): Promise<void> {
     const watching = this.#watch();
+    const checking = this.#declarations?.repeat(this.#stop.signal);
     const stopWatching = this.#parts.layout?.onNewer(() => this.#stop.abort());
     await this.#liveOn(first);
     stopWatching?.();
     await Promise.all(Array.from(this.#reclaiming, ({ reclaiming }) => reclaiming));
     await watching;
+    if (checking) await checking;
   }
 
   /** Samples the host if any option depends on it. */
@@ -293,7 +299,7 @@ export class Worker implements AsyncDisposable {
     await runLoop("worker", runtime, this.#stop.signal, async (signal) => {
       while (!signal.aborted) {
         const later = { ...this.#deps, followsOutage: this.#current?.endedInOutage === true };
-        const next = await beginIncarnation(later).catch((error) => this.#endIfRefused(error));
+        const next = await beginIncarnation(later, this.#declarations).catch((error) => this.#endIfRefused(error));
         if (!next) return;
         this.#current = next;
         await this.#runLife(next);
@@ -320,12 +326,11 @@ export class Worker implements AsyncDisposable {
 /** Registers a worker under a fresh id. @throws StoreError when the store does not accept it. */
 async function beginIncarnation(
   deps: WorkerDeps,
-  before?: () => Promise<void>,
+  declarations: DeclarationCheck | undefined,
 ): Promise<Incarnation> {
   const { Incarnation } = LIFE.loaded ?? (await LIFE.load());
   const { options, registry, slots, room } = deps;
   const worker = workerIdOf(options.name, deps.runtime.random.hex(8));
-  if (before) await before();
   const record: WorkerRecord = {
     host: hostname(),
     pid: process.pid,
@@ -335,6 +340,7 @@ async function beginIncarnation(
     startedAt: deps.runtime.clock.now(),
     version: VERSION,
     ...(options.release && { release: options.release }),
+    ...(declarations && { declares: declarations.declares }),
     ...KNOWLEDGE,
     ...(allowedBytes(deps.resultBytesMax) > MESSAGE_PAYLOAD_BYTES_MAX && { large: 1 }),
     ...(options.scale && { scale: options.scale }),
@@ -353,6 +359,6 @@ async function beginIncarnation(
   } catch (error) {
     // The registration may be the first write after a failover, whose proof ends the epoch.
     if (!store.ended.aborted) throw error;
-    return beginIncarnation(deps);
+    return beginIncarnation(deps, declarations);
   }
 }

@@ -62,12 +62,9 @@ test("event log: details that the message contains are not repeated", () => {
 test("event log: advised commands can be copied unchanged", () => {
   const { entry, logger } = noteLog("warn");
   const stop = logEvents(logger);
-  const numbers = { limit: "stripe", kind: "starts", declared: "50/1m", inForce: "100/1m" };
-  publish("etask:limit:superseded", { ...numbers, kindInForce: "starts" });
-  publish("etask:limit:superseded", { ...numbers, kindInForce: "running" });
+  publish("etask:schedule:dropped", { schedule: "weekly", app: "shop" });
   stop();
-  expect(entry[0]).toContain("to restore it: etask limits set stripe --starts 50/1m  ");
-  expect(entry[1]).toContain("to restore it: etask limits remove stripe, then restart  ");
+  expect(entry[0]).toContain("run: etask schedules remove weekly  ");
 });
 
 test("event log: a store that was replaced is reported once", async () => {

@@ -263,13 +263,17 @@ export interface Events {
   "etask:schedule:ticked": { schedule: string; tick: number; id: string; lateMs: number };
   /** A schedule came due, but no task was made. */
   "etask:schedule:skipped": { schedule: string; tick: number; why: string };
-  /** Code declares a number that was replaced later by hand, so the later one stays in force. */
+  /** The store has the code's definition again, as in `schedule/nightly` or `limit/mail`. */
+  "etask:definition:agreed": { definition: string };
+  /** The number in force is not the one that the code declares, for this `reason`. */
   "etask:limit:superseded": {
     limit: string;
     kind: string;
     declared: string;
     inForce: string;
     kindInForce: string;
+    reason?: string;
+    remedy?: string;
   };
   /** Code changed what a limit counts by; see `broker/limits/declare-limits.ts`. */
   "etask:limit:kind-changed": { limit: string; kind: string; before: string };
@@ -279,8 +283,14 @@ export interface Events {
   "etask:schedule:dropped": { schedule: string; app: string };
   /** An app that nobody awaits could not be opened, so its schedules may not be stored. */
   "etask:schedule:not-stored": { schedules: readonly string[]; retrying: boolean; error: unknown };
-  /** A declared schedule has a lower `version` than the stored one and was ignored. */
-  "etask:schedule:superseded": { schedule: string; version: number; storedVersion: number };
+  /** The store does not have a schedule as the code declares it, for this `reason`. */
+  "etask:schedule:superseded": {
+    schedule: string;
+    version: number;
+    storedVersion: number;
+    reason?: string;
+    remedy?: string;
+  };
   /** The time zone of a schedule is an ambiguous abbreviation, read as `taken`. */
   "etask:schedule:zone-unclear": {
     schedule: string;

@@ -206,13 +206,10 @@ export const LOG_LINES: {
   "etask:runner:ended": ["debug", "a runner for isolated tasks exited"],
   "etask:schedule:ticked": ["debug", "a schedule enqueued a task"],
   "etask:schedule:skipped": ["info", "a schedule skipped a run"],
-  "etask:limit:superseded": ({ limit, kind, declared, kindInForce }) => [
+  "etask:definition:agreed": ["info", "the store has the code's definition again"],
+  "etask:limit:superseded": ({ reason, remedy }) => [
     "warn",
-    `a limit's value in the code is overridden by a later change; to restore it: ${
-      kind === kindInForce
-        ? `etask limits set ${limit} --${kind} ${declared}`
-        : `etask limits remove ${limit}, then restart`
-    }`,
+    `a limit in force differs from the code: ${reason}; ${remedy}`,
   ],
   "etask:limit:kind-changed": [
     "warn",
@@ -234,10 +231,9 @@ export const LOG_LINES: {
       retrying ? "retrying until it opens" : "fix the error and restart the program"
     }`,
   ],
-  "etask:schedule:superseded": [
+  "etask:schedule:superseded": ({ reason, remedy }) => [
     "warn",
-    "a declared schedule was ignored because a higher version is stored; to apply it, " +
-      "raise its version",
+    `a schedule is not stored as the code declares it: ${reason}; ${remedy}`,
   ],
   "etask:schedule:zone-unclear": [
     "warn",

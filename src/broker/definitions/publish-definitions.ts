@@ -2,13 +2,8 @@
  * Stores what producers must know of a worker's task types, also while several versions of the code
  * run.
  *
- * As with limits, a record keeps its digest and those that it has replaced. A new definition
- * replaces the stored one; one that was replaced before is an old version that restarts, and
- * changes nothing. A worker under `--watch` is never an old version.
- *
- * Unlike a limit, a record cannot be set by hand, and code often returns to an earlier definition.
- * So a version counts as old only during a deploy: for an hour after the record has changed, and
- * while another worker has the type.
+ * `declarations/rule.ts` says whose definition is stored. A difference is not reported: workers of
+ * two apps may serve one type for good, and a call by name warns of what it misses.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Clock } from "../../base/time/clock.ts";
@@ -27,16 +22,16 @@ import {
 } from "../../task/enqueue/published-definition.ts";
 import { CANVAS } from "../../task/keys/canvas-names.ts";
 import { DEFINITIONS_RANGE, definitionKey } from "../../task/keys/definition-keys.ts";
-import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { encodeRecord } from "../../task/records/records.ts";
+import type { Compare, Comparison } from "../declarations/declaration-check.ts";
+import { DEFAULTS_HASH } from "../declarations/live-declarers.ts";
+import { historyWith, obstacleAtOpening } from "../declarations/rule.ts";
 
-const SUPERSEDED_MAX = 20;
-const DEPLOY_MS = 3_600_000;
 /** These keep tenants apart and payloads secret, so they count if any version has them. */
 const PROTECTIONS = ["tags", "codec"] as const;
 /** What a type without a record counts as. */
-const DEFAULTS: PublishedDefinition = { hash: digestOf({}), superseded: [], at: 0 };
+const DEFAULTS: PublishedDefinition = { hash: DEFAULTS_HASH, superseded: [], at: 0 };
 
 /** The app of the worker. `watched`: its code is known to be the newest. */
 interface Publisher {
@@ -45,45 +40,101 @@ interface Publisher {
   readonly watched: boolean;
 }
 
-/** Stores the definitions of a starting worker. Writes nothing for those that are unchanged. */
+/** A task type as this worker defines it. */
+interface OwnType {
+  readonly name: string;
+  readonly key: string;
+  readonly facts: DefinitionFacts;
+  readonly hash: string;
+}
+
+/**
+ * Stores the definitions of a starting worker. Writes nothing for those that are unchanged. Returns
+ * their comparison with the store, unless all have only ever had the defaults.
+ */
 export async function publishDefinitions(
   store: Store,
   tasks: readonly RegisteredTask[],
   { clock, coder, watched }: Publisher,
-): Promise<void> {
-  const { entries } = await listAll(store, DEFINITIONS_RANGE);
-  const stored = new Map<string, Entry | undefined>(entries.map((entry) => [entry.key, entry]));
-  const isDeploying = async (name: string, { at }: PublishedDefinition) =>
-    !watched &&
-    clock.now() < at + DEPLOY_MS &&
-    (await readWorkers(store)).some(({ kinds }) => kinds.includes(name));
-  const publish = async (name: string, facts: DefinitionFacts) => {
-    const key = definitionKey(name);
-    const entry = stored.get(key);
-    const before = (entry && readOr(entry, decodePublished)) ?? DEFAULTS;
-    const hash = digestOf(facts);
+): Promise<Compare | undefined> {
+  const stored = await readEntries(store);
+  const publish = async (type: OwnType) => {
+    const entry = stored.get(type.key);
+    const before = recordIn(entry);
     // For a request, a type without a record counts as having tags.
-    if (before.hash === hash && (entry || !store.inbox?.requests)) return true;
-    const others = [...before.superseded, before.hash].filter((each) => each !== hash);
-    let next = { ...facts, hash, superseded: others.slice(-SUPERSEDED_MAX), at: clock.now() };
-    if (before.superseded.includes(hash) && (await isDeploying(name, before))) {
-      const lacking = PROTECTIONS.filter((fact) => facts[fact] && !before[fact]);
-      if (lacking.length === 0) return true;
-      const added = Object.fromEntries(lacking.map((fact) => [fact, 1]));
-      next = { ...before, superseded: [...before.superseded], ...added };
-    }
-    const guards = [keyUnchanged(key, entry?.modRevision ?? 0)];
-    const [result] = await store.commit([{ guards, writes: [put(key, encodeRecord(next))] }]);
-    if (result?.applied) return true;
-    stored.set(key, await store.get(key));
+    if (before.hash === type.hash && (entry || !store.inbox?.requests)) return true;
+    const isEarlier = !watched && obstacleAtOpening(type, before) !== undefined;
+    const next = isEarlier ? withProtections(type, before) : replaced(type, before, clock);
+    if (!next || (await write(store, type.key, entry, next))) return true;
+    stored.set(type.key, await store.get(type.key));
     return AGAIN;
   };
   // Canvases share one name, and are never enqueued by it.
   const named = tasks.filter(({ name }) => name !== CANVAS);
-  await inLanes(named, (task) =>
+  const types = named.map((task): OwnType => {
+    const facts = factsOf(task, coder.encodes);
+    return { name: task.name, key: definitionKey(task.name), facts, hash: digestOf(facts) };
+  });
+  await inLanes(types, (type) =>
     untilHeld(
-      () => publish(task.name, factsOf(task, coder.encodes)),
-      () => new StoreBusyError(`The definition of ${task.name} kept changing. Try again.`),
+      () => publish(type),
+      () => new StoreBusyError(`The definition of ${type.name} kept changing. Try again.`),
     ),
   );
+  const compared = types.filter(
+    ({ key, hash }) => hash !== DEFAULTS_HASH || !hasOnlyDefaults(recordIn(stored.get(key))),
+  );
+  if (compared.length === 0) return undefined;
+  return async () => {
+    const entries = await readEntries(store);
+    return compared.map((type) => comparisonOf(store, clock, type, entries.get(type.key)));
+  };
+}
+
+function comparisonOf(store: Store, clock: Clock, type: OwnType, entry?: Entry): Comparison {
+  const { key, hash } = type;
+  const stored = recordIn(entry);
+  const restore = async () => {
+    await write(store, key, entry, replaced(type, stored, clock));
+  };
+  return { key, hash, stored, restore };
+}
+
+async function readEntries(store: Store): Promise<Map<string, Entry | undefined>> {
+  const { entries } = await listAll(store, DEFINITIONS_RANGE);
+  return new Map(entries.map((entry) => [entry.key, entry]));
+}
+
+function recordIn(entry: Entry | undefined): PublishedDefinition {
+  return (entry && readOr(entry, decodePublished)) ?? DEFAULTS;
+}
+
+function hasOnlyDefaults({ hash, superseded }: PublishedDefinition): boolean {
+  return hash === DEFAULTS_HASH && superseded.length === 0;
+}
+
+function replaced(type: OwnType, before: PublishedDefinition, clock: Clock): PublishedDefinition {
+  return { ...type.facts, ...historyWith(type.hash, before), at: clock.now() };
+}
+
+/** `undefined` if the record has all protections of the type. */
+function withProtections(
+  { facts }: OwnType,
+  before: PublishedDefinition,
+): PublishedDefinition | undefined {
+  const lacking = PROTECTIONS.filter((fact) => facts[fact] && !before[fact]);
+  if (lacking.length === 0) return undefined;
+  return { ...before, ...Object.fromEntries(lacking.map((fact) => [fact, 1])) };
+}
+
+/** Replaces the entry that was read; false if it has changed since. */
+async function write(
+  store: Store,
+  key: string,
+  entry: Entry | undefined,
+  next: PublishedDefinition,
+): Promise<boolean> {
+  const guards = [keyUnchanged(key, entry?.modRevision ?? 0)];
+  const [result] = await store.commit([{ guards, writes: [put(key, encodeRecord(next))] }]);
+  return result?.applied === true;
 }

@@ -1,16 +1,15 @@
 /**
  * Stores the limits that tasks declare in code, also while several versions of the code run.
  *
- * A stored limit keeps the digest of its declaration and the digests of those that it replaced.
- * Code with a new number replaces the stored one. Code whose number was replaced before is an old
- * version that restarts, and changes nothing. A number set by hand holds until the code declares
- * another one. A worker under `--watch` is never an old version, so its number always replaces.
+ * `declarations/rule.ts` says whose number is stored. A number set by hand holds until the code
+ * declares one that the record has never seen, or changes what the limit counts.
  *
- * The same holds for what a limit counts. Tasks that were enqueued with the earlier kind follow the
- * stored one as far as possible (`PermitBook.inForce`). All take their permits from one pool, so
- * there are never more than the higher number.
+ * Tasks that were enqueued with an earlier kind follow the stored one as far as possible
+ * (`PermitBook.inForce`). All take their permits from one pool, so there are never more than the
+ * higher number.
  */
 
+import { inLanes } from "../../base/async/lanes.ts";
 import { publish } from "../../base/events/events.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import type { Epoch } from "../../store/epochs.ts";
@@ -18,15 +17,20 @@ import type { Store } from "../../store/store.ts";
 import { type DeclaredLimit, declaredLimits, numberText } from "../../task/define/limit-options.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import type { LimitRecord, LimitSettings } from "../../task/records/limit-record.ts";
+import { limitKey } from "../../task/keys/limit-keys.ts";
+import type { Compare, Comparison } from "../declarations/declaration-check.ts";
+import { type ObstacleText, obstacleText } from "../declarations/obstacle-text.ts";
+import { historyWith, isSameHistory, obstacleAtOpening } from "../declarations/rule.ts";
 import { isBudget } from "./budget-book.ts";
 import { BudgetCheck } from "./budget-check.ts";
 import { changeLimit, LimitConflictError, readLimit } from "./limit-settings.ts";
 
-const SUPERSEDED_MAX = 20;
+type Counting = Pick<LimitSettings, "kind" | "count" | "perMs" | "budget">;
 
 /**
  * Stores the limits of an app's tasks, unless newer ones are stored. `isNewest` says that this code
- * is known to be the newest, even if it returns to an earlier number.
+ * is known to be the newest, even if it returns to an earlier number. Returns the comparison of
+ * these limits with the store, if there are any.
  *
  * @throws LimitConflictError (`LIMIT_CONFLICT`) when two tasks use one name for different limits;
  *   nothing is written then.
@@ -35,7 +39,7 @@ export async function declareLimits(
   store: Store,
   tasks: readonly RegisteredTask[],
   isNewest = false,
-): Promise<void> {
+): Promise<Compare | undefined> {
   const limits = new Map<string, DeclaredLimit & { readonly task: string }>();
   for (const task of tasks) {
     for (const limit of declaredLimits(task.name, task.limit)) {
@@ -44,54 +48,95 @@ export async function declareLimits(
       limits.set(limit.name, { ...other, ...limit, task: task.name });
     }
   }
-  await Promise.all([...limits.values()].map((limit) => declareLimit(store, limit, isNewest)));
+  const all = [...limits.values()];
+  if (all.length === 0) return undefined;
+  await Promise.all(all.map((limit) => declareLimit(store, limit, isNewest)));
+  return () => inLanes(all, (limit) => compareLimit(store, limit));
+}
+
+/** Whether an operator has set the limit's number. */
+export function isSetByHand(settings: LimitSettings): boolean {
+  return settings.kept === true || settings.declared?.hash !== hashOf(settings);
 }
 
 /** Stores one limit, unless a newer one is stored. */
-export async function declareLimit(
+async function declareLimit(store: Store, limit: DeclaredLimit, isNewest = false): Promise<void> {
+  const own = { hash: hashOf(limit) };
+  const obstacleIn = ({ declared }: LimitSettings) =>
+    declared && !isNewest ? obstacleAtOpening(own, declared) : undefined;
+  const inForce = await storeLimit(store, limit, (before) => !before || !obstacleIn(before));
+  const obstacle = inForce && hashOf(inForce) !== own.hash && obstacleIn(inForce);
+  if (obstacle) reportDifference(limit, inForce, obstacleText(obstacle));
+}
+
+async function compareLimit(store: Store, limit: DeclaredLimit): Promise<Comparison> {
+  const { settings } = await readLimit(store, limit.name);
+  const hash = hashOf(limit);
+  return {
+    key: limitKey(limit.name),
+    hash,
+    stored: settings?.declared,
+    byOperator: settings && hashOf(settings) !== hash ? { is: "set-by-hand" } : undefined,
+    restore: async (judged) => {
+      await storeLimit(store, limit, (before) => isSameHistory(judged, before?.declared));
+    },
+    report: (text) => reportDifference(limit, settings ?? limit, text),
+  };
+}
+
+/** Stores a limit if the stored settings allow it, and returns the settings in force. */
+async function storeLimit(
   store: Store,
   limit: DeclaredLimit,
-  isNewest = false,
-): Promise<void> {
-  const { name, kind, count, perMs, keyed, budget } = limit;
-  const number = { count, ...(perMs !== undefined && { perMs }), ...(budget && { budget }) };
-  const hash = digestOf({ kind, ...number });
-  let inForce: Pick<LimitSettings, "kind" | "count" | "perMs" | "budget"> = limit;
-  let replaced: LimitSettings | undefined;
-  await changeLimit(store, name, (before): LimitSettings => {
-    [inForce, replaced] = [limit, undefined];
-    const mark = keyed && { keyed };
-    if (!before) return { kind, ...number, ...mark, declared: { hash, superseded: [] } };
-    const marked = { ...before, ...mark };
-    const { declared, count: _before, perMs: _too, budget: _was, keys, ...rest } = marked;
-    const { hash: stored, superseded = [] } = declared ?? {};
-    if (stored === hash) return marked;
-    if (!isNewest && superseded.includes(hash)) {
-      inForce = before;
-      return marked;
-    }
-    replaced = before;
-    const earlier = stored === undefined ? [] : [...superseded, stored];
-    const others = earlier.filter((each) => each !== hash).slice(-SUPERSEDED_MAX);
-    const next = { ...rest, kind, ...number, declared: { hash, superseded: others } };
-    // Numbers that were set for single keys do not fit another kind.
-    return keys && kindText(before) === kindText(limit) ? { ...next, keys } : next;
+  allows: (before: LimitSettings | undefined) => boolean,
+): Promise<LimitSettings | undefined> {
+  const seen: { before?: LimitSettings | undefined; after?: LimitSettings | undefined } = {};
+  await changeLimit(store, limit.name, (before) => {
+    const next = allows(before) ? withDefinition(limit, before) : before;
+    seen.before = before;
+    seen.after = next && limit.keyed ? { ...next, keyed: true } : next;
+    return seen.after;
   });
-  if (replaced && kindText(replaced) !== kindText(limit)) {
+  const { before, after } = seen;
+  if (before && after && kindText(before) !== kindText(after)) {
     publish("etask:limit:kind-changed", {
-      limit: name,
-      kind: kindText(limit),
-      before: kindText(replaced),
+      limit: limit.name,
+      kind: kindText(after),
+      before: kindText(before),
     });
   }
-  const texts = { declared: numberText(number), inForce: numberText(inForce) };
-  if (texts.declared === texts.inForce && kindText(inForce) === kindText(limit)) return;
+  return after;
+}
+
+function withDefinition(limit: DeclaredLimit, before: LimitSettings | undefined): LimitSettings {
+  const hash = hashOf(limit);
+  const declared = historyWith(hash, before?.declared);
+  if (!before) return { ...countingOf(limit), ...(limit.keyed && { keyed: true }), declared };
+  if (before.declared?.hash === hash) return before;
+  // Numbers that were set by hand do not fit another kind.
+  const isSameKind = kindText(before) === kindText(limit);
+  const returns = before.declared?.superseded.includes(hash);
+  if (isSameKind && returns && isSetByHand(before)) return { ...before, declared, kept: true };
+  const { count: _count, perMs: _perMs, budget: _budget, kept: _kept, keys, ...rest } = before;
+  return { ...rest, ...countingOf(limit), declared, ...(isSameKind && keys && { keys }) };
+}
+
+function reportDifference(limit: DeclaredLimit, inForce: Counting, text: ObstacleText): void {
+  const numbers = { declared: numberText(limit), inForce: numberText(inForce) };
   // Between two budgets, `kind` names the option that sets the number.
   const kinds =
-    inForce.budget === budget
-      ? { kind, kindInForce: inForce.kind }
+    inForce.budget === limit.budget
+      ? { kind: limit.kind, kindInForce: inForce.kind }
       : { kind: kindText(limit), kindInForce: kindText(inForce) };
-  publish("etask:limit:superseded", { limit: name, ...kinds, ...texts });
+  publish("etask:limit:superseded", { limit: limit.name, ...kinds, ...numbers, ...text });
+}
+
+function countingOf({ kind, count, perMs, budget }: Counting): Counting {
+  return { kind, count, ...(perMs !== undefined && { perMs }), ...(budget && { budget }) };
+}
+
+function hashOf(limit: Counting): string {
+  return digestOf(countingOf(limit));
 }
 
 function kindText({ kind, budget }: Pick<LimitSettings, "kind" | "budget">): string {

@@ -1,4 +1,4 @@
-/** The keys of what workers publish of their definitions. */
+/** The keys of what workers and Beats publish of their definitions. */
 import { type KeyRange, prefixRange } from "../../store/range.ts";
 import { PREFIX } from "./families.ts";
 
@@ -9,6 +9,14 @@ export function definitionKey(name: string): string {
 
 /** The published definitions of all task types. */
 export const DEFINITIONS_RANGE: KeyRange = prefixRange(definitionKey(""));
+
+/** `beat/declares/{id}`: the schedules and limits in the code of a live Beat. */
+export function declaringBeatKey(id: string): string {
+  return `${PREFIX.beat}declares/${id}`;
+}
+
+/** The same for all Beats. */
+export const DECLARING_BEATS_RANGE: KeyRange = prefixRange(declaringBeatKey(""));
 
 /** `sql-call/{name}`: what a recent call from SQL lacked of that definition. */
 export function sqlCallKey(name: string): string {

@@ -1,4 +1,5 @@
 /** Decodes the records of workers and agents, see `member-records.ts`. */
+import { isDeclarations } from "./declarations.ts";
 import {
   ACCEPTANCE,
   type AcceptanceRecord,
@@ -38,6 +39,7 @@ const GUARDS: Guards<MemberKinds> = {
   scale: fitting(COMMON, { min: "number", max: "number" }),
   room: fitting(COMMON, ROOM),
   methodEnd: fitting(COMMON, { is: "text", failure: "failure?", code: "text?" }),
+  declarations: isDeclarations,
   hanging: COMMON.number,
   keyWaits: fitting(COMMON, KEY_WAITS),
   times: (value) => isListOf(value, COMMON.number),

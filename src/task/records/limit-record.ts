@@ -1,4 +1,5 @@
 /** Limits as they are stored; `limit-options.ts` has them as users write them. */
+import type { DeclaredHistory } from "./declarations.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 
 /**
@@ -59,7 +60,9 @@ export interface LimitSettings extends LimitNumber, RecordOf<typeof LIMIT_SETTIN
   /** Of `starts`: it counts costs. */
   readonly budget?: true;
   /** The last stored definition from code, and those that it replaced. */
-  readonly declared?: { readonly hash: string; readonly superseded: readonly string[] };
+  readonly declared?: DeclaredHistory;
+  /** The number was set by hand, and kept when a definition returned, which may have it too. */
+  readonly kept?: true;
 }
 
 /** The number for one key of a limit. A key may be any word, such as `constructor`. */

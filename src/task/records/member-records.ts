@@ -3,6 +3,7 @@
  * left.
  */
 import type { TaskFailure } from "../failure.ts";
+import type { Declarations } from "./declarations.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 
 /** The features that a process knows, see `knowledge.ts`. */
@@ -91,6 +92,7 @@ export interface MemberKinds extends Kinds {
   readonly keyWaits: KeyWaitsRecord | undefined;
   readonly times: readonly number[];
   readonly methodEnd: MethodEnd;
+  readonly declarations: Declarations;
   /** A number; `undefined` clears the previous one. */
   readonly hanging: number | undefined;
   /** Numbers by queue; `undefined` clears the previous ones. */
@@ -122,6 +124,8 @@ export const WORKER = {
   version: "text",
   /** The version of the user's code. */
   release: "text?",
+  /** The schedules, limits and task types in its code; see `broker/declarations/rule.ts`. */
+  declares: "declarations?",
   /** The bounds within which `concurrency` follows the load; absent: it is fixed. */
   scale: "scale?",
   /** Absent: it takes no idle tasks, or has not measured yet. */

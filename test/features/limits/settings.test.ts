@@ -50,7 +50,7 @@ test("limits: code whose number was replaced says that it is not in force", asyn
   const app = await deploy(3);
   expect((await world.drive(app.limits.get("mail"))).count).toBe(10);
   const numbers = { declared: "3", inForce: "10", kindInForce: "running" };
-  expect(heard.seen).toEqual([{ limit: "mail", kind: "running", ...numbers }]);
+  expect(heard.seen).toMatchObject([{ limit: "mail", kind: "running", ...numbers }]);
   await world.drive(app.limits.set("mail", { running: 3 }));
   await deploy(3);
   expect(heard.seen).toHaveLength(1);

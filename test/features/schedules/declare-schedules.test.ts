@@ -45,7 +45,7 @@ test("declared: two app versions do not fight over a schedule", async () => {
   expect(s.superseded).toHaveLength(3);
 });
 
-test("declared: going back without a version is ignored, and the log says what decides", async () => {
+test("declared: a producer does not go back, and the log says what decides", async () => {
   await using s = await setup();
   const warnings: [string, object][] = [];
   const logger = { warn: (message: string, facts: object) => warnings.push([message, facts]) };
@@ -55,7 +55,7 @@ test("declared: going back without a version is ignored, and the log says what d
   expect(await s.every()).toBe(3_000);
   expect(warnings).toEqual([
     [
-      expect.stringMatching(/ignored.*raise its version/),
+      expect.stringMatching(/an earlier definition.*all running workers and Beats/),
       expect.objectContaining({ schedule: "s", version: 0, storedVersion: 0 }),
     ],
   ]);

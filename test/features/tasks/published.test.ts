@@ -51,12 +51,13 @@ test.each(["alone", "later", "watched"])("code can return to a definition: %s", 
   await using world = createWorld();
   await world.drive((await start(world, {})).stop());
   const newer = await start(world, { unique: "k" });
-  if (how !== "watched") await world.drive(newer.stop());
-  if (how === "later") {
-    await world.clock.advance(3_600_000);
-    await start(world, { unique: "k" });
-  }
+  if (how === "alone") await world.drive(newer.stop());
   await start(world, {}, { [WATCHED]: how === "watched" });
+  if (how === "later") {
+    expect(await stored(world)).toHaveProperty("unique");
+    await world.drive(newer.stop());
+    await world.clock.advance(60_000);
+  }
   expect(await stored(world)).not.toHaveProperty("unique");
 });
 

@@ -1,0 +1,49 @@
+/**
+ * Publishes what a Beat's code declares, and compares it with the store, whether the Beat leads or
+ * not. A worker has its record for that; a Beat needs a session of its own.
+ */
+import { hostname } from "node:os";
+import { runLoop } from "../base/async/loop.ts";
+import { within } from "../base/async/within.ts";
+import {
+  type Compare,
+  type DeclarationCheck,
+  openDeclarationCheck,
+} from "../broker/declarations/declaration-check.ts";
+import { inEachEpoch } from "../coordination/each-epoch.ts";
+import { openSession } from "../coordination/session.ts";
+import type { Store } from "../store/store.ts";
+import { declaringBeatKey } from "../task/keys/definition-keys.ts";
+import type { DeclaringBeatRecord } from "../task/records/declarations.ts";
+import { encodeRecord } from "../task/records/records.ts";
+import type { BeatDeps } from "./leadership.ts";
+
+/** Runs until `signal` aborts. Never rejects. */
+export function runDeclaring(
+  beat: BeatDeps,
+  declared: readonly Compare[],
+  ttlMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  let check: DeclarationCheck | undefined;
+  const attend = async (store: Store, ends: AbortSignal) => {
+    check ??= await within(openDeclarationCheck(beat.store, beat, declared), { signals: [ends] });
+    while (check && !ends.aborted) await checkInSession({ ...beat, store }, check, ttlMs, ends);
+  };
+  return runLoop("declarations", beat, signal, () => inEachEpoch(beat.store, signal, attend));
+}
+
+async function checkInSession(
+  beat: BeatDeps,
+  check: DeclarationCheck,
+  ttlMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const { declares } = check;
+  const record: DeclaringBeatRecord = { host: hostname(), pid: process.pid, declares };
+  const key = declaringBeatKey(beat.random.hex(8));
+  const options = { key, value: encodeRecord(record), ttlMs, here: true };
+  await using session = await openSession(beat.store, beat, options);
+  const ends = AbortSignal.any([signal, session.lost]);
+  await Promise.all([check.first(ends), check.repeat(ends)]);
+}

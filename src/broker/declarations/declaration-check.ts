@@ -1,0 +1,161 @@
+/**
+ * Compares the code of one worker or Beat with the store, at its start and then each minute. It
+ * stores what `rule.ts` allows, and reports each other difference once, and its end.
+ *
+ * While code and store agree, a check reads only the declared records, and writes nothing.
+ */
+import { pause, type Runtime } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
+import { publish } from "../../base/events/events.ts";
+import type { Store } from "../../store/store.ts";
+import type { Declaration, Declarations, DeclaredHistory } from "../../task/records/declarations.ts";
+import { olderProcess, readDeclarers } from "./live-declarers.ts";
+import { type ObstacleText, obstacleText } from "./obstacle-text.ts";
+import {
+  declarationOf,
+  type Electorate,
+  isStored,
+  type Obstacle,
+  obstacleToReturn,
+  type OwnDefinition,
+} from "./rule.ts";
+
+const CHECK_EVERY_MS = 60_000;
+
+/** A definition in the code, and its record as it has just been read. */
+export interface Comparison extends OwnDefinition {
+  readonly key: string;
+  /** `undefined` if the record is gone. No check creates it again. */
+  readonly stored: DeclaredHistory | undefined;
+  /** What an operator has done to the record. */
+  readonly byOperator?: Obstacle | undefined;
+  /** Stores the code's definition, unless the record's history is no longer `judged`. */
+  restore(judged: DeclaredHistory): Promise<void>;
+  /** Publishes that code and store differ. Absent: that is not reported. */
+  report?(text: ObstacleText): void;
+}
+
+/** Reads the records of some of the code's definitions. */
+export type Compare = () => Promise<readonly Comparison[]>;
+
+/** The checks of one worker or Beat. */
+export class DeclarationCheck {
+  /** What the process publishes, unchanged for as long as it runs. */
+  readonly declares: Declarations;
+  readonly #store: Store;
+  readonly #runtime: Runtime;
+  readonly #compare: Compare;
+  /** What was read at the start, until the first check has used it. */
+  #atStart: readonly Comparison[] | undefined;
+  /** The last reported obstacle of each record that differs. */
+  readonly #reported = new Map<string, Obstacle["is"]>();
+
+  constructor(store: Store, runtime: Runtime, compare: Compare, atStart: readonly Comparison[]) {
+    this.#store = store;
+    this.#runtime = runtime;
+    this.#compare = compare;
+    this.#atStart = atStart;
+    this.declares = Object.fromEntries(
+      atStart.map((each) => [each.key, declarationOf(each, each.stored)]),
+    );
+  }
+
+  /**
+   * Makes the check at the start, once. Call it when {@link declares} is published, so that of two
+   * processes that start together, at least one sees the other. Never rejects.
+   */
+  async first(signal: AbortSignal): Promise<void> {
+    const atStart = this.#atStart;
+    this.#atStart = undefined;
+    if (atStart) await this.#try(async () => atStart, signal);
+  }
+
+  /** Checks each minute until `signal` aborts. Never rejects. */
+  async repeat(signal: AbortSignal): Promise<void> {
+    await pause(this.#runtime, CHECK_EVERY_MS, signal);
+    while (!signal.aborted) {
+      const paused = pause(this.#runtime, CHECK_EVERY_MS, signal);
+      await this.#try(this.#compare, signal);
+      await paused;
+    }
+  }
+
+  /** A stop does not wait for a check, which is safe to interrupt. */
+  async #try(compare: Compare, signal: AbortSignal): Promise<void> {
+    const checked = this.#check(compare, signal).catch((error) => reportFailure(error, signal));
+    await within(checked, { signals: [signal] });
+  }
+
+  async #check(compare: Compare, signal: AbortSignal): Promise<void> {
+    const differing: [Comparison, Declaration, DeclaredHistory][] = [];
+    for (const each of await compare()) {
+      const { key, stored, byOperator } = each;
+      const own = this.declares[key];
+      if (own && stored && !isStored(own, stored)) differing.push([each, own, stored]);
+      else this.#note(each, byOperator);
+    }
+    if (differing.length === 0) return;
+    const live = await readDeclarers(this.#store);
+    const older = await olderProcess(this.#store, live);
+    const restored = new Set<string>();
+    for (const [each, own, stored] of differing) {
+      if (signal.aborted) return;
+      const electorate: Electorate = { declarers: live.byKey.get(each.key) ?? [], older };
+      const obstacle = obstacleToReturn(own, stored, electorate);
+      if (obstacle) this.#note(each, obstacle);
+      else if (await this.#restore(each, stored, signal)) restored.add(each.key);
+    }
+    if (restored.size > 0) await this.#noteRestored(restored);
+  }
+
+  /** One record that cannot be written does not hold up the others. */
+  async #restore(each: Comparison, stored: DeclaredHistory, signal: AbortSignal): Promise<boolean> {
+    try {
+      await each.restore(stored);
+      return true;
+    } catch (error) {
+      reportFailure(error, signal);
+      return false;
+    }
+  }
+
+  async #noteRestored(keys: ReadonlySet<string>): Promise<void> {
+    for (const each of await this.#compare()) {
+      const { key, stored, hash, byOperator } = each;
+      if (!keys.has(key) || stored?.hash !== hash) continue;
+      // So that the end is reported: the app has warned of this difference when it opened.
+      if (!this.#reported.has(key)) this.#reported.set(key, "earlier");
+      this.#note(each, byOperator);
+    }
+  }
+
+  #note({ key, report }: Comparison, obstacle: Obstacle | undefined): void {
+    if (!report || this.#reported.get(key) === obstacle?.is) return;
+    if (obstacle) {
+      this.#reported.set(key, obstacle.is);
+      report(obstacleText(obstacle));
+    } else {
+      this.#reported.delete(key);
+      publish("etask:definition:agreed", { definition: key });
+    }
+  }
+}
+
+/**
+ * Reads the records of a starting worker or Beat; `undefined` if it declares nothing.
+ *
+ * @throws StoreError
+ */
+export async function openDeclarationCheck(
+  store: Store,
+  runtime: Runtime,
+  parts: readonly Compare[],
+): Promise<DeclarationCheck | undefined> {
+  if (parts.length === 0) return undefined;
+  const compare = async () => (await Promise.all(parts.map((part) => part()))).flat();
+  return new DeclarationCheck(store, runtime, compare, await compare());
+}
+
+function reportFailure(error: unknown, signal: AbortSignal): void {
+  if (!signal.aborted) publish("etask:loop:failed", { loop: "declarations", error });
+}

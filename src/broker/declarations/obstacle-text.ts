@@ -1,0 +1,58 @@
+import type { Obstacle } from "./rule.ts";
+
+/** Why code and store differ, and what to do. Neither has a capital at its start or a period. */
+export interface ObstacleText {
+  readonly reason: string;
+  readonly remedy: string;
+}
+
+/** The words for an obstacle, which the log and the findings share. */
+export function obstacleText(obstacle: Obstacle): ObstacleText {
+  switch (obstacle.is) {
+    case "lower-version":
+      return {
+        reason: `a higher version is stored (${obstacle.storedVersion}, not ${obstacle.version})`,
+        remedy: `to apply the code, raise its version to ${obstacle.storedVersion + 1}`,
+      };
+    case "disagreement":
+      return {
+        reason: `${obstacle.process} declares a different definition`,
+        remedy: "finish the deploy, so that all workers and Beats have the same code",
+      };
+    case "older-etask":
+      return {
+        reason: `${obstacle.process} runs an older etask, which does not say what it declares`,
+        remedy: "upgrade or stop that process",
+      };
+    case "overtaken":
+      return {
+        reason: "a new definition arrived while the workers and Beats were already running",
+        remedy: "deploy the new code to them, or restart one of them to go back to theirs",
+      };
+    case "next-check":
+      return {
+        reason: "all workers and Beats agree on the code's definition, but have yet to store it",
+        remedy: "wait for their next check, within a minute",
+      };
+    case "earlier":
+      return {
+        reason: "the code has an earlier definition, which opening the app does not bring back",
+        remedy: "it returns when all running workers and Beats declare it",
+      };
+    case "removed":
+      return {
+        reason: "it was removed from the store",
+        remedy: "remove it from the code too, or restart a worker to store it again",
+      };
+    case "created-by-hand":
+      return {
+        reason: "a schedule that was created manually has taken its name",
+        remedy: "remove or rename one of the two, or the app will not open again",
+      };
+    case "set-by-hand":
+      return {
+        reason: "its number was set by hand",
+        remedy: "that number applies until you set another, or deploy a new one",
+      };
+  }
+}

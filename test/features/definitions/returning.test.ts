@@ -1,0 +1,114 @@
+import { expect, test } from "vitest";
+import { diagnose } from "../../../src/diagnosis/diagnose.ts";
+import { checkDefinitions } from "../../../src/diagnosis/definitions.ts";
+import { defineTask } from "../../../src/index.ts";
+import { prefixRange } from "../../../src/store/range.ts";
+import { dropSessions } from "../../support/sessions.ts";
+import { createFleet, type Fleet } from "./fleet.ts";
+
+const all = (code: number) => ({ schedule: code, count: code + 1, type: code });
+const twice = (text: string) => [expect.stringContaining(text), expect.stringContaining(text)];
+
+/** Each version runs alone, and stops. */
+async function deploy(fleet: Fleet, ...codes: number[]): Promise<void> {
+  for (const code of codes) await (await fleet.start("worker", code)).stop();
+}
+
+test("definitions: a rollback applies once the last new worker is gone", async () => {
+  await using fleet = await createFleet();
+  await deploy(fleet, 0);
+  const newer = await fleet.start("worker", 1);
+  const older = await fleet.start("worker", 0);
+  await fleet.minute();
+  expect(await fleet.stored()).toEqual(all(1));
+  const reason = `${newer.app.ownWorkers[0]?.id} declares a different definition`;
+  expect(older.log.slice(2)).toEqual(twice(reason));
+  const findings = await diagnose(fleet.world.store, fleet.world.clock);
+  const differing = findings.filter(({ code }) => code === "definition-differs");
+  expect(differing.map(({ message }) => message)).toEqual(twice(reason));
+  await newer.stop();
+  expect(await fleet.findings()).toEqual(twice("yet to store it"));
+  await fleet.minute();
+  expect(await fleet.stored()).toEqual(all(0));
+  expect(await fleet.findings()).toEqual([]);
+  expect(older.log.slice(4)).toEqual(twice("the store has the code's definition again"));
+  // Every 20 s, then every 10 s from the return on: nothing is made up, and nothing repeated.
+  await fleet.world.clock.advance(20_000);
+  expect(fleet.ticked("nightly").filter((at) => at !== 120)).toEqual([20, 40, 60, 80, 100, 130, 140]);
+});
+
+test("definitions: producers go first, and not even a new lease makes a worker new", async () => {
+  await using fleet = await createFleet();
+  const { app, log } = await fleet.start("worker", 0);
+  await fleet.start("producer", 1);
+  await fleet.start("producer", 0);
+  const id = app.ownWorkers[0]?.id;
+  await dropSessions(fleet.world, id);
+  await fleet.minute();
+  expect(app.ownWorkers[0]?.id).not.toBe(id);
+  expect(await fleet.stored()).toMatchObject({ schedule: 1, count: 2 });
+  expect(log.slice(-2)).toEqual(twice("already running"));
+  await fleet.start("worker", 0);
+  expect(await fleet.stored()).toEqual(all(0));
+});
+
+test("definitions: a standby Beat counts, and leaves nothing behind", async () => {
+  await using fleet = await createFleet();
+  const leader = await fleet.start("beat", 0);
+  const standby = await fleet.start("beat", 1);
+  await leader.stop();
+  fleet.app.createBeat().start();
+  const older = await fleet.start("beat", 0);
+  expect(await fleet.findings()).toEqual(twice("declares a different definition"));
+  await standby.stop();
+  await fleet.minute();
+  expect(await fleet.stored()).toMatchObject({ schedule: 0, count: 1 });
+  await older.stop();
+  expect((await fleet.world.store.range(prefixRange("beat/declares/"))).entries).toEqual([]);
+});
+
+test("definitions: an operator's number outlasts returns, even to the same number", async () => {
+  await using fleet = await createFleet();
+  const count = async () => (await fleet.stored()).count;
+  await deploy(fleet, 0, 1);
+  await fleet.app.limits.set("bill", { running: 1 });
+  await deploy(fleet, 0);
+  const { log, stop } = await fleet.start("worker", 1);
+  expect(await count()).toBe(1);
+  expect(log).toContainEqual(expect.stringContaining("set by hand"));
+  expect(await checkDefinitions(fleet.world.store)).toMatchObject([
+    { level: "ok", message: "limit bill was set by hand to 1" },
+  ]);
+  // The code's own number takes the override back.
+  await fleet.app.limits.set("bill", { running: 2 });
+  await stop();
+  await deploy(fleet, 0);
+  expect(await count()).toBe(1);
+});
+
+test("definitions: a lower version stays out, and a removed schedule stays removed", async () => {
+  await using fleet = await createFleet();
+  await fleet.start("producer", 0);
+  await fleet.start("producer", 1, { version: 1 });
+  await fleet.start("worker", 0);
+  expect(await fleet.findings()).toEqual([expect.stringContaining("stored (1, not 0)")]);
+  await fleet.app.schedules.remove("nightly");
+  await fleet.minute();
+  expect(await fleet.app.schedules.get("nightly")).toBeUndefined();
+  expect(await fleet.findings()).toEqual([expect.stringContaining("was removed")]);
+});
+
+test("definitions: checks that agree write nothing, and defaults are not published", async () => {
+  await using fleet = await createFleet();
+  const plain = await fleet.world.app([defineTask({ name: "plain", run() {} })], { beat: false });
+  const worker = plain.createWorker();
+  await fleet.world.drive(worker.start());
+  const record = await fleet.world.store.get(`worker/${worker.id}`);
+  expect(Buffer.from(record?.value ?? []).toString()).toMatch(/^(?!.*declares).*"plain"/);
+  const { store } = await fleet.start("worker", 1);
+  const [reads, commits] = [store.reads.length, store.commits.length];
+  await fleet.minute();
+  const read = store.reads.slice(reads);
+  expect(read.filter((key) => /^(schedule|beat)\//.test(key))).toEqual(["schedule/nightly"]);
+  expect(store.commits).toHaveLength(commits);
+});
