@@ -22,13 +22,18 @@ import { publish } from "../base/events/events.ts";
 import { digestOf } from "../base/values/digest.ts";
 import type { Compare, Comparison } from "../broker/declarations/declaration-check.ts";
 import { type ObstacleText, obstacleText } from "../broker/declarations/obstacle-text.ts";
-import { historyWith, isSameHistory, type Obstacle, obstacleAtOpening } from "../broker/declarations/rule.ts";
-import { scheduleKey } from "../task/keys/keyspace.ts";
-import { readOr } from "../task/read/task-reader.ts";
+import {
+  historyWith,
+  isSameHistory,
+  type Obstacle,
+  obstacleAtOpening,
+} from "../broker/declarations/rule.ts";
 import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import type { Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
+import { scheduleKey } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
 import {
   changeSchedule,
   readSchedule,

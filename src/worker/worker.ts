@@ -299,7 +299,9 @@ export class Worker implements AsyncDisposable {
     await runLoop("worker", runtime, this.#stop.signal, async (signal) => {
       while (!signal.aborted) {
         const later = { ...this.#deps, followsOutage: this.#current?.endedInOutage === true };
-        const next = await beginIncarnation(later, this.#declarations).catch((error) => this.#endIfRefused(error));
+        const next = await beginIncarnation(later, this.#declarations).catch((error) =>
+          this.#endIfRefused(error),
+        );
         if (!next) return;
         this.#current = next;
         await this.#runLife(next);

@@ -8,7 +8,11 @@ import { pause, type Runtime } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import type { Store } from "../../store/store.ts";
-import type { Declaration, Declarations, DeclaredHistory } from "../../task/records/declarations.ts";
+import type {
+  Declaration,
+  Declarations,
+  DeclaredHistory,
+} from "../../task/records/declarations.ts";
 import { olderProcess, readDeclarers } from "./live-declarers.ts";
 import { type ObstacleText, obstacleText } from "./obstacle-text.ts";
 import {
@@ -16,8 +20,8 @@ import {
   type Electorate,
   isStored,
   type Obstacle,
-  obstacleToReturn,
   type OwnDefinition,
+  obstacleToReturn,
 } from "./rule.ts";
 
 const CHECK_EVERY_MS = 60_000;

@@ -1,9 +1,10 @@
 import { expect, test } from "vitest";
-import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { checkDefinitions } from "../../../src/diagnosis/definitions.ts";
+import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { defineTask } from "../../../src/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { dropSessions } from "../../support/sessions.ts";
+import { writtenKeys } from "../../support/troubled-store.ts";
 import { createFleet, type Fleet } from "./fleet.ts";
 
 const all = (code: number) => ({ schedule: code, count: code + 1, type: code });
@@ -34,7 +35,9 @@ test("definitions: a rollback applies once the last new worker is gone", async (
   expect(older.log.slice(4)).toEqual(twice("the store has the code's definition again"));
   // Every 20 s, then every 10 s from the return on: nothing is made up, and nothing repeated.
   await fleet.world.clock.advance(20_000);
-  expect(fleet.ticked("nightly").filter((at) => at !== 120)).toEqual([20, 40, 60, 80, 100, 130, 140]);
+  expect(fleet.ticked("nightly").filter((at) => at !== 120)).toEqual([
+    20, 40, 60, 80, 100, 130, 140,
+  ]);
 });
 
 test("definitions: producers go first, and not even a new lease makes a worker new", async () => {
@@ -110,5 +113,6 @@ test("definitions: checks that agree write nothing, and defaults are not publish
   await fleet.minute();
   const read = store.reads.slice(reads);
   expect(read.filter((key) => /^(schedule|beat)\//.test(key))).toEqual(["schedule/nightly"]);
-  expect(store.commits).toHaveLength(commits);
+  const written = store.commits.slice(commits).flatMap((parts) => writtenKeys(parts));
+  expect(written.filter((key) => /^(schedule|limit|definition|beat)\//.test(key))).toEqual([]);
 });

@@ -3,7 +3,14 @@ import { expect } from "vitest";
 import type { Random } from "../../../src/base/values/random.ts";
 import { createSeededRandom } from "../../../src/testing/seeded-random.ts";
 import { noteEvents } from "../../support/events.ts";
-import { countOf, createFleet, type Fleet, type Process, type Release, type Role } from "./fleet.ts";
+import {
+  countOf,
+  createFleet,
+  type Fleet,
+  type Process,
+  type Release,
+  type Role,
+} from "./fleet.ts";
 
 const CODES = 4;
 const LIVE_MAX = 3;
