@@ -1,11 +1,11 @@
 /** Finds schedules and limits that the store has otherwise than live workers and Beats declare. */
 import { inLanes } from "../base/async/lanes.ts";
 import { olderProcess, readDeclarers } from "../broker/declarations/live-declarers.ts";
-import { obstacleText } from "../broker/declarations/obstacle-text.ts";
+import { differenceText } from "../broker/declarations/difference-text.ts";
 import {
   type Declarer,
   isStored,
-  type Obstacle,
+  type Difference,
   obstacleToReturn,
 } from "../broker/declarations/rule.ts";
 import { isSetByHand } from "../broker/limits/declare-limits.ts";
@@ -70,8 +70,8 @@ function differences(what: string, stored: DeclaredHistory, subject: Subject): F
   return [findingOf(what, differing, obstacle)];
 }
 
-function findingOf(what: string, { process }: Declarer, obstacle: Obstacle): Finding {
-  const { reason, remedy } = obstacleText(obstacle);
+function findingOf(what: string, { process }: Declarer, obstacle: Difference): Finding {
+  const { reason, remedy } = differenceText(obstacle);
   const message = `${what} is not stored as ${process} declares it. ${capitalized(reason)}`;
   const finding = warning("definition-differs", message, `${capitalized(remedy)}.`);
   return { ...finding, key: `definition of ${what}` };

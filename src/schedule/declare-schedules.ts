@@ -21,11 +21,11 @@ import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import { digestOf } from "../base/values/digest.ts";
 import type { Compare, Comparison } from "../broker/declarations/declaration-check.ts";
-import { type ObstacleText, obstacleText } from "../broker/declarations/obstacle-text.ts";
+import { type DifferenceText, differenceText } from "../broker/declarations/difference-text.ts";
 import {
   historyWith,
   isSameHistory,
-  type Obstacle,
+  type Difference,
   obstacleAtOpening,
 } from "../broker/declarations/rule.ts";
 import { BudgetCheck } from "../broker/limits/budget-check.ts";
@@ -108,7 +108,7 @@ export async function declareSchedules(
 export interface FoundSchedule {
   readonly declared?: DeclaredRecord;
   /** Why there is no declaration. */
-  readonly byOperator?: Obstacle;
+  readonly byOperator?: Difference;
 }
 
 /** Reads the declaration of a schedule. */
@@ -159,7 +159,7 @@ async function declare(
   });
   const { declared } = record;
   const obstacle = declared && declared.hash !== declaration.hash && obstacleIn(declared);
-  if (obstacle) reportDifference(declaration, declared, obstacleText(obstacle));
+  if (obstacle) reportDifference(declaration, declared, differenceText(obstacle));
 }
 
 function comparisonOf(
@@ -188,7 +188,7 @@ function comparisonOf(
 function reportDifference(
   { name: schedule, version }: Declaration,
   declared: DeclaredRecord | undefined,
-  text: ObstacleText,
+  text: DifferenceText,
 ): void {
   const storedVersion = declared?.version ?? 0;
   publish("etask:schedule:superseded", { schedule, version, storedVersion, ...text });

@@ -14,12 +14,12 @@ import type {
   DeclaredHistory,
 } from "../../task/records/declarations.ts";
 import { olderProcess, readDeclarers } from "./live-declarers.ts";
-import { type ObstacleText, obstacleText } from "./obstacle-text.ts";
+import { type DifferenceText, differenceText } from "./difference-text.ts";
 import {
   declarationOf,
   type Electorate,
   isStored,
-  type Obstacle,
+  type Difference,
   type OwnDefinition,
   obstacleToReturn,
 } from "./rule.ts";
@@ -32,11 +32,11 @@ export interface Comparison extends OwnDefinition {
   /** `undefined` if the record is gone. No check creates it again. */
   readonly stored: DeclaredHistory | undefined;
   /** What an operator has done to the record. */
-  readonly byOperator?: Obstacle | undefined;
+  readonly byOperator?: Difference | undefined;
   /** Stores the code's definition, unless the record's history is no longer `judged`. */
   restore(judged: DeclaredHistory): Promise<void>;
   /** Publishes that code and store differ. Absent: that is not reported. */
-  report?(text: ObstacleText): void;
+  report?(text: DifferenceText): void;
 }
 
 /** Reads the records of some of the code's definitions. */
@@ -52,7 +52,7 @@ export class DeclarationCheck {
   /** What was read at the start, until the first check has used it. */
   #atStart: readonly Comparison[] | undefined;
   /** The last reported obstacle of each record that differs. */
-  readonly #reported = new Map<string, Obstacle["is"]>();
+  readonly #reported = new Map<string, Difference["is"]>();
 
   constructor(store: Store, runtime: Runtime, compare: Compare, atStart: readonly Comparison[]) {
     this.#store = store;
@@ -133,11 +133,11 @@ export class DeclarationCheck {
     }
   }
 
-  #note({ key, report }: Comparison, obstacle: Obstacle | undefined): void {
+  #note({ key, report }: Comparison, obstacle: Difference | undefined): void {
     if (!report || this.#reported.get(key) === obstacle?.is) return;
     if (obstacle) {
       this.#reported.set(key, obstacle.is);
-      report(obstacleText(obstacle));
+      report(differenceText(obstacle));
     } else {
       this.#reported.delete(key);
       publish("etask:definition:agreed", { definition: key });

@@ -40,7 +40,7 @@ export interface Electorate {
 }
 
 /** Why the store does not have a declared definition. */
-export type Obstacle =
+export type Difference =
   | { readonly is: "lower-version"; readonly version: number; readonly storedVersion: number }
   | { readonly is: "disagreement" | "older-etask"; readonly process: string }
   /** All its declarers were running when a never-seen definition arrived. */
@@ -56,7 +56,7 @@ export type Obstacle =
 export function obstacleAtOpening(
   own: OwnDefinition,
   stored: DeclaredHistory,
-): Obstacle | undefined {
+): Difference | undefined {
   if (versionOf(own) > versionOf(stored)) return undefined;
   if (versionOf(own) < versionOf(stored)) return lowerVersion(own, stored);
   return stored.superseded.includes(own.hash) ? { is: "earlier" } : undefined;
@@ -67,7 +67,7 @@ export function obstacleToReturn(
   own: Declaration,
   stored: DeclaredHistory,
   { declarers, older }: Electorate,
-): Obstacle | undefined {
+): Difference | undefined {
   if (versionOf(own) > versionOf(stored)) return undefined;
   if (versionOf(own) < versionOf(stored)) return lowerVersion(own, stored);
   const other = declarers.find(({ hash }) => hash !== own.hash);
@@ -115,7 +115,7 @@ function shortened(hash: string): string {
   return hash.slice(0, SHORT_LENGTH);
 }
 
-function lowerVersion(own: OwnDefinition, stored: DeclaredHistory): Obstacle {
+function lowerVersion(own: OwnDefinition, stored: DeclaredHistory): Difference {
   return { is: "lower-version", version: versionOf(own), storedVersion: versionOf(stored) };
 }
 

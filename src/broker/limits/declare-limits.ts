@@ -19,7 +19,7 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { limitKey } from "../../task/keys/limit-keys.ts";
 import type { LimitRecord, LimitSettings } from "../../task/records/limit-record.ts";
 import type { Compare, Comparison } from "../declarations/declaration-check.ts";
-import { type ObstacleText, obstacleText } from "../declarations/obstacle-text.ts";
+import { type DifferenceText, differenceText } from "../declarations/difference-text.ts";
 import { historyWith, isSameHistory, obstacleAtOpening } from "../declarations/rule.ts";
 import { isBudget } from "./budget-book.ts";
 import { BudgetCheck } from "./budget-check.ts";
@@ -66,7 +66,7 @@ async function declareLimit(store: Store, limit: DeclaredLimit, isNewest = false
     declared && !isNewest ? obstacleAtOpening(own, declared) : undefined;
   const inForce = await storeLimit(store, limit, (before) => !before || !obstacleIn(before));
   const obstacle = inForce && hashOf(inForce) !== own.hash && obstacleIn(inForce);
-  if (obstacle) reportDifference(limit, inForce, obstacleText(obstacle));
+  if (obstacle) reportDifference(limit, inForce, differenceText(obstacle));
 }
 
 async function compareLimit(store: Store, limit: DeclaredLimit): Promise<Comparison> {
@@ -121,7 +121,7 @@ function withDefinition(limit: DeclaredLimit, before: LimitSettings | undefined)
   return { ...rest, ...countingOf(limit), declared, ...(isSameKind && keys && { keys }) };
 }
 
-function reportDifference(limit: DeclaredLimit, inForce: Counting, text: ObstacleText): void {
+function reportDifference(limit: DeclaredLimit, inForce: Counting, text: DifferenceText): void {
   const numbers = { declared: numberText(limit), inForce: numberText(inForce) };
   // Between two budgets, `kind` names the option that sets the number.
   const kinds =

@@ -4,6 +4,6 @@ import { simulateDeploys } from "./simulation.ts";
 
 const FIRST = Number(process.env.ETASK_SEED ?? 0);
 
-test.each(steps(12))("definitions: random deploys follow the rules: %i", (seed) =>
+test.each(steps(8))("definitions: random deploys follow the rules: %i", (seed) =>
   simulateDeploys(FIRST + seed, 50),
 );

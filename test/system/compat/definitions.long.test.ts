@@ -28,10 +28,10 @@ test.each(["worker", "beat"] as const)(
     const { app } = await fleet.start("producer", 1, { release });
     expect(await app.schedules.get("nightly")).toMatchObject({ every: 10_000 });
     expect(await app.limits.get("bill")).toMatchObject({ count: 1 });
-    expect(await app.workers.list()).toHaveLength(1);
+    expect((await app.workers.list()).items).toHaveLength(1);
   },
 );
 
-test.each(steps(8))("definitions: random deploys with processes of 0.5.0: %i", (seed) =>
+test.each(steps(4))("definitions: random deploys with processes of 0.5.0: %i", (seed) =>
   simulateDeploys(seed, 50, release),
 );

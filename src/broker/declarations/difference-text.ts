@@ -1,27 +1,27 @@
-import type { Obstacle } from "./rule.ts";
+import type { Difference } from "./rule.ts";
 
 /** Why code and store differ, and what to do. Neither has a capital at its start or a period. */
-export interface ObstacleText {
+export interface DifferenceText {
   readonly reason: string;
   readonly remedy: string;
 }
 
-/** The words for an obstacle, which the log and the findings share. */
-export function obstacleText(obstacle: Obstacle): ObstacleText {
-  switch (obstacle.is) {
+/** The words for a difference, which the log and the findings share. */
+export function differenceText(difference: Difference): DifferenceText {
+  switch (difference.is) {
     case "lower-version":
       return {
-        reason: `a higher version is stored (${obstacle.storedVersion}, not ${obstacle.version})`,
-        remedy: `to apply the code, raise its version to ${obstacle.storedVersion + 1}`,
+        reason: `a higher version is stored (${difference.storedVersion}, not ${difference.version})`,
+        remedy: `to apply the code, raise its version to ${difference.storedVersion + 1}`,
       };
     case "disagreement":
       return {
-        reason: `${obstacle.process} declares a different definition`,
+        reason: `${difference.process} declares a different definition`,
         remedy: "finish the deploy, so that all workers and Beats have the same code",
       };
     case "older-etask":
       return {
-        reason: `${obstacle.process} runs an older etask, which does not say what it declares`,
+        reason: `${difference.process} runs an older etask, which does not say what it declares`,
         remedy: "upgrade or stop that process",
       };
     case "overtaken":
