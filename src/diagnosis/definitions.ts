@@ -1,11 +1,11 @@
 /** Finds schedules and limits that the store has otherwise than live workers and Beats declare. */
 import { inLanes } from "../base/async/lanes.ts";
-import { olderProcess, readDeclarers } from "../broker/declarations/live-declarers.ts";
 import { differenceText } from "../broker/declarations/difference-text.ts";
+import { olderProcess, readDeclarers } from "../broker/declarations/live-declarers.ts";
 import {
   type Declarer,
-  isStored,
   type Difference,
+  isStored,
   obstacleToReturn,
 } from "../broker/declarations/rule.ts";
 import { isSetByHand } from "../broker/limits/declare-limits.ts";

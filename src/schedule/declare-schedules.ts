@@ -23,9 +23,9 @@ import { digestOf } from "../base/values/digest.ts";
 import type { Compare, Comparison } from "../broker/declarations/declaration-check.ts";
 import { type DifferenceText, differenceText } from "../broker/declarations/difference-text.ts";
 import {
+  type Difference,
   historyWith,
   isSameHistory,
-  type Difference,
   obstacleAtOpening,
 } from "../broker/declarations/rule.ts";
 import { BudgetCheck } from "../broker/limits/budget-check.ts";

@@ -13,13 +13,13 @@ import type {
   Declarations,
   DeclaredHistory,
 } from "../../task/records/declarations.ts";
-import { olderProcess, readDeclarers } from "./live-declarers.ts";
 import { type DifferenceText, differenceText } from "./difference-text.ts";
+import { olderProcess, readDeclarers } from "./live-declarers.ts";
 import {
+  type Difference,
   declarationOf,
   type Electorate,
   isStored,
-  type Difference,
   type OwnDefinition,
   obstacleToReturn,
 } from "./rule.ts";
