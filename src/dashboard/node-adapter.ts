@@ -4,8 +4,10 @@ import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import type { Server } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
+import type { Chunks } from "../base/text/body.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { restoreBody } from "./parsed-body.ts";
+import { discardBody } from "./unread-body.ts";
 
 type Message = IncomingMessage | Http2ServerRequest;
 type Reply = ServerResponse | Http2ServerResponse;
@@ -43,6 +45,8 @@ export async function serveNode(
   const reply = ("raw" in response ? response.raw : response) as ServerResponse;
   // Otherwise Fastify would answer, too.
   if ("hijack" in response) response.hijack?.();
+  const message = innerMessage(own);
+  const chunks = chunksOf(message);
   let request: Request;
   const gone = new AbortController();
   reply.once("close", () => gone.abort());
@@ -50,21 +54,41 @@ export async function serveNode(
     // Express passes its `next` in this place.
     const isBody = parsed !== undefined && typeof parsed !== "function";
     const body = isBody ? parsed : (own as Additions).body;
-    request = webRequestOf(own, body, gone.signal);
+    request = webRequestOf(own, body, chunks, gone.signal);
   } catch (error) {
     // `fetch` does not accept the method or the host.
     const body = { code: "INVALID_OPTIONS", message: (error as Error).message };
-    await send(Response.json(body, { status: 400 }), reply);
+    await send(Response.json(body, { status: 400 }), reply, discardRest(message, chunks));
     return;
   }
   // A server that is handed its connections, or has begun to close, does not listen.
-  const { server } = innerMessage(own).socket as { readonly server?: Server };
+  const { server } = message.socket as { readonly server?: Server };
   const watched = server?.listening ? server : undefined;
   const answered = await answer(request, own, watched !== undefined);
-  const isStream = answered.headers.get("content-type")?.startsWith("text/event-stream");
-  const forget = watched && isStream ? cutAtClose(watched, reply) : undefined;
-  await send(answered, reply);
+  const forget = watched && isEventStream(answered) ? cutAtClose(watched, reply) : undefined;
+  await send(answered, reply, discardRest(message, chunks));
   forget?.();
+}
+
+/** Touches the message only when the first chunk is asked for. */
+async function* chunksOf(message: Message): AsyncGenerator<Uint8Array> {
+  yield* message;
+}
+
+/**
+ * Discards what an answer has left of the body, so that the connection can carry the next request,
+ * and cuts the connection if that is too much. `undefined` if all of the body has arrived.
+ */
+function discardRest(message: Message, chunks: Chunks): Promise<void> | undefined {
+  const { complete, readableEnded, method, socket } = message;
+  if (complete || readableEnded || method === "GET" || method === "HEAD") return undefined;
+  return discardBody(chunks, systemClock).then((hasEnded) => {
+    if (!hasEnded) socket.destroy();
+  });
+}
+
+function isEventStream({ headers }: Response): boolean {
+  return headers.get("content-type")?.startsWith("text/event-stream") === true;
 }
 
 /** The request of Node's own server in that of a framework. */
@@ -77,7 +101,12 @@ export function hostNamed({ headers }: Message): string | undefined {
   return headers.host ?? (headers[":authority"] as string | undefined);
 }
 
-function webRequestOf(own: NodeRequest, parsed: unknown, signal: AbortSignal): Request {
+function webRequestOf(
+  own: NodeRequest,
+  parsed: unknown,
+  chunks: Chunks,
+  signal: AbortSignal,
+): Request {
   const message: Message & Additions = innerMessage(own);
   const { method = "GET", headers, originalUrl, url = "/" } = message;
   const isSecure = "encrypted" in message.socket && message.socket.encrypted === true;
@@ -91,14 +120,14 @@ function webRequestOf(own: NodeRequest, parsed: unknown, signal: AbortSignal): R
   );
   const init = { method, headers: new Headers(pairs), signal };
   if (method === "GET" || method === "HEAD") return new Request(new URL(target, address), init);
-  const body = bodyOf(own, parsed, init.headers);
+  const body = bodyOf(own, parsed, chunks, init.headers);
   return new Request(new URL(target, address), { ...init, body, duplex: "half" } as RequestInit);
 }
 
-function bodyOf(own: NodeRequest, parsed: unknown, headers: Headers): unknown {
+function bodyOf(own: NodeRequest, parsed: unknown, chunks: Chunks, headers: Headers): unknown {
   const message = innerMessage(own);
   // A parser that found no bytes has ended the stream, and may have made up `{}`.
-  if (!message.readableDidRead) return message.readableEnded ? null : Readable.toWeb(message);
+  if (!message.readableDidRead) return message.readableEnded ? null : streamOf(chunks);
   try {
     return restoreBody(parsed, (own as Additions).rawBody, headers);
   } catch (error) {
@@ -107,8 +136,21 @@ function bodyOf(own: NodeRequest, parsed: unknown, headers: Headers): unknown {
   }
 }
 
-/** Sends an answer or a stream; stops when the reader disconnects. */
-async function send(answer: Response, response: ServerResponse): Promise<void> {
+/** Unlike `Readable.toWeb`, it reads only on demand, and leaves the message intact if cancelled. */
+function streamOf(chunks: Chunks): ReadableStream<Uint8Array> {
+  const pull = async (stream: ReadableStreamDefaultController<Uint8Array>) => {
+    const { done, value } = await chunks.next();
+    if (done) stream.close();
+    else stream.enqueue(value);
+  };
+  return new ReadableStream({ pull }, { highWaterMark: 0 });
+}
+
+/**
+ * Sends an answer or a stream; stops when the reader disconnects. `upload` resolves when a client
+ * that is still sending its request has finished.
+ */
+async function send(answer: Response, response: ServerResponse, upload?: Promise<void>): Promise<void> {
   const cookies = answer.headers.getSetCookie();
   const headers = Object.fromEntries(answer.headers);
   // HTTP/2 has no such header, and Node warns about it.
@@ -116,6 +158,16 @@ async function send(answer: Response, response: ServerResponse): Promise<void> {
   // Middleware may have named the request headers on which its own response headers depend.
   if (headers.vary) headers.vary = [response.getHeader("vary") ?? [], headers.vary].flat().join();
   const head = { ...headers, ...(cookies[0] && { "set-cookie": cookies }) };
+  if (upload && answer.body && !isEventStream(answer) && !("stream" in response)) {
+    // The end may close the connection, and a client that still writes would lose the answer. With
+    // its length, the answer is complete before the end.
+    const bytes = Buffer.from(await answer.arrayBuffer().catch(() => new ArrayBuffer(0)));
+    response.writeHead(answer.status, { ...head, "content-length": bytes.length });
+    response.write(bytes);
+    await upload;
+    response.end();
+    return;
+  }
   response.writeHead(answer.status, head);
   if (!answer.body) {
     response.end();

@@ -35,6 +35,7 @@ export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): st
     );
   }
   headers.delete("content-encoding");
+  headers.delete("content-length");
   const type = headers.get("content-type");
   // The percent escapes in the text of a form are still bytes of its charset.
   const hasEscapes = typeof parsed === "string" && /urlencoded/i.test(type ?? "");

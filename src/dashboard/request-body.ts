@@ -1,11 +1,13 @@
 /** Reads the JSON or the form in a request's body. */
 import { isUtf8 } from "node:buffer";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { bodyText, CHARSET, decoderOf, decompress, isPlainText } from "../base/text/body.ts";
+import { bodyText, CHARSET, decoderOf, headerCharset, readBytes } from "../base/text/body.ts";
+import { systemClock } from "../base/time/clock.ts";
 import { requireExactNumbers } from "../base/values/exact-numbers.ts";
 import { replaceLargeNumbers } from "../base/values/large-numbers.ts";
 import { shown } from "../base/values/options.ts";
 import { allowedBytes, type BytesMax, PayloadTooLargeError } from "../base/values/payload.ts";
+import { discardBody } from "./unread-body.ts";
 
 const BODY_BYTES_MAX = 2 * 1_048_576;
 const FIELDS_MAX = 50_000;
@@ -22,7 +24,7 @@ export async function readBody(
   if (stray) throw new InvalidOptionsError(`${stray} belongs in the body, not in the URL.`);
   // Twice the payload, because a sender may escape characters or indent.
   const body = await bodyOf(request, Math.max(BODY_BYTES_MAX, 2 * allowedBytes(payloadBytesMax)));
-  const text = bodyText(body, typeOf(request, body));
+  const text = bodyText(body, request.headers.get("content-type") ?? "");
   const value = parse(text);
   requireExactNumbers("The request", text);
   return value;
@@ -36,7 +38,7 @@ export async function readBody(
  */
 export async function readFormOrJson(request: Request): Promise<unknown> {
   const body = await bodyOf(request, BODY_BYTES_MAX);
-  const type = typeOf(request, body);
+  const type = request.headers.get("content-type") ?? "";
   const isMultipart = /^multipart\/form-data/i.test(type);
   const isForm = isMultipart || /^application\/x-www-form-urlencoded/i.test(type);
   if (body.length === 0) return isForm ? {} : undefined;
@@ -51,14 +53,6 @@ export async function readFormOrJson(request: Request): Promise<unknown> {
   return exact === text ? value : parse(exact);
 }
 
-/** JSON and forms in UTF-16 have NUL bytes. Without any, that label is wrong. */
-function typeOf({ headers }: Request, body: Buffer): string {
-  const type = headers.get("content-type") ?? "";
-  const isWrong =
-    /^(utf-16|ucs-2|unicode)/i.test(CHARSET.exec(type)?.[1] ?? "") && !body.includes(0);
-  return isWrong ? type.replace(CHARSET, "") : type;
-}
-
 /** Percent escapes are bytes of the form's charset, which `URLSearchParams` takes for UTF-8. */
 function formFields(body: Buffer, type: string): string[][] {
   // Browsers escape in UTF-8 where a page has UTF-16.
@@ -67,7 +61,7 @@ function formFields(body: Buffer, type: string): string[][] {
   const field = (name: string) => new RegExp(`(?:^|&)${name}=([\\w-]+)`).exec(bytes)?.[1];
   // PayPal names its charset in a field that may mean something else in other forms.
   const hinted = isUtf8(unescaped(bytes)) ? undefined : field("charset");
-  const declared = CHARSET.exec(type)?.[1] ?? field("_charset_") ?? hinted;
+  const declared = headerCharset(body, type) ?? field("_charset_") ?? hinted;
   const decode = decoderOf(isWide ? undefined : declared);
   const fields = bytes.split("&", FIELDS_MAX + 1);
   if (fields.length > FIELDS_MAX) {
@@ -93,7 +87,8 @@ async function multipartFields(body: Buffer, type: string): Promise<string[][]> 
     throw new InvalidOptionsError(`The field ${shown(file)} is a file. Send only text.`);
   }
   const ofPart = isUtf8(body) ? "" : (/^content-type:.{0,200}/im.exec(`${body}`)?.[0] ?? "");
-  const charset = CHARSET.exec(type + ofPart)?.[1] || `${form.get("_charset_") || "utf-8"}`;
+  const declared = headerCharset(body, type) ?? CHARSET.exec(ofPart)?.[1];
+  const charset = declared ?? `${form.get("_charset_") || "utf-8"}`;
   return [...(await read(decoderOf(charset)(body)))] as string[][];
 }
 
@@ -108,28 +103,21 @@ function valueOfForm(form: readonly string[][]): unknown {
   );
 }
 
-/** Measured while reading, because the length need not be declared, and again decompressed. */
 async function bodyOf({ body, bodyUsed, headers }: Request, bytesMax: number): Promise<Buffer> {
   if (bodyUsed) {
     throw new InvalidOptionsError(
       "The server has already read the request body: make it read request.clone() instead.",
     );
   }
-  const parts: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const part of body ?? []) {
-    bytes += part.length;
-    if (bytes > bytesMax) {
-      throw new PayloadTooLargeError(
-        `The request body is too large: at most ${bytesMax} bytes are allowed.`,
-      );
-    }
-    parts.push(part);
-  }
-  const sent = Buffer.concat(parts);
-  return decompress(sent, headers.get("content-encoding") ?? "", bytesMax).catch((error) => {
-    // A gateway has decompressed it and left the header, or the sender misuses the header.
-    if (isPlainText(sent)) return sent;
+  if (!body) return Buffer.alloc(0);
+  const chunks = body[Symbol.asyncIterator]();
+  const encoding = headers.get("content-encoding") ?? "";
+  const length = Number(headers.get("content-length"));
+  return readBytes({ chunks, encoding, length }, bytesMax).catch((error) => {
+    // Servers leave a body to the handler that has begun to read it, and some hang if it cancels.
+    void discardBody(chunks, systemClock)
+      .then(() => chunks.return?.())
+      .catch(() => {});
     throw error;
   });
 }

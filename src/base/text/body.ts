@@ -1,6 +1,6 @@
 /**
- * Reads an HTTP body from outside, whether of a request or of a response: first its
- * `Content-Encoding`, then its charset.
+ * Reads an HTTP body from outside, whether of a request or of a response: first its bytes, up to a
+ * bound, then its `Content-Encoding`, then its charset.
  */
 import { isUtf8 } from "node:buffer";
 import { promisify } from "node:util";
@@ -11,8 +11,14 @@ import { PayloadTooLargeError } from "../values/payload.ts";
 import { markedCharset } from "./byte-order-mark.ts";
 
 const ENCODINGS_MAX = 2;
-/** Some senders put their charset into `Content-Encoding`. */
-const UNCOMPRESSED = /^(identity|none|utf-?8|)$/;
+const EXCERPT_BYTES = 4_096;
+/** Some senders put their charset into `Content-Encoding`, and S3 leaves that of an upload there. */
+const UNCOMPRESSED = /^(identity|none|utf-?8|aws-chunked|)$/;
+/** How far into a document its own declaration of a charset is looked for. */
+const HEAD_BYTES = 1_024;
+const XML_CHARSET = /^\s*<\?xml\s[^>]*?\bencoding\s*=\s*["']([\w.:-]+)/;
+const HTML_CHARSET = /<meta\s[^>]*?\bcharset\s*=\s*["']?([\w.:-]+)/i;
+const WIDE = /^(utf-?16|ucs-2|unicode)/i;
 
 /** The `charset` parameter of a `Content-Type`. */
 export const CHARSET: RegExp = /;\s*charset\s*=\s*["']?([^\s"';,]+)["']?/i;
@@ -20,12 +26,56 @@ export const CHARSET: RegExp = /;\s*charset\s*=\s*["']?([^\s"';,]+)["']?/i;
 /** The body has an encoding or a charset that is unknown, which is status 415. */
 export class UnsupportedBodyError extends InvalidOptionsError {}
 
+/** The bytes of a body as they arrive. Readers leave the rest to their caller, and close nothing. */
+export type Chunks = AsyncIterator<Uint8Array>;
+
+/** A body as it is sent. */
+export interface SentBody {
+  readonly chunks: Chunks;
+  /** Its `Content-Encoding`. */
+  readonly encoding: string;
+  /** Its `Content-Length`, which may be missing. */
+  readonly length: number;
+}
+
 /**
- * Undoes a `Content-Encoding`, and stops as soon as the result exceeds `bytesMax`.
+ * Reads and decompresses a body. `bytesMax` bounds it both as sent and as decompressed.
  *
  * @throws UnsupportedBodyError, PayloadTooLargeError, or InvalidOptionsError if it is damaged.
  */
-export async function decompress(body: Buffer, header: string, bytesMax: number): Promise<Buffer> {
+export async function readBytes(body: SentBody, bytesMax: number): Promise<Buffer> {
+  const sent = body.length > bytesMax ? undefined : await readBeyond(body.chunks, bytesMax);
+  if (!sent || sent.length > bytesMax) {
+    throw new PayloadTooLargeError(`The body is too large: at most ${bytesMax} bytes are allowed.`);
+  }
+  return decompress(sent, body.encoding, bytesMax).catch((error) => {
+    // A gateway has decompressed it and left the header, or the sender misuses the header.
+    if (!(error instanceof PayloadTooLargeError) && isPlainText(sent)) return sent;
+    throw error;
+  });
+}
+
+/** The beginning of a body, for an error message. It is empty if it cannot be decompressed. */
+export async function readExcerpt(body: SentBody, bytesMax: number): Promise<Buffer> {
+  const sent = (await readBeyond(body.chunks, EXCERPT_BYTES)).subarray(0, EXCERPT_BYTES);
+  const asSent = () => (isPlainText(sent) ? sent : Buffer.alloc(0));
+  return decompress(sent, body.encoding, bytesMax).catch(asSent);
+}
+
+/** Reads to the end, or until more than `bytesMax` have arrived. */
+async function readBeyond(chunks: Chunks, bytesMax: number): Promise<Buffer> {
+  const parts: Uint8Array[] = [];
+  for (let bytes = 0; bytes <= bytesMax; ) {
+    const { done, value } = await chunks.next();
+    if (done) break;
+    parts.push(value);
+    bytes += value.length;
+  }
+  return Buffer.concat(parts);
+}
+
+/** Undoes a `Content-Encoding`, and stops as soon as the result exceeds `bytesMax`. */
+async function decompress(body: Buffer, header: string, bytesMax: number): Promise<Buffer> {
   const named = header.toLowerCase().split(",");
   const encodings = named.map((name) => name.trim()).filter((name) => !UNCOMPRESSED.test(name));
   let bytes = body;
@@ -53,19 +103,42 @@ function decompressorOf(encoding: string, [first = 0]: Buffer): typeof gunzip | 
 }
 
 /**
- * Decodes a body by its byte-order mark, or else by the charset of its `Content-Type`.
+ * Decodes a body by its byte-order mark, or else by the charset of its `Content-Type`, or else by
+ * the one that an XML or HTML document declares.
  *
  * @throws the errors of {@link decoderOf}.
  */
 export function bodyText(body: Uint8Array, type: string, fatal = true): string {
+  const charset = markedCharset(body) ?? headerCharset(body, type) ?? documentCharset(body, type);
+  return decoderOf(charset, fatal)(body);
+}
+
+/** The charset of a `Content-Type`, unless the body shows that a label of UTF-16 is wrong. */
+export function headerCharset(body: Uint8Array, type: string): string | undefined {
   const declared = CHARSET.exec(type)?.[1];
-  const isBigEndian = body[0] === 0 && /^utf-16$/i.test(declared ?? "");
-  const decode = decoderOf(markedCharset(body) ?? (isBigEndian ? "utf-16be" : declared), fatal);
-  return decode(body);
+  if (!WIDE.test(declared ?? "")) return declared;
+  if (body[0] === 0 && /^utf-16$/i.test(declared ?? "")) return "utf-16be";
+  // In UTF-16, the punctuation of any format has NUL bytes. Plain text, as in Chinese, may have none.
+  const isProse = /^text\/plain/i.test(type) && !(isUtf8(body) && /^\s*[{["<]/.test(headOf(body)));
+  return isProse || body.includes(0) ? declared : undefined;
+}
+
+function documentCharset(body: Uint8Array, type: string): string | undefined {
+  const head = headOf(body);
+  if (head.startsWith("<\0?\0")) return "utf-16le";
+  if (head.startsWith("\0<\0?")) return "utf-16be";
+  const ofHtml = /^text\/html/i.test(type) ? HTML_CHARSET.exec(head) : undefined;
+  const declared = (XML_CHARSET.exec(head) ?? ofHtml)?.[1];
+  // A declaration that could be read as ASCII is not in UTF-16, whatever it says.
+  return WIDE.test(declared ?? "") ? undefined : declared;
+}
+
+function headOf(body: Uint8Array): string {
+  return Buffer.from(body.subarray(0, HEAD_BYTES)).toString("latin1");
 }
 
 /** Whether bytes are text in UTF-8, and not in UTF-16 or ISO-2022, which have NUL and ESC. */
-export function isPlainText(bytes: Uint8Array): boolean {
+function isPlainText(bytes: Uint8Array): boolean {
   return isUtf8(bytes) && !bytes.includes(0) && !bytes.includes(0x1b);
 }
 

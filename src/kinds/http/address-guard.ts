@@ -13,7 +13,7 @@ import { type LookupAddress, lookup } from "node:dns";
 import { BlockList, isIP, type LookupFunction } from "node:net";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
-import { HttpRefusedAddressError } from "./http-errors.ts";
+import { HttpRefusedAddressError, HttpUnreachableError } from "./http-errors.ts";
 
 /** Decides whether a host and its addresses may be called. */
 export interface AddressGuard {
@@ -156,6 +156,26 @@ export function requireAdmitted(guard: AddressGuard, host: string): void {
 }
 
 /**
+ * Checks the peer of a socket that was opened to `host`.
+ *
+ * @throws HttpRefusedAddressError if it is not allowed, HttpUnreachableError if it is unknown.
+ */
+export function requireConnected(guard: AddressGuard, host: string, peer?: string): void {
+  if (guard.trusts(normalized(host))) return;
+  // A socket that was reset at once has no peer either, which is worth a retry.
+  if (!peer) {
+    throw new HttpUnreachableError(
+      `Nothing was sent to ${host}, because the address of the connection could not be checked.`,
+    );
+  }
+  if (!guard.admits(peer)) throw refused(host, peer);
+}
+
+function normalized(host: string): string {
+  return host.replace(/\.$/, "").toLowerCase();
+}
+
+/**
  * A DNS lookup for sockets that returns only addresses allowed by the guard, and fails if there are
  * none.
  */
@@ -163,7 +183,7 @@ export function guardedLookup(guard: AddressGuard): LookupFunction {
   return (hostname, options, callback) => {
     lookup(hostname, { ...options, all: true }, (error, found: LookupAddress[]) => {
       if (error) return callback(error, []);
-      const trusted = guard.trusts(hostname.replace(/\.$/, "").toLowerCase());
+      const trusted = guard.trusts(normalized(hostname));
       const admitted = trusted ? found : found.filter(({ address }) => guard.admits(address));
       const [first] = admitted;
       if (!first) return callback(refused(hostname, found[0]?.address ?? ""), []);

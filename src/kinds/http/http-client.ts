@@ -1,17 +1,11 @@
-import { isUtf8 } from "node:buffer";
 import { BlockList, isIP } from "node:net";
 import type * as Undici from "undici";
 import type { buildConnector, Dispatcher } from "undici";
 import { EtaskError } from "../../base/errors.ts";
 import { packageRequire } from "../../base/package-folder.ts";
-import { decompress } from "../../base/text/body.ts";
-import {
-  type AddressGuard,
-  addNetwork,
-  guardedLookup,
-  hostOf,
-  requireAdmitted,
-} from "./address-guard.ts";
+import { readBytes, readExcerpt } from "../../base/text/body.ts";
+import { type AddressGuard, addNetwork, hostOf, requireAdmitted } from "./address-guard.ts";
+import { guardedConnector, requireConnectorUsed } from "./guarded-connector.ts";
 import {
   HttpBadResponseError,
   HttpBodyTooLargeError,
@@ -55,20 +49,21 @@ export interface HttpClientOptions {
 }
 
 const CONNECT_TIMEOUT_MS = 10_000;
-const EXCERPT_BYTES = 4_096;
 
 let loading: Promise<typeof Undici> | undefined;
 
 /** Loads undici when it is needed. An ES bundle of esbuild can only run the installed copy. */
 export function loadUndici(): Promise<typeof Undici> {
-  loading ??= import("undici").catch(() => packageRequire()("undici"));
+  // Bun replaces the bare name with a module of its own, which ignores dispatchers.
+  loading ??= import("undici/index.js").catch(() => packageRequire()("undici/index.js"));
   return loading;
 }
 
 /**
  * Sends requests through undici. Connections are kept for a few seconds, and the proxies of the
  * environment (`HTTP_PROXY`, `HTTPS_PROXY`, `NO_PROXY`) are used. If the target is not trusted,
- * sockets are only opened to addresses that the guard allows.
+ * sockets are only opened to addresses that the guard allows. A client whose guard is not in effect
+ * sends nothing, not even to a trusted target, whose redirects would go unchecked.
  *
  * A proxy resolves names itself. So with one, only literal addresses in URLs are checked here, and
  * the proxy has to decide where names may lead.
@@ -77,6 +72,7 @@ export class HttpClient {
   readonly #options: HttpClientOptions;
   #open: ((url: URL) => Dispatcher) | undefined;
   #guarded: ((url: URL) => Dispatcher) | undefined;
+  #isConnectorUsed = false;
 
   constructor(options: HttpClientOptions) {
     this.#options = options;
@@ -90,8 +86,12 @@ export class HttpClient {
    */
   async send(asked: HttpRequest, signal: AbortSignal): Promise<HttpAnswer> {
     const { method, url, headers, privateHeaders, sign, body } = asked;
-    const { undici, responseTimeoutMs } = this.#options;
+    const { undici, guard, responseTimeoutMs } = this.#options;
     try {
+      if (guard && !this.#isConnectorUsed) {
+        await requireConnectorUsed(undici, signal);
+        this.#isConnectorUsed = true;
+      }
       const dispatcher = this.#dispatcherFor(url);
       const response = await undici.request(url, {
         dispatcher,
@@ -102,13 +102,9 @@ export class HttpClient {
         headersTimeout: responseTimeoutMs,
         bodyTimeout: responseTimeoutMs,
       });
+      const header = (name: string) => [response.headers[name] ?? []].flat()[0];
       const read = await this.#read(asked, response);
-      return {
-        status: response.statusCode,
-        request: asked,
-        body: read,
-        header: (name) => [response.headers[name] ?? []].flat()[0],
-      };
+      return { status: response.statusCode, request: asked, body: read, header };
     } catch (error) {
       if (signal.aborted) throw signal.reason;
       throw asHttpError(error, describeRequest(asked), this.#options);
@@ -117,41 +113,23 @@ export class HttpClient {
 
   async #read(asked: HttpRequest, response: Dispatcher.ResponseData): Promise<Buffer> {
     const { body, statusCode, headers } = response;
+    const bytesMax = this.#options.responseBytesMax;
     // The read below reports errors; later ones concern nobody.
     body.on("error", () => {});
-    if (this.#options.responseBytesMax === 0) {
-      body.destroy();
-      return Buffer.alloc(0);
-    }
-    const succeeded = statusCode >= 200 && statusCode < 300;
-    const bytesMax = succeeded ? this.#options.responseBytesMax : EXCERPT_BYTES;
-    const announced = Number(headers["content-length"] ?? 0);
-    const tooLarge = () => {
-      body.destroy();
-      return new HttpBodyTooLargeError(
-        `${describeRequest(asked)} returned more than ${bytesMax} bytes. Raise responseBytesMax, ` +
-          "or have the server return a reference to the data.",
-      );
+    const sent = {
+      chunks: body[Symbol.asyncIterator](),
+      encoding: String(headers["content-encoding"] ?? ""),
+      length: asked.method === "HEAD" ? 0 : Number(headers["content-length"]),
     };
-    if (succeeded && asked.method !== "HEAD" && announced > bytesMax) throw tooLarge();
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    for await (const chunk of body as AsyncIterable<Buffer>) {
-      chunks.push(chunk);
-      bytes += chunk.byteLength;
-      if (bytes <= bytesMax) continue;
-      if (succeeded) throw tooLarge();
-      break;
+    try {
+      if (bytesMax === 0) return Buffer.alloc(0);
+      const read = statusCode >= 200 && statusCode < 300 ? readBytes : readExcerpt;
+      return await read(sent, bytesMax);
+    } catch (error) {
+      throw error instanceof EtaskError ? unreadable(asked, error, bytesMax) : error;
+    } finally {
+      body.destroy();
     }
-    const sent = Buffer.concat(chunks).subarray(0, bytesMax);
-    const encoding = String(headers["content-encoding"] ?? "");
-    return decompress(sent, encoding, this.#options.responseBytesMax).catch((cause) => {
-      // The status of a failure matters more than its text.
-      if (!succeeded) return isUtf8(sent) ? sent : Buffer.alloc(0);
-      if (cause.code === "PAYLOAD_TOO_LARGE") throw tooLarge();
-      const text = `The response to ${describeRequest(asked)} cannot be read. ${cause.message}`;
-      throw new HttpBadResponseError(text, { cause });
-    });
   }
 
   #dispatcherFor(url: URL): Dispatcher {
@@ -161,14 +139,20 @@ export class HttpClient {
       return this.#open(url);
     }
     requireAdmitted(guard, hostOf(url));
-    this.#guarded ??= createRoutes(undici, guardedConnector(undici, guard));
+    this.#guarded ??= createRoutes(undici, guardedConnector(undici, guard, CONNECT_TIMEOUT_MS));
     return this.#guarded(url);
   }
 }
 
-function guardedConnector(undici: typeof Undici, guard: AddressGuard): buildConnector.connector {
-  const lookup = guardedLookup(guard);
-  return undici.buildConnector({ timeout: CONNECT_TIMEOUT_MS, lookup });
+function unreadable(asked: HttpRequest, cause: EtaskError, bytesMax: number): EtaskError {
+  if (cause.code === "PAYLOAD_TOO_LARGE") {
+    return new HttpBodyTooLargeError(
+      `${describeRequest(asked)} returned more than ${bytesMax} bytes. Raise responseBytesMax, ` +
+        "or have the server return a reference to the data.",
+    );
+  }
+  const text = `The response to ${describeRequest(asked)} cannot be read. ${cause.message}`;
+  return new HttpBadResponseError(text, { cause });
 }
 
 /** A request for error messages, without its query, which may contain secrets. */

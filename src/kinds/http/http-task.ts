@@ -10,7 +10,8 @@
  * server can refuse an attempt that was overtaken.
  */
 
-import * as undici from "undici";
+// Bun replaces the bare name with a module of its own, which ignores dispatchers.
+import * as undici from "undici/index.js";
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { encodePayload } from "../../base/values/payload.ts";

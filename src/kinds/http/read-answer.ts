@@ -1,4 +1,3 @@
-import { isUtf8 } from "node:buffer";
 import { STATUS_CODES } from "node:http";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { bodyText } from "../../base/text/body.ts";
@@ -46,10 +45,12 @@ function valueIn(answer: HttpAnswer, decode: (json: Uint8Array) => unknown): unk
   const declared = answer.header("content-type") ?? "text/plain";
   const type = declared.toLowerCase().replace(/;.*/, "").trim();
   if (/^(application|text)\/(.+\+)?json$/.test(type)) {
+    let json: Buffer | undefined;
     try {
-      return decode(jsonBytes(answer));
+      json = jsonBytes(answer);
+      return decode(json);
     } catch (error) {
-      const fault = isUtf8(jsonBytes(answer)) ? "JSON" : "in its charset, by default UTF-8";
+      const fault = json ? "JSON" : "in its charset, by default UTF-8";
       // With a text type, the body can be returned as text instead.
       if (!type.startsWith("text/"))
         throw bad(answer, `is declared as JSON but is not valid ${fault}`, error);
@@ -61,13 +62,9 @@ function valueIn(answer: HttpAnswer, decode: (json: Uint8Array) => unknown): unk
   return bodyText(body, declared, false);
 }
 
-/** The body in UTF-8; unchanged if its declared charset is wrong, since it may be UTF-8 then. */
+/** The body in UTF-8. @throws the errors of {@link bodyText}. */
 export function jsonBytes({ body, header }: HttpAnswer): Buffer {
-  try {
-    return Buffer.from(bodyText(body, header("content-type") ?? ""));
-  } catch {
-    return body;
-  }
+  return Buffer.from(bodyText(body, header("content-type") ?? ""));
 }
 
 function bad(answer: HttpAnswer, what: string, cause?: unknown): HttpBadResponseError {

@@ -6,7 +6,7 @@ import { postTo } from "../../../src/app/alerts/webhook.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { httpTask } from "../../../src/kinds/http/index.ts";
 import { failureOf, run } from "../../support/attempt.ts";
-import { HttpServer, json } from "./http-server.ts";
+import { HttpServer, json, NO_HOST } from "./http-server.ts";
 
 afterEach(() => {
   vi.unstubAllEnvs();
@@ -64,7 +64,7 @@ test("proxy: HTTP_PROXY is asked, also for names that only it can resolve", asyn
   await using proxy = await openProxy();
   vi.stubEnv("HTTP_PROXY", proxy.url);
   vi.stubEnv("NO_PROXY", "");
-  const url = "http://api.invalid/orders";
+  const url = `http://${NO_HOST}/orders`;
   expect(await run(httpTask({ name: "fixed", url }), 1)).toBe("by the proxy");
   expect(await run(httpTask({ name: "computed", url: () => url }), 1)).toBe("by the proxy");
   expect(proxy.asked).toEqual([`POST ${url}`, `POST ${url}`]);
@@ -74,9 +74,9 @@ test("proxy: https goes through a tunnel, and a refusal of the proxy is unreacha
   await using proxy = await openProxy();
   vi.stubEnv("HTTPS_PROXY", proxy.url);
   vi.stubEnv("NO_PROXY", "");
-  const error = await failureOf(run(httpTask({ name: "fixed", url: "https://api.invalid/" })));
+  const error = await failureOf(run(httpTask({ name: "fixed", url: `https://${NO_HOST}/` })));
   expect(error.code).toBe("HTTP_UNREACHABLE");
-  expect(proxy.asked).toEqual(["CONNECT api.invalid:443"]);
+  expect(proxy.asked).toEqual([`CONNECT ${NO_HOST}:443`]);
 });
 
 test("proxy: what NO_PROXY names is asked directly, and guarded", async () => {
@@ -98,12 +98,12 @@ test.each([
   await using proxy = await openProxy();
   vi.stubEnv("HTTP_PROXY", value(new URL(proxy.url).port));
   vi.stubEnv("NO_PROXY", "");
-  expect(await run(httpTask({ name: "fixed", url: "http://api.invalid/" }))).toBe("by the proxy");
+  expect(await run(httpTask({ name: "fixed", url: `http://${NO_HOST}/` }))).toBe("by the proxy");
 });
 
 test("proxy: HTTP_PROXY that is none is named, and its value is not shown", async () => {
   vi.stubEnv("HTTP_PROXY", "http://me:secret@[proxy");
-  const error = await failureOf(run(httpTask({ name: "fixed", url: "http://api.invalid/" })));
+  const error = await failureOf(run(httpTask({ name: "fixed", url: `http://${NO_HOST}/` })));
   expect(error.code).toBe("HTTP_UNREACHABLE");
   expect(error.message).toMatch(/^The variable HTTP_PROXY .* must name a proxy, such as http:/);
   expect(error.message).not.toContain("secret");
@@ -117,22 +117,30 @@ test.each(["10.0.0.0/8, 127.0.0.0/31", "::1 127.0.0.1", "127.0.0.1/32,300.0.0.0/
     vi.stubEnv("HTTP_PROXY", proxy.url);
     vi.stubEnv("NO_PROXY", value);
     expect(await run(httpTask({ name: "fixed", url: server.url() }))).toBe("directly");
-    const other = httpTask({ name: "other", url: "http://127.0.0.2/" });
+    const other = httpTask({ name: "other", url: server.url("/", "localhost") });
     expect(await run(other)).toBe("by the proxy");
     const computed = httpTask({ name: "computed", url: () => server.url() });
     await expect(run(computed)).rejects.toMatchObject({ code: "HTTP_REFUSED_ADDRESS" });
-    expect(proxy.asked).toEqual(["POST http://127.0.0.2/"]);
+    expect(proxy.asked).toEqual([`POST ${server.url("/", "localhost")}`]);
   },
 );
+
+test("proxy: an address outside of the networks in NO_PROXY is not spared", async () => {
+  await using proxy = await openProxy();
+  await using server = await HttpServer.open((_request, response) => json(response, "directly"));
+  vi.stubEnv("HTTP_PROXY", proxy.url);
+  vi.stubEnv("NO_PROXY", "127.0.0.2/31");
+  expect(await run(httpTask({ name: "fixed", url: server.url() }))).toBe("by the proxy");
+});
 
 test("proxy: NO_PROXY may hold IPv6 addresses", async () => {
   await using proxy = await openProxy();
   vi.stubEnv("HTTP_PROXY", proxy.url);
-  vi.stubEnv("NO_PROXY", "localhost,::1");
-  // Nobody listens there, and some hosts have no IPv6 at all.
-  const url = `http://[::1]:${new URL(proxy.url).port}/`;
-  const error = await failureOf(run(httpTask({ name: "fixed", url })));
-  expect(error.code).toBe("HTTP_UNREACHABLE");
+  vi.stubEnv("NO_PROXY", "localhost,::ffff:7f00:1");
+  await using server = await HttpServer.open((_request, response) => json(response, "directly"));
+  const task = httpTask({ name: "fixed", url: server.url("/", "[::ffff:7f00:1]") });
+  // Some hosts have no IPv6 at all.
+  expect(["directly", "HTTP_UNREACHABLE"]).toContain(await run(task).catch(({ code }) => code));
   expect(proxy.asked).toEqual([]);
 });
 
@@ -140,7 +148,7 @@ test("proxy: a private address in a computed URL is refused before the proxy is 
   await using proxy = await openProxy();
   vi.stubEnv("HTTP_PROXY", proxy.url);
   vi.stubEnv("NO_PROXY", "");
-  const computed = httpTask({ name: "computed", url: () => "http://169.254.169.254/latest" });
+  const computed = httpTask({ name: "computed", url: () => `${proxy.url}/private` });
   await expect(run(computed)).rejects.toMatchObject({ code: "HTTP_REFUSED_ADDRESS" });
   expect(proxy.asked).toEqual([]);
 });
@@ -151,7 +159,7 @@ test("proxy: one that wants a password is unreachable", async () => {
   proxy.server.on("request", (_request, response) => response.writeHead(407).end());
   vi.stubEnv("HTTP_PROXY", proxy.url);
   vi.stubEnv("NO_PROXY", "");
-  const error = await failureOf(run(httpTask({ name: "fixed", url: "http://api.invalid/" })));
+  const error = await failureOf(run(httpTask({ name: "fixed", url: `http://${NO_HOST}/` })));
   expect(error.message).toContain("407");
 });
 

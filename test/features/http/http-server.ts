@@ -2,6 +2,9 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 
+/** A host name that fits no DNS query, so that no test depends on a resolver or reaches a host. */
+export const NO_HOST = `${"a".repeat(64)}.invalid`;
+
 /** A request that arrived, with its whole body. */
 export interface Arrived {
   readonly method: string;

@@ -7,7 +7,7 @@ import { z } from "zod";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { httpTask, responseError, verifySignature } from "../../../src/kinds/http/index.ts";
 import { createAttempt, failureOf, run } from "../../support/attempt.ts";
-import { HttpServer, json } from "./http-server.ts";
+import { HttpServer, json, NO_HOST } from "./http-server.ts";
 
 test("http: the input is sent as JSON, the answer is the result", async () => {
   await using server = await HttpServer.open(({ body }, response) => {
@@ -64,7 +64,8 @@ test.each([
   ["JSON that is none", "application/json", "{", {}, /is not/],
   ["a member __proto__", "application/json", '{"__proto__":{}}', {}, /is not/],
   ["bytes", "image/png", "x", {}, /neither JSON nor text/],
-  ["gzip that is none", "text/plain", "x", { "content-encoding": "gzip" }, /gzip/],
+  ["gzip that is none", "text/plain", "\0", { "content-encoding": "gzip" }, /gzip/],
+  ["JSON in no charset", "application/json", Buffer.of(34, 0xf6, 34), {}, /in its charset/],
 ])("http: %s is a bad response, for good", async (_what, type, body, headers, says) => {
   await using server = await HttpServer.open((_request, response) => {
     response.writeHead(200, { "content-type": type, ...headers }).end(body);
@@ -208,7 +209,7 @@ test("http: nobody listening, and a name that does not exist, are unreachable", 
   const { port } = probe.address() as AddressInfo;
   probe.close();
   await once(probe, "close");
-  for (const url of [`http://127.0.0.1:${port}/`, "http://nobody.invalid/"]) {
+  for (const url of [`http://127.0.0.1:${port}/`, `http://${NO_HOST}/`]) {
     const task = httpTask({ name: "read", url });
     await expect(run(task)).rejects.toMatchObject({ code: "HTTP_UNREACHABLE" });
   }

@@ -1,0 +1,61 @@
+/**
+ * Puts the address guard into undici's connections, and checks that it is in effect. A runtime or
+ * a bundler may substitute an undici that ignores connectors, or sockets that ignore `lookup`.
+ */
+import type * as Undici from "undici";
+import type { buildConnector } from "undici";
+import { type AddressGuard, guardedLookup, requireConnected } from "./address-guard.ts";
+import { HttpRefusedAddressError } from "./http-errors.ts";
+
+/** A label of more than 63 characters fits no DNS query, so no substitute can reach this URL. */
+const NOWHERE = `http://${"etask-".repeat(11)}check.invalid/`;
+
+/** Opens sockets to allowed addresses, and checks each socket's peer before undici writes to it. */
+export function guardedConnector(
+  undici: typeof Undici,
+  guard: AddressGuard,
+  timeoutMs: number,
+): buildConnector.connector {
+  const connect = undici.buildConnector({ timeout: timeoutMs, lookup: guardedLookup(guard) });
+  return (target, callback) =>
+    connect(target, (error, socket) => {
+      if (error) return callback(error, null);
+      try {
+        requireConnected(guard, target.hostname, socket.remoteAddress);
+      } catch (refusal) {
+        socket.destroy();
+        return callback(refusal as Error, null);
+      }
+      callback(null, socket);
+    });
+}
+
+/**
+ * Checks that a request reaches its dispatcher, and that the dispatcher would open connections with
+ * the given connector. The trial ends there: it opens no socket, and appears in no trace.
+ *
+ * @throws HttpRefusedAddressError otherwise.
+ */
+export async function requireConnectorUsed(
+  undici: typeof Undici,
+  signal: AbortSignal,
+): Promise<void> {
+  let isUsed = false;
+  const connect = () => {};
+  const factory = (_origin: unknown, options: { readonly connect?: unknown }) => {
+    isUsed = options.connect === connect;
+    throw new Error("The trial has ended.");
+  };
+  try {
+    const options = { connect, factory, httpProxy: "", httpsProxy: "" };
+    await undici.request(NOWHERE, { dispatcher: new undici.EnvHttpProxyAgent(options), signal });
+  } catch {
+    // The trial always fails; only `isUsed` matters.
+  }
+  if (isUsed) return;
+  throw new HttpRefusedAddressError(
+    "Nothing was sent, because the guard against private addresses is not in effect: the package " +
+      "undici has been replaced by one that ignores etask's connector. Remove the alias or mock " +
+      "of undici, or run this worker on Node.",
+  );
+}
