@@ -150,7 +150,11 @@ function streamOf(chunks: Chunks): ReadableStream<Uint8Array> {
  * Sends an answer or a stream; stops when the reader disconnects. `upload` resolves when a client
  * that is still sending its request has finished.
  */
-async function send(answer: Response, response: ServerResponse, upload?: Promise<void>): Promise<void> {
+async function send(
+  answer: Response,
+  response: ServerResponse,
+  upload?: Promise<void>,
+): Promise<void> {
   const cookies = answer.headers.getSetCookie();
   const headers = Object.fromEntries(answer.headers);
   // HTTP/2 has no such header, and Node warns about it.

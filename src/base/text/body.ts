@@ -12,7 +12,7 @@ import { markedCharset } from "./byte-order-mark.ts";
 
 const ENCODINGS_MAX = 2;
 const EXCERPT_BYTES = 4_096;
-/** Some senders put their charset into `Content-Encoding`, and S3 leaves that of an upload there. */
+/** Some senders put their charset into `Content-Encoding`, and S3 keeps an upload's there. */
 const UNCOMPRESSED = /^(identity|none|utf-?8|aws-chunked|)$/;
 /** How far into a document its own declaration of a charset is looked for. */
 const HEAD_BYTES = 1_024;
@@ -26,7 +26,7 @@ export const CHARSET: RegExp = /;\s*charset\s*=\s*["']?([^\s"';,]+)["']?/i;
 /** The body has an encoding or a charset that is unknown, which is status 415. */
 export class UnsupportedBodyError extends InvalidOptionsError {}
 
-/** The bytes of a body as they arrive. Readers leave the rest to their caller, and close nothing. */
+/** The bytes of a body as they arrive. A reader leaves the rest to its caller to close. */
 export type Chunks = AsyncIterator<Uint8Array>;
 
 /** A body as it is sent. */
@@ -118,7 +118,7 @@ export function headerCharset(body: Uint8Array, type: string): string | undefine
   const declared = CHARSET.exec(type)?.[1];
   if (!WIDE.test(declared ?? "")) return declared;
   if (body[0] === 0 && /^utf-16$/i.test(declared ?? "")) return "utf-16be";
-  // In UTF-16, the punctuation of any format has NUL bytes. Plain text, as in Chinese, may have none.
+  // In UTF-16, the punctuation of any format has NUL bytes. Chinese prose may have none.
   const isProse = /^text\/plain/i.test(type) && !(isUtf8(body) && /^\s*[{["<]/.test(headOf(body)));
   return isProse || body.includes(0) ? declared : undefined;
 }

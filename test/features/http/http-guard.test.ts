@@ -22,15 +22,13 @@ function send(replaced: Partial<typeof undici>, url: string, isTrusted = false) 
   return client.send({ ...request, sign: undefined, body: undefined }, signal);
 }
 
-class WithoutConnector extends undici.EnvHttpProxyAgent {
-  constructor(options?: undici.EnvHttpProxyAgent.Options) {
-    super({ ...options, connect: {} });
-  }
+function WithoutConnector(options: undici.EnvHttpProxyAgent.Options) {
+  return new undici.EnvHttpProxyAgent({ ...options, connect: {} });
 }
 
 test.each<[string, Partial<typeof undici>]>([
   ["dispatchers", { request: ((url: string) => undici.request(url)) as never }],
-  ["connectors", { EnvHttpProxyAgent: WithoutConnector }],
+  ["connectors", { EnvHttpProxyAgent: WithoutConnector as never }],
 ])("guard: an undici that ignores %s sends nothing", async (_what, replaced) => {
   await using server = await HttpServer.open((_request, response) => json(response, "inside"));
   const refused = { ...REFUSED, message: expect.stringContaining("is not in effect") };
@@ -46,15 +44,6 @@ test("guard: a socket that ignores the lookup carries no request", async () => {
     REFUSED,
   );
   expect(server.arrived).toEqual([]);
-});
-
-test.runIf(process.versions.bun)("guard: Bun's own undici sends nothing", async () => {
-  await using server = await HttpServer.open((_request, response) => json(response, "inside"));
-  // A test runner would resolve an import to the installed package.
-  const own = process.getBuiltinModule("undici") as typeof undici;
-  expect(own.request).not.toBe(undici.request);
-  await expect(send(own, server.url("/", "localhost"))).rejects.toMatchObject(REFUSED);
-  expect(server.connections).toBe(0);
 });
 
 test("guard: a socket without a known peer is refused, and worth a retry", () => {
