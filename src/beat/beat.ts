@@ -16,6 +16,7 @@ import { publish } from "../base/events/events.ts";
 import { PackageReplacedError } from "../base/package-folder.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
+import type { Compare } from "../broker/declarations/declaration-check.ts";
 import { inEachEpoch } from "../coordination/each-epoch.ts";
 import { standForElection } from "../coordination/election.ts";
 import type { Session } from "../coordination/session.ts";
@@ -27,6 +28,7 @@ import { KNOWLEDGE } from "../task/records/knowledge.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
 import { aheadOfOthers, DOUBT_MS, noteDoubt, rest } from "./clock-doubt.ts";
+import { runDeclaring } from "./declaring.ts";
 import type { Loops } from "./leader.ts";
 import { OWN_LEADERS } from "./leadership.ts";
 import { LEADER } from "./on-demand.ts";
@@ -40,6 +42,7 @@ export class Beat implements AsyncDisposable {
   readonly #middleware: readonly Middleware[];
   readonly #moreLoops: Loops;
   readonly #layout: LayoutMonitor | undefined;
+  readonly #declared: readonly Compare[];
   readonly #ending = new AbortController();
   /** What its further loops need. */
   readonly #modules: readonly OnDemand<unknown>[];
@@ -58,6 +61,7 @@ export class Beat implements AsyncDisposable {
     middleware: readonly Middleware[] = [],
     moreLoops: Loops = {},
     layout?: LayoutMonitor,
+    declared: readonly Compare[] = [],
     modules: readonly OnDemand<unknown>[] = [],
   ) {
     this.#store = store;
@@ -66,6 +70,7 @@ export class Beat implements AsyncDisposable {
     this.#middleware = middleware;
     this.#moreLoops = moreLoops;
     this.#layout = layout;
+    this.#declared = declared;
     this.#modules = modules;
   }
 
@@ -123,9 +128,14 @@ export class Beat implements AsyncDisposable {
 
   async #runUntilStopped(): Promise<void> {
     const stopWatching = this.#layout?.onNewer(() => this.#ending.abort());
+    const deps = { ...this.#runtime, store: this.#store };
+    const declaring =
+      this.#declared.length > 0 &&
+      runDeclaring(deps, this.#declared, this.#options.leaseTtlMs, this.#ending.signal);
     await runLoop("beat", this.#runtime, this.#ending.signal, (signal) =>
       inEachEpoch(this.#store, signal, (store, ends) => this.#stand(store, ends)),
     );
+    if (declaring) await declaring;
     stopWatching?.();
   }
 
