@@ -40,10 +40,11 @@ export async function validated(
   return result ? result.value : value;
 }
 
-/** A copy as the SDK would send it, with bytes in base64. */
+/** A copy as the SDK would send it, with bytes in base64. A BigInt becomes its digits. */
 export function jsonCopy<Value>(value: Value): Value {
   const json = JSON.stringify(value, function (this: Record<string, unknown>, key, each) {
     const given = this[key];
+    if (typeof given === "bigint") return String(given);
     return given instanceof Uint8Array ? Buffer.from(given).toString("base64") : each;
   });
   return json === undefined ? (undefined as Value) : JSON.parse(json);

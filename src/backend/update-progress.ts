@@ -5,7 +5,7 @@ import { AGAIN, untilHeld } from "../coordination/until-held.ts";
 import { keyUnchanged } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import type { Attempt } from "../task/attempts/attempt.ts";
-import { clampPercent, detailOf, progressPart, requirePercent } from "../task/attempts/progress.ts";
+import { clampPercent, detailOf, percentIn, progressPart } from "../task/attempts/progress.ts";
 import { AttemptStaleError, TaskNotFoundError, TaskRunningError } from "../task/failure.ts";
 import { taskKey } from "../task/keys/keyspace.ts";
 import { requireId } from "../task/keys/names.ts";
@@ -37,10 +37,13 @@ export async function updateProgress(
   given: ProgressUpdate,
 ): Promise<void> {
   requireKnownKeys("update", given, ["percent", "advance", "detail"]);
-  const { percent, advance } = given;
-  if (percent !== undefined) clampPercent(percent);
-  if (advance !== undefined) requirePercent(advance);
-  const update = { ...given, detail: detailOf(given.detail) };
+  const percent = given.percent === undefined ? undefined : percentIn(given.percent);
+  const advance = given.advance === undefined ? undefined : percentIn(given.advance);
+  const update = {
+    ...(percent !== undefined && { percent }),
+    ...(advance !== undefined && { advance }),
+    detail: detailOf(given.detail),
+  };
   if (typeof attempt === "string") {
     throw new InvalidOptionsError(
       "Only the holder of a task can update its progress. " +
@@ -74,7 +77,7 @@ function progressAfter(
   attempt: number,
 ): Omit<ProgressRecord, "at"> | undefined {
   const base = percent ?? own?.percent ?? 0;
-  const next = clampPercent(base + (advance ?? 0));
+  const next = clampPercent(percentIn(base + (advance ?? 0)) ?? base);
   const asked = percent !== undefined || advance !== undefined;
   const same = own ? next === own.percent : !asked;
   if (detail === undefined && same) return undefined;

@@ -22,7 +22,7 @@ import type { PartResult, Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import { type Attempt, attemptWith } from "../task/attempts/attempt.ts";
 import { failureWithFields } from "../task/attempts/error-fields.ts";
-import { clampPercent, detailOf, progressPart } from "../task/attempts/progress.ts";
+import { clampPercent, detailOf, percentIn, progressPart } from "../task/attempts/progress.ts";
 import { requireKey } from "../task/codec/codec.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { AttemptStaleError, failureOf, TaskNotFoundError } from "../task/failure.ts";
@@ -292,6 +292,7 @@ export class Consumer {
     };
     const giveBack = (signal: AbortSignal) => finish(outcomeAtClose(attempt), signal);
     this.#held.add(giveBack);
+    let percent = 0;
     return {
       id: attempt.id,
       name: spec.name,
@@ -302,11 +303,12 @@ export class Consumer {
       fence: attempt.fence,
       lost,
       [FINISH]: finish,
-      progress: async (percent, given, ...extra) => {
+      progress: async (reported, given, ...extra) => {
         requireNoOptions("progress", extra);
         const detail = detailOf(given);
+        percent = clampPercent(percentIn(reported) ?? percent);
         const progress = {
-          percent: clampPercent(percent),
+          percent,
           ...(detail === undefined ? undefined : { detail }),
           attempt: attempt.state.attempt,
           at: this.#runtime.clock.now(),

@@ -1,9 +1,10 @@
 /** Steps whose results a test has given to `runHandler`. */
 import { InvalidOptionsError } from "../base/errors.ts";
-import { decodeJson, encodeJson } from "../base/values/json.ts";
+import { outputOf } from "../base/values/payload.ts";
 import type { MapOptions, StepResults } from "../index.ts";
 import { failureWithFields } from "../task/attempts/error-fields.ts";
 import { StepFailedError } from "../task/define/steps.ts";
+import { isDirective } from "../task/define/task-kind.ts";
 import type { Position } from "../task/steps/step-record.ts";
 import type { Substitute } from "../worker/steps/engine/methods.ts";
 import type { Step, StepWork } from "../worker/steps/engine/step.ts";
@@ -119,10 +120,10 @@ export class GivenSteps {
   };
 }
 
-/** A value as it comes back from the store. What `snooze` and `retryAt` return is no value. */
+/** A result as it comes back from the store. What `snooze` and `retryAt` return is no value. */
 export function arrived(value: unknown): unknown {
-  const isDirective = Object.getOwnPropertySymbols(Object(value)).length > 0;
-  return isDirective || value === undefined ? value : decodeJson(encodeJson(value));
+  if (isDirective(value)) return value;
+  return outputOf(value, { what: "result", bytesMax: Number.POSITIVE_INFINITY });
 }
 
 async function resultOf(name: string, given: unknown, input: unknown): Promise<unknown> {

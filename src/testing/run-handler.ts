@@ -1,6 +1,7 @@
 import { onAbort } from "../base/async/aborted.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { type Clock, systemClock } from "../base/time/clock.ts";
+import { decodeJson, encodeJson } from "../base/values/json.ts";
 import { requireKnownKeys } from "../base/values/options.ts";
 import type { BaseTask, TaskContext, TaskSteps } from "../index.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
@@ -73,13 +74,13 @@ export async function runHandler(
 ): Promise<unknown> {
   requireKnownKeys("runHandler", options, ["steps", ...CONTEXT]);
   const { steps = {}, attempt = 1, signal = new AbortController().signal, ...fields } = options;
-  const own = await parseWith(task.input, `input of ${task.name}`, arrived(input));
+  const own = await parseWith(task.input, `input of ${task.name}`, storedInput(input));
   const { name, queue = "default", priority = 5 } = task;
   const place = { id: fields.id ?? "test", name, queue, priority };
   const given = new GivenSteps(steps);
   const alone = {
     task,
-    spec: { ...place, input: arrived(input), createdAt: systemClock.now() },
+    spec: { ...place, input: storedInput(input), createdAt: systemClock.now() },
     io: new HandlerIo(),
     openStore: (clock: Clock) => createMemoryStorage({ clock }).open(),
     stuck: given.stuck,
@@ -133,6 +134,10 @@ export async function runHandler(
     await streams.close("succeeded");
     return arrived(result instanceof GivenResults ? await result.toArray() : result);
   });
+}
+
+function storedInput(input: unknown): unknown {
+  return input === undefined ? undefined : decodeJson(encodeJson(input));
 }
 
 const signals = new WeakMap<RunningTry, AbortSignal>();

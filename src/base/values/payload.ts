@@ -7,6 +7,11 @@
  * writing the copy cannot fail. The copy equals what is read back from the store, so it can be
  * compared with a stored value.
  *
+ * An output, such as a result, exists only after its work is done, so a refusal would fail that
+ * work. It is converted where an input is refused: an instance of a class becomes its fields,
+ * functions are left out, NaN and Infinity become null, and a BigInt becomes its digits. Only what
+ * JSON would store without its content, such as a `Map`, is still refused.
+ *
  * A value that is far too large is refused as soon as that is known, before all of it was read.
  */
 
@@ -15,6 +20,7 @@ import { EtaskError } from "../errors.ts";
 import { shownBytes } from "./byte-size.ts";
 import { ENVELOPE_FIELD } from "./envelope.ts";
 import { encodeJson } from "./json.ts";
+import { isError, isThenable, losesContent } from "./lost-content.ts";
 import { shown } from "./options.ts";
 
 /** No app may allow more than 8 MiB. */
@@ -76,8 +82,17 @@ export interface PayloadRules {
  * @throws NotJsonError (`NOT_JSON`) or PayloadTooLargeError (`PAYLOAD_TOO_LARGE`).
  */
 export function payloadOf(value: unknown, rules: PayloadRules): unknown {
+  return copyOf(value, rules, false);
+}
+
+/** The same for a value that work has produced, which is converted where that is possible. */
+export function outputOf(value: unknown, rules: PayloadRules): unknown {
+  return copyOf(value, rules, true);
+}
+
+function copyOf(value: unknown, rules: PayloadRules, converts: boolean): unknown {
   if (value === undefined) return undefined;
-  const copier = new Copier(rules);
+  const copier = new Copier(rules, converts);
   const copy = copier.copy(value);
   if (copy === undefined) throw copier.notJson("undefined", "use null");
   if (copier.bytesAtMost > copier.bytesMax) {
@@ -126,6 +141,8 @@ const NUMBER_BYTES_MAX = 25;
 
 class Copier {
   readonly #rules: PayloadRules;
+  /** Whether the value is an output. */
+  readonly #converts: boolean;
   /** The objects being copied, from the outermost to the innermost. */
   readonly #above: object[] = [];
   /** Path of the current value. */
@@ -135,8 +152,9 @@ class Copier {
   readonly bytesMax: number;
   bytesAtMost = 0;
 
-  constructor(rules: PayloadRules) {
+  constructor(rules: PayloadRules, converts: boolean) {
     this.#rules = rules;
+    this.#converts = converts;
     this.bytesMax = within(rules, allowedBytes(rules.bytesMax));
     this.#measuredBytes = Math.max(MEASURED_FACTOR * this.bytesMax, ceilingOf(rules.bytesMax));
   }
@@ -151,6 +169,7 @@ class Copier {
         this.#count(1, NUMBER_BYTES_MAX);
         // JSON writes -0 as 0.
         if (Number.isFinite(value)) return value === 0 ? 0 : value;
+        if (this.#converts) return null;
         throw this.notJson(String(value), "JSON has no such number");
       case "boolean":
         this.#count(4, 5);
@@ -164,10 +183,21 @@ class Copier {
         return null;
       }
       case "bigint":
+        if (this.#converts) return this.copy(String(value));
         throw this.notJson("a BigInt", "pass it as a string");
       default:
-        throw this.notJson(`a ${typeof value}`, "pass data only");
+        return this.#leaveOut(value);
     }
+  }
+
+  /** A function or a symbol. As the whole value, it would leave nothing. */
+  #leaveOut(value: unknown): undefined {
+    const holder = this.#above.at(-1);
+    if (!this.#converts || !holder) throw this.notJson(`a ${typeof value}`, "pass data only");
+    if (!isThenable(holder)) return undefined;
+    // A query of Prisma is a plain object.
+    this.#members.pop();
+    throw this.notJson("a promise", "await it first");
   }
 
   notJson(got: string, advice: string): NotJsonError {
@@ -200,7 +230,7 @@ class Copier {
   }
 
   #copyMembers(value: Record<string, unknown>): object {
-    if (!isPlain(value)) {
+    if (!isPlain(value) && (!this.#converts || losesContent(value))) {
       if (!types.isGeneratorObject(value)) throw this.notJson(shown(value), adviceFor(value));
       throw this.notJson("a generator", "use a function without * that returns an array");
     }
@@ -221,7 +251,7 @@ class Copier {
   }
 
   #asked(value: ToJson): unknown {
-    if (value instanceof Date && Number.isNaN(value.getTime())) {
+    if (!this.#converts && value instanceof Date && Number.isNaN(value.getTime())) {
       throw this.notJson("an invalid Date", "pass a valid one, or null");
     }
     // A Buffer is written as one number per byte, so it is refused before that happens.
@@ -274,7 +304,9 @@ export function isPlain(value: object): boolean {
 
 function adviceFor(value: object): string {
   if (value instanceof Map) return "convert it with Object.fromEntries(…)";
-  if (types.isPromise(value)) return "await it first";
+  if (isThenable(value)) return "await it first";
+  if (isError(value)) return "pass its message";
+  if ("bodyUsed" in value) return "pass what its json() or text() resolves to";
   if (value instanceof Set) return "pass an array";
   if ("toArray" in value) return "pass the array that its toArray() resolves to";
   return ArrayBuffer.isView(value) ? "pass it as a base64 string" : "pass a plain object";

@@ -20,7 +20,7 @@ import type { RetryPlan } from "../../task/define/control.ts";
 import { TaskEndedError, TaskNotEndedError, TaskNotFoundError } from "../../task/failure.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { requireId } from "../../task/keys/names.ts";
-import { resultOf } from "../../task/read/task-payloads.ts";
+import { givenResultOf } from "../../task/read/task-payloads.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
@@ -98,7 +98,7 @@ export async function resolveTask(
   requireBoolean("dryRun", dryRun);
   if (step !== undefined) requireText("step", step, 1_000);
   const given = {
-    result: resultOf(id, options.result, facts.bytesMax),
+    result: givenResultOf(id, options.result, facts.bytesMax),
     resolved: { at: facts.clock.now(), ...whoAndWhy(options) },
   };
   const edit = resolveManualRetry({ rerun, dryRun }, facts.clock.now());

@@ -68,9 +68,11 @@ export class ControlChannel {
   }
 
   #progress(text: string): void {
-    const [percent, detail] = splitWord(text);
+    const [word, detail] = splitWord(text);
+    const percent = Number.parseFloat(word);
     try {
-      this.#call.progress(Number.parseFloat(percent), parseDetail(detail));
+      if (Number.isNaN(percent)) throw new Error("progress must be a number from 0 to 100.");
+      this.#call.progress(percent, parseDetail(detail));
     } catch (error) {
       // An invalid progress line is only logged; the program keeps running.
       this.#call.log(`etask: ignored the progress ${shown(text)}: ${messageOf(error)}`);

@@ -12,9 +12,9 @@ import { untilOver } from "../../base/async/within.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
-import { MESSAGE_PAYLOAD_BYTES_MAX, payloadOf } from "../../base/values/payload.ts";
+import { MESSAGE_PAYLOAD_BYTES_MAX, outputOf } from "../../base/values/payload.ts";
 import { requireLogText } from "../../task/attempts/log.ts";
-import { clampPercent, detailOf } from "../../task/define/task-kind.ts";
+import { clampPercent, detailOf, percentIn } from "../../task/define/task-kind.ts";
 import { FinalError, failureOf, type TaskFailure } from "../../task/failure.ts";
 import { callDigest, type MethodEnd } from "../../task/nodes/acceptances.ts";
 import { exitIn } from "../../task/stopped-program.ts";
@@ -259,7 +259,7 @@ export class ServedCall {
         throw new FinalError("The task expired while its call was being recorded.");
       const input = decodeValue(this.request.input);
       const returned = await outside(() => method(input, this.#context()));
-      const result = payloadOf(returned, RESULT_RULES);
+      const result = outputOf(returned, RESULT_RULES);
       await this.#end?.follow(result, this.signal);
       if (this.#end) return undefined;
       this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });
@@ -322,6 +322,7 @@ export class ServedCall {
 
   #context(): AgentCall {
     const call = this;
+    let percent = 0;
     return {
       task: this.request.task,
       idempotencyKey: this.request.idempotencyKey || this.request.task,
@@ -337,9 +338,10 @@ export class ServedCall {
         return call.request.headers;
       },
       signal: this.signal,
-      progress: (percent, detail) => {
-        const valid = clampPercent(percent);
-        this.#outbox.progress(valid, encodeValue(detailOf(detail)));
+      progress: (reported, given) => {
+        const detail = encodeValue(detailOf(given));
+        percent = clampPercent(percentIn(reported) ?? percent);
+        this.#outbox.progress(percent, detail);
       },
       log: (text) => {
         requireLogText(text);

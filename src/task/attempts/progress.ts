@@ -1,26 +1,26 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
-import { type PayloadRules, payloadOf } from "../../base/values/payload.ts";
+import { outputOf, type PayloadRules } from "../../base/values/payload.ts";
 import { type Part, put, type Write } from "../../store/part.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { encodeRecord, type ProgressRecord } from "../records/records.ts";
 import { type Attempt, attemptHolds } from "./attempt.ts";
 
-/**
- * A percentage as it is stored: clamped to 0 to 100, rounded to 4 decimals.
- *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `percent` is not a number.
- */
-export function clampPercent(percent: unknown): number {
-  return Math.round(Math.min(100, Math.max(0, requirePercent(percent))) * 10_000) / 10_000;
+/** A percentage as it is stored: clamped to 0 to 100, rounded to 4 decimals. */
+export function clampPercent(percent: number): number {
+  return Math.round(Math.min(100, Math.max(0, percent)) * 10_000) / 10_000;
 }
 
 /** Highest progress computed from a task's steps; only the task's own end makes it 100. */
 export const STEPS_PERCENT_MAX = 99;
 
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when `percent` is not a number. */
-export function requirePercent(percent: unknown): number {
-  if (typeof percent === "number" && !Number.isNaN(percent)) return percent;
+/**
+ * A reported percentage; `undefined` for NaN, which `done / total` is when there is nothing to do.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when `percent` is not a number.
+ */
+export function percentIn(percent: unknown): number | undefined {
+  if (typeof percent === "number") return Number.isNaN(percent) ? undefined : percent;
   throw new InvalidOptionsError(`progress must be a number from 0 to 100; got ${shown(percent)}.`);
 }
 
@@ -30,7 +30,7 @@ export function reportIn(first: unknown, second: unknown): [number | undefined, 
   const isText = typeof first === "string" && Number.isNaN(Number(first));
   const isDetail = second === undefined && (isText || (typeof first === "object" && first));
   if (isDetail) return [undefined, first];
-  return [first === undefined && second !== undefined ? undefined : requirePercent(first), second];
+  return [first === undefined && second !== undefined ? undefined : percentIn(first), second];
 }
 
 /** Largest detail of a progress report, as JSON. */
@@ -43,7 +43,7 @@ export const PROGRESS_DETAIL_BYTES_MAX = 16_384;
  *   stored.
  */
 export function detailOf(detail: unknown): unknown {
-  return payloadOf(detail, DETAIL_RULES);
+  return outputOf(detail, DETAIL_RULES);
 }
 
 const DETAIL_RULES: PayloadRules = {

@@ -125,7 +125,8 @@ export interface TaskContext<Progress = unknown> extends TaskSteps {
   /**
    * Sets the progress in percent, clamped to 0 to 100 and rounded to 4 decimals, with an optional
    * detail, JSON of at most 16 KiB. Written at most every 250 ms; the last value is always stored,
-   * at the latest with the outcome. Returns at once and never fails because of the store.
+   * at the latest with the outcome. Returns at once and never fails because of the store. NaN, as
+   * from `0 / 0`, keeps the percentage as it is.
    *
    * @throws InvalidOptionsError, NotJsonError or PayloadTooLargeError for a bad percentage or
    *   detail.

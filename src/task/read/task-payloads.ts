@@ -1,5 +1,5 @@
 /** Inputs and results of tasks as they are stored. */
-import { type BytesMax, payloadOf } from "../../base/values/payload.ts";
+import { type BytesMax, outputOf, payloadOf } from "../../base/values/payload.ts";
 
 /** What stays at 1 MiB when `payloadBytesMax` is raised further, as errors name it. */
 export type Bounded = "signals" | "callbacks" | "chunks" | "agents";
@@ -15,13 +15,23 @@ export function resultOf(
   bytesMax: BytesMax,
   bounded?: Bounded,
 ): unknown {
+  return outputOf(result, { what: "result", of, bytesMax, bounded });
+}
+
+/** The same for a result that is given from outside, and so is checked like an input. */
+export function givenResultOf(
+  of: string,
+  result: unknown,
+  bytesMax: BytesMax,
+  bounded?: Bounded,
+): unknown {
   return payloadOf(result, { what: "result", of, bytesMax, bounded });
 }
 
 /** A copy of the answer to a signal. Throws like {@link resultOf}. */
 export function answerOf(signal: string, answer: unknown, bytesMax: BytesMax): unknown {
   const of = `signal ${signal}`;
-  return payloadOf(answer, { what: "answer", of, bytesMax, bounded: "signals" });
+  return outputOf(answer, { what: "answer", of, bytesMax, bounded: "signals" });
 }
 
 /** A copy of an input; `of` and `at` name it in errors. */

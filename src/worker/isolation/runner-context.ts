@@ -9,7 +9,7 @@
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import type { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import { requireLogText } from "../../task/attempts/log.ts";
-import { clampPercent, detailOf, reportIn, requirePercent } from "../../task/attempts/progress.ts";
+import { clampPercent, detailOf, percentIn, reportIn } from "../../task/attempts/progress.ts";
 import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
 import { type RealCost, realCostOf } from "../../task/define/limit-options.ts";
 import type { TaskSteps } from "../../task/define/steps.ts";
@@ -106,7 +106,7 @@ export class RunnerContext {
       },
       setCost: (cost, options) => this.#setCost(realCostOf(cost, options)),
       advance: (delta, detail) => {
-        const percent = (this.#latest?.percent ?? 0) + requirePercent(delta);
+        const percent = (this.#latest?.percent ?? 0) + (percentIn(delta) ?? 0);
         this.#progress(percent, detail ?? this.#latest?.detail);
       },
       log: (text) => this.#add(text),

@@ -22,9 +22,9 @@ import type { HeldAttempt } from "../../task/attempts/attempt.ts";
 import {
   clampPercent,
   detailOf,
+  percentIn,
   progressPart,
   progressWrite,
-  requirePercent,
 } from "../../task/attempts/progress.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -128,7 +128,7 @@ export class ProgressReporter {
   /** Takes a report relative to the last one; see `TaskContext.advance`. */
   advance(delta: number, detail: unknown, isNotified = false): void {
     const own = this.#own && !this.#isAnew ? this.#latest : undefined;
-    const percent = (own?.percent ?? 0) + requirePercent(delta);
+    const percent = (own?.percent ?? 0) + (percentIn(delta) ?? 0);
     this.set(percent, detail ?? own?.detail, isNotified);
   }
 

@@ -2,7 +2,7 @@
 import { onAbort } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireNoOptions, shown } from "../../base/values/options.ts";
-import { NotJsonError, payloadOf } from "../../base/values/payload.ts";
+import { NotJsonError, outputOf } from "../../base/values/payload.ts";
 import type { StreamWriter } from "../../task/define/stream.ts";
 import { AttemptStaleError } from "../../task/failure.ts";
 import { harmless, type Refusals } from "./refusals.ts";
@@ -23,7 +23,7 @@ export interface ChunkSink {
 export function createStreamWriter<Value>(name: string, sink: ChunkSink): StreamWriter<Value> {
   const rules = { what: "chunk", of: `the stream ${name}`, bytesMax: CHUNK_BYTES_MAX };
   const add = (value: unknown) => {
-    if (value !== undefined) return sink.add(JSON.stringify(payloadOf(value, rules)));
+    if (value !== undefined) return sink.add(JSON.stringify(outputOf(value, rules)));
     throw new NotJsonError(`A chunk of the stream ${name} is undefined. Skip it, or use null.`);
   };
   const write = (value: unknown) => {

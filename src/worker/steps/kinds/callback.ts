@@ -6,7 +6,7 @@ import type { Entry, RangePage, Revision } from "../../../store/store.ts";
 import type { CallbackOptions } from "../../../task/define/callback.ts";
 import { parseWith } from "../../../task/define/input.ts";
 import { sentKey } from "../../../task/keys/step-keys.ts";
-import { resultOf } from "../../../task/read/task-payloads.ts";
+import { givenResultOf } from "../../../task/read/task-payloads.ts";
 import { readOr } from "../../../task/read/task-reader.ts";
 import { WITH_STEPS } from "../../../task/records/form.ts";
 import { decodeMail, inOrder, type SentRecord } from "../../../task/records/mail.ts";
@@ -106,7 +106,7 @@ export class CallbackWork implements StepWork, Mailbox {
       const parsed = await within(parsing, { ms: CHECK_MS_MAX, clock: runtime.clock });
       if (!parsed) throw new Error(`The schema took more than ${CHECK_MS_MAX} ms. Try again.`);
       const of = "the callback's schema";
-      return { value: resultOf(of, parsed.output, resultBytesMax, "callbacks") };
+      return { value: givenResultOf(of, parsed.output, resultBytesMax, "callbacks") };
     } catch (error) {
       // The sender may be a stranger, so it gets no stack.
       return { error: { name: "Error", message: messageOf(error).slice(0, MESSAGE_LENGTH_MAX) } };

@@ -1,0 +1,70 @@
+/** Tells instances whose content is in their fields from those that JSON would store empty. */
+
+import { types } from "node:util";
+
+/**
+ * Whether `JSON.stringify` would lose what an instance of a class stands for. It keeps the public
+ * fields of an entity or of a query's result, but nothing of a `Map` or a `Response`.
+ */
+export function losesContent(instance: object): boolean {
+  if (isOpaque(instance) || isPending(instance)) return true;
+  const isTagged = Symbol.toStringTag in instance;
+  if (!Object.values(instance).some(isData)) {
+    // It may really be empty, as the interval 0 of pg is.
+    const hasMembers = Reflect.ownKeys(instance).some((key) => isSet(instance, key));
+    return isTagged || hasMembers || hidesState(instance);
+  }
+  // The public fields of a collection, or of a polyfill of `Response`, only describe its content.
+  return (isTagged || Symbol.iterator in instance) && hidesState(instance);
+}
+
+/** Built-in types, also with fields of a subclass, whose content is not in enumerable fields. */
+function isOpaque(value: object): boolean {
+  return (
+    types.isMap(value) ||
+    types.isSet(value) ||
+    types.isRegExp(value) ||
+    types.isBoxedPrimitive(value) ||
+    ArrayBuffer.isView(value) ||
+    isError(value)
+  );
+}
+
+/** A promise, a query that has not run, a cursor or a stream: its content is yet to come. */
+function isPending(value: object): boolean {
+  const isStream = hasMethod(value, "pipe") && hasMethod(value, "on");
+  return isStream || isThenable(value) || Symbol.asyncIterator in value;
+}
+
+/** Whether `await` would wait for it. */
+export function isThenable(value: object): boolean {
+  return hasMethod(value, "then");
+}
+
+/** Also recognizes errors of other realms. */
+export function isError(value: object): boolean {
+  return value instanceof Error || types.isNativeError(value);
+}
+
+function hasMethod(value: object, name: string): boolean {
+  return typeof Reflect.get(value, name) === "function";
+}
+
+function isData(value: unknown): boolean {
+  return value !== undefined && typeof value !== "function" && typeof value !== "symbol";
+}
+
+function isSet(instance: object, key: PropertyKey): boolean {
+  const { value, get } = Object.getOwnPropertyDescriptor(instance, key) ?? {};
+  return value !== undefined || get !== undefined;
+}
+
+/** Whether its class or a base class has getters or private members. */
+function hidesState(instance: object): boolean {
+  const prototype: object | null = Object.getPrototypeOf(instance);
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return false;
+  const members = Object.values(Object.getOwnPropertyDescriptors(prototype));
+  // Only the source of a class shows its private members.
+  const hasPrivate = /\bthis\.#/.test(String(prototype.constructor));
+  return hasPrivate || members.some(({ get }) => get !== undefined) || hidesState(prototype);
+}
