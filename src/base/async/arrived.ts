@@ -1,8 +1,9 @@
 /**
  * What a type becomes on the way through the store, which is JSON: what has a `toJSON` method is
- * what that returns, so a `Date` arrives as text. The results of `ctx.map` arrive as a list.
+ * what that returns, so a `Date` arrives as text, as a `bigint` does. An instance of a class
+ * arrives without its methods. The results of `ctx.map` arrive as a list.
  */
-export type Arrived<T> = unknown extends T ? T : ArrivedCase<T, JsonValue | FileContent<T>>;
+export type Arrived<T> = unknown extends T ? T : ArrivedCase<T, JsonValue | Alternatives<T>>;
 
 /** Converts each case of a union. `Kept` stays as it is, which also ends a recursive JSON type. */
 type ArrivedCase<T, Kept> = T extends Kept
@@ -13,16 +14,46 @@ type ArrivedCase<T, Kept> = T extends Kept
       ? Arrived<List>
       : T extends readonly unknown[]
         ? ArrivedList<T>
-        : T extends object
-          ? { [Field in keyof T]: Arrived<T[Field]> }
-          : T;
+        : T extends Method
+          ? undefined
+          : T extends object
+            ? ArrivedFields<T>
+            : T extends bigint
+              ? string
+              : T;
+
+/** Only a class or an interface loses names. In a literal, a function becomes `undefined`. */
+type ArrivedFields<T> =
+  T extends Record<string, unknown>
+    ? { [Field in keyof T]: Arrived<T[Field]> }
+    : { [Field in keyof T as DataField<Field, T[Field]>]: Arrived<T[Field]> };
+
+type Method = (...args: never) => unknown;
+
+/**
+ * The name of a field, unless it is a method. The compiler decides the first test as soon as it
+ * knows the name, also if `Value` is a type parameter. So generic code can read such a field.
+ */
+type DataField<Field, Value> = { of: Copied<Value> } extends (
+  Field extends PropertyKey
+    ? { of: Value }
+    : never
+)
+  ? Field
+  : Value extends Method
+    ? never
+    : Field;
+
+type Copied<Value> = { [Field in keyof Value]: Value[Field] };
 
 /** The compiler expands a mapped array at once, but `X[]` lazily, as a recursive type needs. */
 type ArrivedList<T extends readonly unknown[]> = T[number][] extends T
   ? T extends unknown[]
     ? Arrived<T[number]>[]
     : readonly Arrived<T[number]>[]
-  : { [Index in keyof T]: Arrived<T[Index]> };
+  : Exclude<keyof T, keyof unknown[] | `${number}`> extends never
+    ? { [Index in keyof T]: Arrived<T[Index]> }
+    : Arrived<T[number]>[];
 
 type JsonValue =
   | string
@@ -32,6 +63,9 @@ type JsonValue =
   | undefined
   | readonly JsonValue[]
   | { readonly [key: string]: JsonValue };
+
+/** `number | bigint`, as SQLite's drivers type an id, is a number unless they are told otherwise. */
+type Alternatives<Union> = FileContent<Union> | (number extends Union ? bigint : never);
 
 /**
  * Message types, such as those of the `ai` package, accept a file as a string, as bytes or as a
@@ -48,14 +82,32 @@ type TaggedUrl = { readonly type: "url"; readonly url: URL };
  * something else than they were. Generic code, where that is not known, gets the next signature.
  * A plain `never` would leave the parameters of the definition's later functions without types.
  */
-export type OnlyIfChanged<Out, Progress> = [Out, Progress] extends [Arrived<Out>, Arrived<Progress>]
+export type OnlyIfChanged<Out, Progress> = [
+  Out,
+  Progress,
+  Arrived<Out>,
+  Arrived<Progress>,
+] extends [Arrived<Out>, Arrived<Progress>, Out, Progress]
   ? unknown extends Out
     ? unknown
     : { readonly unchanged: never }
   : unknown;
 
 /** Whether an input arrives as its type says; a `Date` does not, it is text by then. */
-export type ArrivesSo<In> = [Arrived<In>] extends [In] ? true : false;
+export type ArrivesSo<In> = [Arrived<In>] extends [In | BigIntsAsText<In>] ? true : false;
+
+/** An input with a `bigint` is refused, not changed, so its type is no mistake. */
+type BigIntsAsText<T> = T extends JsonValue | Method
+  ? T
+  : T extends bigint
+    ? T | string
+    : T extends readonly (infer Item)[]
+      ? Item[] extends T
+        ? readonly BigIntsAsText<Item>[]
+        : { [Index in keyof T]: BigIntsAsText<T[Index]> }
+      : T extends object
+        ? { [Field in keyof T]: BigIntsAsText<T[Field]> }
+        : T;
 
 /** What the compiler says of a handler that wants an input which does not arrive so. */
 export interface InputMistake {

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { clampPercent, detailOf, progressPart } from "./progress.ts";
+import { clampPercent, detailOf, percentIn, progressPart } from "./progress.ts";
 
 test.each([
   [0, 0],
@@ -29,8 +29,8 @@ test("progress: what is stored is from 0 to 100 with 4 decimals, and stays when 
   );
 });
 
-test.each([Number.NaN, "50", null, undefined, {}, 5n])("progress: %o is no percentage", (given) => {
-  expect(() => clampPercent(given)).toThrow(expect.objectContaining({ code: "INVALID_OPTIONS" }));
+test.each(["50", null, undefined, {}, 5n])("progress: %o is no percentage", (given) => {
+  expect(() => percentIn(given)).toThrow(expect.objectContaining({ code: "INVALID_OPTIONS" }));
 });
 
 test("progress: a detail is JSON of at most 16 KiB", () => {
@@ -38,7 +38,7 @@ test("progress: a detail is JSON of at most 16 KiB", () => {
   detailOf({ disk: "x".repeat(16_000) });
   const refused = (code: string) => expect.objectContaining({ code });
   expect(() => detailOf({ disk: "x".repeat(16_384) })).toThrow(refused("PAYLOAD_TOO_LARGE"));
-  expect(() => detailOf({ size: 1n })).toThrow(refused("NOT_JSON"));
+  expect(() => detailOf({ sizes: new Map() })).toThrow(refused("NOT_JSON"));
 });
 
 test("progress: it is written once, guarded by the fence", () => {

@@ -258,6 +258,23 @@ test("call: large numbers reach the agent and come back as they are", async () =
   expect(await (await double.delay(2 ** 60)).result(WAIT)).toBe(2 ** 61);
 });
 
+test("call: a method may report NaN, and return an instance", async () => {
+  class Saved {
+    readonly id = 7;
+  }
+  const save = rpcTask({ name: "save", agent: "node-1", method: "save" });
+  await using fleet = await openFleet([save]);
+  await fleet.agent({
+    methods: {
+      save: (_input, call) => {
+        call.progress(0 / 0);
+        return new Saved();
+      },
+    },
+  });
+  expect(await (await save.delay()).result(WAIT)).toEqual({ id: 7 });
+});
+
 test("call: a result that is no JSON, or too large, fails the attempt for good", async () => {
   const get = rpcTask<string>({
     name: "get",

@@ -93,10 +93,27 @@ test.each([1, 3])("a tool that throws has %i tries, then the model is told", asy
   expect(turn.mock.requests[1]?.text).not.toContain("agent:");
 });
 
+test("the model gets a tool's instance as its fields, and a BigInt as text", async () => {
+  class Saved {
+    readonly rows = 9_007_199_254_740_993n;
+    readonly hash = Uint8Array.of(1, 2, 3);
+  }
+  const call = { tools: { save: toolOf(() => new Saved()) } };
+  await using turn = await startTurn([calls("save"), DONE], { call });
+  await turn.result();
+  expect(turn.mock.requests[1]?.text).toMatch(/9007199254740993.*AQID/);
+});
+
+function circular(): object {
+  const value = { self: {} };
+  value.self = value;
+  return value;
+}
+
 test.each<[string, (ctx: TaskContext) => unknown]>([
   ["bytes as JSON", () => "x".repeat(2_000_000)],
   ["cannot be nested", (ctx) => ctx.step("inner", () => 1)],
-  ["result.big", () => ({ big: 1n })],
+  ["result.self", circular],
 ])("etask's own error fails the turn: %s", async (text, work) => {
   await using turn = await startTurn([calls("bad", "good"), DONE], {
     call: (model, ctx) => ({

@@ -123,7 +123,7 @@ test("retry: the policy is the task's, whoever enqueued it without knowing it", 
 
 test.each([
   ["an input that does not fit", { input: "seven" }, "INVALID_INPUT"],
-  ["a result that is no JSON", { result: 1n }, "NOT_JSON"],
+  ["a result that is no JSON", { result: new Map() }, "NOT_JSON"],
   ["a result with a cycle", { result: cycle() }, "NOT_JSON"],
   ["a result that is too large", { result: "x".repeat(2_000) }, "PAYLOAD_TOO_LARGE"],
 ])("retry: %s is final", async (_what, given: { input?: unknown; result?: unknown }, code) => {

@@ -45,7 +45,8 @@ each("isolation: %s: a handler knows its task, and its result is JSON", async (_
   expect(await run({ act: "echo", text: "ä\u2028" })).toBe("ä\u2028");
   expect(await run({ act: "date" })).toEqual({ at: "1970-01-01T00:00:00.000Z" });
   expect(await run({ act: "nothing" })).toBeUndefined();
-  await expect(run({ act: "bigint" })).rejects.toMatchObject({ failure: { code: "NOT_JSON" } });
+  expect(await run({ act: "instance" })).toEqual({ rows: "1" });
+  await expect(run({ act: "map" })).rejects.toMatchObject({ failure: { code: "NOT_JSON" } });
   for (const act of ["store", "sleep"] as const) {
     await expect(run({ act })).rejects.toMatchObject({
       failure: { name: "NotInRunnerError", code: "NOT_IN_RUNNER" },

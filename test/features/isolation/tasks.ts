@@ -43,7 +43,14 @@ const acts = {
   programFails: () => {
     throw new CommandFailedError("a.sh failed", { exitCode: 73, final: true });
   },
-  bigint: () => 1n,
+  map: () => new Map(),
+  instance: (_act: Act, ctx: TaskContext) => {
+    ctx.progress(0 / 0);
+    ctx.advance(0 / 0);
+    return new (class Saved {
+      readonly rows = 1n;
+    })();
+  },
   context: (_act: Act, ctx: TaskContext) => {
     const { id, name, queue, priority, headers, attempt, fence } = ctx;
     return { id, name, queue, priority, headers, attempt, fence };
@@ -64,7 +71,7 @@ const acts = {
   flood: (_act: Act, ctx: TaskContext) => {
     for (let line = 0; line < 200_000; line += 1) ctx.log(`line ${line} ${"x".repeat(100)}`);
   },
-  badProgress: (_act: Act, ctx: TaskContext) => ctx.progress(Number.NaN),
+  badProgress: (_act: Act, ctx: TaskContext) => ctx.progress("5" as never),
   spin: (_act: Act, ctx: TaskContext) => {
     for (;;) ctx.progress(50, place());
   },

@@ -281,7 +281,7 @@ test("update: of a stale attempt or an unknown task is refused, and so are bad r
   const { update } = app.backend;
   const refused = (code: string) => ({ code });
   const call = (given: Parameters<typeof update>[1]) => app.backend.update(attempt, given);
-  await expect(call({ percent: Number.NaN })).rejects.toMatchObject(refused("INVALID_OPTIONS"));
+  await expect(call({ percent: "5" as never })).rejects.toMatchObject(refused("INVALID_OPTIONS"));
   await expect(call({ advance: "5" as unknown as number })).rejects.toMatchObject(
     refused("INVALID_OPTIONS"),
   );

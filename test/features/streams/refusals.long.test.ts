@@ -31,13 +31,13 @@ const PLACES: Record<string, (write: Write, ctx: TaskContext) => unknown> = {
 
 const UNHANDLED: Record<string, Write> = {
   "too large": (ctx) => void ctx.stream("s").write(BIG),
-  "not JSON": (ctx) => void ctx.stream("s").write(1n),
+  "not JSON": (ctx) => void ctx.stream("s").write(new Map()),
   "then without catch": (ctx) => void ctx.stream("s").write(BIG).then(String).finally(String),
   "the 101st stream": (ctx) => {
     for (let n = 0; n <= 100; n += 1) void ctx.stream(`s${n}`).write(n);
   },
 };
-const REFUSAL = /262144|BigInt|100 streams/;
+const REFUSAL = /262144|type Map|100 streams/;
 
 describe.each(Object.entries(PLACES))("in %s", (_, place) => {
   test.each(Object.entries(UNHANDLED))("%s fails it without a retry", async (_, write) => {

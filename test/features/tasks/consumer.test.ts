@@ -91,10 +91,10 @@ test("dequeue: bad results and reports are refused before anything is written", 
   const taken = await app.broker.dequeue("a");
   const { revision } = world.storage;
   const large = "x".repeat(20_000);
-  await expect(taken?.succeed(1n)).rejects.toMatchObject(refused("NOT_JSON"));
+  await expect(taken?.succeed(new Map())).rejects.toMatchObject(refused("NOT_JSON"));
   await expect(taken?.succeed(large)).rejects.toMatchObject(refused("PAYLOAD_TOO_LARGE"));
   await expect(taken?.progress(1, large)).rejects.toMatchObject(refused("PAYLOAD_TOO_LARGE"));
-  await expect(taken?.progress(Number.NaN)).rejects.toMatchObject(refused("INVALID_OPTIONS"));
+  await expect(taken?.progress("5" as never)).rejects.toMatchObject(refused("INVALID_OPTIONS"));
   expect(world.storage.revision).toBe(revision);
   await taken?.succeed();
 });

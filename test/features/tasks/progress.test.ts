@@ -82,13 +82,37 @@ test("progress: while the store is away the newest report is kept", async () => 
   expect(reportsOf(world, handle.id).map(({ percent }) => percent)).toEqual([30]);
 });
 
+test("progress: NaN keeps the percentage, and becomes null in a detail", async () => {
+  await using world = createWorld();
+  const { handle, call } = await setup(world);
+  call.ctx.progress(0 / 0);
+  call.ctx.progress(40);
+  call.ctx.advance(0 / 0);
+  call.ctx.progress(0 / 0, { share: 0 / 0, secondsLeft: 1 / 0 });
+  await world.clock.advance(1_000);
+  const detail = { share: null, secondsLeft: null };
+  expect((await handle.state()).progress).toMatchObject({ percent: 40, detail });
+});
+
+test("progress: NaN keeps the percentage of a task that was taken by hand", async () => {
+  await using world = createWorld();
+  const app = await world.app([]);
+  const handle = await app.enqueue("manual", 1);
+  const taken = await world.drive(app.broker.dequeue(handle.id));
+  if (!taken) throw new Error("It was not taken.");
+  await taken.progress(40);
+  await taken.progress(0 / 0);
+  await app.backend.update(taken, { percent: 0 / 0, advance: 0 / 0, detail: "empty" });
+  expect((await handle.state()).progress).toMatchObject({ percent: 40, detail: "empty" });
+});
+
 test("progress: bad reports throw where they are made, and harm nothing", async () => {
   await using world = createWorld();
   const { handle, call } = await setup(world);
   const { ctx } = call;
-  expect(() => ctx.progress(Number.NaN)).toThrow(/^progress must be a number/);
+  expect(() => ctx.progress("5" as never)).toThrow(/^progress must be a number/);
   expect(() => ctx.advance("5" as unknown as number)).toThrow(/^progress must be a number/);
-  expect(() => ctx.progress(1, 1n)).toThrow(/^detail cannot be stored/);
+  expect(() => ctx.progress(1, new Map())).toThrow(/^detail cannot be stored/);
   expect(() => ctx.progress(1, "x".repeat(17_000))).toThrow(/^The detail of a progress report/);
   ctx.advance(-5);
   await world.clock.settle();

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import type { StepFailedError } from "../../../src/task/define/steps.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { runHandler } from "../../../src/testing/index.ts";
 import { noteEvents } from "../../support/events.ts";
 import { createWorld } from "../../support/world.ts";
 
@@ -36,6 +37,45 @@ test("steps: functions happen once, in whatever attempt", async () => {
   const result = await world.drive((await task.delay(undefined)).result());
   expect(result).toEqual({ one: { at: "1970-01-01T00:00:00.000Z" }, two: 3 });
   expect(calls).toEqual(["begin", "one", "two", "begin"]);
+});
+
+class Invoice {
+  readonly id = 7n;
+  readonly at = new Date(0);
+  readonly [Symbol.for("state")] = "saved";
+  readonly reload = () => this;
+}
+const STORED = { id: "7", at: "1970-01-01T00:00:00.000Z" };
+
+test("steps: an instance is the same plain value in the first run, a replay and an undo", async () => {
+  await using world = createWorld();
+  const seen: unknown[] = [];
+  const save = defineTask({ name: "save", run: () => new Invoice() });
+  const task = defineTask({
+    name: "order",
+    retry: { attempts: 2, backoff: "immediate" },
+    run: async (_: unknown, ctx) => {
+      const undo = (saved: unknown) => seen.push(saved);
+      seen.push(await ctx.step("step", () => new Invoice(), { undo }));
+      if (ctx.attempt === 2) seen.push(await ctx.run(save));
+      throw new Error("out of stock");
+    },
+  });
+  const app = await world.app([task, save]);
+  await app.createWorker({ awake: "1h" }).start();
+  await expect(world.drive((await task.delay(undefined)).result())).rejects.toThrow("out of stock");
+  expect(seen.length).toBeGreaterThanOrEqual(4);
+  expect(seen).toStrictEqual(seen.map(() => STORED));
+  await expect(save.delay(new Invoice() as never)).rejects.toMatchObject({ code: "NOT_JSON" });
+});
+
+test("steps: runHandler converts results as a worker does", async () => {
+  const task = defineTask({
+    name: "order",
+    run: async (_: unknown, ctx) => [await ctx.step("given", () => ({})), new Invoice()],
+  });
+  const steps = { given: new Invoice() };
+  expect(await runHandler(task, undefined, { steps })).toStrictEqual([STORED, STORED]);
 });
 
 test("steps: a task waits for others without holding a place", async () => {

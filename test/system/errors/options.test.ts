@@ -179,7 +179,7 @@ describe("numbers", () => {
     await expectInvalid(app, () => defineApp({ retry }), word);
   });
 
-  test.each(["50", null, Number.NaN, undefined])("a progress of %o is refused", async (value) => {
+  test.each(["50", null, undefined])("a progress of %o is refused", async (value) => {
     const seen: unknown[] = [];
     const task = defineTask({
       name: "progress",

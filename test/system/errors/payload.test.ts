@@ -77,6 +77,17 @@ const notJson: readonly (readonly [what: string, value: unknown, path: string, w
   ["a function as a whole", () => {}, "input", "it is a function"],
 ];
 
+/** Refused only in an input. */
+const CONVERTED = [
+  "a function",
+  "a BigInt",
+  "a symbol",
+  "NaN",
+  "infinity",
+  "a class instance",
+  "a member with an odd name",
+];
+
 describe("input at enqueue", () => {
   test("input that does not fit its schema is refused, member by member", async () => {
     await using app = await openMemoryApp({ tasks: [disk] });
@@ -247,7 +258,7 @@ describe("input and results at the worker", () => {
     await asynchronous.delay("yes");
   });
 
-  test.each(notJson)(
+  test.each(notJson.filter(([what]) => !CONVERTED.includes(what)))(
     "a result with %s fails the task at once",
     { tags: "long" },
     async (_what, value, path) => {
@@ -291,7 +302,7 @@ describe("input and results at the worker", () => {
   test("a detail of progress that is not JSON or too large is refused, and only that", async () => {
     const seen: unknown[] = [];
     const task = anyTask((_, ctx) => {
-      for (const detail of [{ a: 5n }, jsonOf(16_385)]) {
+      for (const detail of [{ a: new Map() }, jsonOf(16_385)]) {
         for (const report of [ctx.progress, ctx.advance]) {
           try {
             report(50, detail);
@@ -318,14 +329,14 @@ describe("input and results at the worker", () => {
     const taken = await app.broker.dequeue(id);
     if (!taken) throw new Error("It was not taken.");
     const refused = async (act: () => unknown) => (await refusal(act, app.store)).code;
-    expect(await refused(() => taken.succeed({ a: 5n }))).toBe("NOT_JSON");
+    expect(await refused(() => taken.succeed({ a: new Map() }))).toBe("NOT_JSON");
     expect(await refused(() => taken.succeed(jsonOf(DEFAULT_BYTES + 1)))).toBe("PAYLOAD_TOO_LARGE");
-    expect(await refused(() => taken.progress(Number.NaN))).toBe("INVALID_OPTIONS");
-    expect(await refused(() => taken.progress(5, { a: () => {} }))).toBe("NOT_JSON");
+    expect(await refused(() => taken.progress("5" as never))).toBe("INVALID_OPTIONS");
+    expect(await refused(() => taken.progress(5, { a: new Set() }))).toBe("NOT_JSON");
     expect(await refused(() => taken.progress(5, jsonOf(16_385)))).toBe("PAYLOAD_TOO_LARGE");
     const attempt = { id, fence: taken.fence };
     const update = (detail: unknown) => () => app.backend.update(attempt, { detail });
-    expect(await refused(update({ a: 5n }))).toBe("NOT_JSON");
+    expect(await refused(update({ a: new Map() }))).toBe("NOT_JSON");
     expect(await refused(update(jsonOf(16_385)))).toBe("PAYLOAD_TOO_LARGE");
     await taken.succeed("fine");
     expect(await app.handle(id).result({ timeout: "5s" })).toBe("fine");
