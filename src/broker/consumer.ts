@@ -292,7 +292,6 @@ export class Consumer {
     };
     const giveBack = (signal: AbortSignal) => finish(outcomeAtClose(attempt), signal);
     this.#held.add(giveBack);
-    let percent = 0;
     return {
       id: attempt.id,
       name: spec.name,
@@ -303,21 +302,7 @@ export class Consumer {
       fence: attempt.fence,
       lost,
       [FINISH]: finish,
-      progress: async (reported, given, ...extra) => {
-        requireNoOptions("progress", extra);
-        const detail = detailOf(given);
-        percent = clampPercent(percentIn(reported) ?? percent);
-        const progress = {
-          percent,
-          ...(detail === undefined ? undefined : { detail }),
-          attempt: attempt.state.attempt,
-          at: this.#runtime.clock.now(),
-        };
-        const part = progressPart(attempt, progress);
-        const { signal } = this.#closing;
-        const revision = await commitHeld(this.#store, part, this.#runtime, signal);
-        if (revision === undefined) throw staleError(attempt);
-      },
+      progress: this.#reporterOf(attempt),
       succeed: async (given, ...extra) => {
         requireNoOptions("succeed", extra);
         const result = resultOf(attempt.id, given, this.#resultBytesMax);
@@ -332,6 +317,25 @@ export class Consumer {
         requireNoOptions("release", extra);
         await finish({ kind: "released" });
       },
+    };
+  }
+
+  #reporterOf(attempt: Attempt): TakenTask["progress"] {
+    let percent = 0;
+    return async (reported, given, ...extra) => {
+      requireNoOptions("progress", extra);
+      const detail = detailOf(given);
+      percent = clampPercent(percentIn(reported) ?? percent);
+      const progress = {
+        percent,
+        ...(detail === undefined ? undefined : { detail }),
+        attempt: attempt.state.attempt,
+        at: this.#runtime.clock.now(),
+      };
+      const part = progressPart(attempt, progress);
+      const { signal } = this.#closing;
+      const revision = await commitHeld(this.#store, part, this.#runtime, signal);
+      if (revision === undefined) throw staleError(attempt);
     };
   }
 }

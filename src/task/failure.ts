@@ -4,6 +4,7 @@ import { publish } from "../base/events/events.ts";
 import { shortened } from "../base/text/printable.ts";
 import { parseDuration, typedDuration } from "../base/time/duration.ts";
 import { copyJson } from "../base/values/json.ts";
+import { isError } from "../base/values/thrown.ts";
 import { isDirective, thrownDirectiveText } from "./define/outcome.ts";
 import { factsIn, statedFacts, withFacts } from "./failure-facts.ts";
 
@@ -173,21 +174,6 @@ export function briefFailure(failure: TaskFailure): TaskFailure {
     ...(coded?.code && { cause: { name: coded.name, message: "", code: coded.code } }),
     ...(encoded !== undefined && { encoded }),
   };
-}
-
-/**
- * Whether a value is an error, also of another realm, as in Jest and `node:vm`. There a
- * DOMException, such as that of an aborted `fetch`, is recognised by its fields only. A proxy may
- * throw when read.
- */
-export function isError(thrown: unknown): thrown is Error {
-  try {
-    if (types.isNativeError(thrown) || thrown instanceof Error) return true;
-    const { name, message, stack } = Object(thrown) as Partial<Error>;
-    return [name, message, stack].every((member) => typeof member === "string");
-  } catch {
-    return false;
-  }
 }
 
 function memberOf(of: object, member: string | number): unknown {

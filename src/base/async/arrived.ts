@@ -64,7 +64,7 @@ type JsonValue =
   | readonly JsonValue[]
   | { readonly [key: string]: JsonValue };
 
-/** `number | bigint`, as SQLite's drivers type an id, is a number unless they are told otherwise. */
+/** `number | bigint`, as SQLite's drivers type an id, is a number by default. */
 type Alternatives<Union> = FileContent<Union> | (number extends Union ? bigint : never);
 
 /**

@@ -1,6 +1,7 @@
 /** Tells instances whose content is in their fields from those that JSON would store empty. */
 
 import { types } from "node:util";
+import { isError } from "./thrown.ts";
 
 /**
  * Whether `JSON.stringify` would lose what an instance of a class stands for. It keeps the public
@@ -39,11 +40,6 @@ function isPending(value: object): boolean {
 /** Whether `await` would wait for it. */
 export function isThenable(value: object): boolean {
   return hasMethod(value, "then");
-}
-
-/** Also recognizes errors of other realms. */
-export function isError(value: object): boolean {
-  return value instanceof Error || types.isNativeError(value);
 }
 
 function hasMethod(value: object, name: string): boolean {

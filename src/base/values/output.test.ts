@@ -65,14 +65,14 @@ class Getters {
 class Closure {
   readonly cents = () => 5;
 }
-class Bag extends Private {
+class Bag {
   readonly size = 1;
-  *[Symbol.iterator]() {}
+  readonly #items = [1];
+  [Symbol.iterator]() {
+    return this.#items.values();
+  }
 }
-class Fetched extends Getters {
-  readonly size = 0;
-  readonly [Symbol.toStringTag] = "Response";
-}
+const polyfill = Object.assign(new Getters(), { size: 0, [Symbol.toStringTag]: "Response" });
 const THEN = "then";
 
 test.each<[string, object, string]>([
@@ -80,7 +80,7 @@ test.each<[string, object, string]>([
   ["a Set", new Set([1]), "pass an array"],
   ["a WeakMap", new WeakMap(), "type WeakMap"],
   ["a Response", new Response("a"), "json() or text()"],
-  ["a polyfill of Response", new Fetched(), "type Fetched"],
+  ["a polyfill of Response", polyfill, "type Getters"],
   ["Headers", new Headers({ a: "b" }), "type Headers"],
   ["URLSearchParams", new URLSearchParams("a=b"), "type URLSearchParams"],
   ["a Blob", new Blob(["a"]), "type Blob"],
@@ -96,7 +96,7 @@ test.each<[string, object, string]>([
   ["bytes", Uint8Array.of(1), "base64"],
   ["an ArrayBuffer", new ArrayBuffer(1), "type ArrayBuffer"],
   ["private fields", new Private(), "type Private"],
-  ["getters of a base class", new (class Money extends Getters {})(), "type Money"],
+  ["getters of a base class", Object.create(new Getters()), "type Getters"],
   ["closures", new Closure(), "type Closure"],
   ["a collection with private items", new Bag(), "type Bag"],
 ])("output: %s is refused, also inside an instance", (_, value, advice) => {

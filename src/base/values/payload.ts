@@ -20,8 +20,9 @@ import { EtaskError } from "../errors.ts";
 import { shownBytes } from "./byte-size.ts";
 import { ENVELOPE_FIELD } from "./envelope.ts";
 import { encodeJson } from "./json.ts";
-import { isError, isThenable, losesContent } from "./lost-content.ts";
+import { isThenable, losesContent } from "./lost-content.ts";
 import { shown } from "./options.ts";
+import { isError } from "./thrown.ts";
 
 /** No app may allow more than 8 MiB. */
 export const PAYLOAD_BYTES_MAX = 8_388_608;

@@ -39,10 +39,12 @@ test("steps: functions happen once, in whatever attempt", async () => {
   expect(calls).toEqual(["begin", "one", "two", "begin"]);
 });
 
+const STATE = Symbol("state");
+
 class Invoice {
   readonly id = 7n;
   readonly at = new Date(0);
-  readonly [Symbol.for("state")] = "saved";
+  readonly [STATE] = "saved";
   readonly reload = () => this;
 }
 const STORED = { id: "7", at: "1970-01-01T00:00:00.000Z" };
