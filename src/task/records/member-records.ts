@@ -3,6 +3,7 @@
  * left.
  */
 import type { TaskFailure } from "../failure.ts";
+import type { Declarations } from "./declarations.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 
 /** The features that a process knows, see `knowledge.ts`. */
@@ -91,6 +92,7 @@ export interface MemberKinds extends Kinds {
   readonly keyWaits: KeyWaitsRecord | undefined;
   readonly times: readonly number[];
   readonly methodEnd: MethodEnd;
+  readonly declarations: Declarations;
   /** A number; `undefined` clears the previous one. */
   readonly hanging: number | undefined;
   /** Numbers by queue; `undefined` clears the previous ones. */
@@ -122,6 +124,8 @@ export const WORKER = {
   version: "text",
   /** The version of the user's code. */
   release: "text?",
+  /** The schedules, limits and task types in its code; see `broker/declarations/rule.ts`. */
+  declares: "declarations?",
   /** The bounds within which `concurrency` follows the load; absent: it is fixed. */
   scale: "scale?",
   /** Absent: it takes no idle tasks, or has not measured yet. */
@@ -262,9 +266,9 @@ export type MethodEnd = { readonly log?: LogTail } & (
   | { readonly is: "failure"; readonly failure: TaskFailure }
   /**
    * It was told to stop, by its agent or a worker that stopped in good order, or preempted.
-   * `failure`: how its program ended.
+   * `failure`: how its program ended. `notBegun`: that happened before the method was called.
    */
-  | { readonly is: "stopped"; readonly failure?: TaskFailure }
+  | { readonly is: "stopped"; readonly failure?: TaskFailure; readonly notBegun?: true }
   /** Its agent is gone, and has left no result. `forgotten`: an operator has given the node up. */
   | { readonly is: "lost"; readonly code: CallLoss; readonly forgotten?: true }
 );
