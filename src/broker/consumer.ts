@@ -22,7 +22,7 @@ import type { PartResult, Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import { type Attempt, attemptWith } from "../task/attempts/attempt.ts";
 import { failureWithFields } from "../task/attempts/error-fields.ts";
-import { clampPercent, detailOf, progressPart } from "../task/attempts/progress.ts";
+import { clampPercent, detailOf, percentIn, progressPart } from "../task/attempts/progress.ts";
 import { requireKey } from "../task/codec/codec.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
 import { AttemptStaleError, failureOf, TaskNotFoundError } from "../task/failure.ts";
@@ -302,20 +302,7 @@ export class Consumer {
       fence: attempt.fence,
       lost,
       [FINISH]: finish,
-      progress: async (percent, given, ...extra) => {
-        requireNoOptions("progress", extra);
-        const detail = detailOf(given);
-        const progress = {
-          percent: clampPercent(percent),
-          ...(detail === undefined ? undefined : { detail }),
-          attempt: attempt.state.attempt,
-          at: this.#runtime.clock.now(),
-        };
-        const part = progressPart(attempt, progress);
-        const { signal } = this.#closing;
-        const revision = await commitHeld(this.#store, part, this.#runtime, signal);
-        if (revision === undefined) throw staleError(attempt);
-      },
+      progress: this.#reporterOf(attempt),
       succeed: async (given, ...extra) => {
         requireNoOptions("succeed", extra);
         const result = resultOf(attempt.id, given, this.#resultBytesMax);
@@ -330,6 +317,25 @@ export class Consumer {
         requireNoOptions("release", extra);
         await finish({ kind: "released" });
       },
+    };
+  }
+
+  #reporterOf(attempt: Attempt): TakenTask["progress"] {
+    let percent = 0;
+    return async (reported, given, ...extra) => {
+      requireNoOptions("progress", extra);
+      const detail = detailOf(given);
+      percent = clampPercent(percentIn(reported) ?? percent);
+      const progress = {
+        percent,
+        ...(detail === undefined ? undefined : { detail }),
+        attempt: attempt.state.attempt,
+        at: this.#runtime.clock.now(),
+      };
+      const part = progressPart(attempt, progress);
+      const { signal } = this.#closing;
+      const revision = await commitHeld(this.#store, part, this.#runtime, signal);
+      if (revision === undefined) throw staleError(attempt);
     };
   }
 }
