@@ -6,6 +6,7 @@ import { groupBy } from "../../src/base/collections/group-by.ts";
 import { fieldsIn } from "../../src/base/values/json.ts";
 import {
   type Deposit,
+  type FoundRequests,
   type NewValue,
   REQUEST_PREFIX,
   REQUESTED_PREFIX,
@@ -145,7 +146,7 @@ export class Database {
     return [...stored, ...rows];
   }
 
-  search({ ids, names, texts, before = [] }: RequestFilter): WaitingRequest[] | undefined {
+  search({ ids, names, texts, before = [] }: RequestFilter): FoundRequests {
     const waiting = this.waiting();
     const earlier = before.flatMap(({ transaction, number }) => {
       const own = waiting.filter((it) => it.transaction === transaction && +it.number < +number);
@@ -153,11 +154,13 @@ export class Database {
     });
     const found = waiting.filter((request) => {
       const { value } = request;
-      const has = (text: string) => Buffer.from(value).includes(text);
+      const has = (text: string) => Buffer.from(value).includes(JSON.stringify(text));
       if (earlier.includes(request)) return true;
       return ids.includes(idIn(value)) || (names.some(has) && texts.some(has));
     });
-    return found.length > this.#bounds.found ? undefined : found;
+    const first = found.slice(0, this.#bounds.found);
+    const newest = first[0] && String(Math.max(...waiting.map(({ number }) => Number(number))));
+    return Object.assign(first, { isCut: first.length < found.length, newest });
   }
 
   behindLarge(skipped: readonly string[]): WaitingRequest[] {

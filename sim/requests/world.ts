@@ -60,7 +60,7 @@ export function createWorld(seed: number, ms: number, { restores }: WorldOptions
   const network = new Network(scheduler, chanceFor(seed, "network"));
   const database = new Database(network.storage, {
     intake: chance.pick([2, 16]),
-    found: chance.pick([6, 2_000, 2_000]),
+    found: chance.pick([2, 6, 2_000]),
     large: chance.pick([2, 50]),
   });
   network.database = database;

@@ -23,7 +23,7 @@ import type {
 import type { AskOptions, Settlement, TaskHandle, WaitOptions } from "../task/define/handle.ts";
 import { type SendSignalOptions, type Signal, SignalRefusedError } from "../task/define/signal.ts";
 import type { StreamOptions, StreamReader, TaskStream } from "../task/define/stream.ts";
-import { type JoiningCall, requireSameName } from "../task/enqueue/same-name.ts";
+import { type DepositedCall, requireOwnTask } from "../task/enqueue/same-name.ts";
 import {
   shownFailure,
   TaskCancelledError,
@@ -82,7 +82,7 @@ export interface HandleFacts {
   readonly created: boolean;
   readonly replaced?: boolean;
   /** The task, if it was enqueued in a transaction. */
-  readonly deposited?: JoiningCall;
+  readonly deposited?: DepositedCall;
   readonly requested?: boolean;
 }
 
@@ -102,7 +102,7 @@ export class BackendHandle implements TaskHandle {
   /**
    * The name of a task from a transaction, until it was found. Another task may get its id first.
    */
-  #deposited: JoiningCall | undefined;
+  #deposited: DepositedCall | undefined;
   /** Whether the id comes from a request, until its task was found. */
   #fromRequest: "yes" | "maybe" | "no";
   /**
@@ -424,7 +424,7 @@ export class BackendHandle implements TaskHandle {
     signal?.throwIfAborted();
     if (there === undefined && !isRequested) throw new TaskNotFoundError(this.id, ROLLED_BACK);
     if (!there) return;
-    await requireSameName(store, call, there);
+    await requireOwnTask(store, call, there);
     if (!isRequested) this.#deposited = undefined;
   }
 

@@ -58,8 +58,8 @@ export interface StoreRequests {
   /** Whether a request that was committed before the call is left. Updates `isUsed`. */
   isWaiting(): Promise<boolean>;
 
-  /** The waiting requests that match, in order, with or without keys; `undefined` if too many. */
-  search(filter: RequestFilter): Promise<readonly WaitingRequest[] | undefined>;
+  /** The first waiting requests that match, in order, with or without keys. */
+  search(filter: RequestFilter): Promise<FoundRequests>;
 
   /**
    * The first requests of the transactions that wait behind a large one, except for those in
@@ -71,13 +71,22 @@ export interface StoreRequests {
   takeInAhead(requests: readonly WaitingRequest[]): Promise<void>;
 }
 
-/** Selects requests by the id of their task, or by a name and a text that are both in the value. */
+/** Selects requests by the id of their task, or by its name and the key of its claim. */
 export interface RequestFilter {
   readonly ids: readonly string[];
   readonly names: readonly string[];
+  /** Keys as a request has them, or their digests as in a long key's stored form. */
   readonly texts: readonly string[];
   /** Also selects the earlier requests of each one's transaction, unless that makes a large one. */
   readonly before?: readonly Pick<WaitingRequest, "transaction" | "number">[];
+}
+
+/** The answer to a search. */
+export interface FoundRequests extends ReadonlyArray<WaitingRequest> {
+  /** More requests match, which come after these. */
+  readonly isCut?: boolean;
+  /** If any was found: the highest number of all waiting requests. */
+  readonly newest?: string | undefined;
 }
 
 /** A request that has committed, and has not been carried out. */

@@ -21,7 +21,7 @@ import { del, keyAbsent, keyUnchanged, type Part, put } from "../../store/part.t
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { mayRefuseJoin, requireOtherJoinable } from "../../task/enqueue/cancelling.ts";
-import { clashWith, joiningCall, requireSameName } from "../../task/enqueue/same-name.ts";
+import { clashWith, depositedCall, requireSameName } from "../../task/enqueue/same-name.ts";
 import { failureOf } from "../../task/failure.ts";
 import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { refusedDepositKey, taskKey } from "../../task/keys/keyspace.ts";
@@ -126,7 +126,8 @@ export async function depositTasks(
     throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
   });
   return tasks.map((task) => {
-    const deposited = joiningCall(task.spec);
+    const joined = fresh.has(task) ? undefined : known.get(taskKey(task.spec.id, "spec"));
+    const deposited = depositedCall(task.spec, joined && readOr(joined, decodeSpec));
     return { id: deposited.id, revision, created: fresh.has(task), deposited };
   });
 }

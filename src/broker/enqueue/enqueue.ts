@@ -13,7 +13,7 @@ import {
 } from "../../store/store-errors.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { requireJoinableById } from "../../task/enqueue/cancelling.ts";
-import { type JoiningCall, requireSameName } from "../../task/enqueue/same-name.ts";
+import { type DepositedCall, requireSameName } from "../../task/enqueue/same-name.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { tagWrites } from "../../task/indexes/tag-index.ts";
 import { ADMISSION_KEY, taskKey } from "../../task/keys/keyspace.ts";
@@ -48,7 +48,7 @@ export interface EnqueueReceipt {
   /** True if the existing task now has the input of this call. */
   readonly replaced?: boolean;
   /** The task, if it was enqueued in a transaction; it is created after `revision`. */
-  readonly deposited?: JoiningCall;
+  readonly deposited?: DepositedCall;
   /** True if it is decided only after that transaction whether the task joins another one. */
   readonly requested?: boolean;
 }

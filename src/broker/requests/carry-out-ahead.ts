@@ -1,7 +1,10 @@
 /**
  * Carries out some requests ahead of their turn: those of a caller's id or key, or those that wait
- * behind a large transaction. Every request that concerns the same tasks goes with them, in order,
- * and so do the earlier requests of their transactions, unless those are large.
+ * behind a large transaction. Every earlier request that concerns the same tasks goes with them, in
+ * order, and so do the earlier requests of their transactions, unless those are large.
+ *
+ * A search returns only the first of many requests. They depend on no later one, so a backlog is
+ * carried out page by page.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
@@ -10,60 +13,136 @@ import { getSince } from "../../store/read-since.ts";
 import { carryOutEntries, type RequestDeps } from "./carry-out.ts";
 import { SubjectSet, type Subjects, subjectsOfRequest } from "./subjects.ts";
 
+/** The requests that are to go ahead. It lasts over all their pages. */
+export interface Overtaking {
+  readonly subjects: readonly Subjects[];
+  /** The numbers of requests that are among `subjects` with all earlier ones of their transactions. */
+  readonly leading?: ReadonlySet<string>;
+  /** Nothing is carried out if there is more than one page. */
+  readonly isOnePage?: boolean;
+  /** Set by the first search. Requests with higher numbers came later, and are not waited for. */
+  newest?: string | undefined;
+  /** The numbers of the last page. */
+  page?: readonly string[];
+  /** Called when more is known of a page, or more of it is taken in. */
+  onStep?(): void;
+}
+
 /**
- * Returns true when no request with these subjects is left, and false if there are too many to find
- * them. Throws the error of one that stays. `leading` has the numbers of requests that are among
- * `subjects` with all earlier ones of their transactions.
+ * Carries out the next page. Returns whether that was the last one, and throws the error of a
+ * request that stays.
  */
 export async function carryOutAhead(
   deps: RequestDeps,
-  subjects: readonly Subjects[],
+  overtaking: Overtaking,
   signal: AbortSignal,
-  leading: ReadonlySet<string> = new Set(),
 ): Promise<boolean> {
   const requests = deps.store.inbox?.requests as StoreRequests;
-  const known = new SubjectSet();
-  for (const each of subjects) known.add(each);
-  const lastOfTransaction = new Map<string, WaitingRequest>();
-  for (;;) {
-    signal.throwIfAborted();
-    const size = known.size;
-    const found = await requests.search({
-      ...known.filter,
-      before: [...lastOfTransaction.values()],
-    });
-    if (!found) return false;
-    let hasLater = false;
-    const related = found.filter((request) => {
-      if (leading.has(request.number)) return true;
-      const its = subjectsOf(request);
-      const last = lastOfTransaction.get(request.transaction);
-      const isLater = !last || BigInt(request.number) > BigInt(last.number);
-      if (isLater && !known.overlaps(its)) return false;
-      if (isLater) lastOfTransaction.set(request.transaction, request);
-      hasLater ||= isLater;
-      known.add(its);
-      return true;
-    });
-    // After the search, because a request that it has missed may have created a holder.
-    await known.addAliases(deps.stored);
-    if (hasLater || known.size > size) continue;
-    if (related.length > 0) await deps.requireAble?.();
-    const rows = related.filter(({ stored }) => !stored);
+  const finder = new PageFinder(deps, overtaking, signal);
+  for (let rowsBefore = Number.POSITIVE_INFINITY; ; ) {
+    const { page, isLast } = await finder.find();
+    if (page.length === 0) return true;
+    if (!isLast && overtaking.isOnePage) return false;
+    const numbers = new Set(page.map(({ number }) => number));
+    // Another process may be carrying them out.
+    if (overtaking.page?.some((number) => !numbers.has(number))) deps.onConsumed?.();
+    overtaking.page = [...numbers];
+    await deps.requireAble?.();
+    const rows = page.filter(({ stored }) => !stored);
+    if (rows.length < rowsBefore) overtaking.onStep?.();
+    rowsBefore = rows.length;
     if (rows.length > 0) await requests.takeInAhead(rows);
     else {
-      const places = related.flatMap(({ stored }) => stored ?? []);
-      const read = await inLanes(places, ({ key, revision }) =>
-        getSince(deps.store, key, revision),
-      );
-      await carryOutEntries(
-        deps,
-        read.flatMap((entry) => entry ?? []),
-        signal,
-      );
-      signal.throwIfAborted();
-      return true;
+      await carryOutStored(deps, page, signal);
+      return isLast;
     }
+  }
+}
+
+async function carryOutStored(
+  deps: RequestDeps,
+  page: readonly WaitingRequest[],
+  signal: AbortSignal,
+): Promise<void> {
+  const places = page.flatMap(({ stored }) => stored ?? []);
+  const read = await inLanes(places, ({ key, revision }) => getSince(deps.store, key, revision));
+  const entries = read.flatMap((entry) => entry ?? []);
+  await carryOutEntries(deps, entries, signal);
+  signal.throwIfAborted();
+}
+
+/** Finds the first requests that have to be carried out for some subjects. */
+class PageFinder {
+  readonly #deps: RequestDeps;
+  readonly #overtaking: Overtaking;
+  readonly #signal: AbortSignal;
+  /** The given subjects, and all others of their tasks. */
+  readonly #own = new SubjectSet();
+  /** The subjects of the requests that only have to precede the own ones. */
+  readonly #others = new SubjectSet();
+  readonly #lastOfTransaction = new Map<string, WaitingRequest>();
+
+  constructor(deps: RequestDeps, overtaking: Overtaking, signal: AbortSignal) {
+    this.#deps = deps;
+    this.#overtaking = overtaking;
+    this.#signal = signal;
+    for (const each of overtaking.subjects) this.#own.add(each);
+  }
+
+  /** The page is empty if no request is left. */
+  async find(): Promise<{ readonly page: readonly WaitingRequest[]; readonly isLast: boolean }> {
+    const { store, stored } = this.#deps;
+    const requests = store.inbox?.requests as StoreRequests;
+    const sets = [this.#own, this.#others];
+    const size = () => this.#own.size + this.#others.size;
+    for (;;) {
+      this.#signal.throwIfAborted();
+      const [sizeBefore, lastBefore] = [size(), new Set(this.#lastOfTransaction.values())];
+      const found = await requests.search({ ...SubjectSet.filterOf(sets), before: [...lastBefore] });
+      this.#overtaking.newest ??= found.newest;
+      const { isCut = false } = found;
+      const page = this.#pageIn(this.#committedBefore(found), isCut);
+      // After the search, because a request that it has missed may have created a holder.
+      for (const set of sets) await set.addAliases(stored);
+      const hasLater = [...this.#lastOfTransaction.values()].some((it) => !lastBefore.has(it));
+      if (!hasLater && size() === sizeBefore) return { page, isLast: !isCut };
+      this.#overtaking.onStep?.();
+    }
+  }
+
+  /** Drops the requests at the end that came after the first search, or there might be no end. */
+  #committedBefore(found: readonly WaitingRequest[]): readonly WaitingRequest[] {
+    const { newest } = this.#overtaking;
+    if (newest === undefined) return found;
+    return found.slice(0, found.findLastIndex(({ number }) => BigInt(number) <= BigInt(newest)) + 1);
+  }
+
+  /** The related requests up to the last own one. Notes their subjects and transactions. */
+  #pageIn(found: readonly WaitingRequest[], isCut: boolean): WaitingRequest[] {
+    const { leading } = this.#overtaking;
+    const isOwn = (request: WaitingRequest) => {
+      if (leading?.has(request.number)) return true;
+      const its = subjectsOf(request);
+      if (!this.#own.overlaps(its)) return false;
+      this.#own.add(its);
+      return true;
+    };
+    const own = new Set(found.filter(isOwn));
+    const last = found.findLastIndex((request) => own.has(request));
+    // If others fill the page, they go first: the own requests may be behind them.
+    const isCrowded = isCut && last < 0;
+    return found.slice(0, isCrowded ? found.length : last + 1).filter((request) => {
+      if (leading?.has(request.number)) return true;
+      const before = this.#lastOfTransaction.get(request.transaction);
+      const isLater = !before || BigInt(request.number) > BigInt(before.number);
+      if (!own.has(request)) {
+        const its = subjectsOf(request);
+        if (isLater && !isCrowded && !this.#others.overlaps(its)) return false;
+        this.#others.add(its);
+      }
+      if (isLater) this.#lastOfTransaction.set(request.transaction, request);
+      return true;
+    });
   }
 }
 
@@ -82,8 +161,8 @@ export async function passLargeTransaction(
     const subjects = requests.map(subjectsOf);
     const leading = new Set(requests.map(({ number }) => number));
     const isNamed = subjects.every(({ ids }) => ids.length > 0);
-    const isDone =
-      isNamed && (await carryOutAhead(deps, subjects, signal, leading).catch(() => false));
+    const overtaking = { subjects, leading, isOnePage: true };
+    const isDone = isNamed && (await carryOutAhead(deps, overtaking, signal).catch(() => false));
     if (isDone || signal.aborted) return;
     const half = Math.floor(transactions.length / 2);
     if (half === 0) return void skipped.add(transactions[0]?.[0] ?? "");

@@ -47,6 +47,8 @@ export interface RequestDeps extends Runtime {
   /** Whether this app's definition of a type has `onFailed`, which may not be published yet. */
   readonly hasHook?: (name: string) => boolean;
   readonly noteProgress?: NoteProgress;
+  /** Called when a request is gone. */
+  onConsumed?(): void;
   /** Gets the options of each enqueue from SQL, which cannot be warned itself. Never rejects. */
   noteSqlCall?(name: string, options: object): Promise<void>;
   /** Enqueues a checked task. */
@@ -132,7 +134,7 @@ async function carryOutPage(
       failures[0] ??= error;
     };
     if (all.some((each) => held.has(each))) hold();
-    else running.push(run().catch(hold));
+    else running.push(run().then(deps.onConsumed, hold));
   }
   await settle();
 }

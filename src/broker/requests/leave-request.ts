@@ -9,7 +9,7 @@ import { requireKey } from "../../task/codec/codec.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { checkOwnKey } from "../../task/enqueue/own-key.ts";
-import { clashWith, joiningCall, PRESUMES_TAGS } from "../../task/enqueue/same-name.ts";
+import { clashWith, depositedCall, PRESUMES_TAGS } from "../../task/enqueue/same-name.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
@@ -44,8 +44,9 @@ export async function requestTasks(
   const reader = readerIn(store, inbox, tx);
   await requireOwnIds(reader, calls);
   for (const call of calls) await checkCaller(reader, call);
-  const deposits = calls.map(({ request, spec: { id, name, tags, createdAt: at }, signal }) => {
-    const { tx: _tx, signal: _signal, caller: _caller, ...task } = request;
+  const deposits = calls.map(({ request, spec, signal }) => {
+    const { id, name, tags, createdAt: at } = spec;
+    const { tx: _tx, signal: _signal, caller: _caller, ...task } = withCall(request, spec);
     const sent = signal && { signal: signal.name, value: signal.value, options: { id: signal.id } };
     const op = signal ? "signalOrStart" : "enqueue";
     return requestDeposit({ op, id, at, name, tags, task, ...sent }, limitsOf(store));
@@ -56,9 +57,19 @@ export async function requestTasks(
       throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
     });
   return calls.map(({ spec }) => {
-    const deposited = { ...joiningCall(spec), [PRESUMES_TAGS]: spec.byName !== undefined };
+    const deposited = { ...depositedCall(spec), [PRESUMES_TAGS]: spec.byName !== undefined };
     return { id: spec.id, revision, created: false, requested: true, deposited };
   });
+}
+
+/**
+ * The task will get a new `sequence`. If a worker may complete it, the call's handle needs the
+ * present one to recognise it. Settings reach the spec whichever release carries the request out.
+ */
+function withCall(request: EnqueueRequest, { byName, sequence }: SpecRecord): EnqueueRequest {
+  if (!byName || sequence === undefined) return request;
+  const settings = { ...request.options.settings, call: sequence };
+  return { ...request, options: { ...request.options, settings } };
 }
 
 async function requireOwnIds(reader: TransactionReader, calls: readonly Call[]): Promise<void> {

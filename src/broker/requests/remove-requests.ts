@@ -23,7 +23,7 @@ export async function removeRequests(store: Store, id: string): Promise<boolean>
   if (!requests?.isUsed) return false;
   if (!id.startsWith(REQUEST_PREFIX)) {
     const found = await requests.search({ ids: [id], names: [], texts: [] });
-    if (found?.some(({ stored }) => !stored) ?? true) await requests.takeIn();
+    if (found.isCut || found.some(({ stored }) => !stored)) await requests.takeIn();
   }
   const markers = requestedRange(id);
   const places = (await store.range(markers)).entries.map(

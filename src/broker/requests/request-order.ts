@@ -5,8 +5,6 @@
  * Until the store has had a request, a call asks nothing. Its commit has a guard instead, which
  * fails once there has been one. Then the requests are carried out, and the commit is sent again.
  */
-import { pause } from "../../base/async/loop.ts";
-import { within } from "../../base/async/within.ts";
 import { messageOf } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { BoundedStore } from "../../store/bounded-store.ts";
@@ -23,17 +21,14 @@ import { requireId } from "../../task/keys/names.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
 import { readNamed } from "../../task/read/task-reader.ts";
 import { readMeta } from "../../task/records/meta.ts";
-import { carryOutRequests, type RequestDeps } from "./carry-out.ts";
-import { carryOutAhead } from "./carry-out-ahead.ts";
+import type { RequestDeps } from "./carry-out.ts";
+import { CatchUp, STALL_MS } from "./catch-up.ts";
 import { type Subjects, subjectsOfChange } from "./subjects.ts";
-
-const WAIT_MS = 5_000;
-const AGAIN_MS = 100;
 
 /** A call that has to follow requests. */
 export interface OrderedCall {
   readonly subjects: Subjects;
-  /** If the requests cannot be carried out in time, this is awaited and the call goes ahead. */
+  /** If the requests make no progress, this is awaited and the call goes ahead. */
   readonly beforeGoingAhead?: (() => unknown) | undefined;
   /** Aborts when the caller gives up. */
   readonly signal?: AbortSignal | undefined;
@@ -44,6 +39,8 @@ export class RequestOrder {
   readonly #deps: (() => RequestDeps) | undefined;
   /** For each id and claim, the end of the last wait that a call has begun for it. */
   readonly #lastWaits = new Map<string, Promise<unknown>>();
+  /** Calls with the same subjects share their work. */
+  readonly #catchUps = new Map<string, CatchUp>();
 
   /** Without `deps`, calls run at once. */
   constructor(deps?: () => RequestDeps) {
@@ -71,7 +68,7 @@ export class RequestOrder {
   /**
    * Calls `act` with the store that it has to use.
    *
-   * @throws StoreBusyError (`STORE_BUSY`) if requests are left after 5 s. Nothing was written then.
+   * @throws StoreBusyError (`STORE_BUSY`) after 5 s without progress. Nothing was written then.
    */
   async run<T>(store: Store, call: OrderedCall, act: (store: Store) => Promise<T>): Promise<T> {
     const requests = store.inbox?.requests;
@@ -114,31 +111,19 @@ export class RequestOrder {
   async #catchUp(requests: StoreRequests, call: OrderedCall): Promise<void> {
     const { subjects, beforeGoingAhead } = call;
     if (!(await requests.isWaiting())) return;
+    const name = JSON.stringify(subjects);
     const deps = (this.#deps as () => RequestDeps)();
-    const late = new AbortController();
-    let failure: unknown;
-    const carryOut = async () => {
-      while (!late.signal.aborted) {
-        try {
-          if (await carryOutAhead(deps, [subjects], late.signal)) return true;
-          await deps.requireAble?.();
-          await Promise.all([requests.takeIn(), carryOutRequests(deps, late.signal)]);
-        } catch (error) {
-          failure = error;
-          await pause(deps, AGAIN_MS, late.signal);
-        }
-      }
-      return false;
-    };
-    const isDone = await within(carryOut(), { ms: WAIT_MS, clock: deps.clock });
-    const why = failure === undefined ? "" : ` ${messageOf(failure)}`;
-    late.abort();
-    if (isDone) return;
+    const catchUp =
+      this.#catchUps.get(name) ?? new CatchUp(deps, subjects, () => this.#catchUps.delete(name));
+    this.#catchUps.set(name, catchUp);
+    if (await catchUp.wait(call.signal)) return;
     if (beforeGoingAhead) return void (await beforeGoingAhead());
+    const { failure } = catchUp;
+    const why = failure === undefined ? "" : ` ${messageOf(failure)}`;
     throw new StoreBusyError(
       `Nothing was changed: a committed transaction has an earlier request for ` +
-        `${firstFew([...subjects.ids, ...subjects.claims], 3)}, which could not be carried out ` +
-        `within 5 s.${why} Try again later. If this lasts, run: etask doctor`,
+        `${firstFew([...subjects.ids, ...subjects.claims], 3)}, which has made no progress for ` +
+        `${STALL_MS / 1_000} s.${why} Try again later. If this lasts, run: etask doctor`,
       { cause: failure },
     );
   }

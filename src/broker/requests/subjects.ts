@@ -6,11 +6,12 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { fieldsIn } from "../../base/values/json.ts";
 import { PAYLOAD_BYTES_MAX } from "../../base/values/payload.ts";
 import type { NewValue, RequestFilter } from "../../store/inbox.ts";
+import { pagesOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import { claimKey, parseClaimKey } from "../../task/keys/claim-keys.ts";
 import { cleanupRange } from "../../task/keys/cleanup-keys.ts";
-import { keyText } from "../../task/keys/key-text.ts";
+import { keyDigest, keyText } from "../../task/keys/key-text.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { isId } from "../../task/keys/names.ts";
 import { joinedKey } from "../../task/keys/request-keys.ts";
@@ -83,32 +84,33 @@ export class SubjectSet {
     };
     await inLanes([...this.#claims, ...[...this.#changed].map(joinedKey)], addNamed);
     await inLanes([...this.#changed], async (id) => {
-      const [entry, cleanups] = await Promise.all([
+      const [entry, joined] = await Promise.all([
         store.get(taskKey(id, "spec")),
-        store.range(cleanupRange(id)),
+        joinedIds(store, id),
       ]);
       const spec = entry && readOr(entry, decodeSpec);
-      const keys = cleanups.entries.flatMap(({ value }) => fieldsIn(value).keys ?? []) as string[];
-      const joined = keys.filter((key) => key.startsWith(joinedKey("")));
       const claim = spec && claimOf(spec);
-      this.add({
-        ids: joined.map((key) => key.slice(joinedKey("").length)),
-        claims: claim ? [claim] : [],
-      });
+      this.add({ ids: joined, claims: claim ? [claim] : [] });
     });
   }
 
-  /** Matches the requests with these subjects, and perhaps others. */
-  get filter(): RequestFilter {
-    const claims = [...this.#claims].flatMap((claim) => parseClaimKey(claim) ?? []);
-    // PostgreSQL prints a space after the colon.
-    const names = claims.flatMap(({ name }) => [`"name":"${name}"`, `"name": "${name}"`]);
+  /** Matches the requests with the subjects of these sets, and perhaps others. */
+  static filterOf(sets: readonly SubjectSet[]): RequestFilter {
+    const ids = sets.flatMap((set) => [...set.#ids]);
+    const claims = sets.flatMap((set) => [...set.#claims].flatMap((it) => parseClaimKey(it) ?? []));
     // A request from SQL has its key as it was given, of which a long one is stored shortened.
-    const texts = claims.flatMap(({ key }) => {
-      const [given, beginning] = [keyText(key), /^(.+)…#[\w-]+$/su.exec(keyText(key))?.[1]];
-      const text = beginning ? JSON.stringify(beginning).slice(0, -1) : JSON.stringify(given);
-      return [`"key":"${key}"`, `"key": ${text}`, `"unique": ${text}`];
-    });
-    return { ids: [...this.#ids], names: [...new Set(names)], texts: [...new Set(texts)] };
+    const texts = claims.flatMap(({ key }) => [key, keyText(key), keyDigest(key) ?? key]);
+    return { ids, names: [...new Set(claims.map(({ name }) => name))], texts: [...new Set(texts)] };
   }
+}
+
+/** The ids of the requests that have joined a task. */
+async function joinedIds(store: Store, id: string): Promise<string[]> {
+  const prefix = joinedKey("");
+  const ids: string[] = [];
+  for await (const { entries } of pagesOf(store, cleanupRange(id))) {
+    const keys = entries.flatMap(({ value }) => fieldsIn(value).keys ?? []) as string[];
+    for (const key of keys) if (key.startsWith(prefix)) ids.push(key.slice(prefix.length));
+  }
+  return ids;
 }

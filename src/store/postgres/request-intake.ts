@@ -1,40 +1,26 @@
 import { shared } from "../../base/async/shared.ts";
-import type { RequestFilter, StoreRequests, WaitingRequest } from "../inbox.ts";
+import type { FoundRequests, RequestFilter, StoreRequests, WaitingRequest } from "../inbox.ts";
 import { prefixRange } from "../range.ts";
 import type { Database } from "./database.ts";
+import { RequestSearch } from "./request-search.ts";
 import { INTAKE } from "./sql/inbox.ts";
-import {
-  behindLargeSql,
-  FOUND_MAX,
-  hasEntriesSql,
-  isUsedSql,
-  searchSql,
-  takeAheadSql,
-} from "./sql/waiting-requests.ts";
-import { byteArrays } from "./wire.ts";
+import { FOUND_MAX, hasEntriesSql, isUsedSql, takeAheadSql } from "./sql/waiting-requests.ts";
 
 /** A snapshot in which no transaction has committed. */
 const BEGINNING = "1:1:";
 /** Most intakes in one call, in case requests keep coming. */
 const INTAKES_MAX = 2_000;
 
-/** A row of `answerSql`; without a value if the answer is too large. */
-type Found = [
-  number: string,
-  xid: string,
-  key: string | null,
-  revision: number,
-  hex: string | null,
-];
-
 /** Finds requests, and takes them in before the next tick would. While there are none, it reads. */
 export class RequestIntake implements StoreRequests {
   readonly #database: Database;
+  readonly #search: RequestSearch;
   /** All requests that this snapshot shows on this server were taken in. */
   #done = { server: "", snapshot: BEGINNING };
 
   constructor(database: Database) {
     this.#database = database;
+    this.#search = new RequestSearch(database);
   }
 
   get isUsed(): boolean {
@@ -56,17 +42,12 @@ export class RequestIntake implements StoreRequests {
     return found !== undefined && (found.hasRows || found.hasEntries);
   });
 
-  async search(filter: RequestFilter): Promise<WaitingRequest[] | undefined> {
-    const { ids, names, texts, before = [] } = filter;
-    const places = before.map(({ transaction, number }) => `${transaction}.${number}`);
-    const found = await this.#find(searchSql(this.#database.s), ids, names, texts, places);
-    const isWhole = found.length <= FOUND_MAX && found.every((row) => row[4] !== null);
-    return isWhole ? found.map(requestIn) : undefined;
+  search(filter: RequestFilter): Promise<FoundRequests> {
+    return this.#search.search(filter);
   }
 
-  async behindLarge(skipped: readonly string[]): Promise<WaitingRequest[]> {
-    const found = await this.#find(behindLargeSql(this.#database.s), skipped);
-    return found.filter((row) => row[4] !== null).map(requestIn);
+  behindLarge(skipped: readonly string[]): Promise<WaitingRequest[]> {
+    return this.#search.behindLarge(skipped);
   }
 
   async takeInAhead(requests: readonly WaitingRequest[]): Promise<void> {
@@ -84,16 +65,6 @@ export class RequestIntake implements StoreRequests {
     await statements.row({ text, columns: [], purpose: "write" });
   }
 
-  /** Resolves when all that it has found, or missed, can be read from the store. */
-  async #find(text: string, ...lists: (readonly string[])[]): Promise<Found[]> {
-    if (!this.#database.hasRequests) return [];
-    const values = lists.map(byteArrays);
-    const { statements } = this.#database;
-    const [json, isAhead] = await statements.row({ text, values, columns: ["text?", "boolean"] });
-    if (isAhead === "t") await this.#database.tend();
-    return JSON.parse(json ?? "[]");
-  }
-
   async #look() {
     const { s, statements, hasRequests } = this.#database;
     if (!hasRequests) return undefined;
@@ -105,12 +76,8 @@ export class RequestIntake implements StoreRequests {
       columns: ["boolean", "boolean", "boolean", "text", "text"],
     });
     if (isUsed === "t" || hasEntries === "t") this.#database.hasHadRequests = true;
+    if (hasRows !== "t" && hasEntries !== "t") this.#search.forget();
     const at = { server: String(server), snapshot: String(snapshot) };
     return { hasRows: hasRows === "t", hasEntries: hasEntries === "t", at };
   }
-}
-
-function requestIn([number, transaction, key, revision, hex]: Found): WaitingRequest {
-  const value = Buffer.from(hex ?? "", "hex");
-  return { number, transaction, value, stored: key === null ? undefined : { key, revision } };
 }

@@ -16,11 +16,41 @@ export type TaggedCall = Tagged & { readonly [PRESUMES_TAGS]?: boolean };
 /** What decides whether a call may join the task with its id. */
 export type JoiningCall = Pick<SpecRecord, "id" | "name"> & TaggedCall;
 
+/** A call in a transaction, of which its handle has to find out what has become. */
+export interface DepositedCall extends JoiningCall {
+  /** The {@link creatorOf} the task that is the call's own. */
+  readonly creator: string | undefined;
+}
+
 type Reader = Pick<Store, "get">;
 
-/** The part of a spec that a handle keeps, to check a join after the commit. */
-export function joiningCall({ id, name, tags, definedTags }: SpecRecord): JoiningCall {
-  return { id, name, ...(tags && { tags }), ...(definedTags && { definedTags }) };
+/** The call that has created a task, if that has chosen the id. Nothing changes it later. */
+export function creatorOf({ call, sequence }: SpecRecord): string | undefined {
+  return call ?? sequence;
+}
+
+/** What a handle keeps of a call whose task is to have the creator of `own`. */
+export function depositedCall(call: SpecRecord, own: SpecRecord = call): DepositedCall {
+  const { id, name, tags, definedTags } = call;
+  const creator = creatorOf(own);
+  return { id, name, creator, ...(tags && { tags }), ...(definedTags && { definedTags }) };
+}
+
+/**
+ * A call's own task is known by its creator, because a worker or an edit may have changed all else.
+ * Only a task of another call is judged as a join.
+ *
+ * @throws IdTakenError or TagMismatchError from {@link clashWith}.
+ */
+export async function requireOwnTask(
+  store: Reader,
+  call: DepositedCall,
+  there: Entry,
+): Promise<void> {
+  // No other call had an id that was generated.
+  if (call.creator === undefined) return;
+  const task = readOr(there, decodeSpec);
+  if (!task || creatorOf(task) !== call.creator) await requireSameName(store, call, there);
 }
 
 /**

@@ -60,6 +60,11 @@ export function keyText(stored: string | undefined): string | undefined {
   return digest === undefined ? beginning : `${beginning}…#${digest}`;
 }
 
+/** The digest of the whole text in a stored key that was shortened. */
+export function keyDigest(stored: string): string | undefined {
+  return CUT.exec(keyText(stored))?.[2];
+}
+
 function encode(text: string): string {
   return Buffer.from(text).toString("base64url");
 }

@@ -157,6 +157,8 @@ export const SPEC = {
    * For a task from a request: since when the id can have meant this task. 0 for a generated id.
    */
   requestedAt: "number?",
+  /** For a task from a request by name with an id: the `sequence` of that call. */
+  call: "text?",
   /** The agent that it will call, if its producer knew that. The worker decides. */
   agent: "taskName?",
   /** The spec's revision before a worker applied the definition, for `broker/nodes/forget.ts`. */

@@ -1,0 +1,88 @@
+/**
+ * Reads the subjects of a request from its value: the id of its task, and the name of the task
+ * with the digest of its key. So they are known whichever release or SQL function has left it.
+ *
+ * The value is read as text. A cast to JSON would fail the whole statement on one damaged row, or
+ * on an input with a character that PostgreSQL refuses.
+ */
+import { createHash } from "node:crypto";
+import type { RequestFilter } from "../../inbox.ts";
+
+/** That of the digest in a long key's stored form. */
+const DIGEST_LENGTH = 22;
+/** The options of a call from SQL follow its input and its name. Only PostgreSQL prints spaces. */
+const OPTIONS = '"options": {';
+/** What precedes the key in those options. A header may be named "unique", so that comes last. */
+const BEFORE_KEY = [
+  '"debounce": {"key": "',
+  '"throttle": {"key": "',
+  '"unique": {"key": "',
+  '"unique": "',
+];
+const CONTROLS = Array.from({ length: 31 }, (_, index) => String.fromCharCode(index + 1));
+
+/** The expression for the id of the task that the request in the column `value` is for. */
+export const REQUEST_ID: string = `split_part(split_part(
+  encode(substr(value, 1, 400), 'escape'), '"id":', 2), '"', 2)`;
+
+/** The subjects that a filter selects, in the form that {@link withSubjectsSql} gives them. */
+export function subjectsIn({ ids, names, texts }: RequestFilter): string[] {
+  const digests = texts.flatMap((text) => {
+    const digest = createHash("sha256").update(text).digest("base64url").slice(0, DIGEST_LENGTH);
+    return text.length === DIGEST_LENGTH ? [digest, text] : [digest];
+  });
+  return [...ids, ...names.flatMap((name) => digests.map((digest) => `${name} ${digest}`))];
+}
+
+/**
+ * The rows of the query `requests` with a column `subjects`. It has only the id unless the
+ * condition `wantsKeys` holds. A payload that looks like a claim adds a subject, and hides none.
+ */
+export function withSubjectsSql(requests: string, wantsKeys = "true"): string {
+  const rests = BEFORE_KEY.map((before) => `nullif(split_part(options, '${before}', 2), '')`);
+  const name = `split_part(split_part(left(text, -length(options)), '"name": "', -1), '"', 1)`;
+  const fromSql = `array(select ${name} || ' ' || ${digestSql(unescapedSql("given"))}
+    from (select ${stringSql(`coalesce(${rests})`)} as given offset 0) g where given <> '')`;
+  const stored = `split_part(split_part(claim, '"key":"', 2), '"', 1)`;
+  const fromTypeScript = `array(select split_part(split_part(text, '"name":"', 2), '"', 1)
+      || ' ' || ${digestSql(`convert_to(${stored}, 'UTF8')`)}
+    from unnest((string_to_array(text, '"claim":{'))[2:]) claim)`;
+  return `select key, modified, number, xid, value,
+      array[coalesce(nullif(subject, ''), ${REQUEST_ID})]
+        || case when options is not null then ${fromSql} when text is not null then ${fromTypeScript}
+        end as subjects
+    from (select *, case when strpos(text, '${OPTIONS}') > 0
+        then split_part(text, '${OPTIONS}', -1) end as options
+      from (select *, case when ${wantsKeys} and subject <> ''
+          then encode(value, 'escape') end as text
+        from (${requests}) r offset 0) t offset 0) o offset 0`;
+}
+
+/** The JSON string with which `text` begins, after its opening quote. */
+function stringSql(text: string): string {
+  return `split_part(${withoutEscapesSql(text, ["\\", '"'])}, '"', 1)`;
+}
+
+/** The bytes of a result of {@link stringSql}. */
+function unescapedSql(text: string): string {
+  return `decode(case when strpos(${text}, ${literal("\\\\")}) = 0 then ${text}
+    else ${withoutEscapesSql(text, CONTROLS)} end, 'escape')`;
+}
+
+/** Replaces JSON's escapes of these characters by those of `encode`, which doubles backslashes. */
+function withoutEscapesSql(text: string, characters: readonly string[]): string {
+  return characters.reduce((sql, character) => {
+    const json = JSON.stringify(character).slice(1, -1).replaceAll("\\", "\\\\");
+    const octal = `\\${character.charCodeAt(0).toString(8).padStart(3, "0")}`;
+    return `replace(${sql}, ${literal(json)}, ${literal(octal)})`;
+  }, text);
+}
+
+function digestSql(bytes: string): string {
+  return `translate(left(encode(sha256(${bytes}), 'base64'), ${DIGEST_LENGTH}), '+/', '-_')`;
+}
+
+/** Means the same with every setting of `standard_conforming_strings`. */
+function literal(text: string): string {
+  return `E'${text.replaceAll("\\", "\\\\")}'`;
+}
