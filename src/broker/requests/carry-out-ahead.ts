@@ -98,7 +98,10 @@ class PageFinder {
     for (;;) {
       this.#signal.throwIfAborted();
       const [sizeBefore, lastBefore] = [size(), new Set(this.#lastOfTransaction.values())];
-      const found = await requests.search({ ...SubjectSet.filterOf(sets), before: [...lastBefore] });
+      const found = await requests.search({
+        ...SubjectSet.filterOf(sets),
+        before: [...lastBefore],
+      });
       this.#overtaking.newest ??= found.newest;
       const { isCut = false } = found;
       const page = this.#pageIn(this.#committedBefore(found), isCut);
@@ -114,7 +117,10 @@ class PageFinder {
   #committedBefore(found: readonly WaitingRequest[]): readonly WaitingRequest[] {
     const { newest } = this.#overtaking;
     if (newest === undefined) return found;
-    return found.slice(0, found.findLastIndex(({ number }) => BigInt(number) <= BigInt(newest)) + 1);
+    return found.slice(
+      0,
+      found.findLastIndex(({ number }) => BigInt(number) <= BigInt(newest)) + 1,
+    );
   }
 
   /** The related requests up to the last own one. Notes their subjects and transactions. */
