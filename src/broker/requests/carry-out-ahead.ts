@@ -16,7 +16,7 @@ import { SubjectSet, type Subjects, subjectsOfRequest } from "./subjects.ts";
 /** The requests that are to go ahead. It lasts over all their pages. */
 export interface Overtaking {
   readonly subjects: readonly Subjects[];
-  /** The numbers of requests that are among `subjects` with all earlier ones of their transactions. */
+  /** Requests among `subjects` whose transactions have no earlier ones outside, by number. */
   readonly leading?: ReadonlySet<string>;
   /** Nothing is carried out if there is more than one page. */
   readonly isOnePage?: boolean;

@@ -6,7 +6,7 @@ import { carryOutAhead, type Overtaking } from "./carry-out-ahead.ts";
 import type { Subjects } from "./subjects.ts";
 
 /** A call gives up after this long without progress. */
-export const STALL_MS = 5_000;
+export const NO_PROGRESS_MS = 5_000;
 const AGAIN_MS = 100;
 
 /**
@@ -39,9 +39,9 @@ export class CatchUp {
     const done = this.#run();
     this.#calls += 1;
     try {
-      for (let ms = STALL_MS; ms > 0 && !signal?.aborted; ) {
+      for (let ms = NO_PROGRESS_MS; ms > 0 && !signal?.aborted; ) {
         if (await within(done, { ms, clock, signals })) return true;
-        ms = Math.ceil(this.#movedAt + STALL_MS - clock.monotonic());
+        ms = Math.ceil(this.#movedAt + NO_PROGRESS_MS - clock.monotonic());
       }
       return false;
     } finally {

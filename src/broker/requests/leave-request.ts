@@ -9,7 +9,12 @@ import { requireKey } from "../../task/codec/codec.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { checkOwnKey } from "../../task/enqueue/own-key.ts";
-import { clashWith, depositedCall, PRESUMES_TAGS } from "../../task/enqueue/same-name.ts";
+import {
+  clashWith,
+  creatorOf,
+  depositedCall,
+  PRESUMES_TAGS,
+} from "../../task/enqueue/same-name.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { joinTask, readOr } from "../../task/read/task-reader.ts";
 import { currentState } from "../../task/records/current.ts";
@@ -63,12 +68,12 @@ export async function requestTasks(
 }
 
 /**
- * The task will get a new `sequence`. If a worker may complete it, the call's handle needs the
- * present one to recognise it. Settings reach the spec whichever release carries the request out.
+ * The task will get a new `sequence`, so one that a worker may complete needs its creator's name
+ * for the handle. Settings reach the spec whichever release carries the request out.
  */
-function withCall(request: EnqueueRequest, { byName, sequence }: SpecRecord): EnqueueRequest {
-  if (!byName || sequence === undefined) return request;
-  const settings = { ...request.options.settings, call: sequence };
+function withCall(request: EnqueueRequest, spec: SpecRecord): EnqueueRequest {
+  if (!spec.byName) return request;
+  const settings = { ...request.options.settings, call: creatorOf(spec) };
   return { ...request, options: { ...request.options, settings } };
 }
 

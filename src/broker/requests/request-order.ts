@@ -22,7 +22,7 @@ import { joinedId } from "../../task/read/requested-task.ts";
 import { readNamed } from "../../task/read/task-reader.ts";
 import { readMeta } from "../../task/records/meta.ts";
 import type { RequestDeps } from "./carry-out.ts";
-import { CatchUp, STALL_MS } from "./catch-up.ts";
+import { CatchUp, NO_PROGRESS_MS } from "./catch-up.ts";
 import { type Subjects, subjectsOfChange } from "./subjects.ts";
 
 /** A call that has to follow requests. */
@@ -123,7 +123,7 @@ export class RequestOrder {
     throw new StoreBusyError(
       `Nothing was changed: a committed transaction has an earlier request for ` +
         `${firstFew([...subjects.ids, ...subjects.claims], 3)}, which has made no progress for ` +
-        `${STALL_MS / 1_000} s.${why} Try again later. If this lasts, run: etask doctor`,
+        `${NO_PROGRESS_MS / 1_000} s.${why} Try again later. If this lasts, run: etask doctor`,
       { cause: failure },
     );
   }

@@ -19,14 +19,14 @@ export type JoiningCall = Pick<SpecRecord, "id" | "name"> & TaggedCall;
 /** A call in a transaction, of which its handle has to find out what has become. */
 export interface DepositedCall extends JoiningCall {
   /** The {@link creatorOf} the task that is the call's own. */
-  readonly creator: string | undefined;
+  readonly creator?: string;
 }
 
 type Reader = Pick<Store, "get">;
 
-/** The call that has created a task, if that has chosen the id. Nothing changes it later. */
-export function creatorOf({ call, sequence }: SpecRecord): string | undefined {
-  return call ?? sequence;
+/** The unique name of the call that has created a task. Nothing changes it later. */
+export function creatorOf({ call, sequence, id }: SpecRecord): string {
+  return call ?? sequence ?? id;
 }
 
 /** What a handle keeps of a call whose task is to have the creator of `own`. */
@@ -47,8 +47,6 @@ export async function requireOwnTask(
   call: DepositedCall,
   there: Entry,
 ): Promise<void> {
-  // No other call had an id that was generated.
-  if (call.creator === undefined) return;
   const task = readOr(there, decodeSpec);
   if (!task || creatorOf(task) !== call.creator) await requireSameName(store, call, there);
 }

@@ -157,7 +157,7 @@ export const SPEC = {
    * For a task from a request: since when the id can have meant this task. 0 for a generated id.
    */
   requestedAt: "number?",
-  /** For a task from a request by name with an id: the `sequence` of that call. */
+  /** For a task from a request by name: the `sequence` of that call, or its generated id. */
   call: "text?",
   /** The agent that it will call, if its producer knew that. The worker decides. */
   agent: "taskName?",

@@ -49,8 +49,8 @@ export function withSubjectsSql(requests: string, wantsKeys = "true"): string {
     from unnest((string_to_array(text, '"claim":{'))[2:]) claim)`;
   return `select key, modified, number, xid, value,
       array[coalesce(nullif(subject, ''), ${REQUEST_ID})]
-        || case when options is not null then ${fromSql} when text is not null then ${fromTypeScript}
-        end as subjects
+        || case when options is not null then ${fromSql}
+          when text is not null then ${fromTypeScript} end as subjects
     from (select *, case when strpos(text, '${OPTIONS}') > 0
         then split_part(text, '${OPTIONS}', -1) end as options
       from (select *, case when ${wantsKeys} and subject <> ''
