@@ -31,12 +31,13 @@ type ArrivedFields<T> =
 type Method = (...args: never) => unknown;
 
 /**
- * The name of a field, unless it is a method. The compiler decides the first test as soon as it
- * knows the name, also if `Value` is a type parameter. So generic code can read such a field.
+ * The name of a field, unless it is a method. Only a method differs from its copy in being one. The
+ * compiler decides that as soon as it knows the name, also if `Value` depends on a type parameter,
+ * because it relates the two undecided tests. So generic code can read such a field.
  */
-type DataField<Field, Value> = { of: Copied<Value> } extends (
+type DataField<Field, Value> = { is: [Value] extends [Method] ? true : false } extends (
   Field extends PropertyKey
-    ? { of: Value }
+    ? { is: [Copied<Value>] extends [Method] ? true : false }
     : never
 )
   ? Field

@@ -1,6 +1,6 @@
 import { PassThrough, Writable } from "node:stream";
 import { runInNewContext } from "node:vm";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { outputOf, payloadOf } from "./payload.ts";
 
 const RULES = { what: "result", bytesMax: 1_000 };
@@ -112,4 +112,12 @@ test("output: a function, a cycle and too many bytes are refused", () => {
   expect(() => outputOf(order, RULES)).toThrow(/^result\.lines\[0\]\.order .*circular/);
   const large = Object.assign(new Entity(), { text: "x".repeat(1_000) });
   expect(() => outputOf(large, RULES)).toThrow("at most 1000 are allowed");
+});
+
+test("output: a BigInt is written by the toJSON that a program has given it", () => {
+  Reflect.set(BigInt.prototype, "toJSON", function (this: bigint) {
+    return Number(this);
+  });
+  onTestFinished(() => void Reflect.deleteProperty(BigInt.prototype, "toJSON"));
+  expect(outputOf({ count: 7n }, RULES)).toEqual({ count: 7 });
 });

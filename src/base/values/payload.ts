@@ -184,11 +184,17 @@ class Copier {
         return null;
       }
       case "bigint":
-        if (this.#converts) return this.copy(String(value));
-        throw this.notJson("a BigInt", "pass it as a string");
+        if (!this.#converts) throw this.notJson("a BigInt", "pass it as a string");
+        return this.copy(this.#written(value));
       default:
         return this.#leaveOut(value);
     }
+  }
+
+  /** Users of Prisma often give `BigInt.prototype` a `toJSON`, and its type then follows that. */
+  #written(value: bigint): unknown {
+    const written = hasToJson(Object(value)) ? this.#asked(value as bigint & ToJson) : value;
+    return typeof written === "bigint" ? String(written) : written;
   }
 
   /** A function or a symbol. As the whole value, it would leave nothing. */

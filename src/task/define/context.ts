@@ -154,7 +154,8 @@ export interface TaskContext<Progress = unknown> extends TaskSteps {
   /**
    * Sets the real cost of this attempt, or of this run of a workflow, for all its budgets or for
    * the one named `limit`. Less than before frees the difference, and more delays later starts.
-   * Does nothing without a budget. Returns at once and never fails because of the store.
+   * Does nothing without a budget, or for NaN. Returns at once and never fails because of the
+   * store.
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `cost` is a number from 0.
    */

@@ -178,9 +178,18 @@ export interface RealCost {
   readonly limit?: string;
 }
 
-/** Checks the arguments of `ctx.setCost`. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
-export function realCostOf(given: unknown, options: Omit<RealCost, "cost"> = {}): RealCost {
+/**
+ * Checks the arguments of `ctx.setCost`. Returns `undefined` for NaN, which a sum of tokens is if
+ * the provider has left one count out. The call has been paid for, so it must not fail.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`)
+ */
+export function realCostOf(
+  given: unknown,
+  options: Omit<RealCost, "cost"> = {},
+): RealCost | undefined {
   requireKnownKeys("setCost", options, ["limit"]);
+  if (Number.isNaN(given)) return undefined;
   const cost = requireCost("The cost in setCost", given);
   const { limit } = options;
   return limit === undefined ? { cost } : { cost, limit: requireTaskName(limit, "limit") };

@@ -51,7 +51,7 @@ export interface StepOptions<Out = unknown> extends UndoOptions<Out> {
   readonly timeout?: Duration | TimeoutOptions;
   /**
    * The estimated cost of each try, which is charged to the task's budgets. No try starts while one
-   * of them is overdrawn or paused. Does nothing without a budget.
+   * of them is overdrawn or paused. Does nothing without a budget, or for NaN.
    */
   readonly cost?: number;
   /** Allows a result of 1 MiB, even if the app's `payloadBytesMax` is less. */

@@ -132,7 +132,8 @@ export class RunnerContext {
     this.#flushSoon();
   }
 
-  #setCost(real: RealCost): void {
+  #setCost(real: RealCost | undefined): void {
+    if (!real) return;
     this.#costs.delete(real.limit);
     this.#costs.set(real.limit, real);
     this.#flushSoon();

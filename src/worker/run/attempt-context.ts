@@ -173,7 +173,10 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   }
 
   get setCost(): TaskContext["setCost"] {
-    return (cost, options) => this.#output?.setCost(realCostOf(cost, options));
+    return (cost, options) => {
+      const real = realCostOf(cost, options);
+      if (real) this.#output?.setCost(real);
+    };
   }
 
   get now(): TaskContext["now"] {

@@ -46,6 +46,15 @@ test("steps replace the start's estimate, and a replay charges nothing", async (
   expect(await t.used()).toBe(32);
 });
 
+test("a real cost of NaN keeps the estimate, and does not fail the paid call", async () => {
+  await using t = await open(async (call, ctx) => {
+    await call("uncounted", 20, Number.NaN);
+    ctx.setCost(Number.NaN);
+  });
+  await t.until((await t.task.delay()).result());
+  expect([t.starts, await t.used()]).toEqual([["uncounted@0"], 20]);
+});
+
 test("the cost that the handler has set stays, also after a sleep", async () => {
   await using t = await open(async (call, ctx) => {
     await ctx.step("own", () => ctx.setCost(10));
@@ -162,7 +171,7 @@ test.each([
 
 test.each([
   [{ cost: -1 }, 0, "Step a: cost must be a number"],
-  [{ cost: 1 }, Number.NaN, "The cost in setCost must be a number"],
+  [{ cost: 1 }, -1, "The cost in setCost must be a number"],
   [{ largeResult: 1 as never }, 0, "Step a: largeResult must be true or false"],
 ])("bad options are refused: %j, %d", async (options, real, message) => {
   const task = defineTask({

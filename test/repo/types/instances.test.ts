@@ -56,7 +56,19 @@ async function generic<Value>(ctx: TaskContext, value: Value): Promise<unknown> 
   return [wrapped.value, boxed.value, count, task];
 }
 
+/** Never called: the type of a field is computed from a type parameter. */
+async function computed<Value>(ctx: TaskContext): Promise<unknown> {
+  const box = <Content>() => ctx.step("box", () => ({}) as Box<Content>);
+  return [
+    (await box<Awaited<Value>>()).value,
+    (await box<Awaited<Value> | null>()).value,
+    (await box<Value[keyof Value]>()).value,
+    (await box<Value | undefined>()).value,
+  ];
+}
+
 test("types: data keeps its fields", () => {
+  expectTypeOf(computed).returns.resolves.toEqualTypeOf<unknown>();
   expectTypeOf(generic).returns.resolves.toEqualTypeOf<unknown>();
   type Odd = { at: Date; none: undefined; absent?: never; open: unknown; id: number | bigint };
   expectTypeOf<keyof Arrived<Odd>>().toEqualTypeOf<keyof Odd>();

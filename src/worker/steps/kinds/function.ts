@@ -210,7 +210,9 @@ export class FunctionWork implements StepWork {
     const { host } = this.step.engine;
     let costs = this.#costs;
     return (given, options) => {
-      const { cost, limit } = realCostOf(given, options);
+      const real = realCostOf(given, options);
+      if (!real) return;
+      const { cost, limit } = real;
       costs ??= host.budgets?.uncharged();
       if (!call.hasEnded) this.#costs = costs;
       if (costs?.set(cost, limit) !== false || limit === undefined) return;
