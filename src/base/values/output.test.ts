@@ -121,3 +121,7 @@ test("output: a BigInt is written by the toJSON that a program has given it", ()
   onTestFinished(() => void Reflect.deleteProperty(BigInt.prototype, "toJSON"));
   expect(outputOf({ count: 7n }, RULES)).toEqual({ count: 7 });
 });
+
+test("output: an iterator is refused with the way to convert it", () => {
+  expect(() => outputOf(new Map([[1, 2]]).values(), RULES)).toThrow("convert it with Array.from");
+});

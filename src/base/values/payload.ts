@@ -315,6 +315,7 @@ function adviceFor(value: object): string {
   if (isError(value)) return "pass its message";
   if ("bodyUsed" in value) return "pass what its json() or text() resolves to";
   if (value instanceof Set) return "pass an array";
+  if (Symbol.iterator in value && "next" in value) return "convert it with Array.from(…)";
   if ("toArray" in value) return "pass the array that its toArray() resolves to";
   return ArrayBuffer.isView(value) ? "pass it as a base64 string" : "pass a plain object";
 }
