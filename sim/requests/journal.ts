@@ -63,6 +63,8 @@ export class Journal {
   ends = 0;
   readonly #network: Network;
   readonly #byRow = new Map<number, Call>();
+  /** The tags that a signal or cancel took from a request in an open transaction, or its task. */
+  readonly #carriedTags = new Map<Call, readonly string[]>();
   readonly #versions = new Map<string, Version[]>();
   readonly #joined = new Map<string, string>();
 
@@ -98,6 +100,8 @@ export class Journal {
   requests(call: Call, { requests }: Transaction): void {
     call.isRequest = true;
     this.#byRow.set(requests.at(-1)?.number ?? 0, call);
+    const { tags } = fieldsIn(requests.at(-1)?.value);
+    if (!call.name && Array.isArray(tags)) this.#carriedTags.set(call, tags);
   }
 
   /** The requests that have committed, or belong to `own`, and are not consumed. */
@@ -206,6 +210,7 @@ export class Journal {
     const tags = [
       call.tenant,
       owner?.tenant ?? "",
+      ...(this.#carriedTags.get(call) ?? []),
       ...target.flatMap(({ spec }) => spec.tags ?? []),
     ];
     return tags.some((tag) => this.erased.has(tag));

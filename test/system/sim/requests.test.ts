@@ -15,9 +15,12 @@ test(`requests: their rules hold in ${SEEDS} worlds`, async () => {
 }, 300_000);
 
 // Seeds that have found a fault.
-test.each(extent([], [295, 900_150, 900_151]))("requests: seed %i breaks no rule", async (seed) => {
-  expect((await runRequests(seed)).findings).toEqual([]);
-});
+test.each(extent([], [295, 900_150, 900_151, 9_105_081, 9_106_089]))(
+  "requests: seed %i breaks no rule",
+  async (seed) => {
+    expect((await runRequests(seed)).findings).toEqual([]);
+  },
+);
 
 test("requests: a seed does the same twice, event by event", { tags: "long" }, async () => {
   expect((await runRequests(5)).digest).toBe((await runRequests(5)).digest);
