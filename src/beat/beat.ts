@@ -7,10 +7,13 @@
  * leader's clock, so a Beat whose clock may be ahead does not lead (`clock-doubt.ts`). A
  * leadership ends with its epoch (`store/epochs.ts`).
  */
+
 import { hostname } from "node:os";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
+import { loadAll, type OnDemand } from "../base/async/on-demand.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
+import { PackageReplacedError } from "../base/package-folder.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
 import type { Compare } from "../broker/declarations/declaration-check.ts";
@@ -41,6 +44,9 @@ export class Beat implements AsyncDisposable {
   readonly #layout: LayoutMonitor | undefined;
   readonly #declared: readonly Compare[];
   readonly #ending = new AbortController();
+  /** What its further loops need. */
+  readonly #modules: readonly OnDemand<unknown>[];
+  #replaced: PackageReplacedError | undefined;
   #running: Promise<void> | undefined;
   #leader: string | undefined;
 
@@ -56,6 +62,7 @@ export class Beat implements AsyncDisposable {
     moreLoops: Loops = {},
     layout?: LayoutMonitor,
     declared: readonly Compare[] = [],
+    modules: readonly OnDemand<unknown>[] = [],
   ) {
     this.#store = store;
     this.#runtime = runtime;
@@ -64,6 +71,7 @@ export class Beat implements AsyncDisposable {
     this.#moreLoops = moreLoops;
     this.#layout = layout;
     this.#declared = declared;
+    this.#modules = modules;
   }
 
   /** @internal */
@@ -100,6 +108,7 @@ export class Beat implements AsyncDisposable {
    * Starts, and stops at SIGTERM, SIGINT or SIGHUP, or when `signal` aborts. Resolves once it has
    * stopped. If the program has its own listener for SIGHUP, that signal does not stop the Beat.
    *
+   * @throws PackageReplacedError (`PACKAGE_REPLACED`) when a deploy has removed its code.
    * @throws SchemaVersionError (`SCHEMA_VERSION`) when a newer etask has upgraded the store.
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
@@ -108,7 +117,8 @@ export class Beat implements AsyncDisposable {
     await stoppedBySignals(this.#runtime.clock, stop, options.signal, async () => {
       if (!this.#ending.signal.aborted) this.start();
       await this.#running;
-      if (this.#layout?.error) throw this.#layout.error;
+      const error = this.#replaced ?? this.#layout?.error;
+      if (error) throw error;
     });
   }
 
@@ -131,7 +141,8 @@ export class Beat implements AsyncDisposable {
 
   async #stand(store: Store, signal: AbortSignal): Promise<void> {
     // Before the election, so that a Beat which cannot load its loops never leads.
-    if (!LEADER.loaded) await LEADER.load();
+    const loading = loadAll([LEADER, ...this.#modules]);
+    if (loading) await loading.catch((error: unknown) => this.#endIfReplaced(error));
     if (this.#layout?.isStale) await this.#layout.refresh();
     const { clock, random } = this.#runtime;
     let id = "";
@@ -176,6 +187,16 @@ export class Beat implements AsyncDisposable {
     OWN_LEADERS.delete(leader);
     const lost = !this.#ending.signal.aborted && !doubted.signal.aborted;
     publish("etask:beat:resigned", { leader, lost });
+  }
+
+  /** @throws `error`, after stopping the Beat if only a restart can help. */
+  #endIfReplaced(error: unknown): never {
+    if (error instanceof PackageReplacedError) {
+      this.#replaced = error;
+      this.#ending.abort();
+      publish("etask:package:replaced", { error });
+    }
+    throw error;
   }
 
   #doubt(leader: string, aheadMs: number, doubted: AbortController): void {

@@ -15,6 +15,7 @@ import {
   withAuthor,
 } from "../app/operations/operation.ts";
 import { OPERATIONS } from "../app/operations/table.ts";
+import { shellOption } from "../base/text/shell-word.ts";
 import type { Page } from "../index.ts";
 import { type Cli, storeAlone, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
@@ -107,7 +108,7 @@ export function print(run: CommandRun, result: unknown, render: Presentation["re
   if (render && !output.json) render(run.cli, result as never, run.input as never, run);
   else for (const each of items ?? [result]) output.record(each);
   if (items && cursor !== undefined) {
-    output.note(`More results: add --cursor ${cursor}`, { cursor, revision });
+    output.note(`More results: add ${shellOption("--cursor", cursor)}`, { cursor, revision });
   }
 }
 

@@ -6,6 +6,7 @@ import { aborted } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { bearerOf } from "../../base/security/bearer.ts";
 import { addressText } from "../../base/text/address-text.ts";
+import { shellOption } from "../../base/text/shell-word.ts";
 import { collectOption, wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, withApp } from "../cli.ts";
 import { catchStopSignals } from "../stop-signal.ts";
@@ -116,7 +117,9 @@ function isOurs({ url }: Request, hosts: readonly string[]): boolean {
 
 function strange({ url }: Request): Response {
   const { hostname } = new URL(url);
-  const message = `The host name ${hostname} is not allowed. If it is yours, start the dashboard with --allow-host ${hostname}.`;
+  const message =
+    `The host name ${hostname} is not allowed. If it is yours, start the dashboard with ` +
+    `${shellOption("--allow-host", hostname)}.`;
   return Response.json({ code: "FORBIDDEN", message }, { status: 403 });
 }
 

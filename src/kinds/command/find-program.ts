@@ -1,5 +1,6 @@
 import { access, constants, stat } from "node:fs/promises";
 import { delimiter, join, resolve } from "node:path";
+import { shellWord } from "../../base/text/shell-word.ts";
 import { CommandNotExecutableError, CommandNotFoundError } from "./command-errors.ts";
 
 /** The search path if the program's environment has no `PATH`. */
@@ -31,7 +32,8 @@ export async function findProgram(
   }
   if (found !== undefined) {
     throw new CommandNotExecutableError(
-      `${found} is not executable for the user that etask runs as. Run: chmod +x ${found}`,
+      `${found} is not executable for the user that etask runs as. ` +
+        `Run: chmod +x ${shellWord(found)}`,
     );
   }
   const where = named ? resolve(cwd, program) : `${program} in ${path}`;
