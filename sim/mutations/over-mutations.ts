@@ -75,7 +75,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/beat/leftovers.ts",
-        find: "    if (task && isDeferred(task.state)) return this.#start(tree, task);",
+        find: "    if (task && isDeferred(task.state)) return this.#start(tree, task, store);",
         replace: "",
       },
     ],

@@ -67,6 +67,7 @@ import {
   actOnMany,
   type ManyOptions,
   type ManyReport,
+  type ManyWork,
   splitManyOptions,
 } from "../task/query/act-on-many.ts";
 import {
@@ -392,7 +393,11 @@ export class Tasks {
     // An invalid change is refused even if no task matches.
     const { input } = resolveEdit("retryMany change", options?.change ?? {}, clock.now());
     if (input) inputOf(input.value, payloadBytesMax);
-    return retryMany({ store, clock }, (...given) => editor.retry(...given), options);
+    return retryMany(
+      { store, clock },
+      (id, change, view) => editor.through(view).retry(id, change),
+      options,
+    );
   }
 
   /** Cancels all matching tasks that have not ended. */
@@ -418,8 +423,8 @@ export class Tasks {
     const can = ({ state, parent }: TaskView) => state !== "running" && parent === undefined;
     const removable = { state: TASK_STATES, can };
     let refusal: TooLargeForFullEtcdError | undefined;
-    const report = await this.#many(filter, removable, many, (id, seen) =>
-      removeTask(this.#services.writer, id, seen, "keep").catch((error: unknown) => {
+    const report = await this.#many(filter, removable, many, (id, seen, view) =>
+      removeTask(view(this.#services.writer), id, seen, "keep").catch((error: unknown) => {
         if (!(error instanceof TooLargeForFullEtcdError)) throw error;
         refusal ??= error;
         return false;
@@ -456,7 +461,7 @@ export class Tasks {
     filter: TaskFilter,
     { state, can }: Doable,
     options: ManyOptions,
-    act: (id: string, seen: IfRevision) => Promise<boolean>,
+    act: ManyWork["act"],
   ): Promise<ManyReport> {
     const { store, clock } = this.#services;
     const selection = selectionOf({ state, ...requireFilter(filter) }, clock.now());

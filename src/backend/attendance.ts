@@ -13,7 +13,6 @@
  * skipped: whoever waits learns of an outage in other ways.
  */
 
-import { inLanes } from "../base/async/lanes.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { hasListeners, publish } from "../base/events/events.ts";
 import { shellWord } from "../base/text/shell-word.ts";
@@ -23,7 +22,7 @@ import { redactStoreUrl } from "../store/store-url.ts";
 import type { EncodedStore } from "../store/views.ts";
 import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
 import { type MissingWorker, workersFor } from "../task/read/missing-worker.ts";
-import { readOutline } from "../task/read/outline.ts";
+import { readOutlines } from "../task/read/outline.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 
 const EVENT = "etask:task:unattended";
@@ -96,7 +95,7 @@ export class Attendance {
 
   async #check(ids: readonly string[], stuck: ReadonlyMap<string, string>): Promise<void> {
     const now = this.#runtime.clock.now();
-    const tasks = await inLanes(ids, (id) => readOutline(this.#store, id));
+    const tasks = await readOutlines(this.#store, ids);
     const waiting = tasks.flatMap((task) => (task && isReady(viewOf(task), now) ? [task] : []));
     const workers = waiting.length === 0 ? [] : await readWorkers(this.#store);
     const reported = new Set<string>();

@@ -18,6 +18,7 @@ import type { TaskFailure } from "../task/failure.ts";
 import { shownFailure } from "../task/failure.ts";
 import { signalInKey, signalsRange } from "../task/keys/step-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
+import { LISTED_BYTES_MAX } from "../task/read/outline.ts";
 import { type TaskBelow, tasksBelow } from "../task/read/steps-of.ts";
 import { type ShownState, shownStateOf } from "../task/read/summary.ts";
 import { isBeingRemoved, readTask, type StoredTask } from "../task/read/task-reader.ts";
@@ -70,6 +71,8 @@ export interface WholeTree extends TaskTree {
   readonly revision: Revision;
   /** The workflow is too large, and some tasks are missing. */
   readonly partial?: true;
+  /** The tasks of its steps exceed 32 MiB, so some of them come without input and result. */
+  readonly valuesOmitted?: true;
 }
 
 /** A step of a task. */
@@ -127,11 +130,11 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
   const nodes = new Map([[id, root]]);
   // Ids below a task without steps may belong to unrelated tasks.
   const below = hasSteps(task.state) ? tasksBelow(store, id, { revision }) : [];
-  const large = new Set<string>();
+  const large = new Map<string, number>();
   for await (const { task: whole, entries } of below) {
     if (nodes.size > TASKS_MAX) break;
     const isLarge = sizeOf(entries) > KEPT_BYTES_MAX;
-    if (isLarge) large.add(whole.id);
+    if (isLarge) large.set(whole.id, sizeOf(entries));
     const stored = isLarge ? withoutPayloads(whole) : whole;
     const node: Node = { stored, below: [], steps: new Map(), passed: {}, unread: [] };
     nodes.get(parentOf(stored))?.below.push(node);
@@ -153,10 +156,24 @@ export async function readTree(store: Store, id: string): Promise<WholeTree | un
     const below = node.below.filter(isKept);
     Object.assign(node, { steps: own, passed: passed.steps, unread, marked, below });
   });
-  const tree = await withPayloads(treeOf(root), (shown) =>
-    large.has(shown.id) ? readView(store, shown, revision) : shown,
-  );
-  return { ...tree, revision, ...(nodes.size > TASKS_MAX && { partial: true }) };
+  const tree = await withLargeValues(store, treeOf(root), large, revision);
+  return { ...tree, ...(nodes.size > TASKS_MAX && { partial: true }) };
+}
+
+/** Reads the shown tasks again that are among the `large` ones, as far as there is room. */
+async function withLargeValues(
+  store: Store,
+  outline: TaskTree,
+  large: ReadonlyMap<string, number>,
+  revision: Revision,
+): Promise<WholeTree> {
+  let bytes = 0;
+  const tree = await withPayloads(outline, (shown) => {
+    bytes += large.get(shown.id) ?? 0;
+    const isRead = large.has(shown.id) && bytes <= LISTED_BYTES_MAX;
+    return isRead ? readView(store, shown, revision) : shown;
+  });
+  return { ...tree, revision, ...(bytes > LISTED_BYTES_MAX && { valuesOmitted: true }) };
 }
 
 /** The result of the step that has ended at `endedAt`, or the value of its signal. */

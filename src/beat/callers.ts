@@ -27,6 +27,7 @@ import { Wakeup } from "../base/async/wakeup.ts";
 import { dropDuePart, promotePart } from "../broker/moves/promote.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import { listAll } from "../coordination/follower.ts";
+import { readInBatches } from "../store/bounded-reads.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { afterKey, type KeyRange } from "../store/range.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
@@ -217,9 +218,8 @@ class Callers implements ActingSink {
       .slice(0, most);
     let changed = heads.some(({ revision }) => revision < since);
     let skipped = 0;
-    for (let index = 0; index < entries.length; index += READS_AT_ONCE) {
-      const some = entries.slice(index, index + READS_AT_ONCE);
-      const parts = await Promise.all(some.map((it) => partOf(store, it, clock.now(), reserved)));
+    const decide = (entry: Entry, store: Store) => partOf(store, entry, clock.now(), reserved);
+    for await (const parts of readInBatches(store, entries, decide, READS_AT_ONCE)) {
       const wanted = parts.filter((part) => part !== undefined);
       skipped += parts.length - wanted.length;
       if ((await commitEach(store, wanted)).includes(false)) changed = true;

@@ -20,11 +20,11 @@
  * If the process dies, the next leader continues; without any, entries wait.
  */
 
-import { inLanes } from "../base/async/lanes.ts";
 import { holderOf } from "../broker/moves/claim-holder.ts";
 import { claimWrites, DEBOUNCE_POLL_MS } from "../broker/moves/claim-part.ts";
 import { endOverdue, forceAt, overdueState } from "../broker/moves/overdue.ts";
 import { wakeForMail } from "../broker/moves/signal.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { del, keyAbsent, keyUnchanged, type Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
@@ -59,7 +59,9 @@ export function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise<void>
     timeOf: (key: string) => parseDeadlineKey(key)?.at,
     handle: async (entries: readonly Entry[], now: number) => {
       const find = publishedOnce(beat.store);
-      const dealtWith = await inLanes(entries, (entry) => judge(beat, entry, now, find));
+      const dealtWith = await readBounded(beat.store, entries, (entry, store) =>
+        judge({ ...beat, store }, entry, now, find),
+      );
       return dealtWith.every(Boolean);
     },
   };

@@ -14,15 +14,15 @@
  * state of the ended task, so any number of these loops is harmless.
  */
 
-import { inLanes } from "../base/async/lanes.ts";
 import { pause } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { cancelBelow, cancelSteps } from "../broker/moves/cancel-steps.ts";
 import { endedBy } from "../broker/moves/over.ts";
 import { startDeferred } from "../broker/retry/deferral.ts";
 import type { MissingSince } from "../broker/retry/missing-hooks.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { keyUnchanged } from "../store/part.ts";
-import type { Entry, Revision, WatchBatch } from "../store/store.ts";
+import type { Entry, Revision, Store, WatchBatch } from "../store/store.ts";
 import { idOfOverKey, OVER_RANGE } from "../task/keys/step-keys.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { isBeingRemoved, mustKeepEntries, readOr } from "../task/read/task-reader.ts";
@@ -101,7 +101,8 @@ class Leftovers implements ActingSink {
       const now = clock.monotonic();
       const due = [...this.#trees.values()].filter(({ dueAt }) => dueAt <= now);
       if (due.length > 0) {
-        await inLanes(due.slice(0, TREES_AT_ONCE), (tree) => this.#goOn(tree));
+        const some = due.slice(0, TREES_AT_ONCE);
+        await readBounded(this.#beat.store, some, (tree, store) => this.#goOn(tree, store));
         await pause(this.#beat, PAUSE_MS, signal);
         continue;
       }
@@ -126,8 +127,8 @@ class Leftovers implements ActingSink {
   }
 
   /** Gives a tree its turn. */
-  async #goOn(tree: Tree): Promise<void> {
-    const { store, clock } = this.#beat;
+  async #goOn(tree: Tree, store: Store): Promise<void> {
+    const { clock } = this.#beat;
     const { entry } = tree;
     const { key } = entry;
     // Moves it to the end of the queue.
@@ -135,7 +136,7 @@ class Leftovers implements ActingSink {
     const ended = await endedBy(store, entry);
     if (!ended || mustKeepEntries(ended)) return this.#forget(tree);
     const { task } = ended;
-    if (task && isBeingRemoved(task)) return this.#remove(tree, task);
+    if (task && isBeingRemoved(task)) return this.#remove(tree, task, store);
     if (tree.stateRevision !== ended.stateRevision) {
       Object.assign(tree, {
         stateRevision: ended.stateRevision,
@@ -150,7 +151,7 @@ class Leftovers implements ActingSink {
       if (!done) return;
       tree.left = value;
     }
-    if (task && isDeferred(task.state)) return this.#start(tree, task);
+    if (task && isDeferred(task.state)) return this.#start(tree, task, store);
     if (tree.left.length > 0) {
       tree.dueAt = clock.monotonic() + POLL_MS;
       return;
@@ -161,8 +162,8 @@ class Leftovers implements ActingSink {
     this.#forget(tree);
   }
 
-  async #start(tree: Tree, task: StoredTask): Promise<void> {
-    const { store, clock } = this.#beat;
+  async #start(tree: Tree, task: StoredTask, store: Store): Promise<void> {
+    const { clock } = this.#beat;
     tree.missingSince ??= new Map();
     const waits = tree.left?.length
       ? { steps: tree.left, next: tree.left[0] }
@@ -174,8 +175,8 @@ class Leftovers implements ActingSink {
     tree.dueAt = clock.monotonic() + tree.pollMs;
   }
 
-  async #remove(tree: Tree, task: StoredTask): Promise<void> {
-    const { store, clock } = this.#beat;
+  async #remove(tree: Tree, task: StoredTask, store: Store): Promise<void> {
+    const { clock } = this.#beat;
     if (!tree.removal) {
       tree.removal = removingTree(store, removalOf(task));
       tree.dueAt = clock.monotonic() + REMOVAL_MS;

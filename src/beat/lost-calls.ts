@@ -10,11 +10,11 @@
  * Each write is guarded by what was read, so any number of these loops is harmless.
  */
 
-import { inLanes } from "../base/async/lanes.ts";
 import { pause } from "../base/async/loop.ts";
 import { releaseHolds } from "../broker/limits/held-permits.ts";
 import { lateExitPart } from "../broker/moves/late-exit.ts";
 import { lateResultPart } from "../broker/moves/late-result.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { del, type Part } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
@@ -59,14 +59,15 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
     absent = new Map(
       gone.map(({ record: { incarnation } }) => [incarnation, absent.get(incarnation) ?? now]),
     );
-    await inLanes(all, async (call) => {
+    await readBounded(store, all, async (call, store) => {
       const { end, incarnation, at } = call.record;
       const since = absent.get(incarnation);
       const isReplaced = since !== undefined && lives?.has(call.agent);
       const mayReturn = !isReplaced && clock.now() < at + LATE_MS;
       if (isDown(call)) {
         if (isReplaced) await judgeCall(store, call, undefined, clock.now());
-      } else if (!end && since !== undefined) await judge(beat, call, now - since >= ABSENT_MS);
+      } else if (!end && since !== undefined)
+        await judge({ ...beat, store }, call, now - since >= ABSENT_MS);
       else if (end && !(end.is === "lost" && mayReturn)) await tidy(store, call, clock.now());
     });
     if (!signal.aborted && (await releaseHolds(store)) > 0) ms = POLL_MS;

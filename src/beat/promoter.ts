@@ -18,6 +18,7 @@ import { endOverdue, overdueState } from "../broker/moves/overdue.ts";
 import { dropDuePart, failDuePart, promotePart } from "../broker/moves/promote.ts";
 import { stayDeferredPart } from "../broker/retry/deferral.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
+import { readInBatches } from "../store/bounded-reads.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, Store } from "../store/store.ts";
 import { DEFAULT_RETENTION } from "../task/define/enqueue-options.ts";
@@ -73,9 +74,8 @@ function copyIn(due: Entry, now: number): SpecRecord | undefined {
 async function promoteRead(store: Store, dues: readonly Entry[], now: number): Promise<boolean> {
   const find = publishedOnce(store);
   let done = true;
-  for (let index = 0; index < dues.length; index += READS_AT_ONCE) {
-    const some = dues.slice(index, index + READS_AT_ONCE);
-    const found = await Promise.all(some.map((due) => partOf(store, due, now, find)));
+  const decide = (due: Entry, store: Store) => partOf(store, due, now, find);
+  for await (const found of readInBatches(store, dues, decide, READS_AT_ONCE)) {
     const parts = found.filter((part) => typeof part !== "boolean");
     // Several commits may be needed, because the errors of earlier attempts may be large.
     const applied = await commitEach(store, parts);

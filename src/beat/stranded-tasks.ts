@@ -7,9 +7,9 @@
  * running tasks that no live worker has (`orphaned-tasks.ts`).
  */
 
-import { inLanes } from "../base/async/lanes.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { failDuePart } from "../broker/moves/promote.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { keyAbsent, type Part, put } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
@@ -65,7 +65,9 @@ export async function findStrandedTasks(
     const page = await readTasks(reader, ranges[0], PAGE_KEYS);
     orphans.push(...(await orphansIn(store, page)));
     const reads = page.groups.map(({ id, entries }) => joinRecords(id, entries, page.revision));
-    tasks.push(...(await inLanes(reads, (read) => checkReadable(store, read, now))).flat());
+    tasks.push(
+      ...(await readBounded(store, reads, (read, store) => checkReadable(store, read, now))).flat(),
+    );
     damaged.push(
       ...reads.filter(({ unreadable, state }) => unreadable === "damaged-spec" && !state),
     );
@@ -74,7 +76,11 @@ export async function findStrandedTasks(
     else ranges.shift();
   }
   const unlisted = await withoutIndexEntry(store, damaged, keysMax);
-  tasks.push(...(await inLanes(unlisted ?? [], (read) => checkDamaged(store, read, now))).flat());
+  tasks.push(
+    ...(
+      await readBounded(store, unlisted ?? [], (read, store) => checkDamaged(store, read, now))
+    ).flat(),
+  );
   return { tasks, orphans, complete: ranges.length === 0 && unlisted !== undefined };
 }
 

@@ -50,6 +50,7 @@ import { type RunNow, readRunsToChange } from "../schedule/runs.ts";
 import { InvalidScheduleError } from "../schedule/schedule-errors.ts";
 import { decodeSchedule } from "../schedule/schedule-record.ts";
 import { reportAbbreviation } from "../schedule/zone-abbreviations.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import type { Part } from "../store/part.ts";
 import type { Entry, PartResult, Revision, Store, WatchBatch } from "../store/store.ts";
 import { type Additions, aroundEnqueue } from "../task/define/middleware.ts";
@@ -117,10 +118,8 @@ class Ticker implements ActingSink {
     const { clock } = this.#deps;
     while (!signal.aborted) {
       const due = [...this.#schedules.values()].filter((each) => this.#mayStep(each));
-      for (let at = 0; at < due.length && !signal.aborted; at += SCHEDULES_AT_ONCE) {
-        const some = due.slice(at, at + SCHEDULES_AT_ONCE);
-        await Promise.all(some.map((each) => this.#advance(each, signal)));
-      }
+      const advance = (each: Followed, store: Store) => this.#advance(each, store, signal);
+      await readBounded(this.#store, due, advance, SCHEDULES_AT_ONCE);
       await this.#wakeup.waitFor(this.#sleepMs(), clock, signal);
     }
   }
@@ -174,12 +173,12 @@ class Ticker implements ActingSink {
     return Math.max(0, ms);
   }
 
-  async #advance(first: Followed, signal: AbortSignal): Promise<void> {
+  async #advance(first: Followed, store: Store, signal: AbortSignal): Promise<void> {
     let followed: Followed | undefined = first;
     try {
       for (let steps = 0; followed && steps < STEPS_MAX && !signal.aborted; steps += 1) {
         if (!this.#mayStep(followed)) return;
-        followed = await this.#step(followed, signal);
+        followed = await this.#step(followed, store, signal);
       }
     } catch (error) {
       if (!(error instanceof InvalidScheduleError)) throw error;
@@ -193,11 +192,15 @@ class Ticker implements ActingSink {
   }
 
   /** Handles one instant; `undefined` if the schedule is gone. */
-  async #step({ stored }: Followed, signal: AbortSignal): Promise<Followed | undefined> {
+  async #step(
+    { stored }: Followed,
+    store: Store,
+    signal: AbortSignal,
+  ): Promise<Followed | undefined> {
     const { clock } = this.#deps;
     const { name, record } = stored;
     if (!isDue(record, clock.now()) && !hasBuffered(record)) return this.#remember(stored);
-    const runs = await readRunsToChange(this.#store, stored);
+    const runs = await readRunsToChange(store, stored);
     const step = nextStep(name, record, runs, clock.now());
     if (!step) {
       const cancels = record.definition.overlap === "cancelOther" && hasBuffered(record);

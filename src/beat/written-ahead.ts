@@ -6,7 +6,6 @@
  * tell which, so this module only reads, and `etask doctor` leaves the decision to a person.
  */
 
-import { inLanes } from "../base/async/lanes.ts";
 import { CLOCKS_APART_MS, isFromAhead } from "../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
@@ -16,7 +15,7 @@ import type { ScheduleRecord } from "../schedule/schedule-record.ts";
 import type { Store } from "../store/store.ts";
 import { idOfDueKey, laterDueRange, parseTaskKey, tasksRange } from "../task/keys/keyspace.ts";
 import { sequenceFloor } from "../task/keys/ready-keys.ts";
-import { readOutline } from "../task/read/outline.ts";
+import { readOutlines } from "../task/read/outline.ts";
 import { readOr, type StoredTask } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { decodeDue } from "../task/records/decode.ts";
@@ -49,7 +48,7 @@ export async function tasksFromAhead(store: Store, now: number): Promise<TaskFro
     }),
     ...generated.entries.flatMap(({ key }) => parseTaskKey(key)?.id ?? []),
   ]);
-  const tasks = await inLanes([...ids], (id) => readOutline(store, id));
+  const tasks = await readOutlines(store, [...ids]);
   return tasks.flatMap((task) => (task && fromAhead(task, now)) ?? []);
 }
 

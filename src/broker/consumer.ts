@@ -30,7 +30,7 @@ import { handKey, workerKey } from "../task/keys/keyspace.ts";
 import { usesSeeds } from "../task/processes/known-layout.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { refusedKey } from "../task/processes/stopping-key.ts";
-import { resultOf } from "../task/read/task-payloads.ts";
+import { bytesMaxOf, resultOf } from "../task/read/task-payloads.ts";
 import { readOr, readTask } from "../task/read/task-reader.ts";
 import { decodeReady } from "../task/records/decode.ts";
 import { openLimits, waitingKey } from "../task/records/index-entries.ts";
@@ -305,7 +305,7 @@ export class Consumer {
       progress: this.#reporterOf(attempt),
       succeed: async (given, ...extra) => {
         requireNoOptions("succeed", extra);
-        const result = resultOf(attempt.id, given, this.#resultBytesMax);
+        const result = resultOf(attempt.id, given, bytesMaxOf(spec, this.#resultBytesMax));
         await finish({ kind: "succeeded", result });
       },
       fail: async (error, ...extra) => {

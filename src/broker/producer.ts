@@ -10,6 +10,7 @@ import { FOLLOWS_REQUEST, unwritten } from "../store/inbox.ts";
 import type { Part } from "../store/part.ts";
 import type { PartResult, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
+import { explainedIfTooLarge } from "../task/changes/too-large.ts";
 import { claimOf } from "../task/define/claim.ts";
 import type {
   Coming,
@@ -299,7 +300,9 @@ export class Producer {
       return await this.#enqueueOnce(encoded, store, signal, extras);
     } catch (error) {
       const { id } = encoded.spec;
-      if (!(error instanceof TaskCancellingError) || error.holder !== id) throw error;
+      if (!(error instanceof TaskCancellingError) || error.holder !== id) {
+        throw explainedIfTooLarge(error);
+      }
       const task = await readTask(store, id);
       if (task && !(isBeingRemoved(task) && (await removeWorkflow(store, task)))) throw error;
       return this.#enqueueOnce(encoded, store, signal, extras);

@@ -1,6 +1,6 @@
-import { inLanes } from "../base/async/lanes.ts";
 import { pause, type Runtime } from "../base/async/loop.ts";
 import { isEtaskError } from "../base/errors.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { COMMIT_PARTS_MAX, PART_OPS_MAX } from "../store/limits.ts";
 import { del, keyUnchanged, type Part } from "../store/part.ts";
 import { getSince } from "../store/read-since.ts";
@@ -62,13 +62,20 @@ export async function sweepEntries(
     await Promise.all(Array.from({ length: atOnce }, lane));
   };
   const sweepWorkflows = async (group: readonly Entry[]) => {
-    const small = await inLanes(group, (entry) => wholeRemoval(store, entry), READS_AT_ONCE);
+    const small = await readBounded(
+      store,
+      group,
+      (entry, store) => wholeRemoval(store, entry),
+      READS_AT_ONCE,
+    );
     for (const chunk of chunksOf(small)) await remove(chunk);
     // Everything that belongs to a task is removed first, and the task with its entry last.
     const others = group.filter((entry) => !swept.has(entry));
-    const freed = await inLanes(
+    const freed = await readBounded(
+      store,
       others,
-      async (entry) => (signal.aborted ? null : removeBelongings(store, entry).catch(stayIfFull)),
+      async (entry, store) =>
+        signal.aborted ? null : removeBelongings(store, entry).catch(stayIfFull),
       SWEEP_WRITES_MAX / DELETIONS_MAX,
     );
     for (const chunk of chunksOf(freed)) await remove(chunk);

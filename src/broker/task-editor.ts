@@ -2,6 +2,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
 import type { IdSource } from "../base/time/ids.ts";
 import type { BytesMax } from "../base/values/payload.ts";
+import type { ItemView } from "../store/bounded-reads.ts";
 import type { Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import { actOnTask } from "../task/changes/actions.ts";
@@ -66,6 +67,19 @@ export class TaskEditor implements TaskControl {
     this.#payloadBytesMax = payloadBytesMax;
     this.#registry = registry;
     this.#nextSequence = nextSequence;
+  }
+
+  /** The same editor for one of many tasks. */
+  through(view: ItemView): TaskEditor {
+    return new TaskEditor(
+      view(this.#store),
+      this.#runtime,
+      this.#payloadBytesMax,
+      this.#nextSequence,
+      this.#registry,
+      this.#order,
+      this.#layout,
+    );
   }
 
   async update(id: string, change: EditOptions, method = "update"): Promise<Revision> {

@@ -4,9 +4,9 @@
  * Users who may see only a part of an error get groups based on that part, and keys that reveal no
  * more.
  */
-import { inLanes } from "../base/async/lanes.ts";
 import { commonMessage } from "../base/text/common-message.ts";
 import type { DeadLetter, Store } from "../index.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { redactedLetter } from "../task/query/dead-letter.ts";
 import type { Redaction } from "./redaction.ts";
 
@@ -31,10 +31,14 @@ export async function groupFailures(
   const groups = gathered(letters.map((letter) => groupOf(letter, [letter])));
   if (!redacts) return groups;
   // Reading every task would cost too much, so the newest one represents its group.
-  const shown = await inLanes(groups.slice(0, GROUPS_SHOWN_MAX), async ({ last, letters: own }) => {
-    const seen = await redactedLetter(store, last, redact);
-    return seen ? [groupOf(seen, own)] : [];
-  });
+  const shown = await readBounded(
+    store,
+    groups.slice(0, GROUPS_SHOWN_MAX),
+    async ({ last, letters: own }, store) => {
+      const seen = await redactedLetter(store, last, redact);
+      return seen ? [groupOf(seen, own)] : [];
+    },
+  );
   return gathered(shown.flat());
 }
 

@@ -1,7 +1,7 @@
-import { inLanes } from "../base/async/lanes.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { recordedCall } from "../broker/nodes/calls.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import type { Store } from "../store/store.ts";
 import { isUnderWay, listAcceptances } from "../task/nodes/acceptances.ts";
 import { readTask } from "../task/read/task-reader.ts";
@@ -14,7 +14,7 @@ const READS_MAX = 200;
 export async function checkAbandonedCalls(store: Store, now: number): Promise<Finding[]> {
   const calls = (await listAcceptances(store)).filter(isUnderWay);
   calls.sort((a, b) => a.revision - b.revision);
-  const found = await inLanes(calls.slice(0, READS_MAX), async (call) => {
+  const found = await readBounded(store, calls.slice(0, READS_MAX), async (call, store) => {
     const task = await readTask(store, call.id);
     const endedAt = task?.state?.at ?? call.record.at;
     if (task?.state?.state === "running" || now - endedAt < GRACE_MS) return [];

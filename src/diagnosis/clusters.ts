@@ -14,7 +14,7 @@ import { failureText } from "../task/failure.ts";
 import { MINUTES_KEPT_MS } from "../task/keys/stat-keys.ts";
 import { placeText } from "../task/keys/worker-name.ts";
 import { type LiveWorker, readWorkers } from "../task/read/live-workers.ts";
-import { readOutline } from "../task/read/outline.ts";
+import { readOutlines } from "../task/read/outline.ts";
 import { readEachRelease } from "../task/read/read-statistics.ts";
 import { readReleases } from "../task/read/releases.ts";
 import { type AttemptView, type TaskView, viewOf } from "../task/read/view.ts";
@@ -227,7 +227,7 @@ async function findingOf(
 ): Promise<Finding> {
   const { kind, subject, rows, others } = cluster;
   const { name, worker, tasks } = rows.reduce((a, b) => (b.failed > a.failed ? b : a));
-  const stored = (await inLanes(tasks, (id) => readOutline(store, id))).find(Boolean);
+  const stored = (await readOutlines(store, tasks)).find(Boolean);
   const view = stored && viewOf(stored);
   const task = stored && see(viewOf(stored));
   const tag = task?.tags.find((each) => digestOf(each) === subject);

@@ -10,7 +10,7 @@ import { OWN_TIME } from "../broker/why/rules.ts";
 import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
-import { readOutline } from "../task/read/outline.ts";
+import { readOutlines } from "../task/read/outline.ts";
 import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { readTimesByType } from "../task/read/usual-times.ts";
@@ -44,9 +44,7 @@ export async function checkDurations(scene: Scene, work: HeldWork): Promise<Find
   const started = due.filter(({ spec }) => !spec);
   const waiting = work.queues.flatMap(({ held }) => held.map(({ first }) => ({ id: first })));
   const some = [running, started, waiting].flatMap((list) => list.slice(0, READS_MAX));
-  const read = await inLanes([...new Set(some.map(({ id }) => id))], (id) =>
-    readOutline(store, id),
-  );
+  const read = await readOutlines(store, [...new Set(some.map(({ id }) => id))]);
   const tasks = read.filter((task) => task !== undefined);
   const late = tasks
     .flatMap((task) => {

@@ -1,9 +1,9 @@
 /** How a group of tasks relates to other findings; see `causes.ts`. */
 
-import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import type { See, WhyReason } from "../broker/why/reason.ts";
 import { RULES } from "../broker/why/rules.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import type { Store } from "../store/store.ts";
 import { isId } from "../task/keys/names.ts";
 import { decodeSelector } from "../task/nodes/node-selector.ts";
@@ -22,7 +22,9 @@ const DEPTH_MAX = 3;
 export async function sampleOf(store: Store, ends: readonly { id: string }[]): Promise<TaskView[]> {
   const stride = Math.ceil(ends.length / COMPARED_MAX);
   const some = ends.toReversed().filter((_, index) => index % stride === 0);
-  return (await inLanes(some, ({ id }) => originOf(store, id))).flatMap((task) => task ?? []);
+  return (await readBounded(store, some, ({ id }, store) => originOf(store, id))).flatMap(
+    (task) => task ?? [],
+  );
 }
 
 async function originOf(store: Store, id: string, depth = 0): Promise<TaskView | undefined> {

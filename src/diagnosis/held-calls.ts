@@ -5,7 +5,7 @@ import { counted } from "../base/text/counted.ts";
 import { isNodeDown, listNodes } from "../broker/nodes/list.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { downText, isHeldCall } from "../broker/why/why-held-call.ts";
-import { readOutline } from "../task/read/outline.ts";
+import { readOutlines } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { tasksAbove } from "../task/steps/above.ts";
@@ -35,7 +35,7 @@ export async function checkHeldCalls(
   );
   return inLanes(types.slice(0, TYPES_MAX), async ([name, own]) => {
     const first = own[0] as StoredTask;
-    const read = await inLanes(tasksAbove(first.spec), (id) => readOutline(store, id));
+    const read = await readOutlines(store, tasksAbove(first.spec));
     const above = read.flatMap((task) => task?.spec ?? []);
     const blocked = above[0] ? `, so ${above[0].name} is blocked` : "";
     const held = `${counted(own.length, `${name} task`)} ${own.length === 1 ? "is" : "are"}`;

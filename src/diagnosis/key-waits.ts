@@ -1,11 +1,10 @@
-import { inLanes } from "../base/async/lanes.ts";
 import { counted } from "../base/text/counted.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shellWord } from "../base/text/shell-word.ts";
 import { ageText } from "../base/time/duration.ts";
 import { placeText } from "../task/keys/worker-name.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
-import { readOutline } from "../task/read/outline.ts";
+import { readOutlines } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
 import { placeTraits } from "./causes.ts";
 import { advise, error, FACTS, type Finding, type Scene } from "./finding.ts";
@@ -21,7 +20,7 @@ export async function checkKeyWaits(
     .flatMap((worker) => (worker.keyWaits ? { ...worker.keyWaits, worker } : []))
     .sort((a, b) => a.at - b.at);
   const ids = held.flatMap(({ tasks }) => tasks).slice(0, READS_MAX);
-  const read = await inLanes(ids, (id) => readOutline(store, id));
+  const read = await readOutlines(store, ids);
   const tasks = read.flatMap((task) => (task?.state?.state === "running" ? see(viewOf(task)) : []));
   if (!held[0] || !tasks[0]) return [];
   const { id, queue } = tasks[0];

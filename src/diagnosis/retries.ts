@@ -1,11 +1,11 @@
 /** Finds tasks whose attempts fail and will be retried. */
 
-import { inLanes } from "../base/async/lanes.ts";
 import { readRefusal } from "../broker/why/why-running.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
 import type { Store } from "../store/store.ts";
 import { IDENTITY_KEY, parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspace.ts";
-import { readOutline } from "../task/read/outline.ts";
+import { readOutline, readOutlines } from "../task/read/outline.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
@@ -43,7 +43,7 @@ export async function readRetrying(
   const { entries, more } = await new PageReader(store).range(RETRY_RANGE, { limit: READS_MAX });
   const indexed = entries.flatMap(({ key }) => parseTroubleKey(key)?.id ?? []);
   const ids = new Set([...indexed, ...others.slice(0, READS_MAX)]);
-  const tasks = await inLanes([...ids], (id) => readOutline(store, id));
+  const tasks = await readOutlines(store, [...ids]);
   const paused = tasks.flatMap((task) =>
     task && isPaused(task.state) ? { view: viewOf(task), since: task.state?.pausedAt ?? 0 } : [],
   );
@@ -58,7 +58,7 @@ export async function readBlocked(
 ): Promise<Retrying[]> {
   // The first transactional step creates that key.
   if (ids.length === 0 || !(await store.get(IDENTITY_KEY))) return [];
-  const found = await inLanes(ids.slice(0, RUNNING_MAX), async (id) => {
+  const found = await readBounded(store, ids.slice(0, RUNNING_MAX), async (id, store) => {
     const task = await readOutline(store, id);
     const refusal = task && (await readRefusal(store, now, task));
     if (!task || !refusal) return [];

@@ -1,12 +1,12 @@
 /** Finds schedules whose runs do not take place, or should not. */
 
-import { inLanes } from "../base/async/lanes.ts";
 import { byWhom } from "../base/text/by-whom.ts";
 import { counted } from "../base/text/counted.ts";
 import { ageText } from "../base/time/duration.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { readSchedules } from "../schedule/change-schedule.ts";
 import type { ScheduleRecord, SkipReason } from "../schedule/schedule-record.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
 import { placeTraits } from "./causes.ts";
@@ -35,19 +35,23 @@ const SKIPPED: Readonly<Record<SkipReason, string | undefined>> = {
 
 /** At most one finding for each of the first 1,000 schedules. */
 export async function checkSchedules({ store, now }: Scene): Promise<Finding[]> {
-  const found = await inLanes(await readSchedules(store), async ({ name, record }) => {
-    const problem = problemOf(name, record, now);
-    if (!problem) return [];
-    const [kind, since, message, advice] = problem;
-    const finding = warning(`schedule-${kind}`, `schedule ${name} ${message}`, advice);
-    const last = message.endsWith(OVERLAP) ? record.runs.at(-1) : undefined;
-    const run = last && (await readOutline(store, last.id));
-    const traits = run ? placeTraits(viewOf(run)) : [];
-    if (kind === "late" && !record.paused) traits.push("due");
-    const action = kind === "dropped" ? "removeSchedule" : "resumeSchedule";
-    const facts = { traits, remedies: [{ action, schedule: name } as const] };
-    return [{ ...finding, key: `schedule ${name}`, since: new Date(since), [FACTS]: facts }];
-  });
+  const found = await readBounded(
+    store,
+    await readSchedules(store),
+    async ({ name, record }, store) => {
+      const problem = problemOf(name, record, now);
+      if (!problem) return [];
+      const [kind, since, message, advice] = problem;
+      const finding = warning(`schedule-${kind}`, `schedule ${name} ${message}`, advice);
+      const last = message.endsWith(OVERLAP) ? record.runs.at(-1) : undefined;
+      const run = last && (await readOutline(store, last.id));
+      const traits = run ? placeTraits(viewOf(run)) : [];
+      if (kind === "late" && !record.paused) traits.push("due");
+      const action = kind === "dropped" ? "removeSchedule" : "resumeSchedule";
+      const facts = { traits, remedies: [{ action, schedule: name } as const] };
+      return [{ ...finding, key: `schedule ${name}`, since: new Date(since), [FACTS]: facts }];
+    },
+  );
   return found.flat();
 }
 

@@ -1,7 +1,7 @@
-import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { whyUnread } from "../broker/why/why-unread.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { UNREAD_RANGE } from "../task/keys/signal-keys.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { advise, type Finding, type Scene, warning } from "./finding.ts";
@@ -12,7 +12,7 @@ const TASKS_MAX = 50;
 /** Tasks that have ended over signals from `signalOrStart`, by type. */
 export async function checkUnreadSignals({ store }: Scene): Promise<Finding[]> {
   const { entries, more } = await store.range(UNREAD_RANGE, { limit: TASKS_MAX });
-  const found = await inLanes(entries, async ({ key }) => {
+  const found = await readBounded(store, entries, async ({ key }, store) => {
     const task = await readOutline(store, key.slice(UNREAD_RANGE.start.length));
     return task ? (await whyUnread(store, task)).map((reason) => ({ task, reason })) : [];
   });

@@ -16,6 +16,7 @@ import { reasonsOf } from "../broker/why/why.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
 import { withRetryAdvice } from "../broker/why/why-retry.ts";
 import { BLOCKED, pausedForKey, whyPaused } from "../broker/why/why-scheduled.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
@@ -194,7 +195,7 @@ async function queued({ now }: Scene, { queues }: HeldWork): Promise<Group[]> {
 async function called(scene: Scene): Promise<Group[]> {
   const { store, see } = scene;
   const firsts = await firstOfEach(new PageReader(store), CALLS_RANGE, GROUPS_MAX);
-  const groups = await inLanes(firsts, async ({ key }) => {
+  const groups = await readBounded(store, firsts, async ({ key }, store) => {
     const { id, callee = "" } = parseCallKey(key) ?? {};
     const task = id === undefined ? undefined : await readTask(store, id);
     if (!task?.state?.calls) return [];

@@ -1,10 +1,10 @@
 /** Finds sleeping and delayed tasks that will have no worker when they are due, in a sample. */
 
-import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { canRun } from "../task/keys/canvas-names.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { missingWhenDue, workersOf } from "../task/read/missing-worker.ts";
@@ -37,7 +37,9 @@ export async function checkUnknownTypes(
   const suspects = due.filter((record) => mayBeUnknown(workers, record));
   const tasks = new Map<string, StoredTask | undefined>(read.map((task) => [task.id, task]));
   const unread = suspects.slice(0, READS_MAX).filter(({ id }) => !tasks.has(id));
-  await inLanes(unread, async ({ id }) => tasks.set(id, await readOutline(store, id)));
+  await readBounded(store, unread, async ({ id }, store) =>
+    tasks.set(id, await readOutline(store, id)),
+  );
   const left = [...tasks.values()].flatMap((task) => {
     const missing = task && missingWhenDue(workers, task);
     return missing && !mayBeDeploying(workers, task, now) ? { task, missing } : [];

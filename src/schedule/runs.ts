@@ -1,4 +1,6 @@
 /** The last runs of a schedule, with the states of their tasks. */
+
+import { readBounded } from "../store/bounded-reads.ts";
 import { StoreSince } from "../store/read-since.ts";
 import type { Store } from "../store/store.ts";
 import { readTask } from "../task/read/task-reader.ts";
@@ -14,7 +16,7 @@ export interface RunNow extends RunRecord {
 
 /** Adds their present states to runs. Reads only those tasks whose end is not recorded yet. */
 export function readRuns(store: Store, runs: readonly RunRecord[]): Promise<RunNow[]> {
-  return Promise.all(runs.map((run) => readRun(store, run)));
+  return readBounded(store, runs, (run, store) => readRun(store, run));
 }
 
 /**

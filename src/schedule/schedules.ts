@@ -13,6 +13,7 @@ import { BudgetCheck } from "../broker/limits/budget-check.ts";
 import { whoAndWhy } from "../broker/moves/cancel.ts";
 import { dropClaimPart, holderOf, requireJoinable } from "../broker/moves/claim-holder.ts";
 import { AGAIN, untilHeld } from "../coordination/until-held.ts";
+import { readBounded } from "../store/bounded-reads.ts";
 import { commitWith, type Extras } from "../store/extras.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey, inRange } from "../store/range.ts";
@@ -171,7 +172,12 @@ export class Schedules {
     const page = await reader.range({ start, end: SCHEDULES_RANGE.end }, { limit });
     const stored = schedulesIn(page.entries);
     const last = page.more ? page.entries.at(-1) : undefined;
-    const items = await Promise.all(stored.map((each) => viewed(store, each)));
+    const items = await readBounded(
+      store,
+      stored,
+      (each, store) => viewed(store, each),
+      stored.length,
+    );
     const next = last && nameOfKey(last.key);
     return { items, schedules: items, cursor: next, revision: page.revision };
   }

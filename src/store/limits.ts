@@ -1,5 +1,5 @@
 import type { Part, Write } from "./part.ts";
-import { InvalidCommitError } from "./store-errors.ts";
+import { type CommitExcess, InvalidCommitError } from "./store-errors.ts";
 
 /** Longest key. etcd has no limit; LMDB's page size sets one. */
 export const KEY_BYTES_MAX = 1_024;
@@ -158,9 +158,13 @@ export function checkedBytes(parts: readonly Part[], limits: AllLimits): number 
     bytes += partBytes(part);
   }
   if (bytes > limits.commitBytesMax) {
-    throw new InvalidCommitError(
-      `A commit can have at most ${limits.commitBytesMax} bytes; got ${bytes}.`,
-    );
+    const bytesMax = limits.commitBytesMax;
+    throw tooLarge(`A commit can have at most ${bytesMax} bytes; got ${bytes}.`, {
+      of: "commit",
+      bytes,
+      bytesMax,
+      values: valuesIn(parts.flatMap(({ writes }) => writes)),
+    });
   }
   checkDisjoint(parts);
   return bytes;
@@ -180,15 +184,31 @@ function checkPart(part: Part, { valueBytesMax }: AllLimits): void {
   checkKeys(part);
   for (const write of writes) {
     if (write.op === "put" && write.value.byteLength > valueBytesMax) {
-      throw new InvalidCommitError(
-        `A value can have at most ${valueBytesMax} bytes; ${write.key} has ` +
-          `${write.value.byteLength}.`,
+      const bytes = write.value.byteLength;
+      throw tooLarge(
+        `A value can have at most ${valueBytesMax} bytes; ${write.key} has ${bytes}.`,
+        {
+          of: "record",
+          bytes,
+          bytesMax: valueBytesMax,
+          values: valuesIn([write]),
+        },
       );
     }
   }
   if (witness !== undefined && !puts(writes, witness)) {
     throw new InvalidCommitError(`The witness ${witness} is not a key that its part puts.`);
   }
+}
+
+function tooLarge(message: string, excess: CommitExcess): InvalidCommitError {
+  return Object.assign(new InvalidCommitError(message), { excess });
+}
+
+function valuesIn(writes: readonly Write[]): CommitExcess["values"] {
+  return writes.flatMap((write) =>
+    write.op === "put" ? { key: write.key, bytes: write.value.byteLength } : [],
+  );
 }
 
 function puts(writes: readonly Write[], key: string): boolean {

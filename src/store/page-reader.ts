@@ -21,7 +21,7 @@
  * the whole range, once per program; then the place is remembered.
  */
 import { remember } from "../base/collections/remember.ts";
-import { RANGE_LIMIT_MAX } from "./limits.ts";
+import { PAGE_BYTES, RANGE_LIMIT_MAX } from "./limits.ts";
 import { PassingStore } from "./passing-store.ts";
 import { afterKey, type KeyRange, prefixEnd } from "./range.ts";
 import type { Entry, RangeOptions, RangePage, Store } from "./store.ts";
@@ -47,8 +47,6 @@ const FEW_SHARE = 1 / 8;
 /** Target size of one read, once the size of entries is known, and its least number of entries. */
 const READ_BYTES = 4_194_304;
 const READ_ENTRIES_MIN = 8;
-/** Size at which a page ends early and reports that there is more. */
-const PAGE_BYTES_MAX = 33_554_432;
 /** Most range starts remembered per store. */
 const FIRST_PAGES_MAX = 1_000;
 
@@ -105,7 +103,7 @@ export class PageReader implements RangeSource {
       bytes += this.#weigh(read.entries);
       at = { revision: read.revision };
       const last = read.entries.at(-1);
-      if (read.more && last && entries.length < limit && bytes < PAGE_BYTES_MAX) {
+      if (read.more && last && entries.length < limit && bytes < PAGE_BYTES) {
         next = afterKey(last.key);
         continue;
       }

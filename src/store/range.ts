@@ -45,6 +45,12 @@ export function sizeOf(entries: readonly Entry[]): number {
   return entries.reduce((sum, { value }) => sum + value.byteLength, 0);
 }
 
+/** The page, without its entries if they exceed `bytesMax` of the options. */
+export function unlessTooLarge(page: RangePage, options: RangeOptions | undefined): RangePage {
+  const fits = options?.bytesMax === undefined || sizeOf(page.entries) <= options.bytesMax;
+  return fits ? page : { ...page, entries: [], more: true };
+}
+
 /** How many keys a range has. Visits each of them. */
 export async function countIn(store: Store, range: KeyRange): Promise<number> {
   return (await store.range(range, { limit: 1, count: true })).count ?? 0;

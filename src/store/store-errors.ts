@@ -69,6 +69,14 @@ export class StoreClosedError extends StoreError {
   }
 }
 
+/** @internal By how much a commit, or one of its values, is too large. */
+export interface CommitExcess {
+  readonly of: "commit" | "record";
+  readonly bytes: number;
+  readonly bytesMax: number;
+  readonly values: readonly { readonly key: string; readonly bytes: number }[];
+}
+
 /**
  * A commit breaks a rule or limit. If it is one of the contract, the caller has a bug; if it is one
  * of the server or of a proxy, that error is the `cause`. `applied` is `"unknown"` only after an
@@ -77,6 +85,8 @@ export class StoreClosedError extends StoreError {
 export class InvalidCommitError extends StoreError {
   readonly code = "INVALID_COMMIT";
   readonly applied: Applied;
+  /** @internal Set if it exceeds a size that the store states. */
+  declare excess?: CommitExcess;
 
   constructor(
     message: string,

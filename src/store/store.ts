@@ -155,6 +155,13 @@ export interface RangeOptions {
   readonly revision?: Revision;
   /** Also count all keys of the range, which visits each of them. Default false. */
   readonly count?: boolean;
+  /**
+   * Allows the store to withhold a page whose values have more bytes than this. It then returns no
+   * entries, and `more`. A store may ignore this.
+   *
+   * @internal
+   */
+  readonly bytesMax?: number;
 }
 
 /** One page of a range. */

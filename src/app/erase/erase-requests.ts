@@ -1,15 +1,16 @@
 /** Finds the calls of a tag that have committed, but have no task yet. */
-import { inLanes } from "../../base/async/lanes.ts";
 import { fieldsIn } from "../../base/values/json.ts";
 import { requestIn, tagsOfRequest } from "../../broker/requests/request-record.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { REFUSED_RANGE } from "../../task/keys/keyspace.ts";
 import { isId } from "../../task/keys/names.ts";
 import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
+import { readOutline } from "../../task/read/outline.ts";
 import { joinedId } from "../../task/read/requested-task.ts";
-import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
 
 const PAGE = 96;
 const NO_VALUE = new Uint8Array();
@@ -40,7 +41,7 @@ export async function requestsWithTag(
   const found: TaggedRequest[] = [];
   /** The request that will create each task, or `undefined` if that lacks the tag. */
   const coming = new Map<string, TaggedRequest | undefined>();
-  const read = async (entry: Entry) => {
+  const read = async (entry: Entry, store: Store) => {
     const record = requestIn(entry.value);
     const isChange = record.op === "signal" || record.op === "cancel";
     const tags = tagsOfRequest(record);
@@ -48,12 +49,12 @@ export async function requestsWithTag(
     if (!isId(record.id)) return [];
     const mayBelong = hasTag || isChange;
     const id = mayBelong ? await joinedId(store, record.id) : record.id;
-    const task = mayBelong ? (await readRecords(store, id)).task : undefined;
+    const task = mayBelong ? await readOutline(store, id) : undefined;
     return [{ entry, id, task, isChange, tags, byUndo: record.task?.byUndo === true }];
   };
   for await (const page of pagesOf(new PageReader(store), REQUESTS_RANGE, { limit: PAGE })) {
     signal?.throwIfAborted();
-    for (const { tags, ...each } of (await inLanes(page.entries, read, PAGE)).flat()) {
+    for (const { tags, ...each } of (await readBounded(store, page.entries, read, PAGE)).flat()) {
       const { id, entry, isChange } = each;
       const task = each.task?.spec.tags?.includes(tag) ? each.task : undefined;
       const creator = isChange && !each.task && !tags ? coming.get(id) : undefined;
@@ -74,9 +75,15 @@ export async function refusedWithTag(store: Store, tag: string): Promise<TaggedR
     for (const entry of entries) {
       const { id, tags, byUndo } = fieldsIn(entry.value);
       if (!isId(id) || !Array.isArray(tags) || !tags.includes(tag)) continue;
-      const { task } = await readRecords(store, id);
+      const task = await readOutline(store, id);
       const own = task?.spec.tags?.includes(tag) ? task : undefined;
-      found.push({ entry, id, task: own, isChange: false, byUndo: byUndo === 1 });
+      found.push({
+        entry: { ...entry, value: NO_VALUE },
+        id,
+        task: own,
+        isChange: false,
+        byUndo: byUndo === 1,
+      });
     }
   }
   return found;

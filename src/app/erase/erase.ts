@@ -21,6 +21,7 @@ import { historyMsMax } from "../../beat/compactor.ts";
 import { cancelTask } from "../../broker/moves/cancel.ts";
 import { deleteRequest } from "../../broker/requests/remove-requests.ts";
 import { type StoredSchedule, schedulesIn } from "../../schedule/change-schedule.ts";
+import { readBounded, readInBatches } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged } from "../../store/part.ts";
 import { pagesOf, prefixRange } from "../../store/range.ts";
@@ -204,7 +205,7 @@ class Erasure {
       const wanted = page.tasks.filter((task) => !this.#whySpared(task));
       const tasks = await inLanes(wanted, (task) => this.#cancelled(task), PAGE);
       const calls = await this.#calls();
-      const remove = async (task: StoredTask | undefined) => {
+      const remove = async (task: StoredTask | undefined, store: Store) => {
         if (!task) return [];
         const reason = await whyKept(store, task, calls);
         const gone = reason ? [] : await eraseTask(store, task, calls, this.#trees);
@@ -215,7 +216,7 @@ class Erasure {
         if (gone.length > 0 && task.state?.hooks) waits = true;
         return gone;
       };
-      await cleanUpTrees(store, new Map((await inLanes(tasks, remove, PAGE)).flat()));
+      await cleanUpTrees(store, new Map((await readBounded(store, tasks, remove, PAGE)).flat()));
       if (this.#trees.length >= TREES_MAX) await this.#blank();
     }
     return waits;
@@ -314,10 +315,10 @@ class Erasure {
     const breather = new Breather(this.#clock);
     for await (const page of pagesOf(reader, prefixRange(prefixOf(tag)), { limit: PAGE })) {
       signal?.throwIfAborted();
-      const store = new StoreSince(this.#store, page.revision);
+      const since = new StoreSince(this.#store, page.revision);
       const unreadable: string[] = [];
       const gone = new Map<string, Revision>();
-      const taskOf = async (entry: Entry) => {
+      const taskOf = async (entry: Entry, store: Store) => {
         const id = idOfTagEntry(entry);
         const read = id === undefined ? undefined : await readRecords(store, id);
         if (!read || (read.unreadable && !read.task)) unreadable.push(id ?? entry.key);
@@ -327,9 +328,10 @@ class Erasure {
         else if (read.task.spec.tags?.includes(tag)) return [read.task];
         return [];
       };
-      const tasks = (await inLanes(page.entries, taskOf, PAGE)).flat();
-      if (!dryRun) await cleanUpTrees(store, gone);
-      yield { tasks, unreadable };
+      for await (const found of readInBatches(since, page.entries, taskOf, PAGE)) {
+        yield { tasks: found.flat(), unreadable: unreadable.splice(0) };
+      }
+      if (!dryRun) await cleanUpTrees(since, gone);
       if (breather.isDue) await breather.breathe();
     }
   }

@@ -10,7 +10,6 @@
  */
 import type { TaskTree } from "../../backend/task-tree.ts";
 import { type ChangePage, pollChanges } from "../../backend/watch-tasks.ts";
-import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
@@ -18,6 +17,7 @@ import { findWhy } from "../../broker/why/why.ts";
 import { OVERLAPS } from "../../schedule/resolve-schedule.ts";
 import { ScheduleNotFoundError } from "../../schedule/schedule-errors.ts";
 import { redactedSchedule, type ScheduleView } from "../../schedule/schedule-view.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import type { Revision } from "../../store/store.ts";
 import { readLog } from "../../task/attempts/log.ts";
 import { type ActionLog, readActions } from "../../task/changes/actions.ts";
@@ -230,7 +230,9 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     run: async ({ tasks, services: { store } }, options, { redact }) => {
       const page = await tasks.failed(options);
       if (!redact) return page;
-      const items = await inLanes(page.items, (each) => redactedLetter(store, each, redact));
+      const items = await readBounded(store, page.items, (each, store) =>
+        redactedLetter(store, each, redact),
+      );
       return { ...page, items: items.filter((each) => each !== undefined) };
     },
   }),

@@ -1,6 +1,7 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { TurnByKey } from "../../base/async/turn-by-key.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { PayloadTooLargeError } from "../../base/values/payload.ts";
 import { commitBulk } from "../../coordination/commit-bulk.ts";
 import type { BoundedStore } from "../../store/bounded-store.ts";
 import type { PartResult } from "../../store/store.ts";
@@ -21,7 +22,7 @@ import {
 import type { EncodedSpec } from "./spec.ts";
 
 /** After these errors, the task has certainly not been stored. */
-const REFUSALS = [TaskCancellingError, TagMismatchError, InvalidOptionsError];
+const REFUSALS = [TaskCancellingError, TagMismatchError, InvalidOptionsError, PayloadTooLargeError];
 
 /** The environment of an {@link EnqueueBatch}. */
 export interface EnqueueBatchDeps {

@@ -13,6 +13,7 @@
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -87,7 +88,7 @@ function holdWrites(record: HoldRecord): Write[] {
 export async function releaseHolds(store: Store, prefix = "", since = 0): Promise<number> {
   const holds = await listHolds(store, prefix, since);
   const calls = holds.length > 0 ? await listAcceptances(store, { since }) : [];
-  await inLanes(holds, async (hold) => {
+  await readBounded(store, holds, async (hold, store) => {
     if (calls.some((call) => callHolds(call, hold)) || (await isNeeded(store, hold))) return;
     const key = heldKey(hold.record);
     const writes = [del(key), del(hold.record.permit)];

@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/async/lanes.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
 import { listRunning } from "../../task/read/running-view.ts";
@@ -22,9 +22,9 @@ export async function lentTo(
   permits: readonly Pick<PermitRecord, "id" | "worker">[],
 ): Promise<LentTask[]> {
   const workers = new Set(permits.flatMap(({ id, worker }) => (id === undefined ? worker : [])));
-  const found = await inLanes([...workers], async (worker) => {
+  const found = await readBounded(store, [...workers], async (worker, store) => {
     const { tasks } = await listRunning(store, { worker });
-    return inLanes(tasks, async ({ id }) => {
+    return readBounded(store, tasks, async ({ id }, store) => {
       const { task, state } = await readRecords(store, id);
       const limit = task?.spec.limits?.find((each) => each.name === name);
       const runs = state?.state === "running" && state.worker === worker;

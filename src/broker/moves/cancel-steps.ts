@@ -13,6 +13,9 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
+import { PAGE_BYTES } from "../../store/limits.ts";
+import { sizeOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { handRange } from "../../task/keys/keyspace.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
@@ -46,18 +49,23 @@ export async function* cancelSteps(
   const running: string[] = [];
   const left: string[] = [];
   let waiting: StoredTask[] = [];
+  let bytes = 0;
   let seen = 0;
-  for await (const { task } of tasksBelow(store, id, { since })) {
+  for await (const { task, entries } of tasksBelow(store, id, { since })) {
     const { state, undo } = currentState(task.spec, task.state);
     // A step that has something to undo does not end at once either.
     if (state === "running" || (undo && !isFinal(state))) running.push(task.id);
     else if (task.spec.parent?.id === id && !isFinal(state)) waiting.push(task);
     seen += 1;
     if (seen === CHUNK) await stopRunning(store, runtime, ended);
-    if (waiting.length < CHUNK) continue;
+    if (waiting.at(-1) === task) bytes += sizeOf(entries);
+    const isChunk = waiting.length >= CHUNK;
+    if (!isChunk && bytes < PAGE_BYTES) continue;
     left.push(...(await endWaiting(store, runtime, ended, waiting)));
     waiting = [];
-    yield;
+    bytes = 0;
+    // A paused generator would keep its page of large tasks.
+    if (isChunk) yield;
   }
   const goOn = await cancelBelow(store, runtime, ended, running);
   left.push(...goOn.filter((step) => !step.includes("/", id.length + 1)));
@@ -87,7 +95,7 @@ export async function cancelBelow(
   for (const [level, steps] of levels.entries()) {
     // The revision at which their parents ended is not known for the levels below.
     const since = level === 0 ? stateRevision : 0;
-    await inLanes([...steps], async (step) => {
+    await readBounded(store, [...steps], async (step, store) => {
       if (await cancelOrphan(store, runtime, step, since)) ended.add(step);
     });
   }

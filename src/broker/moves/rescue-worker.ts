@@ -45,7 +45,7 @@ import { freePermitsOf } from "./permits.ts";
 import { forgetHandPart } from "./rescue.ts";
 import { RescueGrace } from "./rescue-grace.ts";
 import type { Remains } from "./suspects.ts";
-import { TaskRescue } from "./task-rescue.ts";
+import { type Rescue, TaskRescue } from "./task-rescue.ts";
 
 const TASKS_AT_ONCE = 200;
 const PARTS_AT_ONCE = 40;
@@ -125,14 +125,14 @@ export async function rescueWorker(
   for (let index = 0; index < ids.length; index += TASKS_AT_ONCE) {
     if (signal.aborted) return undefined;
     const some = ids.slice(index, index + TASKS_AT_ONCE);
-    const rescues = await rescue.judge(some);
-    // A worker that stops in good order leaves its tasks at their nodes.
-    const lost = rescues.filter((each) => "part" in each || !remains.stopping).map(({ id }) => id);
-    if (index === 0 && lost.length > 0 && !wasRestored) {
-      const count = lost.length + ids.length - some.length;
+    const note = async (rescues: readonly Rescue[], later: number) => {
+      // A worker that stops in good order leaves its tasks at their nodes.
+      const lost = rescues.filter((it) => "part" in it || !remains.stopping).map(({ id }) => id);
+      if (lost.length === 0) return;
+      const count = lost.length + later + ids.length - some.length;
       await noteLoss(store, { ...who, remains, at: runtime.clock.now(), ids: lost, count });
-    }
-    done = (await rescue.perform(rescues)) && done;
+    };
+    done = (await rescue.run(some, index === 0 && !wasRestored ? note : undefined)) && done;
   }
   const inUse = { tasks: rescue.left, isLent: (key: string) => grace.needsPermit(key) };
   if (done && hands.length > 0) done = await freePermitsOf(store, who.worker, goneAt, inUse);
@@ -166,7 +166,7 @@ export async function rescueOwn(
   const remains = { stopping: false, count: ids.length, newest: [], stray: "" };
   const from = keyPresent(workerKey(worker));
   const rescue = new TaskRescue(store, runtime, { ...own, by: worker, from, remains, accepted });
-  return (await rescue.perform(await rescue.judge(ids))) && rescue.left.size === 0;
+  return (await rescue.run(ids)) && rescue.left.size === 0;
 }
 
 /** The tasks that a worker took in one commit. */

@@ -18,6 +18,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { publish } from "../../base/events/events.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
+import { readInBatches } from "../../store/bounded-reads.ts";
 import type { Guard, Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -90,33 +91,46 @@ export class TaskRescue {
     this.#facts = facts;
   }
 
-  /** Decides about each task that still runs under the worker, in the order of `ids`. */
-  async judge(ids: readonly string[]): Promise<Rescue[]> {
-    const find = publishedOnce(this.#store);
-    const rescues = await inLanes(ids, (id) => this.#judge(id, find));
-    return rescues.filter((rescue) => rescue !== undefined);
-  }
-
   /**
-   * Commits the decisions, and decides again about each task that has changed since it was read.
-   * Returns false if some tasks were still changing after the last try.
+   * Decides about each task that still runs under the worker, in the order of `ids`, and commits
+   * that. Decides again about each task that has changed since it was read. Returns false if some
+   * tasks were still changing after the last try.
+   *
+   * `before` gets each batch of first decisions, and the number of tasks that come after it.
    */
-  async perform(rescues: readonly Rescue[]): Promise<boolean> {
-    let open = rescues;
+  async run(
+    ids: readonly string[],
+    before?: (rescues: readonly Rescue[], later: number) => Promise<void>,
+  ): Promise<boolean> {
+    let open = ids;
     for (let tries = 0; open.length > 0 && tries < TRIES_MAX; tries += 1) {
-      const atNodes = open.flatMap((each) => ("atNode" in each ? [each.atNode] : []));
-      const refused = (await inLanes(atNodes, (each) => this.#adopt(each))).flat();
-      const returned = open.filter((each) => "part" in each);
-      for (let index = 0; index < returned.length; index += PARTS_AT_ONCE) {
-        refused.push(...(await this.#commit(returned.slice(index, index + PARTS_AT_ONCE))));
+      const find = publishedOnce(this.#store);
+      const judge = (id: string, store: Store) => this.#judge(store, id, find);
+      const refused: string[] = [];
+      let later = open.length;
+      for await (const judged of readInBatches(this.#store, open, judge)) {
+        const rescues = judged.filter((rescue) => rescue !== undefined);
+        later -= judged.length;
+        if (tries === 0) await before?.(rescues, later);
+        refused.push(...(await this.#perform(rescues)));
       }
-      open = await this.judge(refused);
+      open = refused;
     }
     return open.length === 0;
   }
 
-  async #judge(id: string, find: FindPublished): Promise<Rescue | undefined> {
-    const store = this.#store;
+  /** Returns the ids of the tasks that must be judged again. */
+  async #perform(rescues: readonly Rescue[]): Promise<string[]> {
+    const atNodes = rescues.flatMap((each) => ("atNode" in each ? [each.atNode] : []));
+    const refused = (await inLanes(atNodes, (each) => this.#adopt(each))).flat();
+    const returned = rescues.filter((each) => "part" in each);
+    for (let index = 0; index < returned.length; index += PARTS_AT_ONCE) {
+      refused.push(...(await this.#commit(returned.slice(index, index + PARTS_AT_ONCE))));
+    }
+    return refused;
+  }
+
+  async #judge(store: Store, id: string, find: FindPublished): Promise<Rescue | undefined> {
     const { worker, batch, by, since, from, remains, accepted, grace } = this.#facts;
     const read = await readRecords(store, id);
     const { task, state, stateRevision: modRevision, readRevision } = read;

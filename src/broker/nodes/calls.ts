@@ -1,6 +1,6 @@
 /** The calls that occupy a node. */
-import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { agentKey, taskKey } from "../../task/keys/keyspace.ts";
 import { type Acceptance, isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
@@ -31,7 +31,7 @@ export interface NodeCall {
 export async function readRecordedCalls(store: Store, agent: string): Promise<NodeCall[]> {
   const accepted = (await listAcceptances(store, { agent })).filter(isUnderWay);
   accepted.sort((a, b) => a.revision - b.revision);
-  return inLanes(accepted, async (each) =>
+  return readBounded(store, accepted, async (each, store) =>
     recordedCall(store, each, await readTask(store, each.id)),
   );
 }
@@ -68,7 +68,7 @@ export async function readNodeCalls(store: Store, agent: string): Promise<NodeCa
 
 /** The calls that these running tasks say they make, with the names of the tasks. */
 async function readUnrecordedCalls(store: Store, ids: readonly string[]) {
-  const calls = await inLanes(ids, async (id) => {
+  const calls = await readBounded(store, ids, async (id, store) => {
     // Most tasks call no node, and their inputs may be large.
     const progress = await store.get(taskKey(id, "progress"));
     const task = progress && readOr(progress, decodeProgress)?.agent && (await readTask(store, id));
@@ -90,7 +90,7 @@ export async function withStrayCalls(
   if (!live?.strays?.length) return [...calls];
   const strays = straysOf(agent, live, await listAcceptances(store, { agent }));
   const missing = strays.filter(({ id }) => !calls.some((call) => call.id === id));
-  const others = await inLanes(missing, async ({ id, at }): Promise<NodeCall> => {
+  const others = await readBounded(store, missing, async ({ id, at }, store): Promise<NodeCall> => {
     const task = await readTask(store, id);
     const state = task && currentState(task.spec, task.state).state;
     return { id, name: task?.spec.name, state, status: "abandoned", startedAt: new Date(at) };

@@ -1,6 +1,6 @@
 /** All that one node has: its calls, its waiting tasks and its permits. */
-import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
@@ -35,7 +35,7 @@ export async function readNodeDetails(store: Store, name: string): Promise<NodeD
   const node = await requireNode(store, name);
   const waiters = await readNodeWaiters(store, name);
   const calls = await readNodeCalls(store, name);
-  const ofCalls = await inLanes(calls, (call) => permitsOfCall(store, call));
+  const ofCalls = await readBounded(store, calls, (call, store) => permitsOfCall(store, call));
   const held = (await listNodePermits(store, name)).map(
     ({ limit, key, task, overdue }): NodePermitView => ({
       limit,

@@ -2,6 +2,7 @@
 
 import { inLanes } from "../../base/async/lanes.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { type KeyRange, pagesOf } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
@@ -53,8 +54,9 @@ export async function readNodeWaiters(store: Store, agent: string): Promise<Node
     candidatesIn(store, dueRange(INSTANT_MS_MAX), decodeDue, agent),
   ]);
   const ids = new Set([...[...line, ...expected].map(({ id }) => id), ...ready.ids, ...due.ids]);
-  const read = (id: string) => readWaiter(store, labelled.includes(id) ? undefined : agent, id);
-  const found = (await inLanes([...new Set([...ids, ...labelled])], read))
+  const read = (id: string, store: Store) =>
+    readWaiter(store, labelled.includes(id) ? undefined : agent, id);
+  const found = (await readBounded(store, [...new Set([...ids, ...labelled])], read))
     .filter((each) => each !== undefined)
     .sort((a, b) => (a.order < b.order ? -1 : 1));
   return {

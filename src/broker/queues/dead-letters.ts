@@ -109,8 +109,8 @@ function lettersOf(
 
 /** Reads failed tasks from a tag's index. */
 function taggedLettersOf(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
-  const letterOf = async (listed: Listed) => {
-    const task = await readTask(query.store, listed.id);
+  const letterOf = async (listed: Listed, store: Store) => {
+    const task = await readTask(store, listed.id);
     if (task?.state?.state !== "failed" || task.state.at > query.untilMs) return undefined;
     const { key, value } = failedEntry(task.spec, task.state);
     return (
@@ -122,7 +122,9 @@ function taggedLettersOf(query: Omit<Query, "order">): Promise<QueryPage<DeadLet
 
 /** Reads failed tasks for a filter that needs the whole task. */
 function checkedLettersOf(query: Omit<Query, "order">): Promise<QueryPage<DeadLetter>> {
-  const letterOf = async (listed: Listed) =>
-    listed.entry && (await matchOf(query, listed)) && readLetter(listed.entry);
+  const letterOf = async (listed: Listed, store: Store) =>
+    listed.entry &&
+    (await matchOf({ store, fits: query.fits }, listed)) &&
+    readLetter(listed.entry);
   return queryIndex({ ...query, order: "letters" }, letterOf);
 }

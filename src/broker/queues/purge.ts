@@ -9,10 +9,10 @@
  * change meanwhile, are read one by one.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import { CLOCKS_APART_MS, type Clock } from "../../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { del, keyUnchanged, type Part } from "../../store/part.ts";
 import { type KeyRange, pagesOf } from "../../store/range.ts";
@@ -132,7 +132,7 @@ async function* purge(
     const entries = page.entries.filter(({ modRevision }) => modRevision <= begin);
     const waiting = entries.flatMap((entry) => waitingIn(entry) ?? []);
     const left = await removeFresh(store, waiting);
-    const done = await inLanes(left, async ({ id }) => {
+    const done = await readBounded(store, left, async ({ id }, store) => {
       const { answer } = await changeTask(store, id, decide).catch(unlessGone);
       return answer;
     });

@@ -15,7 +15,7 @@ import {
   shardsOf,
 } from "../../task/keys/ready-keys.ts";
 import { type LiveWorker, readWorkers, slotsOf } from "../../task/read/live-workers.ts";
-import { readOutline } from "../../task/read/outline.ts";
+import { readOutlines } from "../../task/read/outline.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";
 import { sampleScheduled } from "../../task/read/scheduled-sample.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -326,7 +326,7 @@ async function quietQueues(store: Store, now: number): Promise<string[]> {
     sampleScheduled(store, now, READS_MAX),
   ]);
   const started = new Map(due.flatMap(({ id, name, spec }) => (spec ? [] : [[name, id] as const])));
-  const tasks = await inLanes([...started.values()], (id) => readOutline(store, id));
+  const tasks = await readOutlines(store, [...started.values()]);
   return [
     ...failed.flatMap(({ key }) => parseFailedKey(key)?.queue ?? []),
     ...due.flatMap(({ spec }) => spec?.queue ?? []),

@@ -1,4 +1,5 @@
 import { inLanes } from "../../base/async/lanes.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -53,7 +54,7 @@ export async function startableSoon(
   queue: string,
   until: number,
 ): Promise<Startable> {
-  const queueOf = async (entry: Entry): Promise<string | undefined> => {
+  const queueOf = async (entry: Entry, store: Store): Promise<string | undefined> => {
     const due = readOr(entry, decodeDue);
     if (!due || due.spec) return due?.spec?.queue;
     const task = await readTask(store, due.id);
@@ -61,7 +62,7 @@ export async function startableSoon(
   };
   let [count, looked] = [0, 0];
   for await (const { entries, more } of pagesOf(new PageReader(store), dueRange(until))) {
-    count += (await inLanes(entries, queueOf)).filter((each) => each === queue).length;
+    count += (await readBounded(store, entries, queueOf)).filter((each) => each === queue).length;
     looked += entries.length;
     if (more && looked >= SOON_READS_MAX) return { count, exact: false };
   }

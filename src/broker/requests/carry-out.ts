@@ -14,6 +14,7 @@ import { pagesOf } from "../../store/range.ts";
 import type { Entry, Revision } from "../../store/store.ts";
 import { InvalidCommitError, StoreError } from "../../store/store-errors.ts";
 import type { EncodedStore, PlainStore } from "../../store/views.ts";
+import { explainedIfTooLarge } from "../../task/changes/too-large.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
 import { PRESUMES_TAGS } from "../../task/enqueue/same-name.ts";
@@ -153,7 +154,7 @@ function planned(deps: RequestDeps, entry: Entry): Planned {
       } catch (error) {
         if (consumption.isDone) return;
         if (mayPass(error)) throw error;
-        await refuse(error);
+        await refuse(explainedIfTooLarge(error));
       }
       await deps.noteProgress?.(entry.key, at);
       if (task && request.given) await deps.noteSqlCall?.(task.name, request.given);

@@ -13,6 +13,7 @@ import { keyAbsent, type Part } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import type { PartResult, Store } from "../../store/store.ts";
 import { InvalidCommitError, StoreBusyError, StoreError } from "../../store/store-errors.ts";
+import { explainedIfTooLarge } from "../../task/changes/too-large.ts";
 import { CODEC_LAYOUT, DecodeFailedError } from "../../task/codec/codec.ts";
 import { decodePublished } from "../../task/enqueue/published-definition.ts";
 import { DEFINITIONS_RANGE } from "../../task/keys/definition-keys.ts";
@@ -60,9 +61,13 @@ export class RequestOrder {
     beforeGoingAhead?: () => unknown,
   ): Promise<T> {
     const call = { subjects: subjectsOfChange(requireId(id)), beforeGoingAhead };
-    return this.run(store, call, async (on) =>
-      act(on, store.inbox?.requests?.isUsed ? await joinedId(store, id) : id),
-    );
+    try {
+      return await this.run(store, call, async (on) =>
+        act(on, store.inbox?.requests?.isUsed ? await joinedId(store, id) : id),
+      );
+    } catch (error) {
+      throw explainedIfTooLarge(error);
+    }
   }
 
   /**

@@ -9,6 +9,7 @@
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
 import type { Store } from "../../store/store.ts";
+import { outlineOf } from "../../task/read/outline.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { hadAtMostOnce, hasBegunThisRun, mayHaveCalls } from "../../task/records/current.ts";
 import { stepOfTask } from "../../task/steps/forgotten-steps.ts";
@@ -37,7 +38,7 @@ export async function forgottenAtMostOnce(
   const undoneTasks = new Set(undoneIn(run));
   const found: TaskAtEnd[] = [];
   for await (const below of tasksBelow(store, id, { since })) {
-    const task = asEnded(amendedTask(below.task, run.amendment));
+    const task = asEnded(amendedTask(outlineOf(below.task), run.amendment));
     const [childName = ""] = task.id.slice(id.length + 1).split("/");
     if (undoneTasks.has(task.spec.parent?.id ?? "")) undoneTasks.add(task.id);
     if (undoneTasks.has(task.id) || !steps.has(stepOfTask(childName, run.records))) continue;

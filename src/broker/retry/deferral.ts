@@ -19,14 +19,15 @@
  * leading Beat does, and workers do if there is none (`deferred-runs.ts`).
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { del, type Part } from "../../store/part.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
+import { outlineOf } from "../../task/read/outline.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { isUndoing, ownDueAt } from "../../task/records/current.ts";
@@ -59,7 +60,7 @@ export async function openSteps(
 ): Promise<StoredTask[]> {
   const open: StoredTask[] = [];
   for await (const below of tasksBelow(store, id, { since })) {
-    if (!stepEnded(below) && open.push(below.task) >= most) break;
+    if (!stepEnded(below) && open.push(outlineOf(below.task)) >= most) break;
   }
   return open;
 }
@@ -132,7 +133,9 @@ export async function startDeferred(
 
 async function stopTakenBack(store: Store, failures: readonly ForgottenFailure[], at: number) {
   const takenBack = failures.filter(({ isTakenBack }) => isTakenBack);
-  const parts = await inLanes(takenBack, ({ task }) => stopHooks(store, task, at, undefined));
+  const parts = await readBounded(store, takenBack, ({ task }, store) =>
+    stopHooks(store, task, at, undefined),
+  );
   const changes = parts.flatMap(({ guards, writes }) => (writes[0] ? [{ guards, writes }] : []));
   if (changes.length > 0) await commitEach(store, changes);
 }

@@ -1,9 +1,10 @@
 /** The history of a task that has ended, as a manual retry reads it. */
 
-import { inLanes } from "../../base/async/lanes.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import type { TaskFailure } from "../../task/failure.ts";
+import { outlineOf } from "../../task/read/outline.ts";
 import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { generationOf, hasSteps, UNDO } from "../../task/records/current.ts";
 import { amendedEnd } from "../../task/records/next-state.ts";
@@ -62,11 +63,11 @@ export async function readEndedRun(
   if (amendment) amendSteps(id, records, amendment);
   takeForgotten(spec, records);
   const sorted = [...records].sort(([, one], [, other]) => one.created - other.created);
-  await inLanes(sorted, async ([key, { record }]) => {
+  await readBounded(store, sorted, async ([key, { record }], store) => {
     if (record.kind !== "task" || record.error) return;
     const read = await readRecords(store, `${id}/${key}`);
     requireSince(stateRevision, read.readRevision);
-    const child = read.task && asEnded(amendedTask(read.task, amendment));
+    const child = read.task && asEnded(amendedTask(outlineOf(read.task), amendment));
     const failed = child?.state.state === "succeeded" ? undefined : child;
     if (child) tasks.set(key, { ...child, failed });
   });

@@ -12,6 +12,7 @@
 import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { recordKey } from "../../task/keys/step-keys.ts";
+import { outlineOf } from "../../task/read/outline.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { isDeferred } from "../../task/records/current.ts";
@@ -57,7 +58,7 @@ export async function forgottenFailures(
     const key = await stepAbove(store, run.id, task);
     if (!isForgotten(run, key)) continue;
     const hooks = await awaitedHooks(store, task, run.byHook);
-    const failure = { task, hooks, isTakenBack: isForgottenByRetry(run, key) };
+    const failure = { task: outlineOf(task), hooks, isTakenBack: isForgottenByRetry(run, key) };
     if (hooks.length > 0 && found.push(failure) >= most) break;
   }
   return found;

@@ -8,12 +8,14 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { isEnvelope } from "../../base/values/envelope.ts";
 import { shown } from "../../base/values/options.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import type { RetryPlan } from "../../task/define/control.ts";
 import { findingsIn } from "../../task/indexes/lasting-findings.ts";
 import { lostByRetry } from "../../task/indexes/refused.ts";
 import { findingRange } from "../../task/keys/diagnosis-keys.ts";
 import { forgottenNodeKey } from "../../task/keys/node-keys.ts";
+import { outlineOf } from "../../task/read/outline.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing, loopRound } from "../../task/records/current.ts";
@@ -180,7 +182,7 @@ async function planHistory(
     )),
   ];
   const flows = children.filter(({ task }) => hasSteps(task.state));
-  const plans = await inLanes(flows, (child) =>
+  const plans = await readBounded(store, flows, (child, store) =>
     planChild(store, decision, child, choiceBelow(retried, child.key), place),
   );
   const within = flows.filter((_, index) => plans[index]?.repeats).map(({ key }) => key);
@@ -269,7 +271,7 @@ async function childrenOf(store: Store, { run, reruns, forgets }: StepsDecision)
   if (maps.size === 0) return children;
   for await (const { task } of tasksBelow(store, id, { since })) {
     const key = stepOfTask(task.id.slice(id.length + 1), run.records);
-    if (maps.has(key)) add(key, asEnded(amendedTask(task, run.amendment)));
+    if (maps.has(key)) add(key, asEnded(amendedTask(outlineOf(task), run.amendment)));
   }
   return children;
 }

@@ -3,6 +3,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { shown } from "../../base/values/options.ts";
+import { type BytesMax, enlarged } from "../../base/values/payload.ts";
 import { type Guard, keyAbsent, put, type Write } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
 import { hookHere } from "../../task/attempts/attempt-here.ts";
@@ -10,6 +11,7 @@ import { taskAsRead } from "../../task/changes/change.ts";
 import { TaskNotFoundError } from "../../task/failure.ts";
 import { isRaceKey, recordKey, removingKey } from "../../task/keys/step-keys.ts";
 import { isUnderWay, listAcceptances } from "../../task/nodes/acceptances.ts";
+import { bytesMaxOf, givenResultOf } from "../../task/read/task-payloads.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
 import { WITH_STEPS } from "../../task/records/form.ts";
@@ -31,6 +33,8 @@ import { stopHooks } from "./stop-hooks.ts";
 export interface GivenResult {
   readonly result: unknown;
   readonly resolved: ResolvedRecord;
+  /** The bound of a result without `largeResult`. */
+  readonly bytesMax: BytesMax;
 }
 
 /** What a resolve adds to its commit and its plan. */
@@ -62,7 +66,9 @@ export async function taskResolution(
   const at = spec.parent ? ended.at : given.resolved.at;
   const noFailure = { error: undefined, reason: undefined, cancel: undefined };
   const byHook = hookHere();
-  const changes = { ...noFailure, ...given, hooks: ended.hooks?.filter((id) => id !== byHook) };
+  const result = givenResultOf(id, given.result, bytesMaxOf(spec, given.bytesMax));
+  const otherHooks = ended.hooks?.filter((id) => id !== byHook);
+  const changes = { ...noFailure, result, resolved: given.resolved, hooks: otherHooks };
   const state = toEnded(ended, "succeeded", at, succeededMs, changes);
   const run = await runAgain(store, spec, { isResolve: true });
   const hooks = await stopHooks(store, task, given.resolved.at, byHook);
@@ -122,8 +128,9 @@ export function siblingWarnings({ name, tasks }: FailedStep, child: StoredTask):
 }
 
 function resolvedRecord({ key, name, stored }: FailedStep, given: GivenResult): StepRecord {
-  const { error: _error, ...record } = stored.record;
-  const { result, resolved } = given;
+  const { error: _error, large, ...record } = stored.record;
+  const { resolved, bytesMax } = given;
+  const result = givenResultOf(`step ${name}`, given.result, large ? enlarged(bytesMax) : bytesMax);
   if (!isUndoKey(key)) {
     // A signal without a value must differ from a timeout.
     const isBareSignal = record.kind === "signal" && result === undefined;

@@ -98,8 +98,10 @@ export async function resolveTask(
   requireBoolean("dryRun", dryRun);
   if (step !== undefined) requireText("step", step, 1_000);
   const given = {
-    result: givenResultOf(id, options.result, facts.bytesMax),
+    // Its bound is known once the step has been read.
+    result: givenResultOf(id, options.result, Number.POSITIVE_INFINITY),
     resolved: { at: facts.clock.now(), ...whoAndWhy(options) },
+    bytesMax: facts.bytesMax,
   };
   const edit = resolveManualRetry({ rerun, dryRun }, facts.clock.now());
   if (step !== undefined && rerun.includes(step)) {

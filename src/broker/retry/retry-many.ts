@@ -15,6 +15,7 @@ import {
   requireKnownKeys,
   requireOneOf,
 } from "../../base/values/options.ts";
+import type { ItemView } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import type { EditOptions } from "../../task/define/control.ts";
 import { actOnMany, type ManyProgress, type ManyWork } from "../../task/query/act-on-many.ts";
@@ -80,7 +81,7 @@ const WARNED_MAX = 1_000;
  */
 export async function retryMany(
   { store, clock }: { readonly store: Store; readonly clock: Clock },
-  retry: (id: string, change: EditOptions) => Promise<unknown>,
+  retry: (id: string, change: EditOptions, view: ItemView) => Promise<unknown>,
   options: RetryEndedOptions,
 ): Promise<RetryManyReport> {
   requireKnownKeys("retryMany", options, OPTIONS);
@@ -110,14 +111,14 @@ export async function retryMany(
   const start = place ? place.id : from;
   const warned: { id: string; warnings: string[] }[] = [];
   const edit = resolveEdit("retryMany change", change, clock.now());
-  const act: ManyWork["act"] = async (id, seen) => {
+  const act: ManyWork["act"] = async (id, seen, view) => {
     const task = skipWarnings ? await readTask(store, id) : undefined;
-    const warnings = task ? (await planRetry(store, task, edit)).warnings : [];
+    const warnings = task ? (await planRetry(view(store), task, edit)).warnings : [];
     if (warnings.length > 0) {
       if (warned.length < WARNED_MAX) warned.push({ id, warnings });
       return false;
     }
-    if (!dryRun) await retry(id, { ...change, ...seen });
+    if (!dryRun) await retry(id, { ...change, ...seen }, view);
     return true;
   };
   const { skipped, ...report } = await actOnMany(

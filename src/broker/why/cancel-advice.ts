@@ -1,7 +1,6 @@
 /** Says whom else the cancel of a task hits, wherever that cancel is the remedy. */
-import { inLanes } from "../../base/async/lanes.ts";
 import type { Store } from "../../store/store.ts";
-import { readOutline } from "../../task/read/outline.ts";
+import { readOutlines } from "../../task/read/outline.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps } from "../../task/records/current.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
@@ -18,7 +17,7 @@ export async function cancelAdvice(
     ...(hasSteps(state) ? [`Cancelling ${id} also stops its unfinished steps`] : []),
     ...(above[0] ? [`Cancelling ${id} fails workflow ${above[0]}, unless that handles it`] : []),
   ];
-  const tree = [...(await inLanes(above, (each) => readOutline(store, each))), task];
+  const tree = [...(await readOutlines(store, above)), task];
   const undoing = tree.find((each) => each?.state?.undo);
   if (!undoing) return { cautions, command: cancel };
   const undos =

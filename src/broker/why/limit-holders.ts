@@ -1,4 +1,4 @@
-import { inLanes } from "../../base/async/lanes.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { permitRange } from "../../task/keys/limit-keys.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
@@ -33,7 +33,7 @@ export async function holdersOf(
   const ids = [...permits, ...lent].flatMap(({ id }) => id ?? []).sort();
   const all = ids.map((id) => ({ id }));
   if (kind !== "running") return all;
-  const looked = await inLanes(permits.slice(0, READS_MAX), async (permit) =>
+  const looked = await readBounded(store, permits.slice(0, READS_MAX), async (permit, store) =>
     permit.id !== undefined && (await hangs(store, permit)) ? [permit] : [],
   );
   const hanging = looked.flat();

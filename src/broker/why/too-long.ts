@@ -1,10 +1,11 @@
 /** Decides whether one task has taken too long, by its `warnAfter` or by the times of its type. */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import { ageText, durationText } from "../../base/time/duration.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
+import { readOutline } from "../../task/read/outline.ts";
 import type { RunningTask } from "../../task/read/running-view.ts";
-import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
 import {
   readTimesByType,
   type TimesByType,
@@ -102,8 +103,8 @@ export async function behind(
   const leastMs = Math.min(...ages);
   if (!tasks[0] || leastMs < STALL_MS) return reason;
   const types = await readTimesByType(store, now);
-  const hung = await inLanes(tasks.slice(0, HOLDERS_MAX), async ({ id }) => {
-    const task = await readTask(store, id);
+  const hung = await readBounded(store, tasks.slice(0, HOLDERS_MAX), async ({ id }, store) => {
+    const task = await readOutline(store, id);
     if (!task) return undefined;
     const { name, warnMs } = task.spec;
     const ms = warnMs ?? OWN_TIME.running.factor * usualTime(types, name, "ran").ms;

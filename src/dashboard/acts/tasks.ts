@@ -14,6 +14,7 @@ import { readFailures } from "../../broker/queues/dead-letters.ts";
 import { planRetry } from "../../broker/retry/plan.ts";
 import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/contract.ts";
 import type { RetryManyReport, Revision, TaskState } from "../../index.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { isFinal } from "../../task/records/state.ts";
@@ -132,7 +133,7 @@ async function withoutWarned<T extends SeenTask>(
   if (!skipWarnings) return { tasks };
   const { store } = app.services;
   const edit = change.input === undefined ? {} : { input: { value: change.input } };
-  const warns = await inLanes(tasks, async ({ id }) => {
+  const warns = await readBounded(store, tasks, async ({ id }, store) => {
     const task = await readTask(store, id);
     const hasEnded = task?.state && isFinal(task.state.state);
     return hasEnded && (await planRetry(store, task, edit)).warnings.length > 0;

@@ -650,6 +650,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
     "properties": {
       "revision": {"type":"integer","format":"int64"},
       "partial": {"type":"boolean"},
+      "valuesOmitted": {"type":"boolean"},
       "task": {"$ref":"#/components/schemas/TaskView"},
       "queuedAt": {"type":"string","format":"date-time"},
       "startedAt": {"type":"string","format":"date-time"},

@@ -11,6 +11,7 @@ import { viewWork } from "../../broker/queues/work-view.ts";
 import { createJudge } from "../../broker/why/why-queue.ts";
 import type { TaskList, TaskTab } from "../../client/contract.ts";
 import type { DeadLetter, TaskFilter, TaskView } from "../../index.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { requireId } from "../../task/keys/names.ts";
 import {
   cursorFrom,
@@ -121,7 +122,7 @@ async function sameTasks(
   listed: readonly TaskView[],
 ): Promise<TaskView[]> {
   const known = new Map(listed.map((task) => [task.id, task]));
-  const found = await inLanes(ids, async (id) => {
+  const found = await readBounded(store, ids, async (id, store) => {
     const stored = known.has(id) ? undefined : await readOutline(store, id);
     return known.get(id) ?? (stored ? viewOf(stored) : []);
   });
@@ -196,9 +197,9 @@ async function inGroup(
     .filter(({ place }) => cursor === undefined || place < cursor)
     .toSorted((a, b) => (a.place < b.place ? 1 : -1));
   const page = places.slice(0, limit);
-  const read = await inLanes(page, async ({ id }) => {
-    const task = await readOutline(deps.store, id);
-    return task && matchOf({ store: deps.store, fits }, { id, task });
+  const read = await readBounded(deps.store, page, async ({ id }, store) => {
+    const task = await readOutline(store, id);
+    return task && matchOf({ store, fits }, { id, task });
   });
   const tasks = read.filter((task) => task !== undefined);
   const next = places.length > limit ? page.at(-1)?.place : undefined;

@@ -1,4 +1,3 @@
-import { inLanes } from "../../base/async/lanes.ts";
 import { MINUTE_MS, minuteOf } from "../../base/time/minute.ts";
 import { listNodes } from "../../broker/nodes/list.ts";
 import { viewWorkersWork } from "../../broker/queues/work-view.ts";
@@ -6,6 +5,7 @@ import type { WorkerList } from "../../client/contract.ts";
 import type { HeldTask, LostWorkerRow, WorkerRow } from "../../client/worker-answer.ts";
 import type { LostWorkerView, Store } from "../../index.ts";
 import { readAgents } from "../../kinds/rpc/list-agents.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { readEachWorker } from "../../task/read/read-statistics.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { paceOf } from "../worker-pace.ts";
@@ -27,7 +27,7 @@ export const WORKERS: View = {
     const { workers, running } = await viewWorkersWork(store);
     const until = minuteOf(now);
     const done = await readEachWorker(store, until - MINUTES * MINUTE_MS, until);
-    const rows = await inLanes(workers, async (worker) => {
+    const rows = await readBounded(store, workers, async (worker, store) => {
       const minutes = Math.ceil((until - worker.startedAt.getTime()) / MINUTE_MS);
       const held = running.tasks.filter((task) => task.worker === worker.id);
       return {
@@ -42,7 +42,9 @@ export const WORKERS: View = {
     const agents = (withNodes ? await readAgents(store) : []) as unknown as WorkerList["agents"];
     return {
       rows: rows as unknown as readonly WorkerRow[],
-      lost: await inLanes(lost.slice(0, LOST_MAX), (each) => becameOf(store, each)),
+      lost: await readBounded(store, lost.slice(0, LOST_MAX), (each, store) =>
+        becameOf(store, each),
+      ),
       agents,
       nodes: (withNodes ? await listNodes(store) : []) as unknown as NonNullable<
         WorkerList["nodes"]
@@ -59,17 +61,21 @@ function namesOf(
 ): Promise<readonly HeldTask[]> {
   const timeOf = ({ takenAt }: { readonly takenAt: Date | undefined }) => takenAt?.getTime() ?? 0;
   const first = held.toSorted((a, b) => timeOf(a) - timeOf(b)).slice(0, TASKS_MAX);
-  return inLanes(first, async ({ id, takenAt }) => {
+  return readBounded(store, first, async ({ id, takenAt }, store) => {
     const task = await readTask(store, id);
     return { id, name: task?.spec.name ?? id, since: takenAt?.toISOString() };
   });
 }
 
 async function becameOf(store: Store, worker: LostWorkerView): Promise<LostWorkerRow> {
-  const became = await inLanes(worker.tasks.slice(0, LOST_TASKS_MAX), async (id) => {
-    const task = await readTask(store, id);
-    const state = task ? (task.state?.state ?? "pending") : ("removed" as const);
-    return { id, name: task?.spec.name, state };
-  });
+  const became = await readBounded(
+    store,
+    worker.tasks.slice(0, LOST_TASKS_MAX),
+    async (id, store) => {
+      const task = await readTask(store, id);
+      const state = task ? (task.state?.state ?? "pending") : ("removed" as const);
+      return { id, name: task?.spec.name, state };
+    },
+  );
   return { ...(worker as unknown as Omit<LostWorkerRow, "became">), became };
 }

@@ -158,7 +158,7 @@ export class EmbeddedStore implements Store {
   }
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
-    return this.#past.range(rangeQuery(range, options));
+    return this.#past.range(rangeQuery(range, options), options);
   }
 
   async commit(parts: readonly Part[]): Promise<PartResult[]> {

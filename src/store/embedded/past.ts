@@ -1,6 +1,6 @@
 import { type Clock, nextTurn } from "../../base/time/clock.ts";
-import { keyRange, prefixRange } from "../range.ts";
-import type { RangePage, Revision } from "../store.ts";
+import { keyRange, prefixRange, unlessTooLarge } from "../range.ts";
+import type { RangeOptions, RangePage, Revision } from "../store.ts";
 import { storedRevision } from "./change.ts";
 import { type PastQuery, type RangeQuery, readEntry, readRange, requireKnown } from "./reading.ts";
 import type { Tables } from "./tables.ts";
@@ -42,13 +42,13 @@ export class Past {
   }
 
   /** One page of a range, now or at a past revision, as specified by `Store.range`. */
-  async range(query: RangeQuery): Promise<RangePage> {
+  async range(query: RangeQuery, options?: RangeOptions): Promise<RangePage> {
     let undone = this.#held.find(({ revision }) => revision === query.revision);
     // Otherwise the hundreds of reads of a view would follow each other without a pause.
     if (undone) await nextTurn(this.#clock);
     for (;;) {
       const found = this.#read((tables) => readRange(tables, query, undone));
-      if ("entries" in found) return found;
+      if ("entries" in found) return unlessTooLarge(found, options);
       undone = await this.#undoneFor(found);
     }
   }

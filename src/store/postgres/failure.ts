@@ -61,6 +61,9 @@ export const READ_ONLY_ADVICE: string =
 /** The server is starting, ending or overloaded, or the statement met another one. */
 const PASSING = /^(08|40|53|55P03|57|58)/;
 
+/** The disk, the memory, `temp_file_limit` or a limit of the server's program did not suffice. */
+const TOO_LARGE = ["53100", "53200", "53400", "54000"];
+
 /** The SQLSTATE of an error of the server. */
 export function sqlStateOf(error: unknown): string | undefined {
   const { code } = Object(error) as { readonly code?: unknown };
@@ -81,6 +84,11 @@ export function hasSqlState(error: unknown, ...states: readonly string[]): boole
 export function endsConnection(error: unknown): boolean {
   const state = sqlStateOf(error);
   return state === undefined || state === READ_ONLY || /^(08|57)/.test(state);
+}
+
+/** Whether a read that failed so may succeed if it asks for less. */
+export function needsSmallerRead(error: unknown): boolean {
+  return TOO_LARGE.includes(sqlStateOf(Object(error).cause) ?? "");
 }
 
 /** Whether the same statement may succeed later. */

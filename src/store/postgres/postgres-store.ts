@@ -143,7 +143,7 @@ export class PostgresStore implements Store, StoreUpkeep {
     const { revision, count = false } = options;
     const limit = requireInteger("limit", options.limit ?? RANGE_LIMIT_MAX, 1, RANGE_LIMIT_MAX);
     if (revision !== undefined) requireInteger("revision", revision, 1, Number.MAX_SAFE_INTEGER);
-    return this.#pages.read({ range, limit, revision, count });
+    return this.#pages.read({ range, limit, revision, count, bytesMax: options.bytesMax });
   }
 
   async commit(parts: readonly Part[]): Promise<PartResult[]> {

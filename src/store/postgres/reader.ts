@@ -5,11 +5,14 @@ import { afterKey, type KeyRange, prefixRange, sizeOf } from "../range.ts";
 import type { Entry, RangePage, Revision } from "../store.ts";
 import type { Row } from "./connection.ts";
 import type { Database } from "./database.ts";
+import { needsSmallerRead } from "./failure.ts";
 import { showsUseSql } from "./sql/waiting-requests.ts";
 import { boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 
 /** Most pages in one statement. */
 const TOGETHER_MAX = 64;
+/** After a page was too large for the server, each read asks for this many times fewer entries. */
+const LIMIT_DIVISOR = 8;
 /** Most intakes of one read, in case deposits keep coming: of all, and then of its own range. */
 const INTAKES_MAX = { all: 40, own: 500 };
 const OF_TASK = /^(task|log)\//;
@@ -20,6 +23,7 @@ export interface Wanted {
   readonly limit: number;
   readonly revision: Revision | undefined;
   readonly count: boolean;
+  readonly bytesMax?: number | undefined;
 }
 
 interface Waiting {
@@ -30,6 +34,10 @@ interface Waiting {
 /**
  * Reads pages. A statement costs more than a key, so the reads of one turn of the event loop share
  * one. Counts and reads of the past may take long, and go alone.
+ *
+ * The server builds a whole answer before it sends a byte. So the pages of a statement share
+ * {@link PAGE_BYTES}, and it withholds those that exceed their share. These are read again in two
+ * halves, one after the other. So are all pages of a statement that was too large for the server.
  */
 export class PageSource {
   readonly #database: Database;
@@ -42,24 +50,38 @@ export class PageSource {
     this.#clock = clock;
   }
 
-  /** Reads a page. The server ends one at 8 MiB, which may be within a task, so it is continued. */
   async read(wanted: Wanted): Promise<RangePage> {
-    let page = await this.#readOnce(wanted);
-    while (page.more && page.entries.length < wanted.limit && sizeOf(page.entries) < PAGE_BYTES) {
-      const { entries, revision } = page;
+    for (let most = wanted.limit; ; most = Math.ceil(most / LIMIT_DIVISOR)) {
+      try {
+        return await this.#readInSteps(wanted, most);
+      } catch (error) {
+        if (most === 1 || !needsSmallerRead(error)) throw error;
+      }
+    }
+  }
+
+  /**
+   * Reads a page, `most` entries at a time. The server also ends a step at 8 MiB, which may be
+   * within a task.
+   */
+  async #readInSteps(wanted: Wanted, most: number): Promise<RangePage> {
+    const page = await this.#readOnce({ ...wanted, limit: most });
+    if (!page.more || page.entries.length === 0) return page;
+    const entries = [...page.entries];
+    let bytes = sizeOf(entries);
+    let more = true;
+    while (more && entries.length < wanted.limit && bytes < PAGE_BYTES) {
       const range = { ...wanted.range, start: afterKey((entries.at(-1) as Entry).key) };
-      const limit = wanted.limit - entries.length;
-      const rest = await this.#readOnce({ range, limit, revision, count: false });
-      const all = [...entries];
-      let bytes = sizeOf(all);
+      const limit = Math.min(most, wanted.limit - entries.length);
+      const rest = await this.#readOnce({ range, limit, revision: page.revision, count: false });
+      more = rest.more;
       for (const entry of rest.entries) {
-        if (bytes < PAGE_BYTES) all.push(entry);
+        if (bytes < PAGE_BYTES) entries.push(entry);
+        else more = true;
         bytes += entry.value.byteLength;
       }
-      const more = rest.more || all.length < entries.length + rest.entries.length;
-      page = { ...page, entries: all, more };
     }
-    return page;
+    return { ...page, entries, more };
   }
 
   /** Deposits for the range are taken in first, so the page shows them. */
@@ -93,7 +115,7 @@ export class PageSource {
 
   #ask(wanted: Wanted): Promise<Row> {
     const waiting = { wanted, answer: createDeferred<Row>() };
-    if (wanted.count || wanted.revision !== undefined) void this.#send([waiting], wanted);
+    if (wanted.count || wanted.revision !== undefined) void this.#send([waiting]);
     else if (this.#waiting.push(waiting) === 1) this.#clock.nextTurn(this.#flush);
     else if (this.#waiting.length === TOGETHER_MAX) this.#flush();
     return waiting.answer.promise;
@@ -105,37 +127,79 @@ export class PageSource {
     if (waiting.length > 0) void this.#send(waiting);
   };
 
-  async #send(waiting: readonly Waiting[], alone?: Wanted): Promise<void> {
-    const ranges = waiting.map(({ wanted }) => wanted.range);
+  /** Settles all of them. */
+  async #send(all: readonly Waiting[]): Promise<void> {
+    const groups = [all];
+    try {
+      for (let group = groups.shift(); group; group = groups.shift()) {
+        const left = await this.#answer(group);
+        const half = Math.ceil(left.length / 2);
+        groups.unshift(...[left.slice(0, half), left.slice(half)].filter(({ length }) => length));
+      }
+    } catch (error) {
+      // Those that have their answer keep it.
+      for (const { answer } of all) answer.reject(error);
+    }
+  }
+
+  /** Answers with one statement, and returns those for which it had no room. */
+  async #answer(group: readonly Waiting[]): Promise<readonly Waiting[]> {
+    const pages = group.map(({ wanted }) => wanted);
+    const share = pages.length > 1 ? Math.floor(PAGE_BYTES / pages.length) : Infinity;
+    const bytesMax = Math.min(share, ...pages.map((page) => page.bytesMax ?? Infinity));
+    let rows: Row[];
+    try {
+      rows = await this.#query(pages, bytesMax);
+    } catch (error) {
+      if (!needsSmallerRead(error)) throw error;
+      if (group.length > 1) return group;
+      group[0]?.answer.reject(error);
+      return [];
+    }
+    const left: Waiting[] = [];
+    for (const [index, waiting] of group.entries()) {
+      const row = rows[index] as Row;
+      const isFinal = group.length === 1 || waiting.wanted.bytesMax === bytesMax;
+      if (isFinal || !isWithheld(row)) waiting.answer.resolve(row);
+      else left.push(waiting);
+    }
+    return left;
+  }
+
+  async #query(pages: readonly Wanted[], bytesMax: number): Promise<Row[]> {
+    const ranges = pages.map(({ range }) => range);
+    const limits = pages.map(({ limit }) => limit);
+    const { revision, count, limit } = pages[0] as Wanted;
     const { s, hasRequests, hasHadRequests } = this.#database;
     // A reader of a task must know whether to look for requests, and learns it here for free.
     const asks = hasRequests && !hasHadRequests && ranges.some(({ start }) => OF_TASK.test(start));
     const used = asks ? `(select (${showsUseSql(s)}) is true)` : "false";
     const text = `select *, ${used} from ${s}.pages($1, $2, $3, $4, $5, $6)`;
-    try {
-      const rows = await this.#database.read({
-        text,
-        prepared: text,
-        values: [
-          byteArrays(ranges.map(({ start }) => start)),
-          byteArrays(ranges.map(({ end }) => end)),
-          ints(waiting.map(({ wanted }) => wanted.limit)),
-          boundsOf(ranges),
-          alone?.revision ?? null,
-          alone?.count ?? false,
-        ],
-        columns: ["integer", "boolean", "boolean", "integer?", "hex?", "boolean"],
-        rowCount: waiting.length,
-        isSlow: alone !== undefined,
-      });
-      if (rows[0]?.[5] === "t") this.#database.hasHadRequests = true;
-      for (const [index, { answer }] of waiting.entries()) answer.resolve(rows[index] as Row);
-    } catch (error) {
-      for (const { answer } of waiting) answer.reject(error);
-    }
+    const rows = await this.#database.read({
+      text,
+      prepared: text,
+      values: [
+        byteArrays(ranges.map(({ start }) => start)),
+        byteArrays(ranges.map(({ end }) => end)),
+        ints(limits, Number.isFinite(bytesMax) ? bytesMax : 1),
+        boundsOf(ranges),
+        revision ?? null,
+        count,
+      ],
+      columns: ["integer", "boolean", "boolean", "integer?", "hex?", "boolean"],
+      rowCount: pages.length,
+      isSlow: count || revision !== undefined,
+      canShrink: pages.length > 1 || limit > 1,
+    });
+    if (rows[0]?.[5] === "t") this.#database.hasHadRequests = true;
+    return rows;
   }
 }
 
 function isDeposited([, deposited]: Row): boolean {
   return deposited === "t";
+}
+
+function isWithheld([, , more, , entries]: Row): boolean {
+  return more === "t" && !entries;
 }

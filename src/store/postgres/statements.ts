@@ -16,6 +16,7 @@ import { type Connection, OVERDUE_MS, type Row, type Statement } from "./connect
 import {
   endsConnection,
   isTemporary,
+  needsSmallerRead,
   postgresError,
   READ_ONLY,
   READ_ONLY_ADVICE,
@@ -45,6 +46,8 @@ export interface SqlRequest extends Statement, Shape {
   readonly isSlow?: boolean;
   /** It is tried once, because it is repeated anyway. */
   readonly isOnce?: boolean;
+  /** If its answer is too large for the server, it is not repeated: its caller asks for less. */
+  readonly canShrink?: boolean;
   /** For how long it is tried. Default {@link BUDGET_MS}. */
   readonly budgetMs?: number;
 }
@@ -177,6 +180,7 @@ export class Statements {
         const again = isTemporary(error) && (error as StoreError).applied === "no";
         const isLate = clock.monotonic() >= Math.max(endsAt, this.#wakesUntil);
         if (!again || request.isOnce || isLate) throw error;
+        if (request.canShrink && needsSmallerRead(error)) throw error;
         await pause(this.#runtime, backoffMs(tries, 25, 500, random), this.#closing.signal);
         if (this.#closing.signal.aborted) throw new StoreClosedError();
       }

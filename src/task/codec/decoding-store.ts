@@ -12,7 +12,7 @@ import { encodeJson } from "../../base/values/json.ts";
 import type { NewValue, StoreInbox } from "../../store/inbox.ts";
 import type { Part } from "../../store/part.ts";
 import { PassingStore } from "../../store/passing-store.ts";
-import type { KeyRange } from "../../store/range.ts";
+import { type KeyRange, unlessTooLarge } from "../../store/range.ts";
 import type {
   Entry,
   PartResult,
@@ -69,7 +69,7 @@ class DecodingStore extends PassingStore {
   }
 
   override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
-    const page = await this.below.range(range, options);
+    const page = unlessTooLarge(await this.below.range(range, options), options);
     if (!page.entries.some(isEncoded)) return page;
     return { ...page, entries: await this.#decodeAll(page.entries) };
   }

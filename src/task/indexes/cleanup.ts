@@ -12,12 +12,13 @@
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { deleteRange } from "../../store/delete-range.ts";
 import { isKey, PART_OPS_MAX } from "../../store/limits.ts";
 import { PageReader, type RangeSource } from "../../store/page-reader.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { afterKey, type KeyRange, overlap, pagesOf, prefixRange } from "../../store/range.ts";
-import { StoreSince } from "../../store/read-since.ts";
+import { getSince, StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   cleanupBelowRange,
@@ -98,7 +99,7 @@ export async function cleanUpTrees(
   store: Store,
   gone: ReadonlyMap<string, Revision>,
 ): Promise<void> {
-  await inLanes([...gone], async ([id, at]) => {
+  await readBounded(store, [...gone], async ([id, at], store) => {
     const since = new StoreSince(store, at);
     for await (const { entries } of pagesOf(since, cleanupBelowRange(id))) {
       await cleanUpOrphans(since, entries);
@@ -135,7 +136,9 @@ async function createRevisions(store: Store, specs: ReadonlySet<string>) {
     for (const { key, createRevision } of entries) created.set(key, createRevision);
     left.splice(0, keys.length);
   }
-  await inLanes(left, async (key) => created.set(key, (await store.get(key))?.createRevision));
+  await readBounded(store, left, async (key, store) => {
+    created.set(key, (await getSince(store, key, 0))?.createRevision);
+  });
   return created;
 }
 

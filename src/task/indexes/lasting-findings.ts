@@ -4,14 +4,15 @@
  * error message, so it needs no codec.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { del, keyUnchanged, put, type Write } from "../../store/part.ts";
 import { pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { isOutcomeUnknown } from "../failure.ts";
 import { findingKey, findingRange } from "../keys/diagnosis-keys.ts";
-import { readOr, readTask, type StoredTask } from "../read/task-reader.ts";
+import { readOutline } from "../read/outline.ts";
+import { readOr, type StoredTask } from "../read/task-reader.ts";
 import { isUndoing } from "../records/current.ts";
 import { type IndexedTask, isWhole } from "../records/index-entries.ts";
 import { positionOf } from "../records/position.ts";
@@ -103,19 +104,23 @@ export async function findingsIn(
   entries: readonly Entry[],
   wanted: (record: FindingRecord) => unknown = () => true,
 ): Promise<StoredFinding[]> {
-  const found = await inLanes(entries, async (entry): Promise<StoredFinding[]> => {
-    const record = readOr(entry, decodeFinding);
-    if (!record || !wanted(record)) return [];
-    const task = await readTask(store, record.id);
-    if (!task || task.createRevision > entry.modRevision) return [{ ...record, task: undefined }];
-    if (record.code === "hook-missing") {
-      return task.state && isFinal(task.state.state) ? [] : [{ ...record, task }];
-    }
-    // compat(data): a retry by an older version leaves the record behind.
-    return task.state?.state === "failed" && task.state.at === record.at
-      ? [{ ...record, task }]
-      : [];
-  });
+  const found = await readBounded(
+    store,
+    entries,
+    async (entry, store): Promise<StoredFinding[]> => {
+      const record = readOr(entry, decodeFinding);
+      if (!record || !wanted(record)) return [];
+      const task = await readOutline(store, record.id);
+      if (!task || task.createRevision > entry.modRevision) return [{ ...record, task: undefined }];
+      if (record.code === "hook-missing") {
+        return task.state && isFinal(task.state.state) ? [] : [{ ...record, task }];
+      }
+      // compat(data): a retry by an older version leaves the record behind.
+      return task.state?.state === "failed" && task.state.at === record.at
+        ? [{ ...record, task }]
+        : [];
+    },
+  );
   return found.flat();
 }
 

@@ -8,7 +8,6 @@
  * match or get the same change again.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import {
   requireBoolean,
@@ -16,6 +15,7 @@ import {
   requireKnownKeys,
   shown,
 } from "../../base/values/options.ts";
+import { type ItemView, readBoundedThrough } from "../../store/bounded-reads.ts";
 import type { IfRevision } from "../changes/if-revision.ts";
 import { requireId } from "../keys/names.ts";
 import { currentRevision } from "../read/current-revision.ts";
@@ -72,8 +72,11 @@ export interface ManyReport {
 export interface ManyWork extends Omit<Query, "limit" | "cursor"> {
   /** Whether the task can be changed in its present state; dry runs use it, too. */
   can(task: TaskView): boolean;
-  /** Changes the task if it is as it was seen; returns whether there was anything to do. */
-  act(id: string, seen: IfRevision): Promise<boolean>;
+  /**
+   * Changes the task if it is as it was seen; returns whether there was anything to do. The page
+   * bounds the size of the tasks themselves. What reads their steps must do so through `view`.
+   */
+  act(id: string, seen: IfRevision, view: ItemView): Promise<boolean>;
 }
 
 const OPTIONS = ["dryRun", "limit", "cursor", "onProgress", "signal"];
@@ -119,8 +122,9 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     signal?.throwIfAborted();
     const most = Math.min(PAGE, limit - done);
     const page = await queryTasks({ ...work, cursor, limit: most });
-    const act = async (task: TaskView) => (dryRun ? work.can(task) : actOn(work, task));
-    const acted = await inLanes(page.items, act, ACTS_AT_ONCE);
+    const act = (task: TaskView, view: ItemView) =>
+      dryRun ? work.can(task) : actOn(work, task, view);
+    const acted = await readBoundedThrough(page.items, act, ACTS_AT_ONCE);
     const finished = page.items.flatMap(({ id }, index) => (acted[index] ? [id] : []));
     done += finished.length;
     skipped += page.items.length - finished.length;
@@ -132,11 +136,11 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
 }
 
 /** Changes one task; returns whether it could. */
-async function actOn(work: ManyWork, listed: TaskView): Promise<boolean> {
+async function actOn(work: ManyWork, listed: TaskView, view: ItemView): Promise<boolean> {
   let task: TaskView | undefined = listed;
   for (let tries = 0; task && tries < TRIES_MAX; tries += 1) {
     try {
-      return work.can(task) && (await work.act(task.id, { ifRevision: task.revision }));
+      return work.can(task) && (await work.act(task.id, { ifRevision: task.revision }, view));
     } catch (error) {
       if (!isEtaskError(error) || !LEFT_ALONE.includes(error.code)) throw error;
       if (error.code !== "CHANGED_SINCE") return false;

@@ -3,8 +3,8 @@
  * if one call can read them all. Otherwise they come in the order in which they are found, and the
  * cursor is `held/{id}`, a ready key or a due key.
  */
-import { inLanes } from "../../base/async/lanes.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, inRange, type KeyRange, overlap, pagesOf } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
@@ -89,7 +89,7 @@ async function* readWanted(
   const seen = new Set<string>();
   for await (const { listed, cursor, keys } of candidates) {
     const unseen = listed.filter(({ id }) => !seen.has(id) && seen.add(id));
-    const read = await inLanes(unseen, async (each) => {
+    const read = await readBounded(store, unseen, async (each, store) => {
       const task = await readTask(store, each.id);
       return task && isWanted(task) ? [{ ...each, ...unlessLarge(task) }] : [];
     });

@@ -20,7 +20,7 @@
  * Tasks are sorted by the time in their id, or else their creation time, and then by id. Both times
  * are from the clock of the producer.
  */
-import { inLanes } from "../../base/async/lanes.ts";
+import { readBounded } from "../../store/bounded-reads.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { type KeyRange, overlap } from "../../store/range.ts";
@@ -91,7 +91,7 @@ export async function* latestFirst(given: Listing): AsyncGenerator<IndexSlice, v
   if (!rare || rare.ids.length > RARE_MAX) {
     return yield* backThroughTime(listing, await survey(listing));
   }
-  const placed = await inLanes(rare.ids, async (id) => {
+  const placed = await readBounded(store, rare.ids, async (id, store) => {
     const task = await readTask(store, id);
     return (task && placeOf(listing, task)) ?? [];
   });

@@ -4,12 +4,12 @@
  * its cursor says that there is more.
  */
 
-import { inLanes } from "../../base/async/lanes.ts";
 import { requireInteger } from "../../base/values/options.ts";
+import { readInBatches } from "../../store/bounded-reads.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, prefixEnd } from "../../store/range.ts";
-import type { Revision } from "../../store/store.ts";
+import type { Revision, Store } from "../../store/store.ts";
 import { idOfTagEntry } from "../indexes/tag-index.ts";
 import { isTagPlace, tagPrefix } from "../keys/tag-keys.ts";
 import { LISTED_BYTES_MAX, roughBytes } from "../read/outline.ts";
@@ -66,7 +66,7 @@ export function pagingOf(options: {
 
 /** A page of the tasks that match. A task that moves meanwhile is judged in its new state. */
 export function queryTasks(query: Query): Promise<QueryPage> {
-  return queryIndex(query, (listed) => matchOf(query, listed));
+  return queryIndex(query, (listed, store) => matchOf({ store, fits: query.fits }, listed));
 }
 
 /** The task as it is now, if it matches. */
@@ -90,7 +90,7 @@ function indexOf({ order, tag }: Query): TaskIndex {
 /** A page of what `pick` returns; it spends `cost` on a task that the index has not read. */
 export async function queryIndex<Item>(
   query: Query,
-  pick: (listed: Listed) => Promise<Item | undefined> | Item | undefined,
+  pick: (listed: Listed, store: Store) => Promise<Item | undefined> | Item | undefined,
   cost: number = KEYS_PER_READ,
 ): Promise<QueryPage<Item>> {
   const items: Item[] = [];
@@ -105,13 +105,15 @@ export async function queryIndex<Item>(
     const isAffordable = () => next === 0 || spent < KEYS_READ_MAX || listed[next]?.task;
     while (next < listed.length && hasRoom() && isAffordable()) {
       const some = listed.slice(next, next + Math.max(CHECKED_MIN, query.limit - items.length));
-      const picked = await pickUpTo(LISTED_BYTES_MAX - bytes, some, pick);
-      for (const [index, { item, size }] of picked.entries()) {
+      for await (const picked of readInBatches(query.store, some, pick)) {
+        for (const item of picked) {
+          if (!hasRoom()) break;
+          if (item !== undefined) items.push(item);
+          bytes += roughBytes(item);
+          if (!listed[next]?.task) spent += cost;
+          next += 1;
+        }
         if (!hasRoom()) break;
-        if (item !== undefined) items.push(item);
-        bytes += size;
-        if (!some[index]?.task) spent += cost;
-        next += 1;
       }
     }
     if (next === listed.length && part.cursor === undefined) {
@@ -122,23 +124,6 @@ export async function queryIndex<Item>(
     if (spent >= KEYS_READ_MAX) return { items, cursor: part.cursor, revision };
   }
   throw new Error(`The index ${query.order} ended before its last part.`);
-}
-
-/** Picks from the first of the tasks, and begins no more of them once it has that many bytes. */
-async function pickUpTo<Item>(
-  bytesMax: number,
-  listed: readonly Listed[],
-  pick: (listed: Listed) => Promise<Item | undefined> | Item | undefined,
-): Promise<{ readonly item: Item | undefined; readonly size: number }[]> {
-  let bytes = 0;
-  const picked = await inLanes(listed, async (each) => {
-    if (bytes >= bytesMax) return [];
-    const item = await pick(each);
-    const size = roughBytes(item);
-    bytes += size;
-    return { item, size };
-  });
-  return picked.flat();
 }
 
 /** A cursor is a place in the tag's index. */

@@ -4,6 +4,7 @@
  * them: where an order cannot reach every task, the search starts over by id.
  */
 import { ENCRYPTED } from "../../base/values/envelope.ts";
+import type { Store } from "../../store/store.ts";
 import type { Page } from "../read/page.ts";
 import type { TaskView } from "../read/view.ts";
 import { type Listed, placeIn } from "./listing.ts";
@@ -74,8 +75,8 @@ async function withText(search: Search): Promise<Found & QueryPage> {
   const items: TaskView[] = [];
   let [cursor, count, backTo] = [search.cursor, 0, undefined as string | undefined];
   let encrypted: true | undefined;
-  const withCursor = async (listed: Listed) => {
-    const task = await matchOf(search, listed);
+  const withCursor = async (listed: Listed, store: Store) => {
+    const task = await matchOf({ store, fits: search.fits }, listed);
     return task && { task, after: listed.cursor };
   };
   for (;;) {

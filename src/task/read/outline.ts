@@ -1,4 +1,6 @@
 /** Keeps readers of many tasks within bounds when inputs and results are large. */
+
+import { readBounded } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
 import { amendedEnd } from "../records/next-state.ts";
 import { readTask, type StoredTask } from "./task-reader.ts";
@@ -24,10 +26,22 @@ export function isLarge(value: unknown): boolean {
   return roughBytes(value) > HELD_BYTES_MAX;
 }
 
-/** Reads a task without a large input or result. Never write such a task back. */
+/** Reads the {@link outlineOf} a task. */
 export async function readOutline(store: Store, id: string): Promise<StoredTask | undefined> {
   const task = await readTask(store, id);
-  if (!task) return undefined;
+  return task && outlineOf(task);
+}
+
+/** Reads the outlines of many tasks, in the order of `ids`. */
+export function readOutlines(
+  store: Store,
+  ids: readonly string[],
+): Promise<(StoredTask | undefined)[]> {
+  return readBounded(store, ids, (id, store) => readOutline(store, id));
+}
+
+/** A task without a large input or result. Never write such a task back. */
+export function outlineOf(task: StoredTask): StoredTask {
   const { spec, state } = task;
   return {
     ...task,

@@ -1,9 +1,8 @@
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
-import { sizeOf } from "../../store/range.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
-import { TASK_KEYS_MAX, tasksRange } from "../keys/keyspace.ts";
+import { tasksRange } from "../keys/keyspace.ts";
 import { hasSteps } from "../records/current.ts";
 import { readTasks, type TasksRead } from "./read-tasks.ts";
 import { joinTask, type StoredTask } from "./task-reader.ts";
@@ -23,8 +22,6 @@ export interface ReadAt {
   readonly since?: Revision;
 }
 
-/** Approximate size of a read: results may be large, and there may be thousands of them. */
-const PAGE_BYTES = 4 * 1024 * 1024;
 const PAGE_FIRST = 100;
 
 /**
@@ -45,9 +42,7 @@ export async function* tasksBelow(
   let limit = PAGE_FIRST;
   for (let rest: ReturnType<typeof tasksRange> | undefined = tasksRange(`${id}/`); rest; ) {
     const read = await readTasks(source, rest, limit);
-    const bytes = sizeOf(read.groups.flatMap(({ entries }) => entries));
-    const fitting = Math.floor((read.keys * PAGE_BYTES) / Math.max(1, bytes));
-    limit = Math.min(RANGE_LIMIT_MAX, Math.max(2 * TASK_KEYS_MAX, fitting));
+    limit = RANGE_LIMIT_MAX;
     yield* amongThese(read, parents);
     rest = read.rest;
   }

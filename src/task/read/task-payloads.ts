@@ -1,8 +1,14 @@
 /** Inputs and results of tasks as they are stored. */
-import { type BytesMax, outputOf, payloadOf } from "../../base/values/payload.ts";
+import { type BytesMax, enlarged, outputOf, payloadOf } from "../../base/values/payload.ts";
+import type { SpecRecord } from "../records/records.ts";
 
 /** What stays at 1 MiB when `payloadBytesMax` is raised further, as errors name it. */
 export type Bounded = "signals" | "callbacks" | "chunks" | "agents";
+
+/** The bound of a task's result and next input, which is higher for a child with `largeResult`. */
+export function bytesMaxOf({ parent }: Pick<SpecRecord, "parent">, bytesMax: BytesMax): BytesMax {
+  return parent?.large ? enlarged(bytesMax) : bytesMax;
+}
 
 /**
  * A copy of the result of a handler.

@@ -86,6 +86,8 @@ const STEP = {
    * a later generation tries them again.
    */
   generation: "number?",
+  /** 1: this failed function has `largeResult`, so a resolve may give it such a result. */
+  large: "number?",
   /** How often a function has failed so far. */
   tries: "number?",
   /** Some of its failed tries, of all generations; see `step-tries.ts`. */

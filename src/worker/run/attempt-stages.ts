@@ -7,13 +7,13 @@
 
 import { RecordMalformedError } from "../../base/errors.ts";
 import { copyJson } from "../../base/values/json.ts";
-import { type BytesMax, enlarged } from "../../base/values/payload.ts";
+import type { BytesMax } from "../../base/values/payload.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { heldByReplaced } from "../../broker/moves/earlier-holders.ts";
 import type { Host } from "../../task/define/bindings.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
-import { resultOf } from "../../task/read/task-payloads.ts";
+import { bytesMaxOf, resultOf } from "../../task/read/task-payloads.ts";
 import { isUndoing } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import type { IsolatedPlace, Isolation } from "../isolation/isolation.ts";
@@ -91,7 +91,7 @@ export async function runStages(
     // 5. Call the handler.
     if (isUndoing(run.attempt.state)) return await undoSteps(run, input, context, deps);
     let result = await (runner
-      ? runner.run(spec, context, resultLimit(spec, deps))
+      ? runner.run(spec, context, bytesMaxOf(spec, deps.resultBytesMax))
       : callHandler(run, input, context, deps.rehearsal));
 
     // 6. Finish its streams and steps.
@@ -160,10 +160,6 @@ function undoSteps(
   return undoAttempt(AttemptContext.workflowOf(context), call, judge);
 }
 
-function resultLimit({ parent }: SpecRecord, { resultBytesMax }: StagesDeps): BytesMax {
-  return parent?.large ? enlarged(resultBytesMax) : resultBytesMax;
-}
-
 /** The outcome of a handler that has returned `snooze()`, `retryAt()` or a result. */
 function returnedOutcome(
   run: AttemptRun,
@@ -176,5 +172,8 @@ function returnedOutcome(
   if (isRetryAt(result)) return retryAtVerdict(judgedNow(run, deps), result);
   // A runner has checked its result itself.
   if (runner) return { kind: "succeeded", result };
-  return { kind: "succeeded", result: resultOf(spec.name, result, resultLimit(spec, deps)) };
+  return {
+    kind: "succeeded",
+    result: resultOf(spec.name, result, bytesMaxOf(spec, deps.resultBytesMax)),
+  };
 }

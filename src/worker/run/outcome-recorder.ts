@@ -40,6 +40,7 @@ import {
   indexedTask,
   type LentPermit,
 } from "../../task/attempts/attempt.ts";
+import { explainedIfTooLarge } from "../../task/changes/too-large.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { DEFAULT_RETENTION, resolveRetention } from "../../task/define/enqueue-options.ts";
 import { failureOf, rebuildError } from "../../task/failure.ts";
@@ -151,8 +152,8 @@ export class OutcomeRecorder {
           continue;
         }
         // A result that is too large for a commit would be too large in a retry as well.
-        if (outcome.kind !== "succeeded" || !(error instanceof InvalidCommitError)) throw error;
-        const { stack: _ours, ...failure } = failureOf(error);
+        if (!hasPayload(outcome) || !(error instanceof InvalidCommitError)) throw error;
+        const { stack: _ours, ...failure } = failureOf(explainedIfTooLarge(error));
         outcome = { kind: "failed", error: failure, reason: "invalid" };
         continue;
       }
@@ -446,4 +447,9 @@ async function handOver(
   };
   const heldAt = await commitHeld(store, part, runtime, giveUp);
   return heldAt === undefined ? undefined : { ...attempt, state, heldAt };
+}
+
+/** Whether an outcome stores a result, or the input of `again`. */
+function hasPayload(outcome: Outcome): boolean {
+  return outcome.kind === "succeeded" || (outcome.kind === "snoozed" && !!outcome.again);
 }

@@ -14,6 +14,7 @@ import { untilReleased } from "../../task/changes/loop-hold.ts";
 import type { Again } from "../../task/define/outcome.ts";
 import { takeInput } from "../../task/define/taken-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
+import { bytesMaxOf } from "../../task/read/task-payloads.ts";
 import { hasSteps, isDeferred, roundOf } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { refuseAsks } from "../../task/steps/open-asks.ts";
@@ -30,7 +31,7 @@ export async function startOver(
   { input }: Again,
   { store, runtime, resultBytesMax }: AttemptRunDeps & { readonly resultBytesMax: BytesMax },
 ): Promise<Outcome> {
-  const taken = takeInput(task, input, resultBytesMax);
+  const taken = takeInput(task, input, bytesMaxOf(run.spec ?? {}, resultBytesMax));
   const again = typeof taken === "function" ? await taken() : taken;
   if (roundOf(run.spec) % HOLD_ROUNDS === 0) {
     // The handler has returned, so the wait does not count against its time limits.

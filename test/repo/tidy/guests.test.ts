@@ -16,6 +16,7 @@ const GUESTS = ["ai", "cli", "dashboard", "kinds", "metrics", "otel", "probe", "
 /** The modules of the heart that guests may import, by their folders. */
 const OFFERED: Readonly<Record<string, readonly string[]>> = {
   store: [
+    "bounded-reads",
     "conformance/index",
     "inbox",
     "memory/index",

@@ -81,11 +81,15 @@ end $$;
 function pagesSql(s: string): string {
   return `
 -- A page of each range. "deposited": the inbox has rows for the range that are not taken in yet.
+-- If "limits" has a first subscript other than 1, a page with more bytes than that is withheld: it
+-- is null, with "more". That is no parameter, because functions are replaced in place.
 create or replace function ${s}.pages(
   starts bytea[], stops bytea[], limits int[], bounds bytea[], wanted bigint, counted boolean
 ) returns table (as_of bigint, deposited boolean, more boolean, total bigint, page text)
 language plpgsql stable ${PINNED} as $$
-declare at bigint := ${s}.readable(wanted);
+declare
+  at bigint := ${s}.readable(wanted);
+  bytes_max int := nullif(array_lower(limits, 1), 1);
 begin
   at := coalesce(wanted, at);
   return query
@@ -96,20 +100,21 @@ begin
   select at,
     wanted is null and (exists (select from ${s}.inbox where key >= r.start and key < r.stop) or
       exists (select from ${s}.inbox where other_keys[1] >= r.start and other_keys[1] < r.stop)),
-    coalesce(p.is_cut, false),
+    coalesce(p.is_cut or p.is_withheld, false),
     case when counted then
       (select count(*) from ${s}.entries where key >= r.start and key < r.stop and modified <= at)
       + (select count(*) from gone where key >= r.start and key < r.stop) end,
-    encode(p.bytes, 'hex')
+    case when p.is_withheld is not true then encode(p.bytes, 'hex') end
   from (
     select start, least(stop, ${KEYS_END}) as stop, most
     from unnest(starts, stops, limits) given(start, stop, most)
   ) r, lateral (
-    select bool_or(not e.fits) as is_cut,
-      string_agg(${packed("e")}, '') filter (where e.fits) as bytes
+    select bool_or(not e.fits) as is_cut, bool_or(e.fits and e.exceeds) as is_withheld,
+      string_agg(${packed("e")}, '') filter (where e.fits and e.exceeds is not true) as bytes
     from (
       select *, row_number() over sorted <= r.most
-        and sum(length(value)) over sorted - length(value) < ${PAGE_BYTES} as fits
+        and sum(length(value)) over sorted - length(value) < ${PAGE_BYTES} as fits,
+        sum(length(value)) over sorted > bytes_max as exceeds
       from (
         (select * from ${s}.entries where key >= r.start and key < r.stop and modified <= at
           order by key limit r.most + 1)

@@ -14,6 +14,7 @@ import { del, type Part } from "../../../store/part.ts";
 import { attemptHolds } from "../../../task/attempts/attempt.ts";
 import { taskAsRead } from "../../../task/changes/change.ts";
 import { inputsRange, mailRange, recordKey, sentRange } from "../../../task/keys/step-keys.ts";
+import { outlineOf } from "../../../task/read/outline.ts";
 import { tasksBelow } from "../../../task/read/steps-of.ts";
 import type { StoredTask } from "../../../task/read/task-reader.ts";
 import { hasSteps, isUndoing, roundOf } from "../../../task/records/current.ts";
@@ -88,7 +89,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
       staying.add(child);
     }
     if (child !== task.id) continue;
-    children.push({ key, task });
+    children.push({ key, task: outlineOf(task) });
     const reason = `Task ${attempt.id} has forgotten this step`;
     if (!stepEnded(below)) await cancelTask(store, runtime, task.id, { reason });
   }

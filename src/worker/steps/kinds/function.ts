@@ -167,7 +167,8 @@ export class FunctionWork implements StepWork {
     if ("error" in end) {
       const tries = this.#tries.count;
       const { generation } = journal;
-      return this.step.end(await this.step.save({ ...done, tries, error: end.error, generation }));
+      const failed = { ...done, tries, error: end.error, generation };
+      return this.step.end(await this.step.save(this.#isLarge ? { ...failed, large: 1 } : failed));
     }
     if (isSnooze(end.value)) return this.#snooze(end.value, since);
     const result = end.value !== undefined && { result: end.value };
