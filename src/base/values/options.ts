@@ -89,9 +89,11 @@ export function requireNoOptions(what: string, [given]: readonly unknown[]): voi
 const ATTEMPTS = ["attempts", "retries", "maxAttempts", "maxRetries", "retryLimit"];
 const RECURRING = ["cron", "every", "repeat", "schedule", "interval", "pattern"];
 const DEDUPLICATING = ["deduplication", "singleton", "singletonKey", "jobKey", "idempotencyKey"];
-const SCHEDULE = 'defineSchedule({ name, task, cron: "0 3 * * *" })';
 
-/** Options of other queues. The first advice applies whose `needed` options the call has. */
+/**
+ * Options of other queues. The first advice applies whose `needed` options the call has. The texts
+ * are plain literals, so that bundlers can leave the table out of the dashboard's page.
+ */
 const FOREIGN: readonly (readonly [names: string[], needed: string[], advice: string])[] = [
   [["delay", "countdown", "startAfter"], ["in"], 'To start later, write in: "5s".'],
   [["eta", "runAt"], ["at", "idPrefix"], "Use at."],
@@ -102,8 +104,16 @@ const FOREIGN: readonly (readonly [names: string[], needed: string[], advice: st
   [["backoff"], ["retry"], 'Write retry: { attempts: 5, backoff: "exponential", delay: "1s" }.'],
   [["removeOnComplete", "removeOnFail"], ["retention"], "Use retention."],
   [RECURRING, ["every", "cron"], "Use every or cron."],
-  [RECURRING, ["idPrefix"], `For a recurring task, use ${SCHEDULE}.`],
-  [RECURRING, ["schedules"], `For a recurring task, write schedules: [${SCHEDULE}].`],
+  [
+    RECURRING,
+    ["idPrefix"],
+    'For a recurring task, use defineSchedule({ name, task, cron: "0 3 * * *" }).',
+  ],
+  [
+    RECURRING,
+    ["schedules"],
+    'For a recurring task, write schedules: [defineSchedule({ name, task, cron: "0 3 * * *" })].',
+  ],
   [DEDUPLICATING, ["unique", "in"], "Pass the key itself, as in unique: user.id."],
   [DEDUPLICATING, ["unique", "name"], "Write unique: ({ userId }) => userId."],
   [["rateLimit", "limiter"], ["retry", "limit"], 'Write limit: { starts: "100/1m" }.'],
