@@ -12,6 +12,7 @@
  * ```
  */
 
+export { type BrowserToolOptions, browserTool } from "./browser-tools.ts";
 export type { AgentPrompt, AgentResult, RunAgentOptions } from "./options.ts";
 export { type RunAgentCall, runAgent } from "./run-agent.ts";
 export { type TaskToolOptions, taskTool, toolCallKey } from "./tool-steps.ts";

@@ -1,10 +1,12 @@
 /** Makes each call of a tool a step, or a child task. */
 
+import { Turnstile } from "../base/async/turnstile.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireKnownKeys, shown } from "../base/values/options.ts";
+import { requireInteger, requireKnownKeys, shown } from "../base/values/options.ts";
 import { childChunk } from "../client/chat-stream.ts";
 import type { AnyTask, BaseTask, InputOf, ResultOf, StepContext } from "../index.ts";
 import { StepMisusedError } from "../task/define/steps.ts";
+import { answerOfPage, checkedOutput, isBrowserTool } from "./browser-tools.ts";
 import { storable, thrownByTool } from "./failures.ts";
 import { ai, jsonCopy, type SdkCall } from "./sdk.ts";
 import type { Turn } from "./turn.ts";
@@ -69,13 +71,26 @@ export function toolCallKey(execution: { readonly toolCallId: string }): string 
 
 /** The tools as the SDK must call them. */
 export function durableTools(turn: Turn): ai.ToolSet {
+  const limit = ownConcurrency(turn.call);
+  const places = limit === undefined ? undefined : new Turnstile(limit);
   const entries = Object.entries(turn.call.tools ?? {}).map(([name, tool]) => {
     if (!tool.execute) return [name, tool];
-    const execute: Execute = (input, execution) =>
-      forModel(turn, () => runTool(turn, name, tool, input, execution));
+    const execute: Execute = (input, execution) => {
+      const run = () => forModel(turn, () => runTool(turn, name, tool, input, execution));
+      return places && !isBrowserTool(tool) ? places.pass(run) : run();
+    };
     return [name, { ...tool, execute }];
   });
   return Object.fromEntries(entries);
+}
+
+/**
+ * The call's `toolCallConcurrency`, if the SDK must not apply it: a browser tool would keep its
+ * place while it waits for the tools behind it.
+ */
+export function ownConcurrency({ tools = {}, toolCallConcurrency }: SdkCall): number | undefined {
+  if (toolCallConcurrency === undefined || !Object.values(tools).some(isBrowserTool)) return;
+  return requireInteger("toolCallConcurrency", toolCallConcurrency, 1, Number.MAX_SAFE_INTEGER);
 }
 
 /** The call's `repairToolCall` as a step, since it may ask a model. */
@@ -131,7 +146,12 @@ async function runTool(
     const options = { as, streams: turn.stream !== false, largeResult: true };
     return turn.ctx.run(child.task as BaseTask<unknown, unknown>, child.input(input), options);
   }
-  return toolStep(turn, turn.name("tool", toolName, toolCallId), async (step) => {
+  const name = turn.name("tool", toolName, toolCallId);
+  if (isBrowserTool(tool)) {
+    const answer = await answerOfPage(turn, tool, toolCallId);
+    return toolStep(turn, name, () => checkedOutput(tool, answer));
+  }
+  return toolStep(turn, name, async (step) => {
     await turn.callbacks.idle;
     const abortSignal = signalOf(turn.call, toolName, step);
     const given = { ...execution, abortSignal, idempotencyKey: step.id };

@@ -3,6 +3,7 @@
 import { createDeferred } from "../base/async/deferred.ts";
 import { CHAT_STREAM, piecesOf } from "../client/chat-stream.ts";
 import type { TaskContext } from "../index.ts";
+import { BrowserCalls } from "./browser-calls.ts";
 import { TurnCallbacks } from "./callbacks.ts";
 import { Downloads } from "./downloads.ts";
 import type { RunAgentOptions } from "./options.ts";
@@ -30,6 +31,7 @@ export class Turn {
   readonly callbacks: TurnCallbacks;
   /** By id: the tool calls of the recorded responses. */
   readonly toolCalls: Map<string, ToolCallFacts> = new Map();
+  readonly browserCalls: BrowserCalls = new BrowserCalls(this);
   readonly #failure = createDeferred<never>();
   #hasFailed = false;
 

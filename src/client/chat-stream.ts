@@ -24,6 +24,38 @@ export interface ApprovalAnswer {
 /** The name of the signal that answers an approval. */
 export const approvalSignal = (approvalId: string): string => `approval-${approvalId}`;
 
+/** A call of a browser tool that waits for its output. An answer names it by `id`. */
+export interface BrowserCall {
+  readonly id: string;
+  readonly toolCallId: string;
+}
+
+/** The payload of a browser tool's signal. It has one of the two fields. */
+export interface BrowserOutput {
+  readonly output?: unknown;
+  readonly errorText?: string;
+}
+
+/** The name of the signal that answers a {@link BrowserCall}. */
+export const outputSignal = (id: string): string => `output-${id}`;
+
+/** Says that the turn sleeps until a page has answered these calls. */
+export function browserPause(browserCalls: readonly BrowserCall[]): ChatChunk {
+  return { type: "finish", finishReason: "tool-calls", browserCalls };
+}
+
+/** The calls that a chunk asks the page for. */
+export function browserCallsIn(chunk: ChatChunk): readonly BrowserCall[] {
+  return chunk.type === "finish" && Array.isArray(chunk.browserCalls) ? chunk.browserCalls : [];
+}
+
+/** The chunk that shows a page's answer. */
+export function outputChunk(toolCallId: string, { output, errorText }: BrowserOutput): ChatChunk {
+  return errorText === undefined
+    ? { type: "tool-output-available", toolCallId, output }
+    : { type: "tool-output-error", toolCallId, errorText };
+}
+
 /** Says that the child task of the step with this name answers a tool call. */
 export function childChunk(step: string, toolCallId: string): ChatChunk {
   return { type: "etask-child", step, toolCallId };

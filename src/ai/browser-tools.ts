@@ -1,0 +1,75 @@
+/** Tools whose output comes from the page. The workflow sleeps until it does. */
+
+import { InvalidOptionsError } from "../base/errors.ts";
+import { durationMs } from "../base/time/duration.ts";
+import { requireKnownKeys, shown } from "../base/values/options.ts";
+import { type BrowserOutput, outputSignal } from "../client/chat-stream.ts";
+import type { Duration } from "../index.ts";
+import { StepMisusedError } from "../task/define/steps.ts";
+import { FinalError } from "../task/failure.ts";
+import { type ai, validated } from "./sdk.ts";
+import type { Turn } from "./turn.ts";
+
+/** Options of {@link browserTool}. */
+export interface BrowserToolOptions {
+  /** A call that no page has answered fails after this time. Default: no limit. */
+  readonly timeout?: Duration;
+}
+
+/** By their `execute`, which a copy of a tool keeps. */
+const BROWSER_TOOLS = new WeakMap<object, BrowserToolOptions>();
+
+/**
+ * Makes `runAgent` wait for a page to answer this tool's calls with `addToolOutput`. The output is
+ * the user's input: it is checked only by the tool's `outputSchema`.
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the tool has an `execute`.
+ */
+export function browserTool<Tool extends ai.Tool>(
+  tool: Tool,
+  options: BrowserToolOptions = {},
+): Tool {
+  requireKnownKeys("browserTool", options, ["timeout"]);
+  if (!Object(tool).inputSchema || tool.execute) {
+    throw new InvalidOptionsError(
+      `browserTool takes a tool that has an inputSchema and no execute; got ${shown(tool)}.`,
+    );
+  }
+  if (options.timeout !== undefined) durationMs("timeout", options.timeout, 1, 3_650 * 86_400_000);
+  const execute = () => {
+    throw new StepMisusedError("A browserTool works only in runAgent.");
+  };
+  BROWSER_TOOLS.set(execute, options);
+  return { ...tool, execute };
+}
+
+/** Whether {@link browserTool} has made it. */
+export function isBrowserTool(tool: ai.Tool | undefined): boolean {
+  return BROWSER_TOOLS.has(Object(tool?.execute));
+}
+
+/** Asks the page, and waits for its first answer. */
+export async function answerOfPage(
+  turn: Turn,
+  tool: ai.Tool | undefined,
+  toolCallId: string,
+): Promise<BrowserOutput> {
+  const { timeout } = BROWSER_TOOLS.get(Object(tool?.execute)) ?? {};
+  // Unlike the provider's id, this one differs after a manual retry has repeated the model call.
+  const id = turn.toolCalls.get(toolCallId)?.approvalId ?? toolCallId;
+  await turn.browserCalls.ask({ toolCallId, id });
+  const answer = await turn.ctx.waitFor(
+    { name: outputSignal(id) },
+    { as: turn.name("output", toolCallId), ...(timeout !== undefined && { timeout }) },
+  );
+  return answer === undefined ? { errorText: "No page answered in time." } : Object(answer);
+}
+
+/** The output that the model gets. @throws FinalError with the error that it gets instead. */
+export async function checkedOutput(tool: ai.Tool, answer: BrowserOutput): Promise<unknown> {
+  if (answer.errorText !== undefined) throw new FinalError(answer.errorText);
+  return validated(tool.outputSchema, answer.output).catch((error) => {
+    const why = Object(error).message ?? error;
+    throw new FinalError(`The page's output does not match the tool's outputSchema: ${why}`);
+  });
+}
