@@ -165,11 +165,10 @@ export class DurableChatTransport {
     const { token, turn } = await this.#open(call);
     try {
       if (!turn) throw new FollowError(404, NO_APPROVAL);
-      const query = { action: "approve", id: turn.id };
-      const headers = [{ authorization: `Bearer ${token}` }];
-      for (const body of answers) {
+      for (const approval of answers) {
+        const body = { turn: turn.id, approval };
         // After another answer, the stream shows the one that counts.
-        await askChat(this.#options.api, { query, headers, body }).catch((error) => {
+        await this.#ask(call, "answer", { body }).catch((error) => {
           if (error.status !== 409) throw error;
         });
       }

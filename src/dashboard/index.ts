@@ -27,6 +27,7 @@ import { Viewer } from "./viewer.ts";
 
 export type { Right } from "../base/security/rights.ts";
 export {
+  type ChatAction,
   type ChatHandler,
   type ChatHandlerOptions,
   createChatHandler,

@@ -1,6 +1,6 @@
 /**
  * The server's half of a chat with the AI SDK's `useChat`. A request that names a chat passes the
- * application's `authorize`; all others have a token, and go to a task feed.
+ * application's `authorize`; all others have a token, which only reads, and go to a task feed.
  */
 
 import type { App } from "../../app/app.ts";
@@ -14,6 +14,7 @@ import type { OwnRequest } from "../access.ts";
 import { FeedRefusal, feedRefusalOf, readPageBody } from "../feed/refusal.ts";
 import { serveNode } from "../node-adapter.ts";
 import { json, openTaskFeed, type TaskFeed, type TaskFeedOptions } from "../task-feed.ts";
+import { answerTurn, approvesByChatToken } from "./answers.ts";
 import { requireChatId, requireUserMessage, type UserMessage } from "./message.ts";
 import {
   type ChatKey,
@@ -37,6 +38,9 @@ export interface NewTurn {
   readonly body: unknown;
 }
 
+/** What a request does. `open` and `token` only read, and are GETs. The others are POSTs. */
+export type ChatAction = "open" | "token" | "send" | "answer" | "stop";
+
 type Owner = string | false | undefined;
 
 /** Options of {@link createChatHandler}. */
@@ -45,7 +49,7 @@ export interface ChatHandlerOptions<Own = OwnRequest> extends Omit<TaskFeedOptio
    * Returns whose chat a request opens, such as the user's id, or `false` to refuse it. `own` is
    * the request as your server gave it to the handler.
    */
-  authorize(request: Request, own: Own, chatId: string): Owner | Promise<Owner>;
+  authorize(request: Request, own: Own, chatId: string, action: ChatAction): Owner | Promise<Owner>;
   /** Returns the chat's stored `UIMessage`s, oldest first. */
   history(chat: ChatKey): Promise<readonly { readonly id: string; readonly role: string }[]>;
   /** Stores the message unless it is stored, and enqueues its turn. It may be called twice. */
@@ -66,8 +70,17 @@ interface Scene {
   readonly token: string;
 }
 
-const RIGHTS = { streams: [CHAT_STREAM], approve: true, expiresIn: "10m" } as const;
-const METHODS = new Map(Object.entries({ open: "GET", token: "GET", send: "POST", stop: "POST" }));
+const RIGHTS = { streams: [CHAT_STREAM], expiresIn: "10m" } as const;
+const METHODS: Record<ChatAction, string> = {
+  open: "GET",
+  token: "GET",
+  send: "POST",
+  answer: "POST",
+  stop: "POST",
+};
+const NO_READING = "You may not open this chat. Sign in again.";
+const NO_WRITING = "You may not do this in this chat.";
+const OLD_PAGE = "This page is out of date. Reload it, and answer again.";
 
 /**
  * `app` may be what `createApp` returns: the first request then opens it.
@@ -89,12 +102,15 @@ export function createChatHandler<Own = OwnRequest>(
   const { feed, answer: answerFeed } = openTaskFeed(app, { secret, ...(clock && { clock }) });
   const answer = async (request: Request, own: unknown, isWatched: boolean) => {
     const query = new URL(request.url).searchParams;
-    if (!query.has("chat")) return answerFeed(request, own, isWatched);
+    if (!query.has("chat")) {
+      if (approvesByChatToken(request, secret)) return json(403, { message: OLD_PAGE });
+      return answerFeed(request, own, isWatched);
+    }
     try {
       const action = requireAction(request, query.get("action") ?? "");
       const id = requireChatId("chat", query.get("chat"));
-      const owner = await guarded(async () => ownerIn(await options.authorize(request, own, id)));
-      if (!owner) throw new FeedRefusal(403, "You may not open this chat. Sign in again.");
+      const owner = ownerIn(await guarded(async () => options.authorize(request, own, id, action)));
+      if (!owner) throw new FeedRefusal(403, request.method === "GET" ? NO_READING : NO_WRITING);
       const chat = { owner, id };
       const token = feed.token({ tag: tagOf(chat) }, RIGHTS);
       const scene = { app: await guarded(appOf), chat, request, options, token };
@@ -114,9 +130,12 @@ export function createChatHandler<Own = OwnRequest>(
 }
 
 /** `authorize` may rely on cookies, which a browser also sends for another site's page. */
-function requireAction({ method, headers }: Request, action: string): string {
-  const expected = METHODS.get(action);
-  if (!expected) throw new FeedRefusal(400, `A chat has no action ${shown(action)}.`);
+function requireAction({ method, headers }: Request, name: string): ChatAction {
+  if (!Object.hasOwn(METHODS, name)) {
+    throw new FeedRefusal(400, `A chat has no action ${shown(name)}.`);
+  }
+  const action = name as ChatAction;
+  const expected = METHODS[action];
   if (method !== expected) throw new FeedRefusal(405, `Use ${expected} for ${action}.`);
   if (["cross-site", "same-site"].includes(headers.get("sec-fetch-site") ?? "")) {
     throw new FeedRefusal(403, "Only pages of this origin may use its chats.");
@@ -141,9 +160,10 @@ async function guarded<Result>(call: () => Promise<Result>): Promise<Result> {
   }
 }
 
-async function act(action: string, scene: Scene): Promise<object> {
+async function act(action: ChatAction, scene: Scene): Promise<object> {
   const { app, chat, options } = scene;
   if (action === "send") return send(scene);
+  if (action === "answer") await answerTurn(app, chat, await readPageBody(scene.request));
   if (action === "stop") await cancelTurns(app, chat);
   if (action !== "open") return {};
   // In this order, an answer is in the history unless its turn is reported as running.

@@ -34,6 +34,11 @@ export function tagOf({ owner, id }: ChatKey): string {
   return `chat:${digestOf([owner, id])}`;
 }
 
+/** Whether {@link tagOf} may have made this tag. */
+export function isChatTag(tag: string): boolean {
+  return /^chat:[\da-f]{32}$/.test(tag);
+}
+
 /** The same ids always give the same task, so a repeated send starts nothing. */
 export function turnOptions(chat: ChatKey, ids: readonly string[]): TurnOptions {
   const tag = tagOf(chat);

@@ -1,0 +1,29 @@
+/** What a page answers to a turn that waits for it. */
+
+import type { App } from "../../app/app.ts";
+import { bearerOf } from "../../base/security/bearer.ts";
+import { answerApproval } from "../feed/approval.ts";
+import { grantIn } from "../feed/grant.ts";
+import { FeedRefusal } from "../feed/refusal.ts";
+import { requireChatId } from "./message.ts";
+import { type ChatKey, isChatTag, tagOf } from "./turns.ts";
+
+/** Passes `{ turn, approval }` to that turn. It is safe to repeat. @throws FeedRefusal */
+export async function answerTurn(app: App, chat: ChatKey, body: unknown): Promise<void> {
+  const { turn, approval } = Object(body);
+  const id = requireChatId("turn", turn);
+  const task = await app.tasks.get(id);
+  const isOwn = task && task.parent === undefined && task.tags.includes(tagOf(chat));
+  const outcome = isOwn ? await answerApproval(app, task.id, approval) : "unknown";
+  if (outcome === "unknown") throw new FeedRefusal(404, "The assistant does not wait for this.");
+  if (outcome === "closed") throw new FeedRefusal(409, "Another answer counts, or it is too late.");
+}
+
+/**
+ * compat(live, 0.5): a page of 0.5.0 approves with its chat's token, which bypasses `authorize`. A
+ * server of 0.5.0 still signs tokens that have that right.
+ */
+export function approvesByChatToken({ url, headers }: Request, secret: string): boolean {
+  if (new URL(url).searchParams.get("action") !== "approve") return false;
+  return isChatTag(grantIn(bearerOf(headers) ?? "", secret)?.tag ?? "");
+}
