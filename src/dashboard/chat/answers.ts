@@ -6,15 +6,22 @@ import { answerApproval } from "../feed/approval.ts";
 import { grantIn } from "../feed/grant.ts";
 import { FeedRefusal } from "../feed/refusal.ts";
 import { requireChatId } from "./message.ts";
+import { answerCall } from "./outputs.ts";
 import { type ChatKey, isChatTag, tagOf } from "./turns.ts";
 
-/** Passes `{ turn, approval }` to that turn. It is safe to repeat. @throws FeedRefusal */
+/**
+ * Passes `{ turn, approval }`, or `{ turn, result }` for a browser tool, to that turn. It is safe
+ * to repeat.
+ *
+ * @throws FeedRefusal
+ */
 export async function answerTurn(app: App, chat: ChatKey, body: unknown): Promise<void> {
-  const { turn, approval } = Object(body);
+  const { turn, approval, result } = Object(body);
   const id = requireChatId("turn", turn);
   const task = await app.tasks.get(id);
   const isOwn = task && task.parent === undefined && task.tags.includes(tagOf(chat));
-  const outcome = isOwn ? await answerApproval(app, task.id, approval) : "unknown";
+  const answer = result === undefined ? answerApproval : answerCall;
+  const outcome = isOwn ? await answer(app, task.id, result ?? approval) : "unknown";
   if (outcome === "unknown") throw new FeedRefusal(404, "The assistant does not wait for this.");
   if (outcome === "closed") throw new FeedRefusal(409, "Another answer counts, or it is too late.");
 }

@@ -26,13 +26,18 @@ export type ApprovalOutcome = "accepted" | "closed" | "unknown";
 const ID_LENGTH_MAX = 200;
 const REASON_LENGTH_MAX = 2_000;
 
-/** The requests and responses of approvals that a task has written. */
-export async function approvalChunks(app: App, taskId: string): Promise<ChatChunk[]> {
+/** The chunks that a task has written to its chat stream so far. */
+export async function writtenChunks(app: App, taskId: string): Promise<ChatChunk[]> {
   const events: StreamEvent[] = [];
   for await (const event of app.tasks.stream(taskId, CHAT_STREAM, { follow: false })) {
     events.push(event);
   }
-  return chatChunks(events).filter(({ type }) => type.startsWith("tool-approval-"));
+  return chatChunks(events);
+}
+
+/** The requests and responses of approvals that a task has written. */
+export async function approvalChunks(app: App, taskId: string): Promise<ChatChunk[]> {
+  return (await writtenChunks(app, taskId)).filter(({ type }) => type.startsWith("tool-approval-"));
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`), TaskNotFoundError (`TASK_NOT_FOUND`) */
@@ -48,15 +53,24 @@ export async function answerApproval(
   const outcomeBeside = (first: unknown) =>
     isDeepStrictEqual(answerIn(Object(first)), answer) ? "accepted" : "closed";
   if (response) return outcomeBeside(response);
+  return outcomeBeside(await signalOnce(app, taskId, { name: approvalSignal(id), id }, answer));
+}
+
+/** Resolves to the value that was sent first under this id; `undefined` if it is too late. */
+export async function signalOnce(
+  app: App,
+  taskId: string,
+  { name, id }: { readonly name: string; readonly id: string },
+  value: object,
+): Promise<unknown> {
   const task = await app.tasks.get(taskId);
-  if (task?.cancel || task?.undoing) return "closed";
-  const name = approvalSignal(id);
+  if (task?.cancel || task?.undoing) return undefined;
   try {
     // Of two answers at once, the signal's id lets only the first be stored.
-    const revision = await app.tasks.signal(taskId, name, answer, { id, by: "task feed" });
-    return outcomeBeside(await acceptedValue(app.services.store, taskId, { name, id }, revision));
+    const revision = await app.tasks.signal(taskId, name, value, { id, by: "task feed" });
+    return await acceptedValue(app.services.store, taskId, { name, id }, revision);
   } catch (error) {
-    if (isEtaskError(error) && ["TASK_ENDED", "HISTORY_LOST"].includes(error.code)) return "closed";
+    if (isEtaskError(error) && ["TASK_ENDED", "HISTORY_LOST"].includes(error.code)) return;
     throw error;
   }
 }

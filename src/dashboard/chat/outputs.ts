@@ -1,0 +1,82 @@
+/** The outputs of browser tools, which a turn has asked for in its chat stream. */
+
+import { isDeepStrictEqual } from "node:util";
+import type { App } from "../../app/app.ts";
+import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
+import { requireKnownKeys, shown } from "../../base/values/options.ts";
+import { acceptedValue } from "../../broker/moves/accepted-value.ts";
+import { keyOfSent } from "../../broker/moves/signal.ts";
+import {
+  type BrowserCall,
+  type BrowserOutput,
+  browserCallsIn,
+  type ChatChunk,
+  outputChunk,
+  outputSignal,
+} from "../../client/chat-stream.ts";
+import { type ApprovalOutcome, signalOnce, writtenChunks } from "../feed/approval.ts";
+import { FeedRefusal } from "../feed/refusal.ts";
+import { requireChatId } from "./message.ts";
+
+const TOO_LARGE = "The tool's output is larger than the app's payloadBytesMax. Send a smaller one.";
+
+/** Passes `{ id, output }` or `{ id, errorText }` to the call that waits under this id. */
+export async function answerCall(
+  app: App,
+  taskId: string,
+  given: unknown,
+): Promise<ApprovalOutcome> {
+  const answer = requireOutput(given);
+  const id = requireChatId("result.id", Object(given).id);
+  const chunks = await writtenChunks(app, taskId);
+  const call = chunks.flatMap(browserCallsIn).find((each) => each.id === id);
+  if (!call) return "unknown";
+  if (resultOf(call, chunks)) return "closed";
+  const first = await signalOnce(app, taskId, { name: outputSignal(id), id }, answer).catch(
+    (error) => {
+      const isLarge = isEtaskError(error) && error.code === "PAYLOAD_TOO_LARGE";
+      throw isLarge ? new FeedRefusal(413, TOO_LARGE) : error;
+    },
+  );
+  return isDeepStrictEqual(first, answer) ? "accepted" : "closed";
+}
+
+/** A chunk for each call that has its answer, also if no worker has read that yet. */
+export async function answeredCalls(
+  app: App,
+  taskId: string,
+  chunks: readonly ChatChunk[],
+): Promise<ChatChunk[]> {
+  const answered = [];
+  for (const call of chunks.flatMap(browserCallsIn)) {
+    const result = resultOf(call, chunks) ?? (await sentResult(app, taskId, call));
+    if (result) answered.push(result);
+  }
+  return answered;
+}
+
+function resultOf({ toolCallId }: BrowserCall, chunks: readonly ChatChunk[]) {
+  return chunks.find((each) => each.toolCallId === toolCallId && /^tool-output-/.test(each.type));
+}
+
+async function sentResult(app: App, taskId: string, { id, toolCallId }: BrowserCall) {
+  const { store } = app.services;
+  const signal = { name: outputSignal(id), id };
+  const sent = await store.get(keyOfSent(taskId, { ...signal, value: undefined }));
+  if (!sent) return undefined;
+  const answer = await acceptedValue(store, taskId, signal, sent.modRevision).catch((error) => {
+    // The worker has read it, so the stream is about to show it.
+    if (!isEtaskError(error) || error.code !== "HISTORY_LOST") throw error;
+  });
+  return outputChunk(toolCallId, Object(answer));
+}
+
+function requireOutput(given: unknown): BrowserOutput {
+  const { output = null, errorText } = Object(given);
+  if (errorText !== undefined && typeof errorText !== "string") {
+    throw new InvalidOptionsError(`result.errorText must be a text; got ${shown(errorText)}.`);
+  }
+  const answer = errorText === undefined ? { output } : { errorText };
+  requireKnownKeys("result", Object(given), ["id", ...Object.keys(answer)]);
+  return answer;
+}
