@@ -1,0 +1,58 @@
+/**
+ * The tool calls that a page has been shown. The SDK runs `onToolCall` for each
+ * `tool-input-available`, so a browser tool's call gets that chunk only while the turn waits for
+ * it: not before its approval, and not in a replay after its answer.
+ */
+
+import { type BrowserOutput, browserCallsIn, type ChatChunk } from "./chat-stream.ts";
+
+/** An output that a page has added. Without an `id`, the turn has not asked for it. */
+export interface AddedOutput {
+  readonly id: string | undefined;
+  readonly toolCallId: string;
+  readonly answer: BrowserOutput;
+}
+
+/** Whether a chunk ends its tool call. */
+export function isResult({ type, preliminary }: ChatChunk): boolean {
+  return type.startsWith("tool-output-") && !preliminary;
+}
+
+/** The calls of one reading of a turn that have no result in its stream. */
+export class OpenCalls {
+  readonly #calls = new Map<unknown, { readonly input: ChatChunk; id?: string }>();
+
+  /** Notes a chunk of the stream, and returns those that the page gets for it. */
+  add(chunk: ChatChunk): ChatChunk[] {
+    if (isResult(chunk)) this.#calls.delete(chunk.toolCallId);
+    for (const { id, toolCallId } of browserCallsIn(chunk)) {
+      Object.assign(this.#calls.get(toolCallId) ?? {}, { id });
+    }
+    if (chunk.type !== "tool-input-available") return [chunk];
+    const { inBrowser, ...input } = chunk;
+    this.#calls.set(chunk.toolCallId, { input });
+    if (!inBrowser) return [chunk];
+    const { input: value, ...call } = input;
+    const inputTextDelta = JSON.stringify(value ?? null);
+    return [
+      { ...call, type: "tool-input-start" },
+      { type: "tool-input-delta", toolCallId: chunk.toolCallId, inputTextDelta },
+    ];
+  }
+
+  /** The chunk that lets the page run a call, unless that has a result. */
+  request(toolCallId: string): ChatChunk | undefined {
+    return this.#calls.get(toolCallId)?.input;
+  }
+
+  /** The outputs in a message's parts that did not come from the stream. */
+  addedIn(parts: readonly object[]): AddedOutput[] {
+    return parts.map(Object).flatMap(({ toolCallId, state, preliminary, output, errorText }) => {
+      const call = this.#calls.get(toolCallId);
+      const isError = state === "output-error";
+      if (!call || preliminary || (!isError && state !== "output-available")) return [];
+      const answer = isError ? { errorText: String(errorText) } : { output };
+      return { id: call.id, toolCallId, answer };
+    });
+  }
+}
