@@ -16,6 +16,7 @@ import { LIVE } from "./response.ts";
 import { ai, jsonCopy, type SdkCall, type SdkPart } from "./sdk.ts";
 import { durableRepair, durableTools } from "./tool-steps.ts";
 import type { Turn } from "./turn.ts";
+import { UiChunks } from "./ui-chunks.ts";
 
 type Step = ai.StepResult<ai.ToolSet>;
 type StepRequest = Parameters<NonNullable<SdkCall["prepareStep"]>>[0];
@@ -40,6 +41,7 @@ export class AgentLoop {
   readonly chunks: ai.UIMessageChunk[] = [];
   readonly #turn: Turn;
   readonly #models: ModelSteps;
+  readonly #ui: UiChunks;
   /** The steps and messages of the calls that have ended. */
   readonly #steps: Step[] = [];
   readonly #responses: ai.ModelMessage[] = [];
@@ -52,10 +54,11 @@ export class AgentLoop {
   constructor(turn: Turn) {
     this.#turn = turn;
     this.#models = new ModelSteps(turn);
+    this.#ui = new UiChunks(turn);
     this.#carried = { messages: turn.call.messages ?? [] };
   }
 
-  async run(messageId: string): Promise<Omit<AgentResult<unknown>, "message">> {
+  async run(): Promise<Omit<AgentResult<unknown>, "message">> {
     const turn = this.#turn;
     const settings = {
       ...turn.call,
@@ -67,7 +70,7 @@ export class AgentLoop {
       prepareStep: (request: StepRequest) => this.#prepare(request),
       stopWhen: ({ steps }: { steps: Step[] }) => this.#stops([...this.#steps, ...steps]),
     };
-    await this.#show({ type: "start", messageId });
+    await this.#show(this.#ui.start());
     for (;;) {
       const call = { ...settings, ...this.#carried, ...turn.callbacks.after(this.#steps) };
       const result = ai.streamText(call as unknown as SdkCall);
@@ -77,7 +80,7 @@ export class AgentLoop {
         this.#responses.push(...(await result.responseMessages));
       }
       const last = this.#steps.at(-1) as Step;
-      await this.#show({ type: "finish", finishReason: last.finishReason });
+      await this.#show(this.#ui.finish(this.#steps));
       await turn.callbacks.idle;
       if (requests.length === 0 || !canResume(last, requests)) {
         const isParsed = last.finishReason === "stop" && !this.#isStopping;
@@ -115,6 +118,7 @@ export class AgentLoop {
       runtimeContext: prepared?.runtimeContext ?? request.runtimeContext,
       toolsContext: prepared?.toolsContext ?? request.toolsContext,
     };
+    this.#turn.transcript.responses = steps.length + 1;
     return { ...prepared, model: this.#models.durable(prepared?.model ?? request.model) };
   }
 
@@ -139,7 +143,7 @@ export class AgentLoop {
         this.#approvalIds.set(part.approvalId, approvalId);
         part = { ...part, approvalId };
       }
-      const chunk = ai.toUIMessageChunk(part, { tools: turn.call.tools ?? {}, sendSources: true });
+      const chunk = this.#ui.of(part);
       if (chunk) await this.#show(chunk);
     }
     return requests;

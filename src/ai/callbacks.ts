@@ -67,7 +67,7 @@ export class TurnCallbacks {
       name,
       steps.flatMap((step) => Object(step)[name] ?? []),
     ]);
-    const usage = steps.map((step): unknown => ({ ...step.usage, raw: undefined })).reduce(sum);
+    const usage = totalUsageOf(steps);
     return this.#notify(this.#call.onEnd ?? this.#call.onFinish, {
       ...this.#lastEnd,
       ...Object.fromEntries(lists),
@@ -92,6 +92,12 @@ export class TurnCallbacks {
     this.idle = this.idle.then(() => callback(event as never)).catch(() => {});
     return this.idle;
   }
+}
+
+/** The usage of all steps. */
+export function totalUsageOf(steps: readonly Step[]): ai.LanguageModelUsage {
+  const usages = steps.map((step): unknown => ({ ...step.usage, raw: undefined }));
+  return usages.reduce(sum) as ai.LanguageModelUsage;
 }
 
 /** Adds counts of tokens, which may be nested or missing. */

@@ -15,3 +15,4 @@
 export type { AgentPrompt, AgentResult, RunAgentOptions } from "./options.ts";
 export { type RunAgentCall, runAgent } from "./run-agent.ts";
 export { type TaskToolOptions, taskTool, toolCallKey } from "./tool-steps.ts";
+export { type MessageChunk, type MessageWriter, messageWriter } from "./writer.ts";

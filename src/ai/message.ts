@@ -1,7 +1,5 @@
 /** The assistant's message, in a form that is valid input for the next turn. */
 
-import { chatChunks } from "../client/chat-stream.ts";
-import type { StreamEvent, TaskContext } from "../index.ts";
 import { ai, jsonCopy } from "./sdk.ts";
 
 type Part = ai.UIMessage["parts"][number];
@@ -14,6 +12,7 @@ export async function uiMessageOf(
   chunks: readonly ai.UIMessageChunk[],
 ): Promise<ai.UIMessage> {
   let parts: Part[] = [];
+  let metadata: unknown;
   // Unlike `readUIMessageStream`, this does not copy the message for each chunk.
   const stream = ai.createUIMessageStream({
     execute: ({ writer }) => {
@@ -21,27 +20,11 @@ export async function uiMessageOf(
     },
     onEnd: ({ responseMessage }) => {
       parts = responseMessage.parts.flatMap(settled);
+      metadata = responseMessage.metadata;
     },
   });
   await stream.pipeTo(new WritableStream());
-  return jsonCopy({ id, role: "assistant", parts });
-}
-
-/** The chunks of a message that readers of the task's stream have got. */
-export async function shownChunks(
-  ctx: TaskContext,
-  stream: string,
-  id: string,
-): Promise<ai.UIMessageChunk[]> {
-  const events: StreamEvent[] = [];
-  for await (const event of ctx.app.tasks.stream(ctx.id, stream, { follow: false })) {
-    events.push(event);
-  }
-  let current: unknown;
-  return (chatChunks(events) as ai.UIMessageChunk[]).filter((chunk) => {
-    if (chunk.type === "start") current = chunk.messageId;
-    return current === id;
-  });
+  return jsonCopy({ id, role: "assistant", metadata, parts });
 }
 
 /** Providers refuse a tool call without a result, and references to what they did not finish. */

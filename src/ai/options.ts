@@ -8,7 +8,7 @@ import { defineStream } from "../task/define/stream.ts";
 import { ai, type SdkCall, validated } from "./sdk.ts";
 
 /** Options of {@link runAgent}. */
-export interface RunAgentOptions {
+export interface RunAgentOptions<Message extends ai.UIMessage = ai.UIMessage> {
   /** The prefix of its steps' names; each call in a workflow needs its own. Default `"agent"`. */
   readonly as?: string;
   /** The stream for live output. `false`: none, and the model does not stream. Default `"chat"`. */
@@ -27,7 +27,22 @@ export interface RunAgentOptions {
    * Stores the assistant's message: as a step at the end, or as far as it got if the workflow is
    * cancelled or fails. It may be called again, so insert or replace by `message.id`.
    */
-  readonly save?: (message: ai.UIMessage) => unknown;
+  readonly save?: (message: Message) => unknown;
+  /**
+   * Returns metadata for the message, as in the SDK's UI stream. It gets a response's parts once
+   * that is recorded. A replay calls it again, but the values that were shown stay.
+   */
+  readonly messageMetadata?: (event: {
+    part: ai.TextStreamPart<ai.ToolSet>;
+  }) => NoInfer<Message>["metadata"] | undefined;
+  /** `false`: pages get no reasoning, live or from the history; `save` does. Default `true`. */
+  readonly sendReasoning?: boolean;
+  /** `false`: the model's sources are neither shown nor saved. Default `true`. */
+  readonly sendSources?: boolean;
+  /** Returns the text that is shown and saved for a tool's error. This turn's model gets the error. */
+  readonly onError?: (error: unknown) => string;
+  /** Whether `onError`, or a fixed text, replaces a tool's error. Default: if `onError` is given. */
+  readonly redactToolErrors?: boolean;
 }
 
 /** A prompt, or the conversation so far. */
@@ -36,7 +51,7 @@ export type AgentPrompt =
   | { readonly messages: ai.ModelMessage[] | ai.UIMessage[]; readonly prompt?: never };
 
 /** The result of {@link runAgent}: plain data, which a handler may return. */
-export interface AgentResult<Output = string> {
+export interface AgentResult<Output = string, Message extends ai.UIMessage = ai.UIMessage> {
   /** The text of the model's last response. */
   readonly text: string;
   /** What the call's `output` has parsed; `undefined` unless `finishReason` is `"stop"`. */
@@ -47,9 +62,11 @@ export interface AgentResult<Output = string> {
   /** The messages to append to a history of model messages. */
   readonly responseMessages: ai.ModelMessage[];
   /** The message to append to a history of UI messages. */
-  readonly message: ai.UIMessage;
+  readonly message: Message;
 }
 
+const FUNCTIONS = ["save", "messageMetadata", "onError"] as const;
+const FLAGS = ["sendReasoning", "sendSources", "redactToolErrors"] as const;
 const OPTIONS = [
   "as",
   "stream",
@@ -58,15 +75,33 @@ const OPTIONS = [
   "approvalTimeout",
   "estimate",
   "pausesLimit",
-  "save",
+  ...FUNCTIONS,
+  ...FLAGS,
 ];
+const USE_SAVE = "Store the message with save, or pass this callback in the call.";
+const ONE_MESSAGE = "Each call is one message; add to it with messageWriter.";
+/** The other options of the SDK's UI stream, with what to do instead. */
+const REFUSED = {
+  originalMessages: "Pass the history as messages in the call; save gets only the new message.",
+  generateMessageId: "The id must be the same in each replay; read it from the message in save.",
+  sendStart: ONE_MESSAGE,
+  sendFinish: ONE_MESSAGE,
+  onEnd: USE_SAVE,
+  onFinish: USE_SAVE,
+  onStepEnd: USE_SAVE,
+  onStepFinish: USE_SAVE,
+};
 const AGENT_STEPS_DEFAULT = 20;
 const CALLBACK = /^(experimental_)?on[A-Z]/;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
 export function checkOptions(options: RunAgentOptions): void {
+  for (const [name, advice] of Object.entries(REFUSED)) {
+    if (Object(options)[name] === undefined) continue;
+    throw new InvalidOptionsError(`runAgent has no option ${name}. ${advice}`);
+  }
   requireKnownKeys("runAgent", options, OPTIONS);
-  const { as, stream, approvalTimeout, estimate, pausesLimit = true, save } = options;
+  const { as, stream, approvalTimeout, estimate, pausesLimit = true } = options;
   if (as !== undefined) requireText("as", as, 100);
   if (stream !== undefined && stream !== false) defineStream(stream);
   if (approvalTimeout !== undefined) {
@@ -74,9 +109,13 @@ export function checkOptions(options: RunAgentOptions): void {
   }
   if (estimate !== undefined) requireInteger("estimate", estimate, 0, 1e9);
   if (typeof pausesLimit !== "boolean") requireText("pausesLimit", pausesLimit, 200);
-  if (save !== undefined && typeof save !== "function") {
-    throw new InvalidOptionsError(`save must be a function; got ${shown(save)}.`);
-  }
+  for (const name of FUNCTIONS) requireType(name, options[name], "function");
+  for (const name of FLAGS) requireType(name, options[name], "boolean");
+}
+
+function requireType(name: string, given: unknown, type: "function" | "boolean"): void {
+  if (given === undefined || typeof given === type) return;
+  throw new InvalidOptionsError(`${name} must be a ${type}; got ${shown(given)}.`);
 }
 
 /** The argument for `streamText`, with the settings of its agent, and with model messages. */

@@ -3,7 +3,6 @@
 import type { TaskContext } from "../index.ts";
 import { AgentLoop } from "./agent-loop.ts";
 import { storable } from "./failures.ts";
-import { shownChunks, uiMessageOf } from "./message.ts";
 import {
   type AgentPrompt,
   type AgentResult,
@@ -11,14 +10,13 @@ import {
   type RunAgentOptions,
   sdkCallOf,
 } from "./options.ts";
+import { SavedMessage } from "./saved-message.ts";
 import { ai, requireSdk } from "./sdk.ts";
 import { stepName, Turn } from "./turn.ts";
+import { beginMessage } from "./writer.ts";
 
 type Context = Record<string, unknown>;
 type Output = ai.OutputInterface;
-
-/** A short outage of the database must not lose an answer that is paid for. */
-const SAVE_RETRY = { attempts: 8 };
 
 /** What `streamText` takes, except that `messages` may also be UI messages. */
 export type RunAgentCall<
@@ -40,25 +38,27 @@ export function runAgent<
   Tools extends ai.ToolSet,
   Runtime extends Context = Context,
   Out extends Output = ai.OutputInterface<string, string, never>,
+  Message extends ai.UIMessage = ai.UIMessage,
 >(
   ctx: TaskContext,
   call: RunAgentCall<Tools, Runtime, Out>,
-  options?: RunAgentOptions,
-): Promise<AgentResult<ai.InferGenerateOutput<Out>>>;
+  options?: RunAgentOptions<Message>,
+): Promise<AgentResult<ai.InferGenerateOutput<Out>, Message>>;
 /** The same for a `ToolLoopAgent`. */
 export function runAgent<
   CallOptions,
   Tools extends ai.ToolSet,
   Runtime extends Context,
   Out extends Output,
+  Message extends ai.UIMessage = ai.UIMessage,
 >(
   ctx: TaskContext,
   call: AgentPrompt & {
     readonly agent: ai.ToolLoopAgent<CallOptions, Tools, Runtime, Out>;
     readonly options?: NoInfer<CallOptions>;
   },
-  options?: RunAgentOptions,
-): Promise<AgentResult<[Out] extends [never] ? string : ai.InferGenerateOutput<Out>>>;
+  options?: RunAgentOptions<Message>,
+): Promise<AgentResult<[Out] extends [never] ? string : ai.InferGenerateOutput<Out>, Message>>;
 export async function runAgent(
   ctx: TaskContext,
   call: object,
@@ -67,32 +67,21 @@ export async function runAgent(
   checkOptions(options);
   requireSdk();
   const id = await ctx.step(stepName(options, "start"), (step) => step.id);
-  const turn = new Turn(ctx, await sdkCallOf(before(id, call)), options);
+  const turn = new Turn(ctx, await sdkCallOf(before(id, call)), options, id);
   const loop = new AgentLoop(turn);
-  const { save } = options;
-  let isSaved = false;
-  const undo = async () => {
-    if (isSaved) return;
-    const chunks = turn.stream ? await shownChunks(ctx, turn.stream, id) : loop.chunks;
-    const message = await uiMessageOf(id, chunks);
-    if (message.parts.some(({ type }) => type !== "step-start" && type !== "custom"))
-      await save?.(message);
-  };
-  const undoing = { undo, undoIfUnsure: true, undoRetry: SAVE_RETRY } as const;
-  // A manual retry repeats an undone step. Nothing waits for this one, so the rest stays as it was.
-  const partial = save && ctx.step(turn.name("partial"), () => {}, undoing);
-  partial?.catch(() => {});
-  const result = await turn.watch(loop.run(id)).catch(async (error) => {
-    await turn.call.onError?.({ error });
-    // Callers catch this one by its class, and it has the model's answer instead of the prompt.
-    throw ai.NoObjectGeneratedError.isInstance(error) ? error : storable(error);
-  });
-  const message = await uiMessageOf(id, loop.chunks);
-  await partial;
-  const store = async () => void (await save?.(message));
-  if (save) await ctx.step(turn.name("save"), store, { retry: SAVE_RETRY });
-  isSaved = true;
-  return { ...result, message };
+  const message = new SavedMessage(turn, loop.chunks);
+  beginMessage(message);
+  message.saveOnUndo();
+  try {
+    const result = await turn.watch(loop.run()).catch(async (error) => {
+      await turn.call.onError?.({ error });
+      // Callers catch this one by its class, and it has the model's answer instead of the prompt.
+      throw ai.NoObjectGeneratedError.isInstance(error) ? error : storable(error);
+    });
+    return { ...result, message: await message.finish() };
+  } finally {
+    message.isRunning = false;
+  }
 }
 
 /** The call with the history as it was before this turn, which may have saved its message since. */

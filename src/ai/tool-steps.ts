@@ -8,6 +8,7 @@ import { StepMisusedError } from "../task/define/steps.ts";
 import { storable, thrownByTool } from "./failures.ts";
 import { ai, jsonCopy, type SdkCall } from "./sdk.ts";
 import type { Turn } from "./turn.ts";
+import { TURN } from "./writer.ts";
 
 type Execution = ai.ToolExecutionOptions<unknown>;
 type Execute = (input: unknown, execution: Execution) => unknown;
@@ -134,7 +135,7 @@ async function runTool(
   return toolStep(turn, turn.name("tool", toolName, toolCallId), async (step) => {
     await turn.callbacks.idle;
     const abortSignal = signalOf(turn.call, toolName, step);
-    const given = { ...execution, abortSignal, idempotencyKey: step.id };
+    const given = { ...execution, abortSignal, idempotencyKey: step.id, [TURN]: turn };
     const result = execute.call(tool, input, given);
     if (!(Symbol.asyncIterator in Object(result))) return result;
     return previewed(turn, toolCallId, result as AsyncIterable<unknown>);

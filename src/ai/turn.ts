@@ -1,12 +1,12 @@
 /** What the steps of one call of `runAgent` share. */
 
 import { createDeferred } from "../base/async/deferred.ts";
-import { CHAT_STREAM, piecesOf } from "../client/chat-stream.ts";
 import type { TaskContext } from "../index.ts";
 import { TurnCallbacks } from "./callbacks.ts";
 import { Downloads } from "./downloads.ts";
 import type { RunAgentOptions } from "./options.ts";
 import type { SdkCall } from "./sdk.ts";
+import { Transcript } from "./transcript.ts";
 
 /** What the record of a response says about each of its tool calls. */
 export interface ToolCallFacts {
@@ -26,6 +26,7 @@ export class Turn {
   readonly call: SdkCall;
   readonly options: RunAgentOptions;
   readonly stream: string | false;
+  readonly transcript: Transcript;
   readonly downloads: Downloads;
   readonly callbacks: TurnCallbacks;
   /** By id: the tool calls of the recorded responses. */
@@ -33,11 +34,12 @@ export class Turn {
   readonly #failure = createDeferred<never>();
   #hasFailed = false;
 
-  constructor(ctx: TaskContext, call: SdkCall, options: RunAgentOptions) {
+  constructor(ctx: TaskContext, call: SdkCall, options: RunAgentOptions, messageId: string) {
     this.ctx = ctx;
     this.call = call;
     this.options = options;
-    this.stream = options.stream ?? CHAT_STREAM;
+    this.transcript = new Transcript(ctx, messageId, options);
+    this.stream = this.transcript.stream;
     this.downloads = new Downloads(call.experimental_download);
     this.callbacks = new TurnCallbacks(call);
     this.#failure.promise.catch(() => {});
@@ -50,9 +52,7 @@ export class Turn {
 
   /** Writes a chunk to the stream, if there is one. */
   async write(chunk: { readonly type: string } | undefined): Promise<void> {
-    if (!chunk || this.stream === false) return;
-    const writer = this.ctx.stream(this.stream);
-    await Promise.all(piecesOf(chunk).map((piece) => writer.write(piece)));
+    if (chunk) await this.transcript.write(chunk);
   }
 
   /** Fails the turn past the SDK, which would tell the model. The caller never continues. */

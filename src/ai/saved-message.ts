@@ -1,0 +1,105 @@
+/** Builds the message of a turn from its transcript, and passes it to `save`. */
+
+import { hidden, isReasoning, isTransient } from "../client/chat-parts.ts";
+import { StepMisusedError } from "../task/define/steps.ts";
+import { currentContext } from "../worker/steps/engine/scope.ts";
+import { uiMessageOf } from "./message.ts";
+import type { ai } from "./sdk.ts";
+import type { Turn } from "./turn.ts";
+
+type Chunks = readonly ai.UIMessageChunk[];
+
+/** A short outage of the database must not lose an answer that is paid for. */
+const SAVE_RETRY = { attempts: 8 };
+
+/** The message of one call of `runAgent`. */
+export class SavedMessage {
+  readonly turn: Turn;
+  /** Whether `runAgent` has neither returned nor thrown. */
+  isRunning = true;
+  readonly #own: Chunks;
+  /** The chunks of the finished message. */
+  #whole: ai.UIMessageChunk[] | undefined;
+  /** The number of chunks that were added after that. */
+  #added = 0;
+  #saving: Promise<unknown> = Promise.resolve();
+  #partial: Promise<void> | undefined;
+
+  /** `own` is the loop's list of chunks, which grows. */
+  constructor(turn: Turn, own: Chunks) {
+    this.turn = turn;
+    this.#own = own;
+  }
+
+  /** Has the message saved as far as it got, if the workflow is cancelled or fails. */
+  saveOnUndo(): void {
+    const { turn } = this;
+    if (!turn.options.save) return;
+    const undo = async () => {
+      if (this.#whole && this.#added === 0) return;
+      const message = await this.#messageOf(await turn.transcript.partial(this.#own));
+      const hasContent = message.parts.some(({ type }) => !["step-start", "custom"].includes(type));
+      if (hasContent) await turn.options.save?.(message);
+    };
+    const undoing = { undo, undoIfUnsure: true, undoRetry: SAVE_RETRY } as const;
+    // A manual retry repeats an undone step. Nothing waits for this one, so the rest stays as it was.
+    this.#partial = turn.ctx.step(turn.name("partial"), () => {}, undoing);
+    this.#partial.catch(() => {});
+  }
+
+  /** Saves the finished message, and resolves to it. */
+  async finish(): Promise<ai.UIMessage> {
+    const { ctx, transcript, options } = this.turn;
+    await this.#partial;
+    // The stream is stored before the result of a step. compat(data): a workflow that passed this
+    // point without the step has recorded a later one.
+    const name = this.turn.name("shown");
+    if (ctx.since(name)) await ctx.step(name, () => {});
+    const chunks = await transcript.whole(this.#own);
+    const message = await this.#messageOf(chunks);
+    if (options.save) await this.#saveStep(this.turn.name("save"), async () => message);
+    this.#whole = chunks;
+    return message;
+  }
+
+  /** A function that adds the app's chunks. After the turn, each one saves the message again. */
+  adder(): (chunk: ai.UIMessageChunk) => Promise<void> {
+    const { transcript, options } = this.turn;
+    const write = transcript.adder();
+    return (chunk) => {
+      const whole = this.#whole;
+      if (!whole || isTransient(chunk)) return write(chunk);
+      if (options.save && currentContext()?.call) throw new StepMisusedError(LATE_IN_STEP);
+      if (this.#added === 0) transcript.markReturn();
+      this.#added += 1;
+      const written = write(chunk);
+      if (!options.save) return written;
+      whole.push(chunk);
+      return this.#saveStep(this.turn.name("save", this.#added), () => this.#messageOf(whole));
+    };
+  }
+
+  #saveStep(name: string, messageOf: () => Promise<ai.UIMessage>): Promise<void> {
+    const { ctx, options } = this.turn;
+    const store = async () => void (await options.save?.(await messageOf()));
+    // One at a time, so that an older message never replaces a newer one.
+    const inTurn = () => {
+      const stored = this.#saving.then(store);
+      this.#saving = stored.catch(() => {});
+      return stored;
+    };
+    return ctx.step(name, inTurn, { retry: SAVE_RETRY });
+  }
+
+  async #messageOf(chunks: Chunks): Promise<ai.UIMessage> {
+    const { transcript, options } = this.turn;
+    const message = await uiMessageOf(transcript.id, structuredClone(chunks));
+    if (options.sendReasoning !== false) return message;
+    const parts = message.parts.map((part) => (isReasoning(part) ? hidden(part) : part));
+    return { ...message, parts };
+  }
+}
+
+const LATE_IN_STEP =
+  "A step wrote to a message after runAgent had saved it. Return the data from the step, and " +
+  "then await writer.write outside of it.";

@@ -1,0 +1,62 @@
+/** Converts the parts of the SDK's stream to UI chunks, by the options of `runAgent`. */
+
+import { withMetadata } from "../client/chat-parts.ts";
+import { totalUsageOf } from "./callbacks.ts";
+import { LIVE } from "./response.ts";
+import { ai, jsonCopy, type SdkPart } from "./sdk.ts";
+import type { Turn } from "./turn.ts";
+
+/** The chunks of one turn. */
+export class UiChunks {
+  readonly #turn: Turn;
+  /** The metadata that the next written chunk will carry. */
+  #metadata: unknown[] = [];
+
+  constructor(turn: Turn) {
+    this.#turn = turn;
+  }
+
+  start(): ai.UIMessageChunk {
+    this.#askMetadata({ type: "start" });
+    return this.#carrying({ type: "start", messageId: this.#turn.transcript.id });
+  }
+
+  /** The end of the turn, or of its part before a wait. */
+  finish(steps: readonly ai.StepResult<ai.ToolSet>[]): ai.UIMessageChunk {
+    const { finishReason, rawFinishReason } = steps.at(-1) as (typeof steps)[number];
+    const totalUsage = totalUsageOf(steps);
+    this.#askMetadata({ type: "finish", finishReason, rawFinishReason, totalUsage });
+    return this.#carrying({ type: "finish", finishReason });
+  }
+
+  of(part: SdkPart): ai.UIMessageChunk | undefined {
+    const { tools = {} } = this.#turn.call;
+    const { sendSources = true, onError, redactToolErrors } = this.#turn.options;
+    this.#askMetadata(part);
+    const chunk = ai.toUIMessageChunk(part, {
+      tools,
+      sendSources,
+      // A page needs a text, and an `onError` that only logs returns none.
+      ...(onError && { onError: (error) => textOr(onError(error), "An error occurred.") }),
+      ...(redactToolErrors !== undefined && { redactToolErrors }),
+    });
+    return !chunk || LIVE.test(chunk.type) ? chunk : this.#carrying(chunk);
+  }
+
+  #askMetadata(part: SdkPart): void {
+    const { options, transcript } = this.#turn;
+    const messageMetadata = jsonCopy(options.messageMetadata?.({ part }));
+    if (messageMetadata === undefined || messageMetadata === null) return;
+    const chunk = { type: "message-metadata", messageMetadata };
+    if (transcript.stream === false) void transcript.adder()(chunk);
+    else this.#metadata.push(messageMetadata);
+  }
+
+  #carrying(chunk: ai.UIMessageChunk): ai.UIMessageChunk {
+    return withMetadata(chunk, this.#metadata.splice(0));
+  }
+}
+
+function textOr(given: unknown, otherwise: string): string {
+  return typeof given === "string" ? given : otherwise;
+}

@@ -1,0 +1,54 @@
+/** What an application adds to a message, and what it keeps from pages. Runs in browsers too. */
+
+interface Typed {
+  readonly type: string;
+}
+
+/** Whether a chunk is a data part or metadata that stays in its message. */
+export function isAddition(chunk: Typed): boolean {
+  return chunk.type === "message-metadata" || (isData(chunk) && !isTransient(chunk));
+}
+
+/** Whether a chunk is a data part. */
+export function isData({ type }: Typed): boolean {
+  return type.startsWith("data-");
+}
+
+/** Whether a chunk is a data part that only `onData` gets. */
+export function isTransient(chunk: Typed): boolean {
+  return isData(chunk) && Boolean(Object(chunk).transient);
+}
+
+/**
+ * A chunk that carries the results of `messageMetadata`. A replay skips as many writes as are
+ * stored, so their number must not depend on what that function returns.
+ */
+export function withMetadata<Chunk extends Typed>(chunk: Chunk, values: readonly unknown[]): Chunk {
+  return values.length === 0 ? chunk : { ...chunk, etaskMetadata: values };
+}
+
+/** The SDK's chunks for one of {@link withMetadata}. */
+export function unpacked<Chunk extends Typed>(chunk: Chunk): Chunk[] {
+  const { etaskMetadata: values, ...rest } = Object(chunk);
+  if (!Array.isArray(values)) return [chunk];
+  const metadata = values.map((messageMetadata) => ({ type: "message-metadata", messageMetadata }));
+  return rest.type === "start" ? [rest, ...metadata] : [...metadata, rest];
+}
+
+/** Whether a chunk or part is a model's reasoning. */
+export function isReasoning({ type }: Typed): boolean {
+  return type.startsWith("reasoning");
+}
+
+/** The part with a mark that keeps it from pages. The SDK's validation keeps this field. */
+export function hidden<Part extends Typed>(part: Part): Part {
+  const { providerMetadata } = Object(part);
+  return { ...part, providerMetadata: { ...providerMetadata, etask: { hidden: true } } };
+}
+
+/** A stored message as pages may get it. */
+export function withoutHidden<Message extends object>(message: Message): Message {
+  const { parts } = Object(message);
+  if (!Array.isArray(parts)) return message;
+  return { ...message, parts: parts.filter((part) => !part?.providerMetadata?.etask?.hidden) };
+}
