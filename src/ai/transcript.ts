@@ -122,7 +122,9 @@ export class Transcript {
   /** Without a stream: puts each of the app's chunks before the model call that followed it. */
   async #withAdded(own: readonly Chunk[]): Promise<Chunk[]> {
     const chat = chatChunks(await storedEvents(this.#ctx, CHAT_STREAM));
-    const chunks: Chunk[] = chat.some(({ type }) => type === "start") ? [] : chat.filter(isAddition);
+    const chunks: Chunk[] = chat.some(({ type }) => type === "start")
+      ? []
+      : chat.filter(isAddition);
     const added = await this.#readUnshown();
     let [responses, next] = [0, 0];
     for (const chunk of own) {

@@ -1,7 +1,7 @@
 /** Lets a handler and its tools add data parts and metadata to the assistant's message. */
 
 import { InvalidOptionsError } from "../base/errors.ts";
-import { requireNoOptions, shown } from "../base/values/options.ts";
+import { shown } from "../base/values/options.ts";
 import { isData } from "../client/chat-parts.ts";
 import { CHAT_STREAM } from "../client/chat-stream.ts";
 import type { TaskContext } from "../index.ts";
@@ -55,9 +55,7 @@ export function beginMessage(message: SavedMessage): void {
  */
 export function messageWriter<Message extends ai.UIMessage = ai.UIMessage>(
   from: TaskContext | { readonly toolCallId: string },
-  ...extra: []
 ): MessageWriter<Message> {
-  requireNoOptions("messageWriter", extra);
   const turn: Turn | undefined = Object(from)[TURN];
   const ofTool = turn && MESSAGES.get(turn.ctx)?.find((each) => each.turn === turn);
   if (ofTool) {
@@ -103,7 +101,9 @@ function checked(given: unknown): ai.UIMessageChunk {
     );
   }
   for (const field of texts.filter((each) => typeof chunk[each] !== "string")) {
-    throw new InvalidOptionsError(`${field} of ${type} must be a text; got ${shown(chunk[field])}.`);
+    throw new InvalidOptionsError(
+      `${field} of ${type} must be a text; got ${shown(chunk[field])}.`,
+    );
   }
   const value = isDataPart ? "data" : type === "message-metadata" && "messageMetadata";
   if (value && chunk[value] === undefined) {

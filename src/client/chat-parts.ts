@@ -35,6 +35,31 @@ export function unpacked<Chunk extends Typed>(chunk: Chunk): Chunk[] {
   return rest.type === "start" ? [rest, ...metadata] : [...metadata, rest];
 }
 
+/**
+ * Whether a part of the stream has changed more than the SDK's `reset-step` takes back: the
+ * metadata, or a data part from before the entry `stepStart`.
+ */
+export function outlastsReset(
+  entries: readonly { readonly part: string; readonly chunk: Typed }[],
+  part: string,
+  stepStart: number,
+): boolean {
+  const earlier = new Set(
+    entries.slice(0, Math.max(stepStart, 0)).map(({ chunk }) => keyOf(chunk)),
+  );
+  earlier.delete(undefined);
+  return entries.some(
+    ({ part: each, chunk }) =>
+      each === part && (chunk.type === "message-metadata" || earlier.has(keyOf(chunk))),
+  );
+}
+
+/** Equal for data parts that replace each other. */
+function keyOf(chunk: Typed): string | undefined {
+  const { id = null } = Object(chunk);
+  return isData(chunk) && id !== null ? JSON.stringify([chunk.type, id]) : undefined;
+}
+
 /** Whether a chunk or part is a model's reasoning. */
 export function isReasoning({ type }: Typed): boolean {
   return type.startsWith("reasoning");

@@ -5,6 +5,7 @@
  */
 
 import type { StreamEvent } from "../task/define/stream.ts";
+import { isAddition, isData, isTransient, outlastsReset, unpacked } from "./chat-parts.ts";
 
 /** The name of the stream. */
 export const CHAT_STREAM = "chat";
@@ -64,6 +65,8 @@ export class ChatLog {
   readonly #calls = new Map<string, unknown>();
   /** Whether the reader has a `start-step` whose chunks were all taken back. */
   #hasEmptyStep = false;
+  /** Until the message starts: the app's chunks, which the SDK would put into another message. */
+  #early: { readonly part: string; readonly chunk: ChatChunk }[] | undefined = [];
 
   /**
    * The chunks that bring a reader of all earlier ones up to date. `undefined` if none can: the SDK
@@ -74,7 +77,22 @@ export class ChatLog {
     const { part, step } = event as { part: string; step?: string };
     const chunk = this.#whole(part, event.value);
     if (!chunk) return [];
-    if (step !== undefined) return this.#addText(step, part, chunk);
+    if (step === undefined) return unpacked(chunk).flatMap((each) => this.#addOwn(part, each));
+    const isCard = isData(chunk) && this.#calls.has(step);
+    return isCard ? this.#addOwn(part, chunk) : this.#addText(step, part, chunk);
+  }
+
+  #addOwn(part: string, chunk: ChatChunk): ChatChunk[] {
+    if (isTransient(chunk)) return [chunk];
+    const early = this.#early;
+    if (early && isAddition(chunk)) {
+      early.push({ part, chunk });
+      return [];
+    }
+    if (early && chunk.type.includes("start")) {
+      this.#early = undefined;
+      return [{ part, chunk }, ...early].flatMap((each) => this.#addOwn(each.part, each.chunk));
+    }
     this.#entries.push({ part, chunk });
     if (chunk.type === "start-step" && this.#hasEmptyStep) {
       this.#hasEmptyStep = false;
@@ -92,7 +110,7 @@ export class ChatLog {
 
   /** All chunks that still count, from the entry `from` on. */
   chunks(from = 0): ChatChunk[] {
-    const own = this.#entries.slice(from).map(({ chunk }) => chunk);
+    const own = [...this.#entries.slice(from), ...(this.#early ?? [])].map(({ chunk }) => chunk);
     const previews = [...this.#calls.keys()].flatMap((step) => this.#preview(step));
     return [...own.filter(({ type }) => type !== "etask-child"), ...previews];
   }
@@ -122,11 +140,15 @@ export class ChatLog {
 
   #reset(part: string): ChatChunk[] | undefined {
     this.#pieces.delete(part);
-    for (const [step, texts] of this.#texts) if (texts.delete(part)) return this.#preview(step);
+    this.#early &&= this.#early.filter((entry) => entry.part !== part);
+    const previews = [...this.#texts].flatMap(([step, texts]) =>
+      texts.delete(part) ? this.#preview(step) : [],
+    );
     const first = this.#entries.findIndex((entry) => entry.part === part);
-    if (first < 0) return [];
+    if (first < 0) return previews;
     const stepStart = this.#entries.findLastIndex(({ chunk }) => chunk.type === "start-step");
-    const isInLastStep = first >= stepStart && !this.#hasEmptyStep;
+    const isInLastStep =
+      first >= stepStart && !this.#hasEmptyStep && !outlastsReset(this.#entries, part, stepStart);
     for (const { part: each, chunk } of this.#entries) {
       if (each === part && chunk.type === "etask-child") this.#calls.delete(String(chunk.step));
     }

@@ -8,6 +8,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { appOnUse } from "../../base/process/require-app.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
+import { withoutHidden } from "../../client/chat-parts.ts";
 import type { StartedTurn } from "../../client/chat-requests.ts";
 import { CHAT_STREAM } from "../../client/chat-stream.ts";
 import type { OwnRequest } from "../access.ts";
@@ -168,7 +169,8 @@ async function act(action: ChatAction, scene: Scene): Promise<object> {
   if (action !== "open") return {};
   // In this order, an answer is in the history unless its turn is reported as running.
   const turn = await newestTurn(app, chat);
-  return { turn, messages: await guarded(() => options.history(chat)) };
+  const messages = await guarded(() => options.history(chat));
+  return { turn, messages: messages.map(withoutHidden) };
 }
 
 async function send({ app, chat, request, options: given, token }: Scene): Promise<StartedTurn> {

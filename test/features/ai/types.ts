@@ -1,7 +1,7 @@
 /** Compiled, never run: `runAgent` infers what `streamText` infers. */
 import { hasToolCall, Output, ToolLoopAgent, tool, type UIMessage } from "ai";
 import { z } from "zod";
-import { runAgent, taskTool, toolCallKey } from "../../../src/ai/index.ts";
+import { messageWriter, runAgent, taskTool, toolCallKey } from "../../../src/ai/index.ts";
 import { defineTask, type TaskContext } from "../../../src/index.ts";
 
 const inputSchema = z.object({ to: z.string() });
@@ -26,4 +26,21 @@ export async function outputs(ctx: TaskContext<{ step: number }>, messages: UIMe
   // @ts-expect-error There is no such tool.
   await runAgent(ctx, { model: "a", prompt: "", tools, activeTools: ["post"] });
   return [plain.output, parsed.output?.to, agent.output] satisfies (string | undefined)[];
+}
+
+type Message = UIMessage<{ at: number }, { card: { title: string } }>;
+
+export async function ownMessage(ctx: TaskContext, save: (message: Message) => Promise<void>) {
+  const writer = messageWriter<Message>(ctx);
+  await writer.write({ type: "data-card", id: "a", data: { title: "A" } });
+  // @ts-expect-error A card has a title.
+  await writer.write({ type: "data-card", data: {} });
+  // @ts-expect-error Only the model writes text.
+  await writer.write({ type: "text-start", id: "t" });
+  const call = { model: "a", prompt: "" };
+  // @ts-expect-error The metadata has a number.
+  await runAgent(ctx, call, { save, messageMetadata: () => ({ at: "now" }) });
+  await runAgent(ctx, call, { save: (_message: { id: string }) => {} });
+  const { message } = await runAgent(ctx, call, { save, messageMetadata: () => ({ at: 1 }) });
+  return message.metadata?.at satisfies number | undefined;
 }

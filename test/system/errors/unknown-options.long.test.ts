@@ -226,7 +226,8 @@ const WITHOUT_ROW = {
     TaskContext.log TaskContext.progress TaskHandle.toJSON TaskSteps.now TaskSteps.since
     TestApp.close TestApp.enqueued TestApp.skip TestApp.steps TestApp.until VirtualClock.*
     Callback.result chain createSeededRandom createVirtualClock group isEtaskError retryAt snooze
-    DurableChatTransport.stop StreamWriter.write StepFailedError.cause.toString toolCallKey`,
+    DurableChatTransport.stop StreamWriter.write StepFailedError.cause.toString toolCallKey
+    messageWriter MessageWriter.write`,
   "is called by a web framework": `
     Dashboard.fetch Dashboard.node Probe.fetch Probe.node TaskFeed.fetch TaskFeed.node
     ChatHandler.fetch createChatHandler().node`,
