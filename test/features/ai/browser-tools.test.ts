@@ -1,0 +1,88 @@
+/** How a turn waits for a browser tool. browser-tools.long.test.ts has the page's side. */
+import * as ai from "ai";
+import { describe, expect, test } from "vitest";
+import { z } from "zod";
+import { browserTool, runAgent, taskTool } from "../../../src/ai/index.ts";
+import { browserCallsIn } from "../../../src/client/chat-stream.ts";
+import { answerCall } from "../../../src/dashboard/chat/outputs.ts";
+import { writtenChunks } from "../../../src/dashboard/feed/approval.ts";
+import { defineTask } from "../../../src/index.ts";
+import { testApp } from "../../../src/testing/index.ts";
+import { browserTools, echoModel } from "./browser-agent.ts";
+
+async function startTurn(prompt: string, settings: () => object = () => ({})) {
+  const call = { model: echoModel(), tools: browserTools(), stopWhen: ai.isStepCount(5), prompt };
+  const turn = defineTask({
+    name: "turn",
+    run: async (_: undefined, ctx) => (await runAgent(ctx, { ...call, ...settings() })).text,
+  });
+  const t = await testApp({ tasks: [turn], logger: false });
+  const task = await turn.delay(undefined);
+  await t.skip("1h");
+  return {
+    t,
+    result: () => t.until(task.result()),
+    async answer(answer: object) {
+      const [call] = (await writtenChunks(t.app, task.id)).flatMap(browserCallsIn);
+      return answerCall(t.app, task.id, { id: call?.id, ...answer });
+    },
+    [Symbol.asyncDispose]: () => t.close(),
+  };
+}
+
+describe("browserTool", () => {
+  test("waits through a restart, behind the server's tools, for the first answer", async () => {
+    await using turn = await startTurn("locate weather", () => ({ toolCallConcurrency: 1 }));
+    await turn.t.restart();
+    expect(await turn.answer({ id: "weather1", output: "rain" })).toBe("unknown");
+    expect(await turn.answer({ output: " Bergen " })).toBe("accepted");
+    expect(await turn.answer({ output: "Oslo" })).toBe("closed");
+    expect(await turn.result()).toBe("Bergen,sun");
+  });
+
+  test.for([
+    [{ errorText: "No GPS" }, /No GPS$/],
+    [{ output: 5 }, /does not match the tool's outputSchema/],
+  ] as const)("the model gets %j as an error", async ([answer, said]) => {
+    await using turn = await startTurn("locate");
+    await turn.answer(answer);
+    expect(await turn.result()).toMatch(said);
+  });
+
+  test("the model is told of a timeout, and a late answer is refused", async () => {
+    await using turn = await startTurn("locate", () => ({ tools: browserTools({ timeout: "1m" }) }));
+    expect(await turn.result()).toMatch(/No page answered in time/);
+    expect(await turn.answer({ output: "Bergen" })).toBe("closed");
+  });
+
+  test("a deploy does not make the server run a call that a page was asked for", async () => {
+    let tools: ai.ToolSet = browserTools();
+    await using turn = await startTurn("locate", () => ({ tools }));
+    tools = { locate: browserTools().weather };
+    await turn.t.restart();
+    await turn.answer({ output: "Bergen" });
+    expect(await turn.result()).toMatch(/no longer a browser tool/);
+  });
+
+  test("fails a sub-agent, where nobody can answer", async () => {
+    const child = defineTask({
+      name: "child",
+      run: (_: object, ctx) =>
+        runAgent(ctx, { model: echoModel(), tools: browserTools(), prompt: "locate" }),
+    });
+    const tools = { ask: taskTool(child, { description: "", inputSchema: z.object({}) }) };
+    const turn = defineTask({
+      name: "turn",
+      run: (_: undefined, ctx) => runAgent(ctx, { model: echoModel(), tools, prompt: "ask" }),
+    });
+    await using t = await testApp({ tasks: [turn, child], logger: false });
+    const task = await turn.delay(undefined);
+    await expect(t.until(task.result())).rejects.toThrow(/locate runs in the browser, but child/);
+  });
+
+  test("refuses a tool with execute, and a wrong timeout", () => {
+    const { weather, plain } = browserTools();
+    expect(() => browserTool(weather)).toThrow(/no execute/);
+    expect(() => browserTool(plain, { timeout: "soon" as never })).toThrow(/timeout/);
+  });
+});
