@@ -5,14 +5,30 @@ import { ai, type ModelParams, type ModelPart } from "./sdk.ts";
 /** The fields under which a prompt can have files. */
 const NESTING = ["content", "output", "value"];
 
+const ATTACHMENT_BYTES_MAX = 32 * 2 ** 20;
+
+/** For a URL that `allowUrl` of a chat has allowed. It has not seen where a redirect leads. */
+function attachmentDownload(): ai.Experimental_DownloadFunction {
+  return ai.createDownload({
+    maxBytes: ATTACHMENT_BYTES_MAX,
+    async fetch(url, init) {
+      const response = await fetch(url, { ...init, redirect: "manual" });
+      if (response.status < 300 || response.status >= 400) return response;
+      await response.body?.cancel();
+      const message = "An attachment's URL redirects. Allow only URLs that serve their file.";
+      throw new ai.DownloadError({ url: String(url), statusCode: response.status, message });
+    },
+  });
+}
+
 /** The downloads of one turn. */
 export class Downloads {
-  readonly #download: ai.Experimental_DownloadFunction;
+  readonly #own: ai.Experimental_DownloadFunction | undefined;
   /** By URL: whether the model can fetch it. */
   readonly #wanted = new Map<string, boolean>();
 
-  constructor(download: ai.Experimental_DownloadFunction = ai.createDownload()) {
-    this.#download = download;
+  constructor(own?: ai.Experimental_DownloadFunction) {
+    this.#own = own;
   }
 
   /** The SDK's `experimental_download`, which only notes what it asks for. */
@@ -43,8 +59,10 @@ export class Downloads {
   }
 
   async #file(part: object, isUrlSupportedByModel: boolean, abortSignal: AbortSignal) {
-    const { data, mediaType } = Object(part);
-    const [file] = await this.#download([{ url: data.url, isUrlSupportedByModel, abortSignal }]);
+    const { data, mediaType, providerOptions } = Object(part);
+    const isFromPage = providerOptions?.etask?.fromPage === true;
+    const download = this.#own ?? (isFromPage ? attachmentDownload() : ai.createDownload());
+    const [file] = await download([{ url: data.url, isUrlSupportedByModel, abortSignal }]);
     if (!file) return part;
     const isFull = /\/[^*]/.test(mediaType);
     const type = isFull ? mediaType : (file.mediaType ?? mediaType);

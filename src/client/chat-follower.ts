@@ -41,16 +41,27 @@ export class ChatFollower {
   #isOutdated = true;
   #isLoading = false;
   #opened: OpenedChat | undefined;
+  /** The id of the last message that was loaded. */
+  #lastId: string | undefined;
+  readonly #onTurn: FollowChatOptions["onTurn"];
+  /** The newest turn, if it has ended and `onTurn` has yet to get it. */
+  #unreported: ListedTask | undefined;
 
   constructor(chat: FollowedChat, source: ChatSource, { onTurn }: FollowChatOptions) {
     this.#chat = chat;
     this.#source = source;
+    this.#onTurn = onTurn;
     void this.update();
-    void this.#watch(onTurn);
+    void this.#watch();
   }
 
   get signal(): AbortSignal {
     return this.#stop.signal;
+  }
+
+  /** The id of the turn that is in progress, as far as the page knows. */
+  get openTurn(): string | undefined {
+    return this.#known?.ended === false ? this.#known.id : undefined;
   }
 
   stop(): void {
@@ -72,8 +83,13 @@ export class ChatFollower {
   show({ messages, turn }: OpenedChat): void {
     if (this.signal.aborted) return;
     this.#known = turn;
+    this.#lastId = messages.at(-1)?.id;
     if (this.#chat.setMessages) this.#chat.setMessages([...messages] as never[]);
     else this.#chat.messages = [...messages];
+    const listed = this.#unreported;
+    if (!listed || (turn && turn.id !== listed.id)) return;
+    if (turn) this.#unreported = undefined;
+    this.#onTurn?.(turn && listed);
   }
 
   /** Loads the chat if that is due. Never rejects: `resumeStream` reports errors to the chat. */
@@ -89,7 +105,8 @@ export class ChatFollower {
     if (this.signal.aborted) return;
     if (this.#source.isBusy() || sends !== this.#source.sends()) return this.update(true);
     const turn = opened?.turn;
-    if (turn && this.#known && this.#known.id !== turn.id) this.#chat.clearError?.();
+    const hasMovedOn = turn ? turn.id !== this.#known?.id : opened?.messages.at(-1)?.id !== this.#lastId;
+    if (opened && this.#known && hasMovedOn) this.#chat.clearError?.();
     const isTold = this.#known?.ended && this.#known.id === turn?.id;
     if (opened && (!turn || (turn.ended && (!turn.failed || isTold)))) this.show(opened);
     else {
@@ -99,13 +116,15 @@ export class ChatFollower {
     return this.update();
   }
 
-  async #watch(onTurn: FollowChatOptions["onTurn"]): Promise<void> {
+  async #watch(): Promise<void> {
     while (!this.signal.aborted) {
       try {
         for await (const { items } of this.#source.turns(this.signal)) {
           const turn = items.find(({ ended }) => !ended) ?? items[0];
           void this.update(turn?.id !== this.#known?.id || turn?.ended !== this.#known?.ended);
-          onTurn?.(turn);
+          // Only the server can tell whether later turns have been removed.
+          this.#unreported = turn?.ended && turn.id !== this.#known?.id ? turn : undefined;
+          if (!this.#unreported) this.#onTurn?.(turn);
         }
       } catch {
         // Loading the chat meets the same refusal, and shows it.

@@ -14,7 +14,9 @@ export interface StartedTurn {
 /** A chat as it is now. */
 export interface OpenedChat {
   readonly token: string;
-  readonly messages: readonly { readonly id: string }[];
+  readonly messages: readonly { readonly id: string; readonly role: string }[];
+  /** For a request that deletes messages. compat(live, 0.5): a server of 0.5.0 has none. */
+  readonly version?: string;
   /** Its newest turn. `answered` has the `tool-approval-response` chunks that it has written. */
   readonly turn?: {
     readonly id: string;

@@ -8,6 +8,7 @@ import {
   type OpenedChat,
   type StartedTurn,
 } from "./chat-requests.ts";
+import { hasNoNewAnswer, rewriteOf } from "./chat-sends.ts";
 import { CHAT_STREAM, type ChatChunk } from "./chat-stream.ts";
 import { TURN_FAILED, TurnView } from "./chat-turn.ts";
 import { checkClientOptions } from "./events.ts";
@@ -51,10 +52,13 @@ interface Activity {
   lastSend?: Promise<unknown>;
   /** The last view. While it waits for an approval, it is not busy but still reads. */
   lastView?: AbortController;
+  /** The answers that the last view knew the server to have. */
+  answered?: readonly ChatChunk[];
+  /** Why the last request failed, if a turn was in progress. Showing that turn clears the error. */
+  refusal?: { readonly turn: string; readonly errorText: string } | undefined;
   follower?: ChatFollower | undefined;
 }
 
-const NO_EDIT = "A stored message cannot be edited. Send a new message instead.";
 const NO_APPROVAL = "The assistant no longer waits for this approval.";
 
 /**
@@ -114,7 +118,12 @@ export class DurableChatTransport {
     const activity = this.#activity(call.chatId);
     const { messages, messageId } = call;
     const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
+    if (message?.role === "assistant" && hasNoNewAnswer(message, activity.answered)) {
+      // After any other end of a request, the SDK would either send again or never again.
+      return Promise.reject(new DOMException("There is nothing new to send.", "AbortError"));
+    }
     activity.sends += 1;
+    activity.refusal = undefined;
     const sent = this.#whileBusy(activity, () =>
       message?.role === "assistant" ? this.#approve(call, message) : this.#send(call, message),
     );
@@ -137,20 +146,18 @@ export class DurableChatTransport {
   }
 
   async #send(call: SendCall, message: { id: string } | undefined): Promise<ChunkStream> {
-    const { follower } = this.#activity(call.chatId);
     const regenerates = call.trigger === "regenerate-message";
     const rewrites = regenerates || call.messageId !== undefined;
+    // The SDK has taken the later messages off the screen. A running answer would come back.
+    if (rewrites) this.#activity(call.chatId).lastView?.abort();
     try {
-      const opened = rewrites ? await this.#open(call) : undefined;
-      const isStored = opened?.messages.some(({ id }) => id === message?.id);
-      if (isStored && !regenerates) throw new Error(NO_EDIT);
-      // It names the turn that it follows, so a repeated request starts no second one.
-      const regeneration = regenerates ? (opened?.turn?.id ?? "none") : undefined;
-      const body = { message, body: call.body, regeneration };
-      return this.#view(call, await this.#ask<StartedTurn>(call, "send", { body }), []);
+      const { action, ...rewrite } = rewrites
+        ? rewriteOf(await this.#open(call), message?.id, regenerates)
+        : { action: "send" };
+      const body = { message, body: call.body, ...rewrite };
+      return this.#view(call, await this.#ask<StartedTurn>(call, action, { body }), []);
     } catch (error) {
-      // The SDK has already taken the later messages off the screen.
-      if (rewrites) void follower?.update(true);
+      this.#recover(call, error, rewrites);
       throw error;
     }
   }
@@ -173,13 +180,21 @@ export class DurableChatTransport {
         });
       }
     } catch (error) {
-      void this.#activity(call.chatId).follower?.update(true);
+      this.#recover(call, error, true);
       throw error;
     }
     const answered = answers.map(({ id, ...answer }) => {
       return { type: "tool-approval-response", approvalId: id, ...answer };
     });
     return this.#view(call, { token, id: turn.id }, answered, true);
+  }
+
+  /** After a failed request, shows the chat as it is, and goes on following its turn. */
+  #recover(call: ChatCall, error: unknown, isOutdated: boolean): void {
+    const activity = this.#activity(call.chatId);
+    const turn = activity.follower?.openTurn;
+    if (turn && error instanceof Error) activity.refusal = { turn, errorText: error.message };
+    if (turn || isOutdated) void activity.follower?.update(true);
   }
 
   #view(call: ChatCall, turn: StartedTurn, answered: readonly ChatChunk[], continues = false) {
@@ -194,6 +209,7 @@ export class DurableChatTransport {
     }
     activity.busy.add(reading);
     activity.lastView = reading;
+    activity.answered = answered;
     activity.follower?.know(id, false);
     const tokens = this.#tokens(call, signal, token);
     const query = { stream: CHAT_STREAM, id };
@@ -204,6 +220,11 @@ export class DurableChatTransport {
       continues,
       disconnect,
       isFollowed: () => activity.follower !== undefined,
+      lastChunks: () => {
+        const { refusal } = activity;
+        activity.refusal = undefined;
+        return refusal?.turn === id ? [{ type: "error", errorText: refusal.errorText }] : [];
+      },
       onClosed: () => this.#release(activity, reading),
       onOutdated: (hasEnded) => {
         if (hasEnded) activity.follower?.know(id, true);

@@ -20,6 +20,8 @@ export interface TurnReading {
   readonly continues: boolean;
   /** Whether somebody loads the chat again when the page is outdated. */
   isFollowed(): boolean;
+  /** What the page gets after all other chunks. */
+  lastChunks(): readonly ChatChunk[];
   /** The page gets no more chunks. */
   onClosed(): void;
   /** The turn has ended, or has gone on in a way that the page cannot be told in chunks. */
@@ -111,7 +113,7 @@ export class TurnView {
   }
 
   #close(last: readonly ChatChunk[]): void {
-    this.#batch.push(...last);
+    this.#batch.push(...last, ...(this.#page ? this.#reading.lastChunks() : []));
     this.#flush();
     this.#page?.close();
     this.#page = undefined;

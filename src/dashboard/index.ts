@@ -26,13 +26,9 @@ import { failedAnswer, Responder } from "./responder.ts";
 import { Viewer } from "./viewer.ts";
 
 export type { Right } from "../base/security/rights.ts";
-export {
-  type ChatAction,
-  type ChatHandler,
-  type ChatHandlerOptions,
-  createChatHandler,
-  type NewTurn,
-} from "./chat/handler.ts";
+export { type ChatHandler, createChatHandler } from "./chat/handler.ts";
+export type { ChatAction, ChatHandlerOptions, NewTurn } from "./chat/options.ts";
+export { ChatRefusedError } from "./chat/refusal.ts";
 export type { UserMessage, UserPart } from "./chat/message.ts";
 export type { ChatKey, TurnOptions } from "./chat/turns.ts";
 export type { ApprovalOutcome, ToolApproval } from "./feed/approval.ts";

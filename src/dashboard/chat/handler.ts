@@ -4,57 +4,23 @@
  */
 
 import type { App } from "../../app/app.ts";
-import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
 import { appOnUse } from "../../base/process/require-app.ts";
-import { requireKnownKeys, shown } from "../../base/values/options.ts";
-import type { StartedTurn } from "../../client/chat-requests.ts";
+import { systemClock } from "../../base/time/clock.ts";
+import { shown } from "../../base/values/options.ts";
 import { CHAT_STREAM } from "../../client/chat-stream.ts";
 import type { OwnRequest } from "../access.ts";
 import { FeedRefusal, feedRefusalOf, readPageBody } from "../feed/refusal.ts";
 import { serveNode } from "../node-adapter.ts";
-import { json, openTaskFeed, type TaskFeed, type TaskFeedOptions } from "../task-feed.ts";
+import { json, openTaskFeed, type TaskFeed } from "../task-feed.ts";
 import { answerTurn, approvesByChatToken } from "./answers.ts";
-import { requireChatId, requireUserMessage, type UserMessage } from "./message.ts";
-import {
-  type ChatKey,
-  cancelTurns,
-  newestTurn,
-  startTurn,
-  type TurnOptions,
-  tagOf,
-  turnOptions,
-} from "./turns.ts";
-
-/** A new message, for `start`. */
-export interface NewTurn {
-  readonly chat: ChatKey;
-  readonly message: UserMessage;
-  /** Whether the user wants another answer to the chat's last question. Delete the stored one. */
-  readonly regenerate: boolean;
-  /** Pass them to `delay`. */
-  readonly options: TurnOptions;
-  /** The `body` option of `sendMessage`, unchecked. */
-  readonly body: unknown;
-}
-
-/** What a request does. `open` and `token` only read, and are GETs. The others are POSTs. */
-export type ChatAction = "open" | "token" | "send" | "answer" | "stop";
-
-type Owner = string | false | undefined;
-
-/** Options of {@link createChatHandler}. */
-export interface ChatHandlerOptions<Own = OwnRequest> extends Omit<TaskFeedOptions, "origins"> {
-  /**
-   * Returns whose chat a request opens, such as the user's id, or `false` to refuse it. `own` is
-   * the request as your server gave it to the handler.
-   */
-  authorize(request: Request, own: Own, chatId: string, action: ChatAction): Owner | Promise<Owner>;
-  /** Returns the chat's stored `UIMessage`s, oldest first. */
-  history(chat: ChatKey): Promise<readonly { readonly id: string; readonly role: string }[]>;
-  /** Stores the message unless it is stored, and enqueues its turn. It may be called twice. */
-  start(turn: NewTurn): Promise<unknown>;
-}
+import { requireChatId } from "./message.ts";
+import { type ChatAction, type ChatHandlerOptions, checkChatOptions } from "./options.ts";
+import { guarded } from "./refusal.ts";
+import { requireSent, type Scene, send } from "./send.ts";
+import { SendOrder } from "./send-order.ts";
+import { cancelTurns, readChat, shownTurn, tagOf } from "./turns.ts";
+import { versionOf } from "./version.ts";
 
 /** Answers the requests of `DurableChatTransport`. */
 export interface ChatHandler extends Pick<TaskFeed, "node" | "approve"> {
@@ -62,19 +28,12 @@ export interface ChatHandler extends Pick<TaskFeed, "node" | "approve"> {
   readonly fetch: (request: Request, own?: unknown) => Promise<Response>;
 }
 
-interface Scene {
-  readonly app: App;
-  readonly chat: ChatKey;
-  readonly request: Request;
-  readonly options: ChatHandlerOptions<unknown>;
-  readonly token: string;
-}
-
 const RIGHTS = { streams: [CHAT_STREAM], expiresIn: "10m" } as const;
 const METHODS: Record<ChatAction, string> = {
   open: "GET",
   token: "GET",
   send: "POST",
+  edit: "POST",
   answer: "POST",
   stop: "POST",
 };
@@ -92,14 +51,11 @@ export function createChatHandler<Own = OwnRequest>(
   given: ChatHandlerOptions<Own>,
 ): ChatHandler {
   const appOf = appOnUse("createChatHandler", app);
-  const functions = ["authorize", "history", "start"] as const;
-  requireKnownKeys("createChatHandler", given, ["secret", "clock", ...functions]);
-  for (const name of functions.filter((each) => typeof given[each] !== "function")) {
-    throw new InvalidOptionsError(`${name} must be a function; got ${shown(given[name])}.`);
-  }
+  checkChatOptions(given);
   const options = given as ChatHandlerOptions<unknown>;
-  const { secret, clock } = options;
-  const { feed, answer: answerFeed } = openTaskFeed(app, { secret, ...(clock && { clock }) });
+  const { secret, clock = systemClock } = options;
+  const order = new SendOrder(clock);
+  const { feed, answer: answerFeed } = openTaskFeed(app, { secret, clock });
   const answer = async (request: Request, own: unknown, isWatched: boolean) => {
     const query = new URL(request.url).searchParams;
     if (!query.has("chat")) {
@@ -109,12 +65,12 @@ export function createChatHandler<Own = OwnRequest>(
     try {
       const action = requireAction(request, query.get("action") ?? "");
       const id = requireChatId("chat", query.get("chat"));
-      const owner = ownerIn(await guarded(async () => options.authorize(request, own, id, action)));
+      const owner = ownerIn(await guarded(() => options.authorize(request, own, id, action)));
       if (!owner) throw new FeedRefusal(403, request.method === "GET" ? NO_READING : NO_WRITING);
       const chat = { owner, id };
       const token = feed.token({ tag: tagOf(chat) }, RIGHTS);
-      const scene = { app: await guarded(appOf), chat, request, options, token };
-      return json(200, { token, ...(await act(action, scene)) });
+      const scene = { app: await guarded(appOf), chat, options };
+      return json(200, { token, ...(await act(action, request, scene, order)) });
     } catch (error) {
       const refusal = feedRefusalOf(error);
       if (!refusal) publish("etask:loop:failed", { loop: "chat handler", error });
@@ -151,43 +107,17 @@ function ownerIn(owner: unknown): string | undefined {
   throw new TypeError(`authorize must return the owner as a text, or false; got ${shown(owner)}.`);
 }
 
-/** The application's errors are for its log, even those that look like a fault of the request. */
-async function guarded<Result>(call: () => Promise<Result>): Promise<Result> {
-  try {
-    return await call();
-  } catch (error) {
-    throw feedRefusalOf(error) ? new Error(String(error), { cause: error }) : error;
-  }
-}
-
-async function act(action: ChatAction, scene: Scene): Promise<object> {
+async function act(action: ChatAction, request: Request, scene: Scene, order: SendOrder) {
   const { app, chat, options } = scene;
-  if (action === "send") return send(scene);
-  if (action === "answer") await answerTurn(app, chat, await readPageBody(scene.request));
+  if (action === "send" || action === "edit") {
+    const sent = requireSent(action, await readPageBody(request));
+    const deletes = sent.regeneration !== undefined;
+    return { id: await order.run(tagOf(chat), deletes, () => send(scene, sent)) };
+  }
+  if (action === "answer") await answerTurn(app, chat, await readPageBody(request));
   if (action === "stop") await cancelTurns(app, chat);
   if (action !== "open") return {};
-  // In this order, an answer is in the history unless its turn is reported as running.
-  const turn = await newestTurn(app, chat);
-  return { turn, messages: await guarded(() => options.history(chat)) };
-}
-
-async function send({ app, chat, request, options: given, token }: Scene): Promise<StartedTurn> {
-  const { message: sent, body, regeneration } = Object(await readPageBody(request));
-  const message = requireUserMessage(sent);
-  const tries = regeneration === undefined ? [] : [requireChatId("regeneration", regeneration)];
-  const options = turnOptions(chat, [message.id, ...tries]);
-  const { id } = options;
-  if (await app.tasks.get(id)) return { id, token };
-  const history = await guarded(() => given.history(chat));
-  const at = history.findIndex((each) => each.id === message.id);
-  const later = at < 0 ? [] : history.slice(at + 1);
-  const regenerate = at >= 0 && tries.length > 0;
-  // The task of an answered message may have been removed.
-  if (!regenerate && later.length > 0) return { id, token };
-  if (later.some(({ role }) => role === "user")) {
-    throw new FeedRefusal(409, "Only the last answer can be regenerated. Send a new message.");
-  }
-  const start = () => guarded(() => given.start({ chat, message, options, body, regenerate }));
-  await startTurn(app, chat, id, start);
-  return { id, token };
+  const state = await readChat(app, chat, () => guarded(() => options.history(chat)));
+  const turn = await shownTurn(app, chat, state);
+  return { turn, messages: state.messages, version: versionOf(state) };
 }

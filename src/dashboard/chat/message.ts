@@ -3,10 +3,10 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { shown } from "../../base/values/options.ts";
 
-/** A text, or a file as a `data:` URL. */
+/** A text, or a file. The `providerMetadata` of an allowed URL limits its download: store it. */
 export type UserPart =
   | { type: "text"; text: string }
-  | { type: "file"; mediaType: string; url: string; filename?: string };
+  | { type: "file"; mediaType: string; url: string; filename?: string; providerMetadata?: { etask: { fromPage: true } } };
 
 /** A `UIMessage` of the AI SDK that a user has written. */
 export interface UserMessage {
@@ -17,7 +17,10 @@ export interface UserMessage {
   metadata?: unknown;
 }
 
+type UrlCheck = (url: URL) => Promise<unknown>;
+
 const PARTS_MAX = 100;
+const URL_LENGTH_MAX = 8_192;
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it can be the id of a chat or message. */
 export function requireChatId(name: string, id: unknown): string {
@@ -26,13 +29,16 @@ export function requireChatId(name: string, id: unknown): string {
 }
 
 /** A copy with only the known fields. @throws InvalidOptionsError (`INVALID_OPTIONS`) */
-export function requireUserMessage(given: unknown): UserMessage {
+export async function requireUserMessage(given: unknown, allows: UrlCheck): Promise<UserMessage> {
   const { id, role, parts, metadata } = Object(given) as Record<string, unknown>;
   if (role !== "user") throw wrong("message.role", '"user"', role);
   if (!Array.isArray(parts) || parts.length === 0 || parts.length > PARTS_MAX) {
     throw wrong("message.parts", `a list of 1 to ${PARTS_MAX} parts`, parts);
   }
-  const checked = parts.map((part, index) => requirePart(`message.parts[${index}]`, part));
+  const checked: UserPart[] = [];
+  for (const [index, part] of parts.entries()) {
+    checked.push(await requirePart(`message.parts[${index}]`, part, allows));
+  }
   // A provider may refuse an empty message, and so every later turn of its chat.
   if (checked.every((part) => part.type === "text" && part.text.trim() === "")) {
     throw new InvalidOptionsError("The message is empty. Write a text, or attach a file.");
@@ -45,21 +51,32 @@ export function requireUserMessage(given: unknown): UserMessage {
   };
 }
 
-function requirePart(name: string, part: unknown): UserPart {
+async function requirePart(name: string, part: unknown, allows: UrlCheck): Promise<UserPart> {
   const { type, text, mediaType, url, filename } = Object(part) as Record<string, unknown>;
   if (type === "text") {
     if (typeof text === "string") return { type, text };
     throw wrong(`${name}.text`, "a text", text);
   }
   if (type !== "file") throw wrong(`${name}.type`, '"text" or "file"', type);
-  // The SDK would make the worker download any other URL.
-  if (typeof url !== "string" || !/^data:[^,]*;base64,[\w+/=-]*$/.test(url)) {
-    throw wrong(`${name}.url`, "a data: URL in base64", url);
-  }
   if (typeof mediaType !== "string") throw wrong(`${name}.mediaType`, "a text", mediaType);
-  if (filename === undefined) return { type, mediaType, url };
-  if (typeof filename === "string") return { type, mediaType, url, filename };
-  throw wrong(`${name}.filename`, "a text", filename);
+  if (filename !== undefined && typeof filename !== "string") {
+    throw wrong(`${name}.filename`, "a text", filename);
+  }
+  const file = { type, mediaType, ...(filename !== undefined && { filename }) } as const;
+  if (typeof url === "string" && /^data:[^,]*;base64,[\w+/=-]*$/.test(url)) return { ...file, url };
+  // The worker downloads any other URL, so exactly the one that was checked is passed on.
+  const href = webAddressIn(url);
+  if (href && (await allows(new URL(href))) === true) {
+    return { ...file, url: href, providerMetadata: { etask: { fromPage: true } } };
+  }
+  throw wrong(`${name}.url`, "a data: URL in base64, or a URL that this chat allows", url);
+}
+
+/** The normal form of an HTTP or HTTPS URL without credentials. */
+function webAddressIn(url: unknown): string | undefined {
+  if (typeof url !== "string" || url.length > URL_LENGTH_MAX || !URL.canParse(url)) return undefined;
+  const { protocol, username, password, href } = new URL(url);
+  return /^https?:$/.test(protocol) && !username && !password ? href : undefined;
 }
 
 function wrong(name: string, expected: string, given: unknown): InvalidOptionsError {

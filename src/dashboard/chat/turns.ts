@@ -6,9 +6,10 @@ import { digestOf } from "../../base/values/digest.ts";
 import { isOlderVersion } from "../../base/version.ts";
 import type { OpenedChat } from "../../client/chat-requests.ts";
 import { CHAT_STREAM } from "../../client/chat-stream.ts";
+import type { TaskView } from "../../index.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { approvalChunks } from "../feed/approval.ts";
+import { approvalChunks, writtenChunks } from "../feed/approval.ts";
 
 /** One chat. Two owners may use the same id. */
 export interface ChatKey {
@@ -22,6 +23,15 @@ export interface TurnOptions {
   readonly id: string;
   readonly tags: string[];
   readonly unique: { readonly key: string; readonly replace: true | "always" };
+}
+
+/** A stored `UIMessage`. */
+export type Stored = OpenedChat["messages"][number];
+
+/** A chat's last turns, newest first, and its messages, oldest first. */
+export interface ChatState {
+  readonly turns: readonly TaskView[];
+  readonly messages: readonly Stored[];
 }
 
 /** Only the newest turn runs, but those that it has replaced may still be stopping. */
@@ -39,64 +49,88 @@ export function isChatTag(tag: string): boolean {
   return /^chat:[\da-f]{32}$/.test(tag);
 }
 
-/** The same ids always give the same task, so a repeated send starts nothing. */
-export function turnOptions(chat: ChatKey, ids: readonly string[]): TurnOptions {
+/**
+ * The same arguments always give the same task, so a repeated send starts nothing. `again` tells
+ * the later turns of a message apart.
+ */
+export function turnOptions(chat: ChatKey, messageId: string, again?: unknown): TurnOptions {
   const tag = tagOf(chat);
-  const id = `turn-${digestOf([tag, ...ids])}`;
+  const id = `turn-${digestOf([tag, messageId])}${again ? `-${digestOf(again)}` : ""}`;
   return { id, tags: [tag], unique: { key: tag, replace: "always" } };
 }
 
-/** The turn that a page should show. */
-export async function newestTurn(app: App, chat: ChatKey): Promise<OpenedChat["turn"]> {
+/** Whether the turn `id` answers this message. */
+export function isTurnOf(chat: ChatKey, messageId: string, id: string): boolean {
+  return id.startsWith(turnOptions(chat, messageId).id);
+}
+
+/** In this order, an answer is among the messages unless its turn is reported as running. */
+export async function readChat(
+  app: App,
+  chat: ChatKey,
+  history: () => Promise<readonly Stored[]>,
+): Promise<ChatState> {
   const { items } = await app.tasks.list({ tag: tagOf(chat), limit: RECENT });
-  const turn = items.find(({ state }) => !isFinal(state)) ?? items[0];
+  return { turns: items, messages: await history() };
+}
+
+/** The ids of the assistant's messages that a turn has begun. */
+export async function answerIds(app: App, id: string): Promise<unknown[]> {
+  const chunks = (await writtenChunks(app, id).catch(unlessRemoved)) ?? [];
+  return chunks.filter(({ type }) => type === "start").map(({ messageId }) => messageId);
+}
+
+/** Whether the chat ends with this turn's question or answer. Later turns may have been removed. */
+async function endsWith(app: App, chat: ChatKey, { turns, messages }: ChatState, id: string) {
+  const last = messages.at(-1);
+  if (!last) return false;
+  if (last.role !== "user") return (await answerIds(app, id)).includes(last.id);
+  // compat(data): 0.5.0 made the id of a regenerating turn from that of the turn before it.
+  const before = turns[1]?.id ?? "none";
+  return isTurnOf(chat, last.id, id) || id === `turn-${digestOf([tagOf(chat), last.id, before])}`;
+}
+
+/** The turn that a page should show. */
+export async function shownTurn(app: App, chat: ChatKey, now: ChatState): Promise<OpenedChat["turn"]> {
+  const turn = now.turns.find(({ state }) => !isFinal(state)) ?? now.turns[0];
   if (!turn) return undefined;
   const { id, state } = turn;
   const ended = isFinal(state);
+  if (ended && state !== "succeeded" && !(await endsWith(app, chat, now, id))) return undefined;
   const chunks = ended ? [] : await approvalChunks(app, id).catch(unlessRemoved);
   const answered = chunks?.filter(({ type }) => type === "tool-approval-response") ?? [];
   return { id, ended, failed: state === "failed" || state === "expired", answered };
 }
 
-/** Cancels the turns that have not ended, and returns their ids. */
-export async function cancelTurns(app: App, chat: ChatKey, except?: string): Promise<string[]> {
+/** Cancels the turns that have not ended. */
+export async function cancelTurns(app: App, chat: ChatKey): Promise<void> {
   const { items } = await app.tasks.list({ tag: tagOf(chat), limit: RECENT });
-  const ids = items.filter(({ id, state }) => id !== except && !isFinal(state)).map(({ id }) => id);
-  for (const id of ids) await app.tasks.cancel(id, { by: "chat" }).catch(unlessRemoved);
-  return ids;
+  for (const { id } of items.filter(({ state }) => !isFinal(state))) {
+    await app.tasks.cancel(id, { by: "chat" }).catch(unlessRemoved);
+  }
 }
 
 /**
- * Calls `start`, which enqueues the turn `id`. compat(live, 0.5): a worker of 0.5.0 reads
- * `replace: "always"` as `true`, and fails a turn if the one before succeeds despite its cancel.
+ * Calls `start`, which enqueues the turn `id`. Only that stops the turn before it, because `start`
+ * may refuse. compat(live, 0.5): a worker of 0.5.0 reads `replace: "always"` as `true`, and fails a
+ * turn if the one before succeeds despite its cancel.
  */
 export async function startTurn(
   app: App,
-  chat: ChatKey,
   id: string,
   start: () => Promise<unknown>,
 ): Promise<void> {
   const workers = await readWorkers(app.store);
   const hasOlder = workers.some(({ version }) => isOlderVersion(version, "0.6.0"));
-  if (hasOlder) await endEarlierTurns(app, chat, id);
   await start();
   if (hasOlder) await retryIfReplacedTooLate(app, id);
 }
 
-/** Ends the turns before this one, so that it replaces none. */
-async function endEarlierTurns(app: App, chat: ChatKey, id: string): Promise<void> {
-  const ends = (await cancelTurns(app, chat, id)).map((earlier) =>
-    app.tasks.handle(earlier).settle({ timeout: END_WAIT_MS }),
-  );
-  await Promise.allSettled(ends);
-}
-
-/**
- * Another send may have started a turn after {@link endEarlierTurns}. If that one succeeds in spite
- * of its cancel, this one fails without starting, and is retried before its page reads it.
- */
+/** Such a turn fails without starting, and is retried before its page reads it. */
 async function retryIfReplacedTooLate(app: App, id: string): Promise<void> {
-  if (!(await app.tasks.get(id))?.replaces) return;
+  const replaced = (await app.tasks.get(id))?.replaces;
+  if (!replaced) return;
+  await Promise.allSettled([app.tasks.handle(replaced).settle({ timeout: END_WAIT_MS })]);
   const late = new AbortController();
   const { signal } = late;
   const cancelTimer = app.services.clock.after(START_WAIT_MS, () => late.abort());

@@ -26,13 +26,19 @@ export type ApprovalOutcome = "accepted" | "closed" | "unknown";
 const ID_LENGTH_MAX = 200;
 const REASON_LENGTH_MAX = 2_000;
 
-/** The requests and responses of approvals that a task has written. */
-export async function approvalChunks(app: App, taskId: string): Promise<ChatChunk[]> {
+/** The chunks that a task has written so far. */
+export async function writtenChunks(app: App, taskId: string): Promise<ChatChunk[]> {
   const events: StreamEvent[] = [];
   for await (const event of app.tasks.stream(taskId, CHAT_STREAM, { follow: false })) {
     events.push(event);
   }
-  return chatChunks(events).filter(({ type }) => type.startsWith("tool-approval-"));
+  return chatChunks(events);
+}
+
+/** The requests and responses of approvals that a task has written. */
+export async function approvalChunks(app: App, taskId: string): Promise<ChatChunk[]> {
+  const chunks = await writtenChunks(app, taskId);
+  return chunks.filter(({ type }) => type.startsWith("tool-approval-"));
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`), TaskNotFoundError (`TASK_NOT_FOUND`) */

@@ -3,6 +3,7 @@ import type * as ai from "ai";
 import { expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { approvalSignal, chatChunks } from "../../../src/client/chat-stream.ts";
+import { ChatRefusedError } from "../../../src/dashboard/index.ts";
 import { defineSignal, defineTask } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
 import { agent, modelOf } from "./mock-model.ts";
@@ -63,4 +64,17 @@ test("chat: an approval in the page runs the tool", async () => {
   await expect.poll(tab.approvals).toHaveLength(1);
   await tab.addToolApprovalResponse({ id: String(tab.approvals()[0]), approved: true });
   await expect.poll(tab.screen).toEqual(["mail", "|[sent 1]|Hi"]);
+});
+
+test("chat: an edit deletes what follows, and a refusal shows its reason", async () => {
+  let left = 3;
+  const beforeStart = () => left-- > 0 || Promise.reject(new ChatRefusedError("No more today."));
+  const handler = { allowEdits: true };
+  await using served = await serveChat(async () => {}, { createChat, beforeStart, handler });
+  const tab = served.open({ follows: false });
+  for (const text of ["One", "Two"]) await tab.sendMessage({ text });
+  await tab.sendMessage({ text: "Edited", messageId: String(tab.messages[0]?.id) });
+  await tab.sendMessage({ text: "Three" });
+  expect(served.rows).toMatchObject([{ question: { parts: [{ text: "Edited" }] } }]);
+  expect([tab.errors, left]).toEqual([["No more today."], -1]);
 });

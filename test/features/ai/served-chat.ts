@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import * as ai from "ai";
 import express from "express";
-import { DurableChatTransport } from "../../../src/client/index.ts";
-import { type ChatHandlerOptions, createChatHandler } from "../../../src/dashboard/index.ts";
+import { DurableChatTransport, type ListedTask } from "../../../src/client/index.ts";
+import { type ChatHandlerOptions, createChatHandler, type NewTurn } from "../../../src/dashboard/index.ts";
 import { createApp, defineTask, type TaskContext, type TaskHandle } from "../../../src/index.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { ROOT } from "../../repo/tidy/files.ts";
@@ -26,11 +26,13 @@ interface Setup {
   readonly store?: Store;
   readonly handler?: Partial<ChatHandlerOptions>;
   readonly parser?: express.RequestHandler | undefined;
+  readonly beforeStart?: (turn: NewTurn) => unknown;
   /** Runs around the `delay` of each turn. */
   readonly around?: (delay: () => Promise<TaskHandle<void>>, index: number) => Promise<unknown>;
 }
 
 type Chat = ai.AbstractChat<ai.UIMessage>;
+type Init = ai.ChatInit<ai.UIMessage>;
 type CreateChat = (init: ai.ChatInit<ai.UIMessage>) => Chat;
 
 /** The class behind `useChat`. */
@@ -54,13 +56,15 @@ export function createPlainChat(init: ai.ChatInit<ai.UIMessage>): ai.AbstractCha
   return Reflect.construct(ai.AbstractChat, [{ ...init, state }]);
 }
 
-function tabOf(createChat: CreateChat, transport: DurableChatTransport) {
+function tabOf(createChat: CreateChat, transport: DurableChatTransport, init: Init) {
   const errors: string[] = [];
   const sendAutomaticallyWhen = ai.lastAssistantMessageIsCompleteWithApprovalResponses;
   const onError = ({ message }: Error) => void errors.push(message);
-  const chat = createChat({ id: "c", transport, sendAutomaticallyWhen, onError });
+  const chat = createChat({ id: "c", transport, sendAutomaticallyWhen, onError, ...init });
   return Object.assign(chat, {
     errors,
+    /** What `onTurn` has got. */
+    turnsSeen: [] as (ListedTask | undefined)[],
     cancel: () => transport.stop(chat.id),
     /** One text for each message. A step's start is "|". */
     screen: () => chat.messages.map(({ parts }) => parts.map(textOf).join("")),
@@ -76,20 +80,40 @@ function textOf(part: ai.UIMessage["parts"][number]): string {
   return part.type === "text" ? part.text : "|";
 }
 
+interface Row {
+  readonly owner: string;
+  readonly task: string;
+  readonly question: ai.UIMessage;
+  answer?: ai.UIMessage | undefined;
+}
+
+/** As docs/reference/chat.md says. Returns the index of the message's row. */
+function store(rows: Row[], { chat: { owner }, message, options, regenerate }: NewTurn): number {
+  const row = { owner, task: options.id, question: message };
+  const at = rows.findIndex((each) => each.owner === owner && each.question.id === message.id);
+  if (at < 0) return rows.push(row) - 1;
+  if (regenerate && rows[at]?.task !== row.task) {
+    rows.push(row, ...rows.splice(at).filter((each) => each.owner !== owner));
+  }
+  return at;
+}
+
 /** Serves chats whose owner is the header `x-user`. */
 export async function serveChat(answer: Answer, setup: Setup = {}) {
   const { handler, parser, around = (delay) => delay() } = setup;
-  const rows: { owner: string; question: ai.UIMessage; answer?: ai.UIMessage | undefined }[] = [];
+  const rows: Row[] = [];
   const messagesOf = (owner: string, before = rows.length) =>
     rows
       .slice(0, before)
       .flatMap((row) => (row.owner === owner ? [row.question, row.answer ?? []].flat() : []));
   const turn = defineTask({
     name: "turn",
-    async run(index: number, ctx) {
-      const row = rows[index] as (typeof rows)[number];
-      const save = (message: ai.UIMessage) => void Object.assign(row, { answer: message });
-      await answer(ctx, { messages: [...messagesOf(row.owner, index), row.question], save });
+    async run(_: undefined, ctx) {
+      const index = rows.findIndex(({ task }) => task === ctx.id);
+      const row = rows[index];
+      const save = (message: ai.UIMessage) => void Object.assign(row ?? {}, { answer: message });
+      const messages = row ? [...messagesOf(row.owner, index), row.question] : [];
+      await answer(ctx, { messages, save });
     },
   });
   const app = await createApp({ store: setup.store ?? "memory:", tasks: [turn] });
@@ -98,11 +122,10 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
     secret: SECRET,
     authorize: (request) => request.headers.get("x-user") ?? false,
     history: async ({ owner }) => messagesOf(owner),
-    async start({ chat: { owner }, message, options, regenerate }) {
-      const at = rows.findIndex((row) => row.owner === owner && row.question.id === message.id);
-      const index = at < 0 ? rows.push({ owner, question: message }) - 1 : at;
-      if (regenerate) rows[index] = { owner, question: message };
-      await around(() => turn.delay(index, options), index);
+    async start(given) {
+      await setup.beforeStart?.(given);
+      const index = store(rows, given);
+      await around(() => turn.delay(undefined, given.options), index);
     },
     ...handler,
   });
@@ -115,12 +138,13 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
   return {
     ...{ app, api, chats, rows },
     turns: async () => (await app.tasks.list({ name: "turn" })).items,
-    open({ user = "ada", follows = true } = {}) {
+    open({ user = "ada", follows = true, init = {} as Init } = {}) {
       const transport = new DurableChatTransport({ api, headers: { "x-user": user } });
-      const tab = tabOf(createChat, transport);
+      const tab = tabOf(createChat, transport, init);
       // As React's StrictMode does.
       if (follows) transport.follow(tab)();
-      ends.push(follows ? transport.follow(tab) : () => {}, tab.stop);
+      const onTurn = (each?: ListedTask) => void tab.turnsSeen.push(each);
+      ends.push(follows ? transport.follow(tab, { onTurn }) : () => {}, tab.stop);
       return tab;
     },
     async [Symbol.asyncDispose]() {

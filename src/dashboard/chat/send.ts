@@ -1,0 +1,87 @@
+/** Starts the turn for a message that is new, edited, or to be answered again. */
+
+import type { App } from "../../app/app.ts";
+import { requireBoolean } from "../../base/values/options.ts";
+import { FeedRefusal } from "../feed/refusal.ts";
+import { requireChatId, requireUserMessage, type UserMessage } from "./message.ts";
+import type { ChatHandlerOptions } from "./options.ts";
+import { guarded } from "./refusal.ts";
+import { type ChatKey, isTurnOf, readChat, type Stored, startTurn, turnOptions } from "./turns.ts";
+import { isUpToDate, isVersion } from "./version.ts";
+
+/** The chat that a request has been admitted to. */
+export interface Scene {
+  readonly app: App;
+  readonly chat: ChatKey;
+  readonly options: ChatHandlerOptions<unknown>;
+}
+
+/** The body of the actions `send` and `edit`. */
+export interface Sent {
+  readonly messageId: string;
+  readonly message: unknown;
+  readonly body: unknown;
+  /** The chat's version, unless the message is new to its page. */
+  readonly regeneration: string | undefined;
+  /** Whether the stored message is to get this content. */
+  readonly isEdited: boolean;
+  /** Whether later questions may go. */
+  readonly isEdit: boolean;
+}
+
+const NO_EDIT = "A stored message cannot be edited. Send a new message instead.";
+const ONLY_LAST = "Only the last answer can be regenerated. Send a new message.";
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) */
+export function requireSent(action: "send" | "edit", given: unknown): Sent {
+  const { message, body, regeneration, isEdited = false } = Object(given);
+  const isEdit = action === "edit";
+  const isNew = regeneration === undefined && !isEdit;
+  return {
+    messageId: requireChatId("message.id", Object(message).id),
+    message,
+    body,
+    regeneration: isNew ? undefined : requireChatId("regeneration", regeneration),
+    isEdited: isEdit && requireBoolean("isEdited", isEdited),
+    isEdit,
+  };
+}
+
+/** Returns the id of the message's turn. It is safe to repeat. @throws FeedRefusal */
+export async function send(scene: Scene, sent: Sent): Promise<string> {
+  const { app, chat, options: given } = scene;
+  const { messageId, regeneration, isEdit, body } = sent;
+  if (isEdit && !given.allowEdits) throw new FeedRefusal(409, sent.isEdited ? NO_EDIT : ONLY_LAST);
+  const options = turnOptions(chat, messageId, regeneration && [regeneration, sent.message]);
+  if (await app.tasks.get(options.id)) return options.id;
+  const state = await readChat(app, chat, () => guarded(() => given.history(chat)));
+  const at = state.messages.findIndex(({ id }) => id === messageId);
+  const stored = state.messages[at];
+  const later = stored ? state.messages.slice(at + 1) : [];
+  if (stored && stored.role !== "user") {
+    throw new FeedRefusal(409, "Only a user's message can be edited or sent again.");
+  }
+  if (regeneration === undefined) {
+    // The first turn of this message may have been removed.
+    if (later.length > 0) return options.id;
+    const newest = state.turns[0]?.id;
+    if (newest && isTurnOf(chat, messageId, newest)) return newest;
+  } else if (isEdit || isVersion(regeneration)) {
+    if (!(await isUpToDate(app, state, regeneration, stored))) {
+      throw new FeedRefusal(409, "The chat has changed meanwhile. Try again.");
+    }
+  }
+  if (!isEdit && later.some(({ role }) => role === "user")) throw new FeedRefusal(409, ONLY_LAST);
+  const regenerate = stored !== undefined && regeneration !== undefined;
+  const message = await messageOf(scene, sent, regenerate ? stored : undefined);
+  await startTurn(app, options.id, () =>
+    guarded(() => given.start({ chat, message, options, body, regenerate })),
+  );
+  return options.id;
+}
+
+/** Only an edit changes a stored message. */
+async function messageOf({ chat, options }: Scene, sent: Sent, stored: Stored | undefined) {
+  if (stored && "parts" in stored && !sent.isEdited) return stored as UserMessage;
+  return requireUserMessage(sent.message, (url) => guarded(() => options.allowUrl?.(url, chat)));
+}
