@@ -105,7 +105,9 @@ export class ChatFollower {
     if (this.signal.aborted) return;
     if (this.#source.isBusy() || sends !== this.#source.sends()) return this.update(true);
     const turn = opened?.turn;
-    const hasMovedOn = turn ? turn.id !== this.#known?.id : opened?.messages.at(-1)?.id !== this.#lastId;
+    const hasMovedOn = turn
+      ? turn.id !== this.#known?.id
+      : opened?.messages.at(-1)?.id !== this.#lastId;
     if (opened && this.#known && hasMovedOn) this.#chat.clearError?.();
     const isTold = this.#known?.ended && this.#known.id === turn?.id;
     if (opened && (!turn || (turn.ended && (!turn.failed || isTold)))) this.show(opened);

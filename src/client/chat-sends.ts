@@ -4,7 +4,11 @@ import type { OpenedChat } from "./chat-requests.ts";
 import type { ChatChunk } from "./chat-stream.ts";
 
 /** The action and the fields of a request that edits a message, or has it answered again. */
-export function rewriteOf(opened: OpenedChat, messageId: string | undefined, regenerates: boolean) {
+export function rewriteOf(
+  opened: OpenedChat,
+  messageId: string | undefined,
+  regenerates: boolean,
+): { action: "edit" | "send"; regeneration: string; isEdited: boolean } {
   const { messages, version, turn } = opened;
   const at = messages.findIndex(({ id }) => id === messageId);
   const isEarlier = messages.slice(at + 1).some(({ role }) => role === "user");

@@ -8,6 +8,7 @@ import { publish } from "../../base/events/events.ts";
 import { appOnUse } from "../../base/process/require-app.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { shown } from "../../base/values/options.ts";
+import { withoutHidden } from "../../client/chat-parts.ts";
 import { CHAT_STREAM } from "../../client/chat-stream.ts";
 import type { OwnRequest } from "../access.ts";
 import { FeedRefusal, feedRefusalOf, readPageBody } from "../feed/refusal.ts";
@@ -119,5 +120,5 @@ async function act(action: ChatAction, request: Request, scene: Scene, order: Se
   if (action !== "open") return {};
   const state = await readChat(app, chat, () => guarded(() => options.history(chat)));
   const turn = await shownTurn(app, chat, state);
-  return { turn, messages: state.messages, version: versionOf(state) };
+  return { turn, messages: state.messages.map(withoutHidden), version: versionOf(state) };
 }

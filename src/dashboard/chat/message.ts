@@ -6,7 +6,13 @@ import { shown } from "../../base/values/options.ts";
 /** A text, or a file. The `providerMetadata` of an allowed URL limits its download: store it. */
 export type UserPart =
   | { type: "text"; text: string }
-  | { type: "file"; mediaType: string; url: string; filename?: string; providerMetadata?: { etask: { fromPage: true } } };
+  | {
+      type: "file";
+      mediaType: string;
+      url: string;
+      filename?: string;
+      providerMetadata?: { etask: { fromPage: true } };
+    };
 
 /** A `UIMessage` of the AI SDK that a user has written. */
 export interface UserMessage {
@@ -74,7 +80,8 @@ async function requirePart(name: string, part: unknown, allows: UrlCheck): Promi
 
 /** The normal form of an HTTP or HTTPS URL without credentials. */
 function webAddressIn(url: unknown): string | undefined {
-  if (typeof url !== "string" || url.length > URL_LENGTH_MAX || !URL.canParse(url)) return undefined;
+  if (typeof url !== "string" || url.length > URL_LENGTH_MAX || !URL.canParse(url))
+    return undefined;
   const { protocol, username, password, href } = new URL(url);
   return /^https?:$/.test(protocol) && !username && !password ? href : undefined;
 }

@@ -91,7 +91,11 @@ async function endsWith(app: App, chat: ChatKey, { turns, messages }: ChatState,
 }
 
 /** The turn that a page should show. */
-export async function shownTurn(app: App, chat: ChatKey, now: ChatState): Promise<OpenedChat["turn"]> {
+export async function shownTurn(
+  app: App,
+  chat: ChatKey,
+  now: ChatState,
+): Promise<OpenedChat["turn"]> {
   const turn = now.turns.find(({ state }) => !isFinal(state)) ?? now.turns[0];
   if (!turn) return undefined;
   const { id, state } = turn;

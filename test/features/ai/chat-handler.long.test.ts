@@ -7,7 +7,11 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { runAgent } from "../../../src/ai/index.ts";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { TURN_FAILED } from "../../../src/client/chat-turn.ts";
-import { type ChatHandlerOptions, ChatRefusedError, createTaskFeed } from "../../../src/dashboard/index.ts";
+import {
+  type ChatHandlerOptions,
+  ChatRefusedError,
+  createTaskFeed,
+} from "../../../src/dashboard/index.ts";
 import { FinalError } from "../../../src/index.ts";
 import { agent, modelOf } from "./mock-model.ts";
 import { type Answer, SECRET, serveChat } from "./served-chat.ts";
@@ -82,71 +86,82 @@ describe("approvals and failures", { timeout: 60_000 }, () => {
   const isAnswered = ({ messages }: { messages: ai.UIMessage[] }) =>
     JSON.stringify(messages.at(-1)).includes("approval-responded");
 
-  test.for([isAnswered, () => true])("each of two approvals is sent once, rule %#", async (rule) => {
-    const posts: string[] = [];
-    const authorize: ChatHandlerOptions["authorize"] = ({ method }, _, __, action) => {
-      if (method === "POST") posts.push(action);
-      return "ada";
-    };
-    await using served = await serveChat(agent(), { handler: { authorize } });
-    let idle = createDeferred<void>();
-    const onFinish = ({ isAbort }: { isAbort: boolean }) => isAbort && idle.resolve();
-    const tab = served.open({ init: { sendAutomaticallyWhen: rule, onFinish } });
-    await tab.sendMessage({ text: "mail mail" });
-    const [first = "", second = ""] = tab.approvals();
-    idle = createDeferred<void>();
-    await tab.addToolApprovalResponse({ id: first, approved: true });
-    await idle.promise;
-    expect([posts, tab.status, tab.errors]).toEqual([["send", "answer"], "ready", []]);
-    await tab.addToolApprovalResponse({ id: second, approved: false });
-    await poll(tab.screen).toEqual(["mail mail", "|[sent 1][output-denied]|Hi"]);
-    expect(posts).toEqual(["send", "answer", "answer"]);
-  });
+  test.for([isAnswered, () => true])(
+    "each of two approvals is sent once, rule %#",
+    async (rule) => {
+      const posts: string[] = [];
+      const authorize: ChatHandlerOptions["authorize"] = ({ method }, _, __, action) => {
+        if (method === "POST") posts.push(action);
+        return "ada";
+      };
+      await using served = await serveChat(agent(), { handler: { authorize } });
+      let idle = createDeferred<void>();
+      const onFinish = ({ isAbort }: { isAbort: boolean }) => isAbort && idle.resolve();
+      const tab = served.open({ init: { sendAutomaticallyWhen: rule, onFinish } });
+      await tab.sendMessage({ text: "mail mail" });
+      const [first = "", second = ""] = tab.approvals();
+      idle = createDeferred<void>();
+      await tab.addToolApprovalResponse({ id: first, approved: true });
+      await idle.promise;
+      expect([posts, tab.status, tab.errors]).toEqual([["send", "answer"], "ready", []]);
+      await tab.addToolApprovalResponse({ id: second, approved: false });
+      await poll(tab.screen).toEqual(["mail mail", "|[sent 1][output-denied]|Hi"]);
+      expect(posts).toEqual(["send", "answer", "answer"]);
+    },
+  );
 
-  test.for(["regenerate", "send"])("a failure stays away after a %s whose turn is removed", async (next) => {
-    let tries = 0;
-    await using served = await serveChat(async (ctx, turn) => {
-      await agent()(ctx, turn);
-      if ((await ctx.step("count", () => ++tries)) === 1) throw new FinalError("Refused");
-    });
-    const tab = served.open({ follows: false });
-    await tab.sendMessage({ text: "One" });
-    const reloaded = served.open();
-    await poll(() => reloaded.errors).toEqual([TURN_FAILED]);
-    await poll(() => reloaded.turnsSeen.at(-1)?.ended).toBe(true);
-    await (next === "send" ? tab.sendMessage({ text: "Two" }) : tab.regenerate());
-    await removeSucceeded(served);
-    const later = served.open();
-    await poll(() => later.turnsSeen.length).toBeGreaterThan(0);
-    await poll(later.screen).toEqual(tab.screen());
-    expect([later.errors, later.turnsSeen.filter(Boolean)]).toEqual([[], []]);
-    await poll(() => [reloaded.status, reloaded.turnsSeen.at(-1)]).toEqual(["ready", undefined]);
-  });
+  test.for(["regenerate", "send"])(
+    "a failure stays away after a %s whose turn is removed",
+    async (next) => {
+      let tries = 0;
+      await using served = await serveChat(async (ctx, turn) => {
+        await agent()(ctx, turn);
+        if ((await ctx.step("count", () => ++tries)) === 1) throw new FinalError("Refused");
+      });
+      const tab = served.open({ follows: false });
+      await tab.sendMessage({ text: "One" });
+      const reloaded = served.open();
+      await poll(() => reloaded.errors).toEqual([TURN_FAILED]);
+      await poll(() => reloaded.turnsSeen.at(-1)?.ended).toBe(true);
+      await (next === "send" ? tab.sendMessage({ text: "Two" }) : tab.regenerate());
+      await removeSucceeded(served);
+      const later = served.open();
+      await poll(() => later.turnsSeen.length).toBeGreaterThan(0);
+      await poll(later.screen).toEqual(tab.screen());
+      expect([later.errors, later.turnsSeen.filter(Boolean)]).toEqual([[], []]);
+      await poll(() => [reloaded.status, reloaded.turnsSeen.at(-1)]).toEqual(["ready", undefined]);
+    },
+  );
 });
 
 describe("refusals", { timeout: 60_000 }, () => {
   const QUOTA = "<b>No</b> messages are left.";
 
-  test.for(["new", "edited"])("a refused %s message leaves the running answer alone", async (kind) => {
-    const end = createDeferred<void>();
-    let starts = 0;
-    await using served = await serveChat(agent(modelOf("Hi", () => end.promise)), {
-      handler: { allowEdits: true },
-      beforeStart() {
-        if (++starts > 1) throw new ChatRefusedError(QUOTA, 429);
-      },
-    });
-    const tab = served.open();
-    void tab.sendMessage({ text: "One" });
-    await poll(tab.screen).toEqual(["One", "|Hi"]);
-    const messageId = String(tab.messages[0]?.id);
-    await tab.sendMessage({ text: "Two", ...(kind === "edited" && { messageId }) });
-    expect([starts, tab.errors]).toEqual([2, [QUOTA]]);
-    await poll(() => tab.screen().slice(0, 2)).toEqual(["One", "|Hi"]);
-    end.resolve();
-    await poll(async () => (await served.turns()).map(({ state }) => state)).toEqual(["succeeded"]);
-    await poll(tab.screen).toEqual(["One", "|Hi"]);
-  });
+  test.for(["new", "edited"])(
+    "a refused %s message leaves the running answer alone",
+    async (kind) => {
+      const end = createDeferred<void>();
+      let starts = 0;
+      await using served = await serveChat(agent(modelOf("Hi", () => end.promise)), {
+        handler: { allowEdits: true },
+        beforeStart() {
+          if (++starts > 1) throw new ChatRefusedError(QUOTA, 429);
+        },
+      });
+      const tab = served.open();
+      void tab.sendMessage({ text: "One" });
+      await poll(tab.screen).toEqual(["One", "|Hi"]);
+      const messageId = String(tab.messages[0]?.id);
+      await tab.sendMessage({ text: "Two", ...(kind === "edited" && { messageId }) });
+      expect([starts, tab.errors]).toEqual([2, [QUOTA]]);
+      await poll(() => tab.screen().slice(0, 2)).toEqual(["One", "|Hi"]);
+      end.resolve();
+      await poll(async () => (await served.turns()).map(({ state }) => state)).toEqual([
+        "succeeded",
+      ]);
+      await poll(tab.screen).toEqual(["One", "|Hi"]);
+    },
+  );
 
   test("only an error that is meant for users reaches the page", async () => {
     const errors = [
@@ -201,7 +216,11 @@ describe("edits", { timeout: 60_000 }, () => {
     for (const text of ["A", "B"]) await tab.sendMessage({ text });
     const { version: regeneration } = await open(served.api);
     const edit = async (text: string) => {
-      const body = { message: user(String(tab.messages[0]?.id), text), regeneration, isEdited: true };
+      const body = {
+        message: user(String(tab.messages[0]?.id), text),
+        regeneration,
+        isEdited: true,
+      };
       return (await post(`${served.api}?chat=c&action=edit`, body)).status;
     };
     fails.push(true);
@@ -281,7 +300,9 @@ describe("attachments", { timeout: 60_000 }, () => {
     const local = `http://127.0.0.1:${(files.address() as AddressInfo).port}`;
     // The SDK refuses loopback addresses, so this stands in for DNS.
     const real = fetch;
-    vi.stubGlobal("fetch", (url: string, init: RequestInit) => real(String(url).replace(FILES, local), init));
+    vi.stubGlobal("fetch", (url: string, init: RequestInit) =>
+      real(String(url).replace(FILES, local), init),
+    );
     onTestFinished(() => {
       vi.unstubAllGlobals();
       files.close().closeAllConnections();

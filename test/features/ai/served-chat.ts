@@ -7,7 +7,11 @@ import { pathToFileURL } from "node:url";
 import * as ai from "ai";
 import express from "express";
 import { DurableChatTransport, type ListedTask } from "../../../src/client/index.ts";
-import { type ChatHandlerOptions, createChatHandler, type NewTurn } from "../../../src/dashboard/index.ts";
+import {
+  type ChatHandlerOptions,
+  createChatHandler,
+  type NewTurn,
+} from "../../../src/dashboard/index.ts";
 import { createApp, defineTask, type TaskContext, type TaskHandle } from "../../../src/index.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { ROOT } from "../../repo/tidy/files.ts";
