@@ -172,7 +172,8 @@ export class DurableChatTransport {
     const { token, turn } = await this.#open(call);
     try {
       if (!turn) throw new FollowError(404, NO_APPROVAL);
-      for (const approval of answers) {
+      const known = this.#activity(call.chatId).answered?.map(({ approvalId }) => approvalId);
+      for (const approval of answers.filter(({ id }) => !known?.includes(id))) {
         const body = { turn: turn.id, approval };
         // After another answer, the stream shows the one that counts.
         await this.#ask(call, "answer", { body }).catch((error) => {

@@ -317,6 +317,7 @@ describe("attachments", { timeout: 60_000 }, () => {
     }
     expect([paths, tab.errors]).toEqual([["/ada/a", "/ada/moved"], [TURN_FAILED]]);
     expect(model.doStreamCalls).toHaveLength(1);
-    expect((await served.turns())[0]?.error?.message).toMatch(/URL redirects/);
+    const failed = (await served.turns()).find(({ state }) => state === "failed");
+    expect(failed?.error?.message).toMatch(/URL redirects/);
   });
 });
