@@ -18,7 +18,7 @@ import { answerTurn, approvesByChatToken } from "./answers.ts";
 import { requireChatId } from "./message.ts";
 import { type ChatAction, type ChatHandlerOptions, checkChatOptions } from "./options.ts";
 import { guarded } from "./refusal.ts";
-import { requireSent, type Scene, send } from "./send.ts";
+import { type ChatScene, requireSent, send } from "./send.ts";
 import { SendOrder } from "./send-order.ts";
 import { cancelTurns, readChat, shownTurn, tagOf } from "./turns.ts";
 import { versionOf } from "./version.ts";
@@ -108,7 +108,7 @@ function ownerIn(owner: unknown): string | undefined {
   throw new TypeError(`authorize must return the owner as a text, or false; got ${shown(owner)}.`);
 }
 
-async function act(action: ChatAction, request: Request, scene: Scene, order: SendOrder) {
+async function act(action: ChatAction, request: Request, scene: ChatScene, order: SendOrder) {
   const { app, chat, options } = scene;
   if (action === "send" || action === "edit") {
     const sent = requireSent(action, await readPageBody(request));

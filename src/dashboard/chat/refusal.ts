@@ -23,7 +23,7 @@ export class ChatRefusedError extends Error {
   }
 }
 
-/** The application's other errors are for its log, even if they look like a fault of the request. */
+/** The application's other errors are for its log, even if they look like the request's fault. */
 export async function guarded<Result>(call: () => Result | Promise<Result>): Promise<Result> {
   try {
     return await call();

@@ -20,7 +20,7 @@ export class SendOrder {
     this.#clock = clock;
   }
 
-  /** Runs `work` after the earlier sends. Two that delete no messages do not wait for each other. */
+  /** Runs `work` after the earlier sends. Two that delete nothing do not wait for each other. */
   async run<Result>(tag: string, deletes: boolean, work: () => Promise<Result>): Promise<Result> {
     const sends = this.#sends.get(tag) ?? new Set();
     const done = this.#after([...sends].filter((each) => deletes || each.deletes)).then(work);

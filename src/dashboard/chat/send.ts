@@ -10,7 +10,7 @@ import { type ChatKey, isTurnOf, readChat, type Stored, startTurn, turnOptions }
 import { isUpToDate, isVersion } from "./version.ts";
 
 /** The chat that a request has been admitted to. */
-export interface Scene {
+export interface ChatScene {
   readonly app: App;
   readonly chat: ChatKey;
   readonly options: ChatHandlerOptions<unknown>;
@@ -48,7 +48,7 @@ export function requireSent(action: "send" | "edit", given: unknown): Sent {
 }
 
 /** Returns the id of the message's turn. It is safe to repeat. @throws FeedRefusal */
-export async function send(scene: Scene, sent: Sent): Promise<string> {
+export async function send(scene: ChatScene, sent: Sent): Promise<string> {
   const { app, chat, options: given } = scene;
   const { messageId, regeneration, isEdit, body } = sent;
   if (isEdit && !given.allowEdits) throw new FeedRefusal(409, sent.isEdited ? NO_EDIT : ONLY_LAST);
@@ -81,7 +81,7 @@ export async function send(scene: Scene, sent: Sent): Promise<string> {
 }
 
 /** Only an edit changes a stored message. */
-async function messageOf({ chat, options }: Scene, sent: Sent, stored: Stored | undefined) {
+async function messageOf({ chat, options }: ChatScene, sent: Sent, stored: Stored | undefined) {
   if (stored && "parts" in stored && !sent.isEdited) return stored as UserMessage;
   return requireUserMessage(sent.message, (url) => guarded(() => options.allowUrl?.(url, chat)));
 }

@@ -2,7 +2,7 @@
 import { beforeAll, expect, test } from "vitest";
 import { aborted } from "../../../src/base/async/aborted.ts";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
-import { createChatHandler } from "../../../src/dashboard/index.ts";
+import { ChatRefusedError, createChatHandler } from "../../../src/dashboard/index.ts";
 import * as current from "../../../src/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { connect } from "../../stores/postgres/support.ts";
@@ -75,7 +75,10 @@ test("always: a chat's turn runs on a worker of 0.5.0 after one that ignored its
     secret: "a secret of at least 32 characters",
     authorize: () => "ada",
     history: async () => [],
-    start: ({ message, options }) => app.tasks.enqueue("job", message.id, options),
+    async start({ message, options }) {
+      if (message.id === "refused") throw new ChatRefusedError("No.");
+      await app.tasks.enqueue("job", message.id, options);
+    },
   });
   const send = async (id: string) => {
     const body = JSON.stringify({
@@ -86,7 +89,9 @@ test("always: a chat's turn runs on a worker of 0.5.0 after one that ignored its
     const request = new Request(url, { method: "POST", headers, body });
     return (await (await chats.fetch(request)).json()) as { id: string };
   };
-  await send("late");
+  const { id } = await send("late");
   await worker.began;
+  expect(await send("refused")).toEqual({ message: "No." });
+  expect(await app.tasks.get(id)).toMatchObject({ state: "running", cancel: undefined });
   expect(await app.tasks.handle((await send("next")).id).result()).toBe("next");
 });
