@@ -12,9 +12,9 @@ import {
 } from "./approvals.ts";
 import { ModelSteps } from "./model-steps.ts";
 import type { AgentResult } from "./options.ts";
+import { RecordedTools } from "./recorded-tools.ts";
 import { LIVE } from "./response.ts";
 import { ai, jsonCopy, type SdkCall, type SdkPart } from "./sdk.ts";
-import { durableRepair, durableTools } from "./tool-steps.ts";
 import type { Turn } from "./turn.ts";
 
 type Step = ai.StepResult<ai.ToolSet>;
@@ -39,6 +39,7 @@ export class AgentLoop {
   /** The chunks of the message, without those of a model call that is not recorded. */
   readonly chunks: ai.UIMessageChunk[] = [];
   readonly #turn: Turn;
+  readonly #tools: RecordedTools;
   readonly #models: ModelSteps;
   /** The steps and messages of the calls that have ended. */
   readonly #steps: Step[] = [];
@@ -51,7 +52,8 @@ export class AgentLoop {
 
   constructor(turn: Turn) {
     this.#turn = turn;
-    this.#models = new ModelSteps(turn);
+    this.#tools = new RecordedTools(turn);
+    this.#models = new ModelSteps(turn, this.#tools);
     this.#carried = { messages: turn.call.messages ?? [] };
   }
 
@@ -60,9 +62,8 @@ export class AgentLoop {
     const settings = {
       ...turn.call,
       ...TAKEN_OVER,
-      tools: durableTools(turn),
+      ...this.#tools.settings,
       toolApproval: durablePolicy(turn),
-      repairToolCall: durableRepair(turn),
       experimental_download: turn.downloads.note,
       prepareStep: (request: StepRequest) => this.#prepare(request),
       stopWhen: ({ steps }: { steps: Step[] }) => this.#stops([...this.#steps, ...steps]),
@@ -81,7 +82,8 @@ export class AgentLoop {
       await turn.callbacks.idle;
       if (requests.length === 0 || !canResume(last, requests)) {
         const isParsed = last.finishReason === "stop" && !this.#isStopping;
-        const whole = this.#result(last, isParsed ? await result.output : undefined);
+        const output = isParsed ? await this.#models.output(last, () => result.output) : undefined;
+        const whole = this.#result(last, output);
         await turn.callbacks.end(this.#steps, whole.responseMessages);
         return whole;
       }
@@ -99,6 +101,7 @@ export class AgentLoop {
       throw STOP;
     }
     await this.#turn.callbacks.idle;
+    this.#tools.reset();
     const { prepareStep, messages: initialMessages } = this.#turn.call;
     const steps = [...this.#steps, ...request.steps];
     const prepared = await prepareStep?.({
@@ -139,7 +142,8 @@ export class AgentLoop {
         this.#approvalIds.set(part.approvalId, approvalId);
         part = { ...part, approvalId };
       }
-      const chunk = ai.toUIMessageChunk(part, { tools: turn.call.tools ?? {}, sendSources: true });
+      const shown = this.#tools.asShown(part);
+      const chunk = ai.toUIMessageChunk(shown.part, { tools: shown.tools, sendSources: true });
       if (chunk) await this.#show(chunk);
     }
     return requests;

@@ -4,7 +4,7 @@ import { type ApprovalAnswer, approvalSignal, CHAT_STREAM } from "../client/chat
 import { StepMisusedError } from "../task/define/steps.ts";
 import { storable } from "./failures.ts";
 import { type ai, type SdkCall, validated } from "./sdk.ts";
-import { TASK_TOOL_PREFIX } from "./tool-steps.ts";
+import { TASK_TOOL_PREFIX } from "./tool-call.ts";
 import type { ToolCallFacts, Turn } from "./turn.ts";
 
 type Policy = Extract<SdkCall["toolApproval"], (...given: never[]) => unknown>;

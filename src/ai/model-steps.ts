@@ -4,9 +4,13 @@ import { digestOf } from "../base/values/digest.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { guardedTools } from "./approvals.ts";
 import { tryModel } from "./model-try.ts";
+import type { RecordedTools } from "./recorded-tools.ts";
 import { streamOf } from "./response.ts";
 import { ai, type Model, type ModelParams, type ModelPart } from "./sdk.ts";
+import { type OutputRecord, parseOutput, restoreOutput } from "./structured-output.ts";
+import { type CallRecord, type Offer, ToolCall } from "./tool-call.ts";
 import type { ToolCallFacts, Turn } from "./turn.ts";
+import { unparsedCall } from "./unparsed-calls.ts";
 
 /** The result of a model call's step. */
 interface ResponseRecord {
@@ -14,6 +18,9 @@ interface ResponseRecord {
   /** The ids of its approvals are derived from this. */
   readonly secret: string;
   readonly guarded: ToolCallFacts["guarded"];
+  /** One for each of its tool calls. compat(data): 0.5.0 has not recorded them. */
+  readonly calls?: readonly CallRecord[];
+  readonly output?: OutputRecord;
 }
 
 const RETRIES_DEFAULT = 4;
@@ -26,12 +33,23 @@ const FILE_TOKENS = 1_500;
 /** The model calls of one turn. */
 export class ModelSteps {
   readonly #turn: Turn;
+  readonly #tools: RecordedTools;
   #count = 0;
+  /** The output of the last response, and its value if that step has just run. */
+  #output: { record: OutputRecord | undefined; value: unknown } | undefined;
   /** How much of the prompt is measured, so that a replay reads each message once. */
   #measured = { messages: 0, tokens: 0 };
 
-  constructor(turn: Turn) {
+  constructor(turn: Turn, tools: RecordedTools) {
     this.#turn = turn;
+    this.#tools = tools;
+  }
+
+  /** What the call's `output` has made of the last response. `parse` applies today's. */
+  async output(last: ai.StepResult<ai.ToolSet>, parse: () => PromiseLike<unknown>) {
+    const { record, value } = this.#output ?? {};
+    if (!record) return parse();
+    return restoreOutput(record, last, async () => value ?? parse());
   }
 
   /** The model as the SDK must call it. */
@@ -56,16 +74,23 @@ export class ModelSteps {
       turn.options;
     const timeout = typeof limits === "object" ? (limits.stepMs ?? limits.totalMs) : limits;
     this.#count += 1;
+    const offer = { settings: turn.call, names: params.tools?.map(({ name }) => name) ?? [] };
+    let fresh: Awaited<ReturnType<typeof parsed>> | undefined;
     const recorded: unknown = await turn.ctx.step(
       turn.name("model", this.#count),
-      async (step): Promise<unknown> => ({
-        parts: await tryModel(turn, { model, params, estimate }, step),
-        secret: systemRandom.hex(16),
-        guarded: guardedTools(turn.call),
-      }),
+      async (step): Promise<unknown> => {
+        fresh = await parsed(offer, await tryModel(turn, { model, params, estimate }, step));
+        return {
+          parts: fresh.parts,
+          secret: systemRandom.hex(16),
+          guarded: guardedTools(turn.call),
+          calls: fresh.calls.map(({ record }) => record),
+          ...(fresh.output && { output: fresh.output.record }),
+        };
+      },
       { retry, cost: estimate, largeResult: true, ...(timeout !== undefined && { timeout }) },
     );
-    const { parts, secret, guarded } = recorded as ResponseRecord;
+    const { parts, secret, guarded, calls, output } = recorded as ResponseRecord;
     for (const part of parts) {
       if (part.type !== "tool-call" && part.type !== "tool-approval-request") continue;
       // A provider that asks for approval must get its own id back.
@@ -73,7 +98,28 @@ export class ModelSteps {
         part.type === "tool-call" ? digestOf([secret, part.toolCallId]) : part.approvalId;
       turn.toolCalls.set(part.toolCallId, { approvalId, guarded });
     }
-    return { stream: streamOf(parts) };
+    this.#output = { record: output, value: fresh?.output?.value };
+    return { stream: streamOf(await this.#forSdk(offer, parts, calls, fresh?.calls)) };
+  }
+
+  async #forSdk(
+    offer: Offer,
+    parts: readonly ModelPart[],
+    records: readonly CallRecord[] = [],
+    fresh: readonly ToolCall[] = [],
+  ): Promise<ModelPart[]> {
+    const given = [...parts];
+    let count = 0;
+    for (const [at, part] of parts.entries()) {
+      if (part.type !== "tool-call") continue;
+      const record = records[count];
+      const call = record
+        ? ToolCall.recorded(offer, part, record, fresh[count])
+        : await unparsedCall(this.#turn, offer, part, "model");
+      given[at] = this.#tools.add(call);
+      count += 1;
+    }
+    return given;
   }
 
   #estimate({ prompt, tools, maxOutputTokens = ANSWER_TOKENS }: ModelParams): number {
@@ -84,6 +130,18 @@ export class ModelSteps {
     this.#measured = { messages: prompt.length, tokens: tokens + tokensOf(prompt.slice(messages)) };
     return this.#measured.tokens + maxOutputTokens;
   }
+}
+
+/** Parses the tool calls and the output of a new response. */
+async function parsed(offer: Offer, response: readonly ModelPart[]) {
+  const parts: ModelPart[] = [];
+  const calls: ToolCall[] = [];
+  for (const part of response) {
+    const call = part.type === "tool-call" ? await ToolCall.parse(offer, part) : undefined;
+    if (call) calls.push(call);
+    parts.push(call?.part ?? part);
+  }
+  return { parts, calls, output: await parseOutput(offer.settings, parts) };
 }
 
 /** A file costs far less than its bytes would as text. */

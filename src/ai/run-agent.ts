@@ -67,7 +67,7 @@ export async function runAgent(
   checkOptions(options);
   requireSdk();
   const id = await ctx.step(stepName(options, "start"), (step) => step.id);
-  const turn = new Turn(ctx, await sdkCallOf(before(id, call)), options);
+  const turn = new Turn(ctx, await sdkCallOf(before(id, call)), options, id);
   const loop = new AgentLoop(turn);
   const { save } = options;
   let isSaved = false;

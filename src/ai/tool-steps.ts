@@ -5,12 +5,25 @@ import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { childChunk } from "../client/chat-stream.ts";
 import type { AnyTask, BaseTask, InputOf, ResultOf, StepContext } from "../index.ts";
 import { StepMisusedError } from "../task/define/steps.ts";
+import { defineTask } from "../task/define/task.ts";
 import { storable, thrownByTool } from "./failures.ts";
 import { ai, jsonCopy, type SdkCall } from "./sdk.ts";
+import {
+  type CallRecord,
+  recordTool,
+  TASK_TOOL_PREFIX,
+  TASK_TOOLS,
+  ToolCall,
+  toolNamed,
+} from "./tool-call.ts";
 import type { Turn } from "./turn.ts";
+import { unparsedCall } from "./unparsed-calls.ts";
 
 type Execution = ai.ToolExecutionOptions<unknown>;
 type Execute = (input: unknown, execution: Execution) => unknown;
+
+/** What the SDK passes to `repairToolCall`. */
+export type RepairRequest = Parameters<NonNullable<SdkCall["repairToolCall"]>>[0];
 
 /** Options of {@link taskTool}. */
 export interface TaskToolOptions<Input, TaskInput> {
@@ -21,14 +34,8 @@ export interface TaskToolOptions<Input, TaskInput> {
   readonly input?: (input: Input) => TaskInput;
 }
 
-/** Begins the step name of a task that runs as a tool, and so is in the ids of all tasks below. */
-export const TASK_TOOL_PREFIX = "tool@";
-
 /** After each such amount of a tool's preliminary output, half as many values are shown. */
 const PREVIEW_CHARACTERS = 131_072;
-
-/** By their `execute`, which a copy of a tool keeps. */
-const TASK_TOOLS = new WeakMap<object, { task: AnyTask; input(given: unknown): unknown }>();
 
 /**
  * A tool that `runAgent` runs as a child task, with that task's own steps, retries and limits. What
@@ -71,26 +78,39 @@ export function toolCallKey(execution: { readonly toolCallId: string }): string 
 export function durableTools(turn: Turn): ai.ToolSet {
   const entries = Object.entries(turn.call.tools ?? {}).map(([name, tool]) => {
     if (!tool.execute) return [name, tool];
-    const execute: Execute = (input, execution) =>
-      forModel(turn, () => runTool(turn, name, tool, input, execution));
-    return [name, { ...tool, execute }];
+    return [name, { ...tool, execute: durableExecute(turn, name) }];
   });
   return Object.fromEntries(entries);
 }
 
-/** The call's `repairToolCall` as a step, since it may ask a model. */
-export function durableRepair(turn: Turn): SdkCall["repairToolCall"] {
+/** The `execute` of a tool, which a deploy may have removed since the call. */
+export function durableExecute(turn: Turn, name: string): Execute {
+  return (input, execution) => forModel(turn, () => runTool(turn, name, input, execution));
+}
+
+/** An invalid call after `repairToolCall`, which is a step, since it may ask a model. */
+export async function repaired(turn: Turn, call: ToolCall, request: RepairRequest) {
+  const { offer, part } = call;
+  const { toolCallId } = part;
   const repair = turn.call.repairToolCall ?? turn.call.experimental_repairToolCall;
-  if (!repair) return undefined;
-  return async (request) => {
-    const { toolCallId } = request.toolCall;
-    const repaired = await forModel(turn, () =>
-      toolStep(turn, turn.name("repair", toolCallId), async ({ signal }) =>
-        repair({ ...request, abortSignal: signal }),
-      ),
-    );
-    return repaired ? { ...request.toolCall, ...repaired, toolCallId } : null;
+  let fresh: ToolCall | undefined;
+  const work = async ({ signal: abortSignal }: StepContext) => {
+    const active = Object.entries(turn.call.tools ?? {}).filter(([it]) => offer.names.includes(it));
+    const tools = Object.fromEntries(active);
+    const inputSchema: RepairRequest["inputSchema"] = async ({ toolName }) =>
+      ai.asSchema(toolNamed(tools, toolName)?.inputSchema).jsonSchema;
+    const error = (await call.error()) as RepairRequest["error"];
+    const changes = await repair?.({ ...request, tools, inputSchema, error, abortSignal });
+    if (!changes) return null;
+    fresh = await ToolCall.parse(offer, { ...part, ...changes, toolCallId });
+    return { ...fresh.part, parsed: fresh.record };
   };
+  const result = await forModel(turn, () => toolStep(turn, turn.name("repair", toolCallId), work));
+  if (!result) return call;
+  const { parsed, ...changes } = result as { parsed?: CallRecord };
+  const changed = { ...part, ...changes, toolCallId };
+  if (parsed) return ToolCall.recorded(offer, changed, parsed, fresh);
+  return unparsedCall(turn, offer, changed, "repair").catch((error) => turn.fail(error));
 }
 
 /** The SDK tells the model what `step` throws, so only a tool's own errors may pass. */
@@ -118,27 +138,48 @@ async function toolStep(turn: Turn, name: string, work: (step: StepContext) => P
 async function runTool(
   turn: Turn,
   toolName: string,
-  tool: ai.Tool,
-  input: unknown,
+  passed: unknown,
   execution: Execution,
 ): Promise<unknown> {
   const { toolCallId } = execution;
-  const execute = tool.execute as Execute;
-  const child = TASK_TOOLS.get(execute);
-  if (child) {
+  const call = turn.toolCalls.get(toolCallId)?.call;
+  // A call that the history has approved, or that another tool makes, has no record.
+  const today = toolNamed(turn.call.tools, toolName) as ai.Tool;
+  const runnable = async () => call?.runnable() ?? { tool: today, input: passed };
+  const { task } = (call ? call.record.tool : recordTool(today)) ?? {};
+  if (task !== undefined) {
     const as = TASK_TOOL_PREFIX + turn.name(toolName, toolCallId);
     await turn.write(childChunk(as, toolCallId));
     const options = { as, streams: turn.stream !== false, largeResult: true };
-    return turn.ctx.run(child.task as BaseTask<unknown, unknown>, child.input(input), options);
+    const child = await runnable()
+      .then(childOf)
+      .catch((error) => ({ task: unstartable(task, error), input: null }));
+    return turn.ctx.run(child.task as BaseTask<unknown, unknown>, child.input, options);
   }
   return toolStep(turn, turn.name("tool", toolName, toolCallId), async (step) => {
+    const { tool, input } = await runnable();
     await turn.callbacks.idle;
     const abortSignal = signalOf(turn.call, toolName, step);
     const given = { ...execution, abortSignal, idempotencyKey: step.id };
-    const result = execute.call(tool, input, given);
+    const result = (tool.execute as Execute).call(tool, input, given);
     if (!(Symbol.asyncIterator in Object(result))) return result;
     return previewed(turn, toolCallId, result as AsyncIterable<unknown>);
   });
+}
+
+function childOf({ tool, input }: { tool: ai.Tool; input: unknown }) {
+  const child = TASK_TOOLS.get(Object(tool.execute));
+  return { task: child?.task, input: child?.input(input) };
+}
+
+/**
+ * Stands in for a task: a child that has started keeps its result, and a new one fails the turn.
+ * The model is not told, because nothing records that refusal: a rollback would start the child.
+ */
+function unstartable(name: string, error: unknown): AnyTask {
+  const validate = () => Promise.reject(error);
+  const input = { "~standard": { version: 1, vendor: "etask", validate } } as const;
+  return defineTask({ name, input, run() {} });
 }
 
 /** Resolves to the last value. Each replaces the one before, so all together may fill a stream. */

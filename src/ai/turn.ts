@@ -7,12 +7,15 @@ import { TurnCallbacks } from "./callbacks.ts";
 import { Downloads } from "./downloads.ts";
 import type { RunAgentOptions } from "./options.ts";
 import type { SdkCall } from "./sdk.ts";
+import type { ToolCall } from "./tool-call.ts";
 
 /** What the record of a response says about each of its tool calls. */
 export interface ToolCallFacts {
   readonly approvalId: string;
   /** The tools that had an approval policy then, which a deploy must not change in a replay. */
   readonly guarded: readonly string[] | "all";
+  /** The call that runs, once the SDK has taken it as valid. */
+  readonly call?: ToolCall;
 }
 
 /** The name of a step of the turn that has these options. */
@@ -24,6 +27,7 @@ export function stepName({ as = "agent" }: RunAgentOptions, ...parts: (string | 
 export class Turn {
   readonly ctx: TaskContext;
   readonly call: SdkCall;
+  readonly messageId: string;
   readonly options: RunAgentOptions;
   readonly stream: string | false;
   readonly downloads: Downloads;
@@ -33,8 +37,9 @@ export class Turn {
   readonly #failure = createDeferred<never>();
   #hasFailed = false;
 
-  constructor(ctx: TaskContext, call: SdkCall, options: RunAgentOptions) {
+  constructor(ctx: TaskContext, call: SdkCall, options: RunAgentOptions, messageId: string) {
     this.ctx = ctx;
+    this.messageId = messageId;
     this.call = call;
     this.options = options;
     this.stream = options.stream ?? CHAT_STREAM;
