@@ -16,6 +16,7 @@ import { RecordedTools } from "./recorded-tools.ts";
 import { LIVE } from "./response.ts";
 import { ai, jsonCopy, type SdkCall, type SdkPart } from "./sdk.ts";
 import type { Turn } from "./turn.ts";
+import { UiChunks } from "./ui-chunks.ts";
 
 type Step = ai.StepResult<ai.ToolSet>;
 type StepRequest = Parameters<NonNullable<SdkCall["prepareStep"]>>[0];
@@ -41,6 +42,7 @@ export class AgentLoop {
   readonly #turn: Turn;
   readonly #tools: RecordedTools;
   readonly #models: ModelSteps;
+  readonly #ui: UiChunks;
   /** The steps and messages of the calls that have ended. */
   readonly #steps: Step[] = [];
   readonly #responses: ai.ModelMessage[] = [];
@@ -54,10 +56,11 @@ export class AgentLoop {
     this.#turn = turn;
     this.#tools = new RecordedTools(turn);
     this.#models = new ModelSteps(turn, this.#tools);
+    this.#ui = new UiChunks(turn);
     this.#carried = { messages: turn.call.messages ?? [] };
   }
 
-  async run(messageId: string): Promise<Omit<AgentResult<unknown>, "message">> {
+  async run(): Promise<Omit<AgentResult<unknown>, "message">> {
     const turn = this.#turn;
     const settings = {
       ...turn.call,
@@ -68,7 +71,7 @@ export class AgentLoop {
       prepareStep: (request: StepRequest) => this.#prepare(request),
       stopWhen: ({ steps }: { steps: Step[] }) => this.#stops([...this.#steps, ...steps]),
     };
-    await this.#show({ type: "start", messageId });
+    await this.#show(this.#ui.start());
     for (;;) {
       const call = { ...settings, ...this.#carried, ...turn.callbacks.after(this.#steps) };
       const result = ai.streamText(call as unknown as SdkCall);
@@ -78,7 +81,7 @@ export class AgentLoop {
         this.#responses.push(...(await result.responseMessages));
       }
       const last = this.#steps.at(-1) as Step;
-      await this.#show({ type: "finish", finishReason: last.finishReason });
+      await this.#show(this.#ui.finish(this.#steps));
       await turn.callbacks.idle;
       if (requests.length === 0 || !canResume(last, requests)) {
         const isParsed = last.finishReason === "stop" && !this.#isStopping;
@@ -118,6 +121,7 @@ export class AgentLoop {
       runtimeContext: prepared?.runtimeContext ?? request.runtimeContext,
       toolsContext: prepared?.toolsContext ?? request.toolsContext,
     };
+    this.#turn.transcript.responses = steps.length + 1;
     return { ...prepared, model: this.#models.durable(prepared?.model ?? request.model) };
   }
 
@@ -143,7 +147,7 @@ export class AgentLoop {
         part = { ...part, approvalId };
       }
       const shown = this.#tools.asShown(part);
-      const chunk = ai.toUIMessageChunk(shown.part, { tools: shown.tools, sendSources: true });
+      const chunk = this.#ui.of(shown.part, shown.tools);
       if (chunk) await this.#show(chunk);
     }
     return requests;

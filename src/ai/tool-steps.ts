@@ -18,6 +18,7 @@ import {
 } from "./tool-call.ts";
 import type { Turn } from "./turn.ts";
 import { unparsedCall } from "./unparsed-calls.ts";
+import { TURN } from "./writer.ts";
 
 type Execution = ai.ToolExecutionOptions<unknown>;
 type Execute = (input: unknown, execution: Execution) => unknown;
@@ -160,7 +161,7 @@ async function runTool(
     const { tool, input } = await runnable();
     await turn.callbacks.idle;
     const abortSignal = signalOf(turn.call, toolName, step);
-    const given = { ...execution, abortSignal, idempotencyKey: step.id };
+    const given = { ...execution, abortSignal, idempotencyKey: step.id, [TURN]: turn };
     const result = (tool.execute as Execute).call(tool, input, given);
     if (!(Symbol.asyncIterator in Object(result))) return result;
     return previewed(turn, toolCallId, result as AsyncIterable<unknown>);

@@ -4,7 +4,6 @@
  */
 
 import type { StepView } from "../index.ts";
-import { shownChunks } from "./message.ts";
 import { recordShown } from "./parsed-value.ts";
 import type { ai } from "./sdk.ts";
 import {
@@ -52,8 +51,8 @@ export async function unparsedCall(
   return callOf(error ? { error } : recordShown(chunk.input, today.record, today.part.input));
 }
 
-async function readTraces({ ctx, stream, messageId }: Turn): Promise<Traces> {
-  const chunks = stream === false ? [] : await shownChunks(ctx, stream, messageId);
+async function readTraces({ ctx, stream, transcript }: Turn): Promise<Traces> {
+  const chunks = stream === false ? [] : await transcript.partial([]);
   const shown = new Map<string, Shown>();
   for (const chunk of chunks) {
     const isCall = chunk.type === "tool-input-available" || chunk.type === "tool-input-error";

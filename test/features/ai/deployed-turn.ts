@@ -99,7 +99,7 @@ export async function startDeployed(code: Code, plan: Plan, release = CURRENT) {
   const open = async (from: Release, version: Code) => {
     const tasks = tasksOf(from, version, usual, ran, saved);
     const { clock, random, storage } = world;
-    const options = { store: storage.connect(), clock, random, tasks, logger: false } as const;
+    const options = { store: storage.open(), clock, random, tasks, logger: false } as const;
     const app = await world.drive(from.createApp(options));
     await world.drive(app.createWorker({ awake: 0 }).start());
     return { app, turn: tasks[0] };
