@@ -46,7 +46,10 @@ export class ModelSteps {
   }
 
   /** What the call's `output` has made of the last response. `parse` applies today's. */
-  async output(last: ai.StepResult<ai.ToolSet>, parse: () => PromiseLike<unknown>) {
+  async output(
+    last: ai.StepResult<ai.ToolSet>,
+    parse: () => PromiseLike<unknown>,
+  ): Promise<unknown> {
     const { record, value } = this.#output ?? {};
     if (!record) return parse();
     return restoreOutput(record, last, async () => value ?? parse());

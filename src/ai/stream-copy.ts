@@ -31,7 +31,8 @@ async function continued(ctx: TaskContext, stream: string, known: readonly Strea
   return events;
 }
 
-function appOf(ctx: TaskContext): TaskContext["app"] | undefined {
+/** `runHandler` may have no app. */
+export function appOf(ctx: TaskContext): TaskContext["app"] | undefined {
   try {
     return ctx.app;
   } catch {

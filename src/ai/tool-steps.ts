@@ -90,7 +90,11 @@ export function durableExecute(turn: Turn, name: string): Execute {
 }
 
 /** An invalid call after `repairToolCall`, which is a step, since it may ask a model. */
-export async function repaired(turn: Turn, call: ToolCall, request: RepairRequest) {
+export async function repaired(
+  turn: Turn,
+  call: ToolCall,
+  request: RepairRequest,
+): Promise<ToolCall> {
   const { offer, part } = call;
   const { toolCallId } = part;
   const repair = turn.call.repairToolCall ?? turn.call.experimental_repairToolCall;

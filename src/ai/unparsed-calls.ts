@@ -3,9 +3,11 @@
  * text is in the turn's stream, and the turn's steps tell how it has run the call.
  */
 
+import { isEtaskError } from "../base/errors.ts";
 import type { StepView } from "../index.ts";
 import { recordShown } from "./parsed-value.ts";
 import type { ai } from "./sdk.ts";
+import { appOf } from "./stream-copy.ts";
 import {
   type CallPart,
   type CallRecord,
@@ -58,8 +60,13 @@ async function readTraces({ ctx, stream, transcript }: Turn): Promise<Traces> {
     const isCall = chunk.type === "tool-input-available" || chunk.type === "tool-input-error";
     if (isCall) shown.set(chunk.toolCallId, chunk);
   }
-  const { steps = [] } = (await ctx.app.tasks.tree(ctx.id)) ?? {};
+  const { steps = [] } = (await appOf(ctx)?.tasks.tree(ctx.id).catch(unlessMissing)) ?? {};
   return { shown, steps: new Map(steps.map((step) => [step.name, step])) };
+}
+
+/** `runHandler` stores no task. */
+function unlessMissing(error: unknown): undefined {
+  if (!isEtaskError(error) || error.code !== "TASK_NOT_FOUND") throw error;
 }
 
 function errorOf(chunk: Shown | undefined): CallRecord["error"] {

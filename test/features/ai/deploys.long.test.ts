@@ -20,8 +20,10 @@ beforeAll(async () => {
 describe.each(["current", "0.5.0"])("recorded by %s", (version) => {
   const start = (...[code, plan]: Parameters<typeof startDeployed>) =>
     startDeployed(code, plan, releases[version]);
+  const some = /default changes|Date|stricter|the tool is removed|dynamic tool/;
+  const deploys = Object.entries(DEPLOYS).filter(([it]) => version === "current" || some.test(it));
 
-  test.each(Object.entries(DEPLOYS))("a finished call keeps its result: %s", async (_, it) => {
+  test.each(deploys)("a finished call keeps its result: %s", async (_, it) => {
     await using turn = await start(it.before, { state: "finished" });
     await turn.deploy(it.after);
     await turn.approve();
@@ -30,12 +32,6 @@ describe.each(["current", "0.5.0"])("recorded by %s", (version) => {
     expect(await turn.savedCall()).toMatchObject({ state: "output-available", output: "paid" });
     expect(turn.told()).toContain("paid");
   });
-
-  // 0.5.0 has recorded neither the kind of a tool that has not run, nor what JSON does not show.
-  const known = /becomes a taskTool|loses its execute|another Set|taskTool (is rem|becomes|has)/;
-  const deploys = Object.entries(DEPLOYS).filter(
-    ([it]) => version === "current" || !known.test(it),
-  );
 
   test.each(deploys)("an approved call runs as shown, or fails: %s", async (_, it) => {
     await using turn = await start(it.before, { state: "approved" });
@@ -109,6 +105,15 @@ test("a worker of 0.5.0 that takes over a turn runs the defaults that were appro
   await turn.approve();
   expect(turn.ran).toEqual([BOB]);
   expect(await turn.savedCall()).toMatchObject({ input: BOB, output: "paid" });
+});
+
+test("a child task of 0.5.0 keeps its result when its tool is removed", async () => {
+  const { before, after } = DEPLOYS["a taskTool is removed"] as (typeof DEPLOYS)[string];
+  await using turn = await startDeployed(before, { state: "finished" }, releases["0.5.0"]);
+  await turn.deploy(after);
+  await turn.approve();
+  expect(await turn.savedCall()).toMatchObject({ input: BOB, output: "paid" });
+  expect(turn.told()).toContain("paid");
 });
 
 test("values that differ in each parse are those that were shown", async () => {

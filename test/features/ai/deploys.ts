@@ -63,7 +63,7 @@ export const DEPLOYS: Record<string, Deploy> = {
     () => new Date(1),
     () => new Date(2),
   ),
-  "a transform makes the same instances": transform((to) => [new URL(`a:${to}`), 1n, new Set(to)]),
+  "a transform makes the same instances": transform((to) => [new URL(`a:${to}`), NaN, new Set(to)]),
   "a transform makes another Set": transform(
     () => new Set([1]),
     () => new Set([2]),
