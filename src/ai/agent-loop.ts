@@ -12,9 +12,9 @@ import {
 } from "./approvals.ts";
 import { ModelSteps } from "./model-steps.ts";
 import type { AgentResult } from "./options.ts";
+import { RecordedTools } from "./recorded-tools.ts";
 import { LIVE } from "./response.ts";
 import { ai, jsonCopy, type SdkCall, type SdkPart } from "./sdk.ts";
-import { durableRepair, durableTools } from "./tool-steps.ts";
 import type { Turn } from "./turn.ts";
 import { UiChunks } from "./ui-chunks.ts";
 
@@ -40,6 +40,7 @@ export class AgentLoop {
   /** The chunks of the message, without those of a model call that is not recorded. */
   readonly chunks: ai.UIMessageChunk[] = [];
   readonly #turn: Turn;
+  readonly #tools: RecordedTools;
   readonly #models: ModelSteps;
   readonly #ui: UiChunks;
   /** The steps and messages of the calls that have ended. */
@@ -53,7 +54,8 @@ export class AgentLoop {
 
   constructor(turn: Turn) {
     this.#turn = turn;
-    this.#models = new ModelSteps(turn);
+    this.#tools = new RecordedTools(turn);
+    this.#models = new ModelSteps(turn, this.#tools);
     this.#ui = new UiChunks(turn);
     this.#carried = { messages: turn.call.messages ?? [] };
   }
@@ -63,9 +65,9 @@ export class AgentLoop {
     const settings = {
       ...turn.call,
       ...TAKEN_OVER,
-      tools: durableTools(turn),
+      ...this.#tools.settings,
+      ...turn.browserCalls.settings,
       toolApproval: durablePolicy(turn),
-      repairToolCall: durableRepair(turn),
       experimental_download: turn.downloads.note,
       prepareStep: (request: StepRequest) => this.#prepare(request),
       stopWhen: ({ steps }: { steps: Step[] }) => this.#stops([...this.#steps, ...steps]),
@@ -84,7 +86,8 @@ export class AgentLoop {
       await turn.callbacks.idle;
       if (requests.length === 0 || !canResume(last, requests)) {
         const isParsed = last.finishReason === "stop" && !this.#isStopping;
-        const whole = this.#result(last, isParsed ? await result.output : undefined);
+        const output = isParsed ? await this.#models.output(last, () => result.output) : undefined;
+        const whole = this.#result(last, output);
         await turn.callbacks.end(this.#steps, whole.responseMessages);
         return whole;
       }
@@ -102,6 +105,7 @@ export class AgentLoop {
       throw STOP;
     }
     await this.#turn.callbacks.idle;
+    this.#tools.reset();
     const { prepareStep, messages: initialMessages } = this.#turn.call;
     const steps = [...this.#steps, ...request.steps];
     const prepared = await prepareStep?.({
@@ -135,7 +139,8 @@ export class AgentLoop {
       if (part.type === "error" && part.error !== STOP) throw part.error;
       if (part.type === "error" || part.type === "start" || part.type === "finish") continue;
       if (part.type === "tool-approval-request" && !part.isAutomatic) {
-        requireAnswerable(turn, part);
+        const needs = `The tool ${part.toolCall.toolName} needs approval`;
+        requireAnswerable(turn, needs, "Require the approval for the taskTool instead.");
         requests.push(part);
       }
       if (part.type === "tool-approval-request" || part.type === "tool-approval-response") {
@@ -143,8 +148,10 @@ export class AgentLoop {
         this.#approvalIds.set(part.approvalId, approvalId);
         part = { ...part, approvalId };
       }
-      const chunk = this.#ui.of(part);
-      if (chunk) await this.#show(chunk);
+      const shown = this.#tools.asShown(part);
+      const chunk = this.#ui.of(shown.part, shown.tools);
+      if (chunk) await this.#show(turn.browserCalls.marked(chunk));
+      turn.browserCalls.note(part);
     }
     return requests;
   }
@@ -160,6 +167,7 @@ export class AgentLoop {
     const response = { type: "tool-approval-response", ...answer, providerExecuted };
     const approvalId = approvalIdOf(this.#turn, request);
     await this.#show({ ...response, approvalId } as ai.UIMessageChunk);
+    this.#turn.browserCalls.noteAnswer(request.toolCall.toolCallId);
     return { ...response, approvalId: request.approvalId } as ai.ToolApprovalResponse;
   }
 

@@ -4,7 +4,7 @@ import { type ApprovalAnswer, approvalSignal, CHAT_STREAM } from "../client/chat
 import { StepMisusedError } from "../task/define/steps.ts";
 import { storable } from "./failures.ts";
 import { type ai, type SdkCall, validated } from "./sdk.ts";
-import { TASK_TOOL_PREFIX } from "./tool-steps.ts";
+import { TASK_TOOL_PREFIX } from "./tool-call.ts";
 import type { ToolCallFacts, Turn } from "./turn.ts";
 
 type Policy = Extract<SdkCall["toolApproval"], (...given: never[]) => unknown>;
@@ -66,13 +66,11 @@ export function approvalIdOf(
   return turn.toolCalls.get(toolCall.toolCallId)?.approvalId ?? approvalId;
 }
 
-/** @throws StepMisusedError (`STEP_MISUSED`) if nobody could answer the request. */
-export function requireAnswerable(turn: Turn, { toolCall }: ApprovalRequest): void {
-  const needs = `The tool ${toolCall.toolName} needs approval`;
+/** @throws StepMisusedError (`STEP_MISUSED`) if no page would see what a tool `needs` of it. */
+export function requireAnswerable(turn: Turn, needs: string, instead: string): void {
   if (turn.ctx.id.includes(`/${TASK_TOOL_PREFIX}`)) {
     throw new StepMisusedError(
-      `${needs}, but ${turn.ctx.name} runs as part of a tool, where nobody can answer. ` +
-        "Require the approval for the taskTool instead.",
+      `${needs}, but ${turn.ctx.name} runs as part of a tool, where nobody can answer. ${instead}`,
     );
   }
   if (turn.stream !== CHAT_STREAM) {

@@ -5,11 +5,16 @@
  */
 
 import { createDeferred, type Deferred } from "../base/async/deferred.ts";
+import { Turnstile } from "../base/async/turnstile.ts";
+import { requireInteger } from "../base/values/options.ts";
 import { type BrowserCall, browserPause } from "../client/chat-stream.ts";
-import type { SdkPart } from "./sdk.ts";
+import { browserOptionsOf } from "./browser-tools.ts";
+import type { ai, SdkCall, SdkPart } from "./sdk.ts";
+import type { ToolCall } from "./tool-call.ts";
 
 interface CallsOfTurn {
-  readonly toolCalls: ReadonlyMap<string, unknown>;
+  readonly call: SdkCall;
+  readonly toolCalls: ReadonlyMap<string, { readonly call?: ToolCall }>;
   write(chunk: { readonly type: string }): Promise<void>;
 }
 
@@ -22,16 +27,38 @@ export class BrowserCalls {
   readonly #isDue = new Map<string, boolean>();
   /** By id: the calls that the page has not been asked for yet. */
   readonly #unasked = new Map<string, { call: BrowserCall; asked: Deferred<void> }>();
+  /** Applies `toolCallConcurrency`. In the SDK, a waiting call would block those behind it. */
+  readonly #limit: Turnstile | undefined;
 
   constructor(turn: CallsOfTurn) {
     this.#turn = turn;
+    const { tools = {}, toolCallConcurrency: most } = turn.call;
+    if (most === undefined || !Object.values(tools).some(browserOptionsOf)) return;
+    this.#limit = new Turnstile(requireInteger("toolCallConcurrency", most, 1, 1e9));
+  }
+
+  /** The settings for the SDK's calls. */
+  get settings(): object {
+    return this.#limit ? { toolCallConcurrency: undefined } : {};
+  }
+
+  /** Runs a call when `toolCallConcurrency` allows it. Browser tools do not count. */
+  limited<Out>(toolCallId: string, run: () => Promise<Out>): Promise<Out> {
+    const runs = this.#runs(toolCallId);
+    return this.#limit && runs && runs !== "browser" ? this.#limit.pass(run) : run();
+  }
+
+  /** The chunk, with a mark if it shows a call that the page must not run before it is asked. */
+  marked(chunk: ai.UIMessageChunk): ai.UIMessageChunk {
+    const isCall = chunk.type === "tool-input-available";
+    const inBrowser = isCall && this.#runs(chunk.toolCallId) === "browser";
+    return inBrowser ? ({ ...chunk, inBrowser } as ai.UIMessageChunk) : chunk;
   }
 
   /** Notes a part of the SDK's stream that has been shown. */
-  note(part: SdkPart, tools: Readonly<Record<string, { execute?: unknown }>>): void {
+  note(part: SdkPart): void {
     if (part.type === "tool-call") {
-      const isDue = !part.providerExecuted && Boolean(tools[part.toolName]?.execute);
-      this.#isDue.set(part.toolCallId, isDue);
+      this.#isDue.set(part.toolCallId, this.#runs(part.toolCallId) !== undefined);
     } else if (part.type === "tool-approval-request" && !part.isAutomatic) {
       this.#isDue.set(part.toolCall.toolCallId, false);
     } else if (RESULTS.includes(part.type) && !Object(part).preliminary) {
@@ -41,8 +68,8 @@ export class BrowserCalls {
   }
 
   /** Notes that a call's approval has its answer, so that the SDK will run or deny it. */
-  noteAnswer({ toolCallId, providerExecuted }: { toolCallId: string; providerExecuted?: boolean }) {
-    this.#isDue.set(toolCallId, !providerExecuted);
+  noteAnswer(toolCallId: string): void {
+    this.#isDue.set(toolCallId, this.#runs(toolCallId) !== undefined);
   }
 
   /** Resolves when the page has been asked. */
@@ -51,6 +78,11 @@ export class BrowserCalls {
     this.#unasked.set(call.toolCallId, { call, asked });
     this.#askIfIdle();
     return asked.promise;
+  }
+
+  #runs(toolCallId: string) {
+    const { call } = this.#turn.toolCalls.get(toolCallId) ?? {};
+    return call?.part.providerExecuted ? undefined : call?.record.tool?.runs;
   }
 
   #askIfIdle(): void {

@@ -3,12 +3,11 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { durationMs } from "../base/time/duration.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
-import { type BrowserOutput, outputSignal } from "../client/chat-stream.ts";
+import type { BrowserOutput } from "../client/chat-stream.ts";
 import type { Duration } from "../index.ts";
 import { StepMisusedError } from "../task/define/steps.ts";
 import { FinalError } from "../task/failure.ts";
 import { type ai, validated } from "./sdk.ts";
-import type { Turn } from "./turn.ts";
 
 /** Options of {@link browserTool}. */
 export interface BrowserToolOptions {
@@ -43,32 +42,23 @@ export function browserTool<Tool extends ai.Tool>(
   return { ...tool, execute };
 }
 
-/** Whether {@link browserTool} has made it. */
-export function isBrowserTool(tool: ai.Tool | undefined): boolean {
-  return BROWSER_TOOLS.has(Object(tool?.execute));
-}
-
-/** Asks the page, and waits for its first answer. */
-export async function answerOfPage(
-  turn: Turn,
-  tool: ai.Tool | undefined,
-  toolCallId: string,
-): Promise<BrowserOutput> {
-  const { timeout } = BROWSER_TOOLS.get(Object(tool?.execute)) ?? {};
-  // Unlike the provider's id, this one differs after a manual retry has repeated the model call.
-  const id = turn.toolCalls.get(toolCallId)?.approvalId ?? toolCallId;
-  await turn.browserCalls.ask({ toolCallId, id });
-  const answer = await turn.ctx.waitFor(
-    { name: outputSignal(id) },
-    { as: turn.name("output", toolCallId), ...(timeout !== undefined && { timeout }) },
-  );
-  return answer === undefined ? { errorText: "No page answered in time." } : Object(answer);
+/** The options of a tool, if {@link browserTool} has made it. */
+export function browserOptionsOf(tool: ai.Tool | undefined): BrowserToolOptions | undefined {
+  return BROWSER_TOOLS.get(Object(tool?.execute));
 }
 
 /** The output that the model gets. @throws FinalError with the error that it gets instead. */
-export async function checkedOutput(tool: ai.Tool, answer: BrowserOutput): Promise<unknown> {
-  if (answer.errorText !== undefined) throw new FinalError(answer.errorText);
-  return validated(tool.outputSchema, answer.output).catch((error) => {
+export async function checkedOutput(
+  tool: ai.Tool | undefined,
+  { output, errorText }: BrowserOutput,
+): Promise<unknown> {
+  if (errorText !== undefined) throw new FinalError(errorText);
+  if (!browserOptionsOf(tool)) {
+    throw new FinalError(
+      "The page's output was not used, because this is no longer a browser tool.",
+    );
+  }
+  return validated(tool?.outputSchema, output).catch((error) => {
     const why = Object(error).message ?? error;
     throw new FinalError(`The page's output does not match the tool's outputSchema: ${why}`);
   });

@@ -7,6 +7,7 @@ import { TurnCallbacks } from "./callbacks.ts";
 import { Downloads } from "./downloads.ts";
 import type { RunAgentOptions } from "./options.ts";
 import type { SdkCall } from "./sdk.ts";
+import type { ToolCall } from "./tool-call.ts";
 import { Transcript } from "./transcript.ts";
 
 /** What the record of a response says about each of its tool calls. */
@@ -14,6 +15,8 @@ export interface ToolCallFacts {
   readonly approvalId: string;
   /** The tools that had an approval policy then, which a deploy must not change in a replay. */
   readonly guarded: readonly string[] | "all";
+  /** The call that runs, once the SDK has taken it as valid. */
+  readonly call?: ToolCall;
 }
 
 /** The name of a step of the turn that has these options. */
@@ -32,7 +35,7 @@ export class Turn {
   readonly callbacks: TurnCallbacks;
   /** By id: the tool calls of the recorded responses. */
   readonly toolCalls: Map<string, ToolCallFacts> = new Map();
-  readonly browserCalls: BrowserCalls = new BrowserCalls(this);
+  readonly browserCalls: BrowserCalls;
   readonly #failure = createDeferred<never>();
   #hasFailed = false;
 
@@ -44,6 +47,7 @@ export class Turn {
     this.stream = this.transcript.stream;
     this.downloads = new Downloads(call.experimental_download);
     this.callbacks = new TurnCallbacks(call);
+    this.browserCalls = new BrowserCalls(this);
     this.#failure.promise.catch(() => {});
   }
 

@@ -29,8 +29,7 @@ export class UiChunks {
     return this.#carrying({ type: "finish", finishReason });
   }
 
-  of(part: SdkPart): ai.UIMessageChunk | undefined {
-    const { tools = {} } = this.#turn.call;
+  of(part: SdkPart, tools: ai.ToolSet): ai.UIMessageChunk | undefined {
     const { sendSources = true, onError, redactToolErrors } = this.#turn.options;
     this.#askMetadata(part);
     const chunk = ai.toUIMessageChunk(part, {

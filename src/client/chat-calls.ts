@@ -41,7 +41,7 @@ export class OpenCalls {
   }
 
   /** The chunk that lets the page run a call, unless that has a result. */
-  request(toolCallId: string): ChatChunk | undefined {
+  request(toolCallId: unknown): ChatChunk | undefined {
     return this.#calls.get(toolCallId)?.input;
   }
 

@@ -17,7 +17,7 @@ export interface OpenedChat {
   readonly messages: readonly { readonly id: string; readonly role: string }[];
   /** For a request that deletes messages. compat(live, 0.5): a server of 0.5.0 has none. */
   readonly version?: string;
-  /** Its newest turn. `answered` has the `tool-approval-response` chunks that it has written. */
+  /** Its newest turn. `answered` has a chunk for each approval and browser tool with an answer. */
   readonly turn?: {
     readonly id: string;
     readonly ended: boolean;

@@ -1,7 +1,19 @@
 /** Decides what a page has to tell the server when `useChat` sends. */
 
+import type { OpenCalls } from "./chat-calls.ts";
 import type { OpenedChat } from "./chat-requests.ts";
-import type { ChatChunk } from "./chat-stream.ts";
+import { type ChatChunk, outputChunk, subjectOf } from "./chat-stream.ts";
+
+/** What a page has answered to a turn. */
+export interface PageAnswer {
+  /** The chunk with which the turn will show it. */
+  readonly chunk: ChatChunk;
+  /** The fields of its request. Absent if the server has it. */
+  readonly fields?: { readonly approval: object } | { readonly result: object } | undefined;
+}
+
+const NOT_ASKED = "The assistant does not wait for this tool's output. Define it with browserTool.";
+const NO_ANSWER = "There is nothing to answer; send a user's message.";
 
 /** The action and the fields of a request that edits a message, or has it answered again. */
 export function rewriteOf(
@@ -17,15 +29,34 @@ export function rewriteOf(
   return { action: isEdit ? "edit" : "send", regeneration, isEdited: !regenerates };
 }
 
-/** Whether a message has approvals, and the server has all answers to them. */
-export function hasNoNewAnswer(
+/**
+ * The answers in an assistant's message, of which at least one is new. The server has `answered`.
+ *
+ * @throws an `AbortError` if the server has them all. After any other end of a request, the SDK
+ * would either send again or never again.
+ */
+export function answersIn(
   { parts }: { readonly parts: readonly object[] },
+  calls: OpenCalls | undefined,
   answered: readonly ChatChunk[] = [],
-): boolean {
-  const approvals = parts.map(Object).filter(({ state }) => /^approval-/.test(state));
-  const isNew = ({ state, approval }: (typeof approvals)[number]) =>
-    state === "approval-responded" &&
-    !approval?.isAutomatic &&
-    !answered.some(({ approvalId }) => approvalId === approval?.id);
-  return approvals.length > 0 && !approvals.some(isNew);
+): PageAnswer[] {
+  const approvals = parts.map(Object).flatMap(({ state, approval }) => {
+    if (state !== "approval-responded" || !approval || approval.isAutomatic) return [];
+    const { id, approved, reason } = approval;
+    const chunk = { type: "tool-approval-response", approvalId: id, approved, reason };
+    return { chunk, fields: { approval: { id, approved, reason } } };
+  });
+  const added = calls?.addedIn(parts) ?? [];
+  const outputs = added.flatMap(({ id, toolCallId, answer }) => {
+    if (id === undefined) return [];
+    return { chunk: outputChunk(toolCallId, answer), fields: { result: { id, ...answer } } };
+  });
+  const known = new Set(answered.map(subjectOf));
+  const answers = [...approvals, ...outputs].map(({ chunk, fields }) => {
+    return { chunk, fields: known.has(subjectOf(chunk)) ? undefined : fields };
+  });
+  if (answers.some(({ fields }) => fields)) return answers;
+  if (added.length > outputs.length) throw new Error(NOT_ASKED);
+  if (!parts.some((part) => "toolCallId" in part)) throw new Error(NO_ANSWER);
+  throw new DOMException("There is nothing new to send.", "AbortError");
 }

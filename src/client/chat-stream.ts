@@ -57,6 +57,11 @@ export function outputChunk(toolCallId: string, { output, errorText }: BrowserOu
     : { type: "tool-output-error", toolCallId, errorText };
 }
 
+/** The id of the approval, or else of the tool call, that a chunk is about. */
+export function subjectOf({ approvalId, toolCallId }: ChatChunk): unknown {
+  return approvalId ?? toolCallId;
+}
+
 /** Says that the child task of the step with this name answers a tool call. */
 export function childChunk(step: string, toolCallId: string): ChatChunk {
   return { type: "etask-child", step, toolCallId };

@@ -8,7 +8,7 @@ import {
   type OpenedChat,
   type StartedTurn,
 } from "./chat-requests.ts";
-import { hasNoNewAnswer, rewriteOf } from "./chat-sends.ts";
+import { answersIn, type PageAnswer, rewriteOf } from "./chat-sends.ts";
 import { CHAT_STREAM, type ChatChunk } from "./chat-stream.ts";
 import { TURN_FAILED, TurnView } from "./chat-turn.ts";
 import { checkClientOptions } from "./events.ts";
@@ -50,8 +50,8 @@ interface Activity {
   readonly busy: Set<object>;
   sends: number;
   lastSend?: Promise<unknown>;
-  /** The last view. While it waits for an approval, it is not busy but still reads. */
-  lastView?: AbortController;
+  /** The last view. It still reads while it waits for the page's answers. */
+  lastView?: TurnView;
   /** The answers that the last view knew the server to have. */
   answered?: readonly ChatChunk[];
   /** Why the last request failed, if a turn was in progress. Showing that turn clears the error. */
@@ -59,7 +59,7 @@ interface Activity {
   follower?: ChatFollower | undefined;
 }
 
-const NO_APPROVAL = "The assistant no longer waits for this approval.";
+const TOO_LATE = "The assistant no longer waits for this answer.";
 
 /**
  * A transport for `useChat`, whose turns are workflows. Create it once, outside of components.
@@ -113,19 +113,17 @@ export class DurableChatTransport {
     await this.#ask({ chatId }, "stop", { body: {} });
   }
 
-  /** For the SDK: sends the last message, or the user's answers to approvals. */
-  sendMessages(call: SendCall): Promise<ChunkStream> {
+  /** For the SDK: sends the last message, or the answers to approvals and browser tools. */
+  async sendMessages(call: SendCall): Promise<ChunkStream> {
     const activity = this.#activity(call.chatId);
     const { messages, messageId } = call;
     const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
-    if (message?.role === "assistant" && hasNoNewAnswer(message, activity.answered)) {
-      // After any other end of a request, the SDK would either send again or never again.
-      return Promise.reject(new DOMException("There is nothing new to send.", "AbortError"));
-    }
+    const { lastView, answered } = activity;
+    const answers = message?.role === "assistant" && answersIn(message, lastView?.calls, answered);
     activity.sends += 1;
     activity.refusal = undefined;
     const sent = this.#whileBusy(activity, () =>
-      message?.role === "assistant" ? this.#approve(call, message) : this.#send(call, message),
+      answers ? this.#answer(call, answers) : this.#send(call, message),
     );
     activity.lastSend = sent;
     return sent;
@@ -149,7 +147,7 @@ export class DurableChatTransport {
     const regenerates = call.trigger === "regenerate-message";
     const rewrites = regenerates || call.messageId !== undefined;
     // The SDK has taken the later messages off the screen. A running answer would come back.
-    if (rewrites) this.#activity(call.chatId).lastView?.abort();
+    if (rewrites) this.#activity(call.chatId).lastView?.disconnect();
     try {
       const { action, ...rewrite } = rewrites
         ? rewriteOf(await this.#open(call), message?.id, regenerates)
@@ -162,32 +160,24 @@ export class DurableChatTransport {
     }
   }
 
-  async #approve(call: SendCall, { parts }: SendCall["messages"][number]): Promise<ChunkStream> {
-    const answers = parts.flatMap((part) => {
-      const { state, approval } = part as { state?: string; approval?: ChatChunk };
-      if (state !== "approval-responded" || !approval || approval.isAutomatic) return [];
-      return { id: approval.id, approved: approval.approved, reason: approval.reason };
-    });
-    if (answers.length === 0) throw new Error("Tools run on the server; send a user's message.");
+  async #answer(call: SendCall, answers: readonly PageAnswer[]): Promise<ChunkStream> {
     const { token, turn } = await this.#open(call);
     try {
-      if (!turn) throw new FollowError(404, NO_APPROVAL);
-      const known = this.#activity(call.chatId).answered?.map(({ approvalId }) => approvalId);
-      for (const approval of answers.filter(({ id }) => !known?.includes(id))) {
-        const body = { turn: turn.id, approval };
+      if (!turn) throw new FollowError(404, TOO_LATE);
+      for (const { fields } of answers.filter((answer) => answer.fields)) {
         // After another answer, the stream shows the one that counts.
-        await this.#ask(call, "answer", { body }).catch((error) => {
+        await this.#ask(call, "answer", { body: { turn: turn.id, ...fields } }).catch((error) => {
           if (error.status !== 409) throw error;
         });
       }
     } catch (error) {
-      this.#recover(call, error, true);
+      // Showing the turn again would run `onToolCall` again, whose output would be refused again.
+      const hasOutput = answers.some(({ fields }) => fields && "result" in fields);
+      if (!hasOutput || !turn) this.#recover(call, error, true);
       throw error;
     }
-    const answered = answers.map(({ id, ...answer }) => {
-      return { type: "tool-approval-response", approvalId: id, ...answer };
-    });
-    return this.#view(call, { token, id: turn.id }, answered, true);
+    const own = answers.map(({ chunk }) => chunk);
+    return this.#view(call, { token, id: turn.id }, turn.answered, own);
   }
 
   /** After a failed request, shows the chat as it is, and goes on following its turn. */
@@ -198,7 +188,12 @@ export class DurableChatTransport {
     if (turn || isOutdated) void activity.follower?.update(true);
   }
 
-  #view(call: ChatCall, turn: StartedTurn, answered: readonly ChatChunk[], continues = false) {
+  #view(
+    call: ChatCall,
+    turn: StartedTurn,
+    answered: readonly ChatChunk[],
+    own: readonly ChatChunk[] = [],
+  ) {
     const activity = this.#activity(call.chatId);
     const { id, token } = turn;
     const reading = new AbortController();
@@ -209,16 +204,15 @@ export class DurableChatTransport {
       end?.addEventListener("abort", disconnect, { signal });
     }
     activity.busy.add(reading);
-    activity.lastView = reading;
-    activity.answered = answered;
+    activity.answered = [...own, ...answered];
     activity.follower?.know(id, false);
     const tokens = this.#tokens(call, signal, token);
     const query = { stream: CHAT_STREAM, id };
-    return new TurnView({
+    activity.lastView = new TurnView({
       // It does not start over like `followStream`: after a loss, the whole chat is loaded again.
       events: readerOfFrames(() => subscribe(this.#options.api, tokens, query, { signal })),
-      answered,
-      continues,
+      answered: activity.answered,
+      own,
       disconnect,
       isFollowed: () => activity.follower !== undefined,
       lastChunks: () => {
@@ -231,12 +225,12 @@ export class DurableChatTransport {
         if (hasEnded) activity.follower?.know(id, true);
         void activity.follower?.update(true);
       },
-    }).stream as ChunkStream;
+    });
+    return activity.lastView.stream as ChunkStream;
   }
 
   async #whileBusy<Result>(activity: Activity, work: () => Promise<Result>): Promise<Result> {
-    const { lastView } = activity;
-    if (lastView && !activity.busy.has(lastView)) lastView.abort();
+    if (activity.lastView?.isClosed) activity.lastView.disconnect();
     const mark = {};
     activity.busy.add(mark);
     try {

@@ -1,6 +1,7 @@
 /** Shows one turn in `useChat`: a stream of chunks until the turn ends or needs a person. */
 
-import { type ChatChunk, ChatLog } from "./chat-stream.ts";
+import { isResult, OpenCalls } from "./chat-calls.ts";
+import { browserCallsIn, type ChatChunk, ChatLog, subjectOf } from "./chat-stream.ts";
 import { waitOrAbort } from "./events.ts";
 import type { StreamReader } from "./follow-task.ts";
 
@@ -14,15 +15,15 @@ const INTERRUPTED = { type: "finish", finishReason: "interrupted" };
 /** How to read a turn. */
 export interface TurnReading {
   readonly events: StreamReader;
-  /** Responses to approvals that are known to be in the stream, or on their way there. */
+  /** Answers that are known to be in the stream, or on their way there. */
   readonly answered: readonly ChatChunk[];
-  /** Whether the page already shows the turn up to the pause for these approvals. */
-  readonly continues: boolean;
+  /** Those that the page has just given. It already shows the turn up to the pause for them. */
+  readonly own: readonly ChatChunk[];
   /** Whether somebody loads the chat again when the page is outdated. */
   isFollowed(): boolean;
   /** What the page gets after all other chunks. */
   lastChunks(): readonly ChatChunk[];
-  /** The page gets no more chunks. */
+  /** The page gets no more chunks, and the chat may be loaded again. */
   onClosed(): void;
   /** The turn has ended, or has gone on in a way that the page cannot be told in chunks. */
   onOutdated(hasEnded: boolean): void;
@@ -33,9 +34,10 @@ export interface TurnReading {
 /** One reading of a turn's stream. */
 export class TurnView {
   readonly stream: ReadableStream<ChatChunk>;
+  readonly calls: OpenCalls = new OpenCalls();
   readonly #reading: TurnReading;
   readonly #answered: Map<unknown, ChatChunk>;
-  /** The approvals that were requested, and have no response in the stream so far. */
+  /** The approvals and outputs that were requested, and are not in the stream so far. */
   readonly #open = new Set<unknown>();
   #page: ReadableStreamDefaultController<ChatChunk> | undefined;
   #batch: ChatChunk[] = [];
@@ -43,8 +45,8 @@ export class TurnView {
 
   constructor(reading: TurnReading) {
     this.#reading = reading;
-    this.#answered = new Map(reading.answered.map((chunk) => [chunk.approvalId, chunk]));
-    this.#skips = reading.continues;
+    this.#answered = new Map(reading.answered.map((chunk) => [subjectOf(chunk), chunk]));
+    this.#skips = reading.own.length > 0;
     this.stream = new ReadableStream({
       start: (page) => {
         this.#page = page;
@@ -63,6 +65,15 @@ export class TurnView {
       });
   }
 
+  /** Whether the page gets no more chunks. */
+  get isClosed(): boolean {
+    return this.#page === undefined;
+  }
+
+  disconnect(): void {
+    this.#reading.disconnect();
+  }
+
   async #read(): Promise<void> {
     const { events, isFollowed, onOutdated } = this.#reading;
     const log = new ChatLog();
@@ -73,7 +84,7 @@ export class TurnView {
       if (!this.#page && event.type === "reset" && chunks?.length !== 0) return onOutdated(false);
       for (const chunk of chunks ?? []) {
         if (this.#page) this.#show(chunk);
-        else if (chunk.type === "tool-approval-response" && !this.#answered.has(chunk.approvalId)) {
+        else if (this.#isAnswer(chunk) && !this.#answered.has(subjectOf(chunk))) {
           return onOutdated(false);
         }
       }
@@ -87,16 +98,40 @@ export class TurnView {
     onOutdated(isShown);
   }
 
+  #isAnswer(chunk: ChatChunk): boolean {
+    const isOutput = isResult(chunk) && this.#open.has(chunk.toolCallId);
+    return isOutput || chunk.type === "tool-approval-response";
+  }
+
   #show(chunk: ChatChunk): void {
     if (chunk.type === "tool-approval-request") this.#open.add(chunk.approvalId);
-    if (chunk.type === "tool-approval-response") this.#open.delete(chunk.approvalId);
-    if (!this.#skips) this.#send(chunk);
+    if (this.#isAnswer(chunk)) this.#open.delete(subjectOf(chunk));
+    const asked = browserCallsIn(chunk).map(({ toolCallId }) => toolCallId);
+    for (const id of asked) this.#open.add(id);
+    const isNew = !this.#skips;
+    for (const each of this.calls.add(chunk)) if (isNew) this.#send(each);
     if (chunk.type !== "finish") return;
+    if (this.#reading.own.some((each) => this.#open.has(subjectOf(each)))) this.#skips = false;
+    if (this.#skips) return;
+    if (isNew && asked.length > 0) void this.#ask(asked);
+    else this.#pause([]);
+  }
+
+  async #ask(toolCallIds: readonly string[]): Promise<void> {
+    // A page that is catching up is about to read the outputs that another one has sent.
+    await waitOrAbort(0);
+    const open = toolCallIds.filter((id) => this.#open.has(id));
+    if (open.length > 0) this.#pause(open.filter((id) => !this.#answered.has(id)));
+  }
+
+  /** Ends the page's stream if an answer is missing, and lets the page run these calls. */
+  #pause(toolCallIds: readonly string[]): void {
     const known = [...this.#open].flatMap((id) => this.#answered.get(id) ?? []);
-    if (known.length > 0) this.#skips = false;
-    if (this.#skips || known.length === this.#open.size) return;
-    this.#close(known);
-    this.#reading.onClosed();
+    if (known.length === this.#open.size) return;
+    this.#close([...known, ...toolCallIds.flatMap((id) => this.calls.request(id) ?? [])]);
+    // Loading the chat would drop the outputs that are not sent yet, and run their calls again.
+    const hasCalls = [...this.#open].some((id) => this.calls.request(id));
+    if (!hasCalls) this.#reading.onClosed();
   }
 
   /** Joins the deltas that arrive together, so that a reload does not render each word. */

@@ -6,6 +6,7 @@ import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { acceptedValue } from "../../broker/moves/accepted-value.ts";
 import { keyOfSent } from "../../broker/moves/signal.ts";
+import { isResult } from "../../client/chat-calls.ts";
 import {
   type BrowserCall,
   type BrowserOutput,
@@ -56,7 +57,7 @@ export async function answeredCalls(
 }
 
 function resultOf({ toolCallId }: BrowserCall, chunks: readonly ChatChunk[]) {
-  return chunks.find((each) => each.toolCallId === toolCallId && /^tool-output-/.test(each.type));
+  return chunks.find((each) => each.toolCallId === toolCallId && isResult(each));
 }
 
 async function sentResult(app: App, taskId: string, { id, toolCallId }: BrowserCall) {

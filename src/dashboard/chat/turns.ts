@@ -9,7 +9,8 @@ import { CHAT_STREAM } from "../../client/chat-stream.ts";
 import type { TaskView } from "../../index.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { isFinal } from "../../task/records/state.ts";
-import { approvalChunks, writtenChunks } from "../feed/approval.ts";
+import { writtenChunks } from "../feed/approval.ts";
+import { answeredCalls } from "./outputs.ts";
 
 /** One chat. Two owners may use the same id. */
 export interface ChatKey {
@@ -101,8 +102,9 @@ export async function shownTurn(
   const { id, state } = turn;
   const ended = isFinal(state);
   if (ended && state !== "succeeded" && !(await endsWith(app, chat, now, id))) return undefined;
-  const chunks = ended ? [] : await approvalChunks(app, id).catch(unlessRemoved);
-  const answered = chunks?.filter(({ type }) => type === "tool-approval-response") ?? [];
+  const chunks = ended ? [] : ((await writtenChunks(app, id).catch(unlessRemoved)) ?? []);
+  const approvals = chunks.filter(({ type }) => type === "tool-approval-response");
+  const answered = [...approvals, ...(await answeredCalls(app, id, chunks))];
   return { id, ended, failed: state === "failed" || state === "expired", answered };
 }
 

@@ -20,7 +20,12 @@ export function echoModel() {
       const parts = [last?.content].flat().map(Object);
       const names = last?.role === "user" ? String(parts.at(-1).text).split(" ") : [];
       const calls = names.map((toolName, at) => {
-        return { type: "tool-call", toolCallId: `${toolName}${at}`, toolName, input: "{}" } as const;
+        return {
+          type: "tool-call",
+          toolCallId: `${toolName}${at}`,
+          toolName,
+          input: "{}",
+        } as const;
       });
       const results = parts.map(({ output }) => output?.value ?? output?.type).sort();
       const finishReason = { unified: calls[0] ? "tool-calls" : "stop", raw: undefined } as const;

@@ -55,7 +55,11 @@ describe("browser tools in a page", { timeout: 60_000 }, () => {
     await poll(() => [two.ran, two.status]).toEqual([["locate0"], "ready"]);
     const error = { state: "output-error", errorText: "No GPS" } as const;
     await two.addToolOutput({ tool: "locate", toolCallId: "locate0", ...error });
-    for (const tab of [one, two]) await poll(tab.screen).toEqual(["locate", expect.stringMatching(/^\|\[output-error\]\|.*No GPS$/)]);
+    for (const tab of [one, two])
+      await poll(tab.screen).toEqual([
+        "locate",
+        expect.stringMatching(/^\|\[output-error\]\|.*No GPS$/),
+      ]);
     expect([one.ran, one.errors, two.errors]).toEqual([["locate0"], [], []]);
   });
 
@@ -70,10 +74,10 @@ describe("browser tools in a page", { timeout: 60_000 }, () => {
     });
     const one = open(served);
     await one.sendMessage({ text: "locate" });
-    await poll(async () => (await served.turns())[0]?.state).toBe("waiting");
+    await poll(async () => (await served.turns())[0]?.state).toBe("scheduled");
     hold = awake.promise;
     await one.answer("locate0", "Bergen");
-    await poll(async () => (await served.turns())[0]?.state).not.toBe("waiting");
+    await poll(async () => (await served.turns())[0]?.state).not.toBe("scheduled");
     const two = open(served, "Oslo");
     await two.shows("|[input-streaming]");
     awake.resolve();

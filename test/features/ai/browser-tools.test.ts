@@ -30,6 +30,8 @@ async function startTurn(prompt: string, settings: () => object = () => ({})) {
   };
 }
 
+const long = { tags: "long" };
+
 describe("browserTool", () => {
   test("waits through a restart, behind the server's tools, for the first answer", async () => {
     await using turn = await startTurn("locate weather", () => ({ toolCallConcurrency: 1 }));
@@ -49,13 +51,15 @@ describe("browserTool", () => {
     expect(await turn.result()).toMatch(said);
   });
 
-  test("the model is told of a timeout, and a late answer is refused", async () => {
-    await using turn = await startTurn("locate", () => ({ tools: browserTools({ timeout: "1m" }) }));
+  test("the model is told of a timeout, and a late answer is refused", long, async () => {
+    await using turn = await startTurn("locate", () => ({
+      tools: browserTools({ timeout: "1m" }),
+    }));
     expect(await turn.result()).toMatch(/No page answered in time/);
     expect(await turn.answer({ output: "Bergen" })).toBe("closed");
   });
 
-  test("a deploy does not make the server run a call that a page was asked for", async () => {
+  test("a deploy does not make the server run a call that a page was asked for", long, async () => {
     let tools: ai.ToolSet = browserTools();
     await using turn = await startTurn("locate", () => ({ tools }));
     tools = { locate: browserTools().weather };
@@ -64,7 +68,7 @@ describe("browserTool", () => {
     expect(await turn.result()).toMatch(/no longer a browser tool/);
   });
 
-  test("fails a sub-agent, where nobody can answer", async () => {
+  test("fails a sub-agent, where nobody can answer", long, async () => {
     const child = defineTask({
       name: "child",
       run: (_: object, ctx) =>
