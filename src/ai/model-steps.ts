@@ -8,7 +8,7 @@ import type { RecordedTools } from "./recorded-tools.ts";
 import { streamOf } from "./response.ts";
 import { ai, type Model, type ModelParams, type ModelPart } from "./sdk.ts";
 import { type OutputRecord, parseOutput, restoreOutput } from "./structured-output.ts";
-import { type CallRecord, type Offer, ToolCall } from "./tool-call.ts";
+import { type Offer, ToolCall, type ToolCallRecord } from "./tool-call.ts";
 import type { ToolCallFacts, Turn } from "./turn.ts";
 import { unparsedCall } from "./unparsed-calls.ts";
 
@@ -19,7 +19,7 @@ interface ResponseRecord {
   readonly secret: string;
   readonly guarded: ToolCallFacts["guarded"];
   /** One for each of its tool calls. compat(data): 0.5.0 has not recorded them. */
-  readonly calls?: readonly CallRecord[];
+  readonly calls?: readonly ToolCallRecord[];
   readonly output?: OutputRecord;
 }
 
@@ -108,7 +108,7 @@ export class ModelSteps {
   async #forSdk(
     offer: Offer,
     parts: readonly ModelPart[],
-    records: readonly CallRecord[] = [],
+    records: readonly ToolCallRecord[] = [],
     fresh: readonly ToolCall[] = [],
   ): Promise<ModelPart[]> {
     const given = [...parts];

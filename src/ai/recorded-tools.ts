@@ -84,6 +84,7 @@ export class RecordedTools {
       return { ...first.part, input: "{}" };
     }
     if (turn.call.experimental_toolCallers) await requireTool(turn, call);
+    await call.prepare();
     this.#install(call, request.tools);
     this.#note(call);
     Object.assign(turn.toolCalls.get(toolCallId) ?? {}, { call });

@@ -26,7 +26,7 @@ export interface ToolRecord {
 }
 
 /** What is stored of a call besides its part: the parsed input, or why it is invalid. */
-export interface CallRecord extends ValueRecord {
+export interface ToolCallRecord extends ValueRecord {
   /** Absent if no tool had that name. */
   readonly tool?: ToolRecord;
   readonly error?: { readonly name: string; readonly message: string };
@@ -59,11 +59,11 @@ export function toolNamed(tools: ai.ToolSet | undefined, name: string): ai.Tool 
 export class ToolCall {
   readonly offer: Offer;
   readonly part: CallPart;
-  readonly record: CallRecord;
+  readonly record: ToolCallRecord;
   /** What today's schema makes of it. */
   #parsed: Promise<unknown> | undefined;
 
-  constructor(offer: Offer, part: CallPart, record: CallRecord, parsed?: Promise<unknown>) {
+  constructor(offer: Offer, part: CallPart, record: ToolCallRecord, parsed?: Promise<unknown>) {
     this.offer = offer;
     this.part = part;
     this.record = record;
@@ -90,7 +90,7 @@ export class ToolCall {
       const repairs =
         (repairToolCall ?? experimental_repairToolCall) &&
         (ai.NoSuchToolError.isInstance(error) || ai.InvalidToolInputError.isInstance(error));
-      const record: CallRecord = {
+      const record: ToolCallRecord = {
         error: recordError(error),
         ...(tool && { tool }),
         ...(repairs && { repairs: true }),
@@ -100,9 +100,22 @@ export class ToolCall {
   }
 
   /** A call from a step's result. `fresh` spares the schema a second run after that step. */
-  static recorded(offer: Offer, part: CallPart, record: CallRecord, fresh?: ToolCall): ToolCall {
+  static recorded(
+    offer: Offer,
+    part: CallPart,
+    record: ToolCallRecord,
+    fresh?: ToolCall,
+  ): ToolCall {
     const isSame = fresh?.part.input === part.input && fresh.part.toolName === part.toolName;
     return new ToolCall(offer, part, record, isSame ? fresh.#parsed : undefined);
+  }
+
+  /**
+   * A child task is checked outside of any step, so a slow schema must run before the response's
+   * first tool starts. Otherwise a replay would get the tools' results in another order.
+   */
+  async prepare(): Promise<void> {
+    if (this.record.tool?.runs === "task") await this.#parse().catch(() => {});
   }
 
   /** The input for callbacks and messages. */

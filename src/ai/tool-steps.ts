@@ -9,11 +9,11 @@ import { defineTask } from "../task/define/task.ts";
 import { storable, thrownByTool } from "./failures.ts";
 import { ai, jsonCopy, type SdkCall } from "./sdk.ts";
 import {
-  type CallRecord,
   recordTool,
   TASK_TOOL_PREFIX,
   TASK_TOOLS,
   ToolCall,
+  type ToolCallRecord,
   toolNamed,
 } from "./tool-call.ts";
 import type { Turn } from "./turn.ts";
@@ -112,7 +112,7 @@ export async function repaired(
   };
   const result = await forModel(turn, () => toolStep(turn, turn.name("repair", toolCallId), work));
   if (!result) return call;
-  const { parsed, ...changes } = result as { parsed?: CallRecord };
+  const { parsed, ...changes } = result as { parsed?: ToolCallRecord };
   const changed = { ...part, ...changes, toolCallId };
   if (parsed) return ToolCall.recorded(offer, changed, parsed, fresh);
   return unparsedCall(turn, offer, changed, "repair").catch((error) => turn.fail(error));

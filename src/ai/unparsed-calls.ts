@@ -10,10 +10,10 @@ import type { ai } from "./sdk.ts";
 import { appOf } from "./stream-copy.ts";
 import {
   type CallPart,
-  type CallRecord,
   type Offer,
   TASK_TOOL_PREFIX,
   ToolCall,
+  type ToolCallRecord,
   type ToolRecord,
 } from "./tool-call.ts";
 import type { Turn } from "./turn.ts";
@@ -42,7 +42,7 @@ export async function unparsedCall(
   const today = await ToolCall.parse(offer, part);
   const chunk = shown.get(toolCallId);
   const tool = toolOf(turn, steps, today, chunk?.toolName === toolName ? chunk : undefined);
-  const callOf = (record: CallRecord) => new ToolCall(offer, part, { ...record, ...tool });
+  const callOf = (record: ToolCallRecord) => new ToolCall(offer, part, { ...record, ...tool });
   if (from === "model" && steps.has(turn.name("repair", toolCallId))) {
     const error = errorOf(chunk) ?? today.record.error ?? { name: "Error", message: "Invalid." };
     return callOf({ error, repairs: true });
@@ -69,7 +69,7 @@ function unlessMissing(error: unknown): undefined {
   if (!isEtaskError(error) || error.code !== "TASK_NOT_FOUND") throw error;
 }
 
-function errorOf(chunk: Shown | undefined): CallRecord["error"] {
+function errorOf(chunk: Shown | undefined): ToolCallRecord["error"] {
   if (chunk?.type !== "tool-input-error") return undefined;
   const [, name = "", message = chunk.errorText] = /^(\w+): (.*)$/s.exec(chunk.errorText) ?? [];
   return { name, message };

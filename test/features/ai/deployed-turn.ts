@@ -69,7 +69,11 @@ function tasksOf(release: Release, code: Code, usual: object, ran: unknown[], sa
   const kit: Kit = {
     plain: (inputSchema, more) => ({ inputSchema, execute: pay, ...more }),
     task: (inputSchema, { name = "payment", ...more } = {}) =>
-      release.taskTool(children[name as "other"], { description: "Pays", inputSchema, ...more } as never),
+      release.taskTool(children[name as "other"], {
+        description: "Pays",
+        inputSchema,
+        ...more,
+      } as never),
   };
   const turn = release.defineTask({
     name: "turn",
@@ -132,7 +136,7 @@ export async function startDeployed(code: Code, plan: Plan, release = CURRENT) {
       await world.drive(running.app.tasks.retry("turn"));
       await world.clock.advance("1s");
     },
-    /** The saved part of the first call. Checks that nothing shown was changed, lost or repeated. */
+    /** The saved part of the first call. Checks that no chunk was changed, lost or repeated. */
     async savedCall() {
       const after = await chunks();
       const message = saved.at(-1) as ai.UIMessage;
