@@ -136,7 +136,7 @@ export async function startDeployed(code: Code, plan: Plan, release = CURRENT) {
       await world.drive(running.app.tasks.retry("turn"));
       await world.clock.advance("1s");
     },
-    /** The saved part of the first call. Checks that nothing shown was changed, lost or repeated. */
+    /** The saved part of the first call. Checks that no chunk was changed, lost or repeated. */
     async savedCall() {
       const after = await chunks();
       const message = saved.at(-1) as ai.UIMessage;
