@@ -50,6 +50,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "define/run-task",
     "define/steps",
     "define/stream",
+    "define/task",
     "define/task-kind",
     "define/task-module",
     "enqueue/missing-options",
