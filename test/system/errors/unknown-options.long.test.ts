@@ -330,7 +330,9 @@ test("every public method has a row, and every row a public method", () => {
   const listed = new Set([...rows, ...Object.values(WITHOUT_ROW).join(" ").split(/\s+/)]);
   const isListed = (name: string) => listed.has(name) || listed.has(name.replace(/\..*/, ".*"));
   expect([...methods.keys()].filter((name) => !isListed(name))).toEqual([]);
-  expect(rows.filter((name) => !methods.has(name))).toEqual([]);
+  // These are internal, but programs of earlier releases may call them.
+  const internal = ["Broker.enqueueEach", "Broker.enqueueMany"];
+  expect(rows.filter((name) => !methods.has(name))).toEqual(internal);
   const plain = WITHOUT_ROW["takes only values, or nothing"].split(/\s+/);
   expect(plain.filter((name) => methods.get(name)?.includes("options"))).toEqual([]);
 });
