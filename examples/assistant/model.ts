@@ -5,9 +5,10 @@ import { MockLanguageModelV4 } from "ai/test";
 const INPUTS = new Map([
   ["weather", { city: "Oslo" }],
   ["mail", { to: "ada@example.com" }],
+  ["clock", {}],
   ["research", { topic: "tides" }],
 ]);
-const TALK = 'I am a mock. Say "weather", "mail" or "research", and I call that tool. '.repeat(6);
+const TALK = 'I am a mock. Say "weather", "mail", "clock" or "research" for a tool. '.repeat(6);
 
 /** Replace it with a provider's model, such as `openai("gpt-5")`. */
 export const model: LanguageModel = new MockLanguageModelV4({

@@ -2,33 +2,53 @@
 import { useChat } from "@ai-sdk/react";
 import {
   type ChatAddToolApproveResponseFunction,
+  type ChatOnToolCallCallback,
   getToolName,
   isToolUIPart,
   lastAssistantMessageIsCompleteWithApprovalResponses,
-  type UIMessage,
+  lastAssistantMessageIsCompleteWithToolCalls,
 } from "ai";
 import { DurableChatTransport, type ListedTask } from "etask/client";
 import { StrictMode, useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
+import type { Message } from "./message.ts";
 
 const headers = { "x-tenant": new URLSearchParams(location.search).get("tenant") ?? "acme" };
 const transport = new DurableChatTransport({ api: "/chat", headers });
+const sendAutomaticallyWhen = (chat: { messages: Message[] }) =>
+  lastAssistantMessageIsCompleteWithApprovalResponses(chat) ||
+  lastAssistantMessageIsCompleteWithToolCalls(chat);
 
 function Chat({ id }: { id: string }) {
+  const onToolCall: ChatOnToolCallCallback<Message> = ({ toolCall: { toolName, toolCallId } }) => {
+    if (toolName !== "clock") return;
+    const output = Intl.DateTimeFormat().resolvedOptions().timeZone;
+    void chat.addToolOutput({ tool: "clock", toolCallId, output });
+  };
+
   const [turn, onTurn] = useState<ListedTask>();
-  const sendAutomaticallyWhen = lastAssistantMessageIsCompleteWithApprovalResponses;
-  const chat = useChat({ id, transport, sendAutomaticallyWhen });
+  const chat = useChat<Message>({ id, transport, sendAutomaticallyWhen, onToolCall });
   useEffect(() => transport.follow(chat, { onTurn }), [chat.id]);
   const stop = () => transport.stop(chat.id);
 
+  function edit({ id: messageId, parts }: Message) {
+    const text = prompt("Your message", parts.find((part) => part.type === "text")?.text);
+    if (text) void chat.sendMessage({ text, messageId });
+  }
+
   return (
     <>
-      {chat.messages.map(({ id, role, parts }) => (
-        <article key={id} className={role}>
-          <h2>{role === "user" ? "You" : "Assistant"}</h2>
-          {parts.map((part, index) => (
+      {chat.messages.map((message) => (
+        <article key={message.id} className={message.role}>
+          <h2>{message.role === "user" ? "You" : "Assistant"}</h2>
+          {message.parts.map((part, index) => (
             <Part key={index} part={part} respond={chat.addToolApprovalResponse} />
           ))}
+          {message.role === "user" && (
+            <button type="button" onClick={() => edit(message)}>
+              Edit
+            </button>
+          )}
         </article>
       ))}
       <output>{turn?.statusText}</output>
@@ -48,12 +68,15 @@ function Chat({ id }: { id: string }) {
 }
 
 interface PartProps {
-  part: UIMessage["parts"][number];
+  part: Message["parts"][number];
   respond: ChatAddToolApproveResponseFunction;
 }
 
 function Part({ part, respond }: PartProps) {
   if (part.type === "text") return <p>{part.text}</p>;
+  if (part.type === "data-weather") {
+    return <p className="card">{`${part.data.city}: ${part.data.celsius} °C`}</p>;
+  }
   if (!isToolUIPart(part)) return null;
   const call = `${getToolName(part)} ${JSON.stringify(part.input ?? {})}`;
   if (part.state !== "approval-requested") {

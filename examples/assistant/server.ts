@@ -11,7 +11,8 @@ import { answer } from "./tasks.ts";
 
 const PAGE = `<!doctype html><html lang="en"><title>Assistant</title><link rel="icon" href="data:,">
 <meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">
-<style>body { max-width: 40rem; margin: 2rem auto; font-family: system-ui }</style>
+<style>body { max-width: 40rem; margin: 2rem auto; font-family: system-ui }
+.card { padding: 1rem; border: thin solid; border-radius: 0.5rem }</style>
 <main></main><script type="module" src="/page.js"></script></html>`;
 
 /** Stands in for your login, which anybody could fake here. Take the owner from a session. */
@@ -25,8 +26,10 @@ const chats = createChatHandler(app, {
   secret: process.env.FEED_SECRET ?? randomUUID(),
   authorize: (request) => tenantOf(request),
   history: (chat) => loadMessages(chat),
-  async start({ chat, message, regenerate, options }) {
-    await answer.delay({ chat, turn: await saveQuestion(chat, message, regenerate) }, options);
+  allowEdits: true,
+  async start(turn) {
+    await saveQuestion(turn);
+    await answer.delay(turn.chat, turn.options);
   },
 });
 

@@ -1,10 +1,11 @@
-/** An agent with a tool, a tool that needs approval, and a sub-agent. */
+/** An agent with a card, an approval, a tool that runs in the browser, and a sub-agent. */
 import { isStepCount, tool } from "ai";
 import { defineTask } from "etask";
-import { runAgent, taskTool, toolCallKey } from "etask/ai";
+import { browserTool, messageWriter, runAgent, taskTool, toolCallKey } from "etask/ai";
 import type { ChatKey } from "etask/dashboard";
 import { z } from "zod";
 import { loadMessages, saveAnswer } from "./history.ts";
+import type { Message } from "./message.ts";
 import { model, researchModel } from "./model.ts";
 
 const budget = { across: "llm", starts: "90000/1m", cost: () => 2_000 };
@@ -21,7 +22,11 @@ const toolsOf = (tenant: string) => ({
   weather: tool({
     description: "Returns the weather in a city.",
     inputSchema: z.object({ city: z.string() }),
-    execute: ({ city }) => `Sunny in ${city}`,
+    async execute({ city }, call) {
+      const data = { city, celsius: 21 };
+      await messageWriter<Message>(call).write({ type: "data-weather", data });
+      return `Sunny in ${city}`;
+    },
   }),
   mail: tool({
     description: "Sends an email.",
@@ -31,6 +36,13 @@ const toolsOf = (tenant: string) => ({
       return "Sent";
     },
   }),
+  clock: browserTool(
+    tool({
+      description: "Returns the user's time zone.",
+      inputSchema: z.object({}),
+      outputSchema: z.string().max(100),
+    }),
+  ),
   research: taskTool(research, {
     description: "Researches a topic.",
     inputSchema: z.object({ topic: z.string() }),
@@ -40,18 +52,15 @@ const toolsOf = (tenant: string) => ({
 
 export const answer = defineTask({
   name: "answer",
-  async run({ chat, turn }: { chat: ChatKey; turn: number }, ctx) {
+  async run(chat: ChatKey, ctx) {
+    const messages = await loadMessages(chat, ctx.id);
+    const tools = toolsOf(chat.owner);
+    const toolApproval = { mail: "user-approval" } as const;
     await runAgent(
       ctx,
-      {
-        model,
-        messages: await loadMessages(chat, turn),
-        tools: toolsOf(chat.owner),
-        toolApproval: { mail: "user-approval" },
-        stopWhen: isStepCount(10),
-      },
-      { save: (message) => saveAnswer(turn, message) },
+      { model, messages, tools, toolApproval, stopWhen: isStepCount(10) },
+      { save: (message: Message) => saveAnswer(ctx.id, message) },
     );
   },
-  limit: { ...budget, key: ({ chat }) => chat.owner },
+  limit: { ...budget, key: ({ owner }) => owner },
 });

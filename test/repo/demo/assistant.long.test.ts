@@ -4,8 +4,9 @@
  */
 import { cp, readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { Page } from "playwright-core";
+import type { Page, Route } from "playwright-core";
 import { describe, expect, test } from "vitest";
+import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { createApp } from "../../../src/index.ts";
 import { type Reply, startMockApi } from "../../features/ai/mock-api.ts";
 import { withProviders } from "../../features/ai/support.ts";
@@ -26,6 +27,7 @@ export const model = createOpenAI(settings)("gpt-5");
 export const researchModel = createAnthropic(settings)("claude-sonnet-4-5");
 `;
 const MAIL = 'mail {"to":"ada@example.com"}';
+const WEATHER = ['weather {"city":"Oslo"}: Sunny in Oslo', "Oslo: 21 °C"];
 const RESEARCH = 'research {"topic":"tides"}';
 
 const postgres = postgresForFile();
@@ -46,7 +48,7 @@ async function copyExample() {
 async function startExample(mockApi?: string) {
   const project = await copyExample();
   if (mockApi) await writeFile(join(project.folder, "model.ts"), PROVIDERS);
-  await postgres().sql("DROP TABLE IF EXISTS assistant_turns");
+  await postgres().sql("DROP TABLE IF EXISTS chat_turns");
   const store = newStoreIn(postgres().url);
   const programs: Program[] = [];
   const start = (name: string, PORT = "0") => {
@@ -111,6 +113,15 @@ describe("assistant", { timeout: 300_000 }, () => {
     expect(quotes.filter(({ text }) => !source.includes(flat(text)))).toEqual([]);
   });
 
+  test("the guide's plumbing has fewer than 30 lines", () => {
+    const sections = textOf(ASSISTANT_GUIDE).split(/^## /m);
+    const plumbing = sections.filter((text) => /^The (turn|server|page)\n/.test(text));
+    expect(plumbing).toHaveLength(3);
+    const blocks = plumbing.flatMap((text) => [...text.matchAll(/^```tsx?\n(.*?)\n```$/gms)]);
+    expect(blocks.length).toBeGreaterThanOrEqual(3);
+    expect(blocks.flatMap(([, code = ""]) => code.split("\n")).length).toBeLessThan(30);
+  });
+
   test("it runs without a key, and each tenant has its own chats and budget", async () => {
     await using example = await startExample();
     const [url] = await example.start("server.ts").line(/http:\S+/);
@@ -118,7 +129,7 @@ describe("assistant", { timeout: 300_000 }, () => {
     await using first = await openPage(example.browser, url);
     const acme = userAt(first.page);
     await acme.say("weather");
-    const weather = ["One moment.", 'weather {"city":"Oslo"}: Sunny in Oslo', "That is all."];
+    const weather = ["One moment.", ...WEATHER, "That is all."];
     await acme.sees(weather, "Done");
 
     await using app = await createApp({ store: example.store, beat: false });
@@ -222,5 +233,68 @@ describe("assistant", { timeout: 300_000 }, () => {
     expect(api.requests.at(-1)?.text).toContain("Keep this");
     const faults = [...first.faults, ...second.faults];
     expect(faults.filter((text) => !text.startsWith("Failed to load resource"))).toEqual([]);
+  });
+
+  test("a card, an edit and a browser tool each survive a kill of worker and server", async () => {
+    await using api = await startMockApi([
+      { tools: [{ name: "weather", input: { city: "Oslo" } }] },
+      { text: "It is", fault: "stall" },
+      { text: "It is warm." },
+      { text: "Old answer." },
+      { text: "Later answer." },
+      { text: "Half an", fault: "stall" },
+      { text: "New answer." },
+      { tools: [{ name: "clock", input: {} }] },
+      { text: "Good morning." },
+    ]);
+    await using example = await startExample(api.url);
+    let [server, worker] = [example.start("server.ts"), example.start("worker.ts")];
+    const [url, port] = await server.line(/http:\/\/127\.0\.0\.1:(\d+)\//);
+    const crash = async () => {
+      for (const each of [server, worker]) each.signal("SIGKILL");
+      await Promise.all([server.ended, worker.ended]);
+      [server, worker] = [example.start("server.ts", port), example.start("worker.ts")];
+      await server.line(/http:/);
+    };
+    await using tab = await openPage(example.browser, url);
+    const { page } = tab;
+    const user = userAt(page);
+
+    await user.say("Weather?");
+    await user.sees([...WEATHER, "It is"]);
+    await crash();
+    await user.sees([...WEATHER, "It is warm."], "Done");
+
+    await user.say("Old question");
+    await user.sees(["Old answer."], "Done");
+    await user.say("Later question");
+    await user.sees(["Later answer."], "Done");
+    page.once("dialog", (dialog) => void dialog.accept("New question"));
+    await page.getByRole("button", { name: "Edit" }).nth(1).click();
+    await user.sees(["Half an"]);
+    await crash();
+    await user.sees(["New answer."], "Done");
+    expect(api.requests.at(-1)?.text).toContain("New question");
+    expect(api.requests.at(-1)?.text).not.toMatch(/Old|Later/);
+
+    // The page has run the tool, and its output is on the way when both are killed.
+    const output = createDeferred<Route>();
+    await page.route(/action=answer/, output.resolve, { times: 1 });
+    await user.say("Time?");
+    const request = await output.promise;
+    await crash();
+    await request.abort("connectionreset");
+    const zone = await page.evaluate("Intl.DateTimeFormat().resolvedOptions().timeZone");
+    const timed = [`clock {}: ${zone}`, "Good morning."];
+    await user.sees(timed, "Done");
+    expect(api.requests).toHaveLength(9);
+    expect(api.requests.at(-1)?.text).toContain(`"output":"${zone}"`);
+
+    // After a reload, the page has only what was saved.
+    await page.reload();
+    const earlier = ["Weather?", ...WEATHER, "It is warm.", "New question", "New answer."];
+    await poll(user.all).toEqual([...earlier, "Time?", ...timed]);
+    expect(await page.getByRole("alert").count()).toBe(0);
+    expect(tab.faults.filter((text) => !text.startsWith("Failed to load resource"))).toEqual([]);
   });
 });

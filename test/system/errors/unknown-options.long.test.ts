@@ -66,6 +66,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["batched", { name: "a", ...BAD }, { size: 2 }, run],
     ["batched", { name: "a" }, { size: 2, ...BAD }, run],
     ["each taskTool", job, BAD],
+    ["browserTool", { inputSchema: {} }, BAD],
     ["runAgent", {}, {}, BAD],
     ["commandTask", { name: "a", command: "true", ...BAD }],
     ["commandTask", { name: "a", command: "true" }, BAD],
