@@ -43,8 +43,8 @@ export function browserTool<Tool extends ai.Tool>(
 }
 
 /** The options of a tool, if {@link browserTool} has made it. */
-export function browserOptionsOf(tool: ai.Tool | undefined): BrowserToolOptions | undefined {
-  return BROWSER_TOOLS.get(Object(tool?.execute));
+export function browserOptionsOf(tool: object | undefined): BrowserToolOptions | undefined {
+  return BROWSER_TOOLS.get(Object(tool).execute);
 }
 
 /** The output that the model gets. @throws FinalError with the error that it gets instead. */

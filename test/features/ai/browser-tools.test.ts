@@ -3,7 +3,8 @@ import * as ai from "ai";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { browserTool, runAgent, taskTool } from "../../../src/ai/index.ts";
-import { browserCallsIn } from "../../../src/client/chat-stream.ts";
+import { browserCallsIn, browserPause, outputChunk } from "../../../src/client/chat-stream.ts";
+import { type TurnReading, TurnView } from "../../../src/client/chat-turn.ts";
 import { answerCall } from "../../../src/dashboard/chat/outputs.ts";
 import { writtenChunks } from "../../../src/dashboard/feed/approval.ts";
 import { defineTask } from "../../../src/index.ts";
@@ -82,6 +83,32 @@ describe("browserTool", () => {
     await using t = await testApp({ tasks: [turn, child], logger: false });
     const task = await turn.delay(undefined);
     await expect(t.until(task.result())).rejects.toThrow(/locate runs in the browser, but child/);
+  });
+
+  test("a page that catches up is not asked for a call that another has answered", async () => {
+    const call = { toolCallId: "a", toolName: "locate", input: {} };
+    const written = [
+      { type: "tool-input-available", ...call, inBrowser: true },
+      browserPause([{ id: "1", toolCallId: "a" }]),
+      outputChunk("a", { output: "Bergen" }),
+    ];
+    async function* read() {
+      for (const value of written) yield { type: "chunk", part: "p", value };
+    }
+    const ignore = () => {};
+    const view = new TurnView({
+      events: Object.assign(read(), { ended: "succeeded" }) as unknown as TurnReading["events"],
+      answered: [],
+      own: [],
+      isFollowed: () => true,
+      lastChunks: () => [],
+      onClosed: ignore,
+      onOutdated: ignore,
+      disconnect: ignore,
+    });
+    const types = [];
+    for await (const { type } of view.stream) types.push(type);
+    expect(types).toEqual(["tool-input-start", "tool-input-delta", "finish", written[2]?.type]);
   });
 
   test("refuses a tool with execute, and a wrong timeout", () => {
