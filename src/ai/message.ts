@@ -3,10 +3,9 @@
 import { chatChunks } from "../client/chat-stream.ts";
 import type { StreamEvent, TaskContext } from "../index.ts";
 import { ai, jsonCopy } from "./sdk.ts";
+import { validParts } from "./valid-parts.ts";
 
 type Part = ai.UIMessage["parts"][number];
-
-const NO_RESULT = "The turn ended before this tool call had a result.";
 
 /** Builds a message from its chunks, which may stop anywhere. */
 export async function uiMessageOf(
@@ -20,7 +19,7 @@ export async function uiMessageOf(
       for (const chunk of chunks) writer.write(chunk);
     },
     onEnd: ({ responseMessage }) => {
-      parts = responseMessage.parts.flatMap(settled);
+      parts = validParts(responseMessage.parts, chunks);
     },
   });
   await stream.pipeTo(new WritableStream());
@@ -42,18 +41,4 @@ export async function shownChunks(
     if (chunk.type === "start") current = chunk.messageId;
     return current === id;
   });
-}
-
-/** Providers refuse a tool call without a result, and references to what they did not finish. */
-function settled(part: Part): Part[] {
-  if (part.type === "text" && part.state === "streaming") {
-    return part.text ? [{ type: "text", text: part.text, state: "done" }] : [];
-  }
-  if (part.type === "reasoning" && part.state === "streaming") return [];
-  if (!ai.isToolUIPart(part)) return [part];
-  const isPreliminary = part.state === "output-available" && part.preliminary;
-  if (part.state.startsWith("output-") && !isPreliminary) return [part];
-  if (part.state === "input-streaming" || part.providerExecuted) return [];
-  const dropped = { approval: undefined, output: undefined, preliminary: undefined };
-  return [{ ...part, ...dropped, state: "output-error", errorText: NO_RESULT } as unknown as Part];
 }

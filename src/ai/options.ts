@@ -6,6 +6,7 @@ import { requireInteger, requireKnownKeys, requireText, shown } from "../base/va
 import type { Duration, StoredRetryOptions } from "../index.ts";
 import { defineStream } from "../task/define/stream.ts";
 import { ai, type SdkCall, validated } from "./sdk.ts";
+import { validHistory } from "./valid-parts.ts";
 
 /** Options of {@link runAgent}. */
 export interface RunAgentOptions {
@@ -101,8 +102,9 @@ export async function sdkCallOf(given: object): Promise<SdkCall & { messages: ai
 async function converted(given: object, tools = Object(given).tools): Promise<SdkCall> {
   const { messages } = Object(given);
   const isUi = Array.isArray(messages) && messages.some((message) => "parts" in Object(message));
-  const models = isUi && { messages: await ai.convertToModelMessages(messages, { tools }) };
-  return { ...given, ...models } as SdkCall;
+  if (!isUi) return { ...given } as SdkCall;
+  const models = await ai.convertToModelMessages(validHistory(messages), { tools });
+  return { ...given, messages: models } as SdkCall;
 }
 
 /** Does what a `ToolLoopAgent` does before it calls `streamText`. */

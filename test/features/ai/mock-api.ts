@@ -12,6 +12,8 @@ export interface Reply {
   /** Sent word by word. */
   readonly text?: string;
   readonly tools?: readonly { name: string; input?: unknown; id?: string }[];
+  /** Sent in place of the text and the tool calls. */
+  readonly events?: readonly object[];
   readonly finish?: "length" | "content-filter";
   /** Tokens of the prompt and of the answer. Default 10 and 5; `false` reports none. */
   readonly usage?: readonly [number, number] | false;
@@ -79,7 +81,7 @@ async function send(response: ServerResponse, request: MockRequest, reply: Reply
   const write = (text: string) => new Promise((done) => response.write(text, done));
   const events = (list: readonly object[]) =>
     write(list.map((event) => `data: ${JSON.stringify(event)}\n\n`).join(""));
-  if (streams) await events(format.start(answer));
+  if (streams) await events(reply.events ?? format.start(answer));
   else await write(JSON.stringify(format.whole(answer)).slice(0, fault && 40));
   await reply.hold;
   if (fault === "stall") return;
