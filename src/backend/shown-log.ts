@@ -12,7 +12,7 @@ import type { ShownTask } from "../task/steps/shown-tasks.ts";
 import { type StoredStreams, streamFloor } from "../task/steps/stream-records.ts";
 
 /** Sorts after every place, and after every continuation of one. */
-const END = "~";
+export const END = "~";
 
 /** Revision, digest and offset: an event, or one of the links that it comes after. */
 const OWN_PLACE = /.{11}(.{10})(.{19})/gy;
@@ -39,15 +39,16 @@ export interface Hiding {
 
 /** The reset of a part, for readers that have got to `begins`. */
 export interface ShownReset {
+  readonly log: ShownLog;
   readonly place: string;
   readonly begins: string;
   readonly part: string;
   readonly task: string;
-  readonly step: string;
 }
 
 /** Something is no longer stored that a reader between these places needs. */
 export interface Gap {
+  readonly log: ShownLog;
   readonly from: string;
   readonly until: string;
   readonly what: string;
@@ -75,7 +76,7 @@ export class ShownLog {
   readonly #name: string;
   readonly #linkPlace: string;
   #last = "";
-  /** Kept, because each event of any child asks all logs for their next places. */
+  /** Kept, because the place of an entry is asked for several times. */
   #first: { readonly entry: Entry; readonly place: string } | undefined;
   #seen: StoredStreams | undefined;
 
@@ -157,12 +158,12 @@ export class ShownLog {
   /** The reset of one of its parts at a place. */
   reset(part: string, place: string): ShownReset {
     const begins = this.placeOf(this.#created(part));
-    return { place, begins, part: this.path + part, task: this.of.id, step: this.step };
+    return { log: this, place, begins, part: this.path + part, task: this.of.id };
   }
 
   /** The resets that follow from the reset of a link above it, unless all are before a place. */
   resetsAfter(position: string): ShownReset[] {
-    const { ends, begins, step, path } = this;
+    const { ends, begins, path } = this;
     if (!ends || !this.#above || ends + END < position) return [];
     const placeOf = (part: string) => ends + digestOf(path + part).slice(0, 12);
     const own = [...(this.of.streams?.parts ?? [])].filter(([, { name }]) => name === this.#name);
@@ -170,14 +171,21 @@ export class ShownLog {
     const { below = [] } = this.#above.log.of.link(this.#above.link);
     return below
       .filter(({ name }) => name === this.#name)
-      .map(({ part, task }) => ({ place: placeOf(part), begins, part: path + part, task, step }));
+      .map(({ part, task }) => ({
+        log: this,
+        place: placeOf(part),
+        begins,
+        part: path + part,
+        task,
+      }));
   }
 
-  /** The resets of its parts and links. The cursor has those of the reader's own parts. */
-  get hidings(): Hiding[] {
+  /** The resets of its parts and links, or of some. The cursor has those of the reader's own. */
+  hidings(ids: Iterable<string> = this.of.streams?.parts.keys() ?? []): Hiding[] {
     const { streams, resets } = this.of;
     if (!streams || this.ends) return [];
-    return [...streams.parts].flatMap(([id, { name, reset: offset }]) => {
+    return [...ids].flatMap((id) => {
+      const { name, reset: offset } = streams.parts.get(id) ?? {};
       if (!offset || !(name === LINKS || (name === this.#name && this.#above))) return [];
       // The record was written with the reset, or soon after it.
       const revision = resets.get(id) ?? streams.records.get(id)?.modRevision ?? 0;
@@ -198,8 +206,8 @@ export class ShownLog {
 
   get gaps(): Gap[] {
     const { ends, begins: from, path } = this;
-    const { head, parts } = this.of.streams ?? {};
-    const whole = [{ from, until: (ends ?? "") + END, what: path }];
+    const { head } = this.of.streams ?? {};
+    const whole = [{ log: this, from, until: (ends ?? "") + END, what: path }];
     if (this.#above?.log.of.hasLost(this.#above.link)) return whole;
     // The cursor has the floor of the reader's own task.
     const names = this.#above ? [LINKS, this.#name] : [LINKS];
@@ -207,10 +215,14 @@ export class ShownLog {
     if (ends) return floors.length > 0 ? whole : [];
     return floors.map((floor) => {
       // All that was removed is no younger than the first part above the floor.
-      const first = [...(parts?.keys() ?? [])].find((id) => id > floor);
-      const revision = first ? this.#created(first) : (this.of.streams?.headRevision ?? 0);
-      return { from: "", until: this.#lifted(revisionText(revision + 1)), what: path + floor };
+      const until = this.#lifted(revisionText(this.#firstCreatedAbove(floor) + 1));
+      return { log: this, from: "", until, what: path + floor };
     });
+  }
+
+  #firstCreatedAbove(floor: string): Revision {
+    for (const id of this.of.streams?.parts.keys() ?? []) if (id > floor) return this.#created(id);
+    return this.of.streams?.headRevision ?? 0;
   }
 
   #created(part: string): Revision {

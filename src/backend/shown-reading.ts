@@ -3,8 +3,8 @@
  *
  * It yields events only up to a revision as of which it knows all tasks: by reading them, or from
  * the watch. A reader's position among the children is therefore one place, however many they are.
+ * The work for a change that the watch brings does not depend on their number either.
  */
-import { groupBy } from "../base/collections/group-by.ts";
 import { digestOf } from "../base/values/digest.ts";
 import type { Entry, Revision } from "../store/store.ts";
 import type { StreamEvent } from "../task/define/stream.ts";
@@ -20,7 +20,8 @@ import {
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type OrderedReads, ShownTask } from "../task/steps/shown-tasks.ts";
 import { readStreamHead } from "../task/steps/stream-records.ts";
-import { eventsAt, type Gap, type Hiding, ShownLog, type ShownReset } from "./shown-log.ts";
+import { eventsAt, type Gap, type Hiding, type ShownLog, type ShownReset } from "./shown-log.ts";
+import { ShownLogs } from "./shown-logs.ts";
 import { wasStored } from "./stored-offset.ts";
 import type { StreamCursor } from "./stream-cursor.ts";
 
@@ -46,8 +47,9 @@ export class ShownReading {
   readonly #resumedAt: string;
   /** The parts of which it has yielded chunks. */
   readonly #yielded = new Set<string>();
-  /** By their paths. */
-  #logs = new Map<string, ShownLog>();
+  readonly #logs: ShownLogs;
+  /** The parts whose records the watch has brought since the last refresh. */
+  readonly #changed: { readonly log: ShownLog; readonly part: string }[] = [];
   /** Latest first. */
   #resets: ShownReset[] = [];
   #gaps: Gap[] = [];
@@ -57,12 +59,12 @@ export class ShownReading {
   readonly #unproven: string[];
   /** Every change up to here is read, or has made its task stale. */
   #known: Revision = 0;
-  #hasStale = true;
 
   constructor(deps: ShownDeps, task: StoredTask, name: string) {
     this.#deps = deps;
     this.#name = name;
-    this.#root = new ShownLog(new ShownTask(task.id, task), name);
+    this.#logs = new ShownLogs(new ShownTask(task.id, task), name);
+    this.#root = this.#logs.root;
     this.#resumedAt = deps.cursor.place;
     this.#unproven = [deps.cursor.place, deps.cursor.placeAhead];
   }
@@ -70,10 +72,9 @@ export class ShownReading {
   /** Takes entries from the watch: all that have come after `since` and the last call. */
   add(entries: readonly Entry[], since: Revision): void {
     if (this.#known < since) this.#missed(since);
-    const logsOf = groupBy([...this.#logs.values()], (log) => log.of.id);
     for (const entry of entries) {
       this.#known = Math.max(this.#known, entry.modRevision);
-      for (const log of logsOf.get(taskOfStreamKey(entry.key)) ?? []) this.#addTo(log, entry);
+      for (const log of this.#logs.ofTask(taskOfStreamKey(entry.key))) this.#addTo(log, entry);
     }
   }
 
@@ -91,34 +92,32 @@ export class ShownReading {
 
   #addTo(log: ShownLog, entry: Entry): void {
     const { prefix } = log.of;
-    if (prefix === undefined || entry.key.startsWith(streamHeadKey(prefix))) {
-      log.of.isStale = true;
-      this.#hasStale = true;
+    if (prefix === undefined) log.of.markStale();
+    else if (entry.key.startsWith(streamHeadKey(prefix))) {
+      const part = log.of.apply(entry);
+      if (part !== undefined) this.#changed.push({ log, part });
     } else if (log !== this.#root && !log.hasMore && !log.of.isStale && !log.ends) {
       if (entry.key.startsWith(streamEntriesRange(prefix, this.#name).start)) log.add(entry);
+      this.#logs.moved(log);
     }
   }
 
   /** Changes up to this revision may have gone unnoticed. */
   #missed(revision: Revision): void {
     this.#known = revision;
-    this.#hasStale = true;
-    for (const log of this.#logs.values()) log.of.isStale ||= !log.of.isComplete;
-    this.#root.of.isStale = true;
+    for (const { of: task } of this.#logs.all) if (!task.isComplete) task.markStale();
+    this.#root.of.markStale();
   }
 
   async *#until(end: string): Events {
     const { reads } = this.#deps;
     reads.since = Math.max(reads.since, this.#known);
     for (;;) {
-      if (this.#hasStale) await this.#refresh();
+      if (this.#root.of.hasStale || this.#changed.length > 0) await this.#refresh();
       const reset = this.#resets.at(-1);
-      let first: ShownLog | undefined;
-      let place = reset && reset.place < end ? reset.place : end;
-      for (const log of this.#logs.values()) {
-        const { next } = log;
-        if (next < place) [first, place] = [log, next];
-      }
+      const place = reset && reset.place < end ? reset.place : end;
+      const lowest = this.#logs.first;
+      const first = lowest && lowest.next < place ? lowest : undefined;
       if (first?.entries.length) yield* this.#eventsOf(first);
       else if (first) await this.#readPage(first);
       else if (place < end) yield* this.#reset(this.#resets.pop() as ShownReset);
@@ -129,41 +128,56 @@ export class ShownReading {
   async #refresh(): Promise<void> {
     const { cursor, reads } = this.#deps;
     const root = this.#root.of;
-    this.#hasStale = false;
-    await root.refresh(reads);
-    root.settle(this.#known);
+    const read = new Set<ShownTask>();
+    await root.refresh(reads, read);
+    if (root.settle(this.#known)) read.add(root);
     if (root.isRemoved(this.#known)) throw new TaskNotFoundError(root.id);
-    const known = this.#logs;
-    this.#logs = new Map([["", this.#root]]);
-    for (const log of this.#logs.values()) {
-      log.update(cursor.place);
-      this.latest = Math.max(this.latest, log.of.streams?.headRevision ?? 0);
-      for (const [link, child] of log.of.children) {
-        const kept = known.get(`${log.path}${link}.`);
-        const below = kept?.of === child ? kept : new ShownLog(child, this.#name, { log, link });
-        this.#logs.set(below.path, below);
-      }
-    }
-    const logs = [...this.#logs.values()];
-    this.#resets = logs
-      .flatMap((log) => log.resetsAfter(cursor.place))
-      .sort((one, other) => (one.place < other.place ? 1 : -1));
-    this.#gaps = logs.flatMap((log) => log.gaps);
+    this.#follow(read);
     const gaps = this.#gapsAt(cursor.place);
     if (gaps !== cursor.gaps && !(cursor.isFresh && this.#isFresh)) throw cursor.tooOld();
     cursor.gaps = gaps;
     for (const { digest, offset } of this.#unproven.splice(0).flatMap(eventsAt)) {
       if (!(await this.#wasStored(digest, offset))) throw cursor.lost();
     }
-    this.#hidings = logs
-      .flatMap((log) => log.hidings)
-      .filter(({ until }) => until > cursor.place)
-      .sort((one, other) => (one.place < other.place ? 1 : -1));
     cursor.placeAhead = this.#resetAhead(cursor.place);
   }
 
+  /** Updates the logs of the tasks that were read or have changed, and what lies ahead in them. */
+  #follow(read: ReadonlySet<ShownTask>): void {
+    const { place } = this.#deps.cursor;
+    const logs = this.#logs;
+    const touched = new Set<ShownLog>();
+    for (const task of read) {
+      for (const log of logs.ofTask(task.id)) if (log.of === task) logs.update(log, place, touched);
+    }
+    const changes = this.#changed.splice(0);
+    for (const { log, part } of changes) logs.updateLink(log, part, place, touched);
+    const updated = [...touched].filter((log) => logs.has(log));
+    const parts = changes.filter(({ log }) => !touched.has(log) && logs.has(log));
+    for (const { of: task } of updated) {
+      this.latest = Math.max(this.latest, task.streams?.headRevision ?? 0);
+    }
+    const isKept = ({ log }: { log: ShownLog }) => !touched.has(log);
+    this.#resets = [
+      ...this.#resets.filter(isKept),
+      ...updated.flatMap((log) => log.resetsAfter(place)),
+    ].sort(latestFirst);
+    this.#hidings = [
+      ...this.#hidings.filter(isKept),
+      ...updated.flatMap((log) => log.hidings()),
+      ...parts.flatMap(({ log, part }) => log.hidings([part])),
+    ]
+      .filter(({ until }) => until > place)
+      .sort(latestFirst);
+    const grown = new Set(parts.map(({ log }) => log));
+    this.#gaps = [
+      ...this.#gaps.filter((gap) => isKept(gap) && !grown.has(gap.log)),
+      ...[...updated, ...grown].flatMap((log) => log.gaps),
+    ].filter(({ until }) => until > place);
+  }
+
   async #wasStored(digest: string, offset: string): Promise<boolean> {
-    const logs = [...this.#logs.values()];
+    const logs = this.#logs.all;
     const { task, streams } = logs.find((log) => log.digest === digest)?.of ?? {};
     if (!task) return logs.some((log) => log.hadPartsIn(digest));
     const known = { task, name: this.#name, streams };
@@ -185,8 +199,7 @@ export class ShownReading {
     const { reads } = this.#deps;
     const { prefix = "", streams } = log.of;
     const range = streamEntriesRange(prefix, this.#name, log.offset);
-    const open = [...this.#logs.values()].filter(({ entries }) => entries.length > 0).length;
-    const limit = Math.ceil(PAGES_MAX / (4 + open));
+    const limit = Math.ceil(PAGES_MAX / (4 + this.#logs.filled));
     const page = await reads.read(
       (store) => store.range(range, { limit }),
       ({ revision }) => revision,
@@ -194,12 +207,12 @@ export class ShownReading {
     // Entries may have been deleted under the page.
     const head = await reads.read((store) => readStreamHead(store, prefix));
     if (digestOf(head?.floors) !== digestOf(streams?.head?.floors)) {
-      log.of.isStale = true;
-      this.#hasStale = true;
+      log.of.markStale();
       return;
     }
     for (const entry of page.entries) log.add(entry);
     log.hasMore = page.more;
+    this.#logs.moved(log);
     this.latest = Math.max(this.latest, page.entries.at(-1)?.modRevision ?? 0);
   }
 
@@ -207,6 +220,7 @@ export class ShownReading {
     const { cursor, valuesIn } = this.#deps;
     const isPast = log.next <= cursor.place;
     const entry = log.take();
+    this.#logs.moved(log);
     if (isPast) return;
     const { offset, part: own } = parseStreamEntryKey(entry.key);
     const last = log.placeOf(entry.modRevision, offset);
@@ -221,10 +235,10 @@ export class ShownReading {
     }
   }
 
-  *#reset({ place, begins, part, task, step }: ShownReset): Generator<StreamEvent, void> {
+  *#reset({ log, place, begins, part, task }: ShownReset): Generator<StreamEvent, void> {
     if (!this.#moveTo(place)) return;
     if (!this.#yielded.delete(part) && begins > this.#resumedAt) return;
-    yield { type: "reset", part, task, step, cursor: this.#deps.cursor.text };
+    yield { type: "reset", part, task, step: log.step, cursor: this.#deps.cursor.text };
   }
 
   /** Returns whether the place is new. */
@@ -242,4 +256,8 @@ export class ShownReading {
     const open = this.#gaps.filter(({ from, until }) => from <= place && place < until);
     return open.length > 0 ? digestOf(open.map(({ what }) => what).sort()).slice(0, 12) : "";
   }
+}
+
+function latestFirst(one: { place: string }, other: { place: string }): number {
+  return one.place < other.place ? 1 : -1;
 }

@@ -61,6 +61,12 @@ export class ChatLog {
   readonly #pieces = new Map<string, string>();
   /** By step and part: the text of a child task. */
   readonly #texts = new Map<string, Map<string, string>>();
+  /** By part: the step of the child task that has written text to it. */
+  readonly #stepsOfParts = new Map<string, string>();
+  /** The parts that have entries. */
+  readonly #parts = new Set<string>();
+  /** By tool call: the step of its child task. */
+  readonly #stepsOfCalls = new Map<unknown, string>();
   /** By step: the tool calls that wait for a child task. */
   readonly #calls = new Map<string, unknown>();
   /** Whether the reader has a `start-step` whose chunks were all taken back. */
@@ -94,16 +100,18 @@ export class ChatLog {
       return [{ part, chunk }, ...early].flatMap((each) => this.#addOwn(each.part, each.chunk));
     }
     this.#entries.push({ part, chunk });
+    this.#parts.add(part);
     if (chunk.type === "start-step" && this.#hasEmptyStep) {
       this.#hasEmptyStep = false;
       return [];
     }
     if (chunk.type === "etask-child") {
       this.#calls.set(String(chunk.step), chunk.toolCallId);
+      this.#stepsOfCalls.set(chunk.toolCallId, String(chunk.step));
       return this.#preview(String(chunk.step));
     }
     if (ENDS_CALL.includes(chunk.type) && !chunk.preliminary) {
-      for (const [name, id] of this.#calls) if (id === chunk.toolCallId) this.#calls.delete(name);
+      this.#calls.delete(this.#stepsOfCalls.get(chunk.toolCallId) ?? "");
     }
     return [chunk];
   }
@@ -128,6 +136,7 @@ export class ChatLog {
     if (type !== "text-delta" && type !== "etask-text") return [];
     const texts = this.#texts.get(step) ?? new Map<string, string>();
     this.#texts.set(step, texts.set(part, (texts.get(part) ?? "") + delta));
+    this.#stepsOfParts.set(part, step);
     return this.#preview(step);
   }
 
@@ -141,11 +150,10 @@ export class ChatLog {
   #reset(part: string): ChatChunk[] | undefined {
     this.#pieces.delete(part);
     this.#early &&= this.#early.filter((entry) => entry.part !== part);
-    const previews = [...this.#texts].flatMap(([step, texts]) =>
-      texts.delete(part) ? this.#preview(step) : [],
-    );
+    const step = this.#stepsOfParts.get(part) ?? "";
+    const previews = this.#texts.get(step)?.delete(part) ? this.#preview(step) : [];
+    if (!this.#parts.delete(part)) return previews;
     const first = this.#entries.findIndex((entry) => entry.part === part);
-    if (first < 0) return previews;
     const stepStart = this.#entries.findLastIndex(({ chunk }) => chunk.type === "start-step");
     const isInLastStep =
       first >= stepStart && !this.#hasEmptyStep && !outlastsReset(this.#entries, part, stepStart);

@@ -9,19 +9,24 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { StoreSince } from "../../store/read-since.ts";
-import type { Revision, Store } from "../../store/store.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   LINKS,
   parseStreamEntryKey,
   streamEntriesRange,
+  streamHeadKey,
   streamsPrefix,
 } from "../keys/stream-keys.ts";
 import { readRecords, type StoredTask } from "../read/task-reader.ts";
+import { isFinal } from "../records/state.ts";
 import { isForgotten } from "./forgotten-steps.ts";
 import {
+  decodeHead,
+  decodePart,
   type PartBelow,
   readStreams,
   type StoredStreams,
+  type StreamHead,
   type StreamPartRecord,
 } from "./stream-records.ts";
 
@@ -44,6 +49,11 @@ export class OrderedReads {
   }
 }
 
+interface Link {
+  readonly parent: ShownTask;
+  readonly id: string;
+}
+
 /** A task with the children that it shows, as they were last read. */
 export class ShownTask {
   readonly id: string;
@@ -54,17 +64,23 @@ export class ShownTask {
   children: Map<string, ShownTask> = new Map();
   /** The revisions at which its links were reset. */
   readonly resets: Map<string, Revision> = new Map();
-  /** The next {@link refresh} reads it. */
-  isStale = true;
   /** It had succeeded before its streams were read, so they are complete. */
   isComplete = false;
-  readonly #parent: ShownTask | undefined;
+  readonly #above: Link | undefined;
+  #isStale = true;
+  /** The links below which {@link refresh} has something to read. */
+  readonly #staleLinks = new Set<string>();
 
-  /** `origin`: the task itself, or the one that shows it. */
-  constructor(id: string, origin: StoredTask | ShownTask) {
+  /** `origin`: the task itself, or the link that shows it. */
+  constructor(id: string, origin: StoredTask | Link) {
     this.id = id;
-    if (origin instanceof ShownTask) this.#parent = origin;
+    if ("parent" in origin) this.#above = origin;
     else this.task = origin;
+  }
+
+  /** The next {@link refresh} reads it. */
+  get isStale(): boolean {
+    return this.#isStale;
   }
 
   get prefix(): string | undefined {
@@ -76,33 +92,78 @@ export class ShownTask {
     return this.streams?.parts.get(id) as StreamPartRecord;
   }
 
-  /** Reads what is stale, here and below. Returns whether a task was found to be missing. */
-  async refresh(reads: OrderedReads): Promise<boolean> {
-    if (this.isStale) await this.#read(reads);
-    let isMissing = false;
-    for (;;) {
-      const stale = [...this.children.values()].filter((child) => child.hasStale);
-      if (!(await inLanes(stale, (child) => child.refresh(reads))).includes(true)) break;
-      // The parts of a child are listed in its link before any task below that is removed.
-      await this.#read(reads);
-      isMissing = true;
+  markStale(): void {
+    this.#isStale = true;
+    this.#tellParents();
+  }
+
+  /**
+   * Takes a new version of its head or of a part's record from a watch that has missed none. Returns
+   * the id of a part that has changed. It becomes stale if the entry may stand for more than itself.
+   */
+  apply(entry: Entry): string | undefined {
+    const { streams, prefix = "" } = this;
+    if (this.#isStale || entry.modRevision <= (streams?.revision ?? 0)) return undefined;
+    if (!streams?.head) return void this.markStale();
+    const id = entry.key.slice(streamHeadKey(prefix).length);
+    if (id === "") {
+      // The head is written with each record. Only a change of it can stand for deletions.
+      if (factsOf(decodeHead(entry.value)) !== factsOf(streams.head)) this.markStale();
+      else streams.headRevision = entry.modRevision;
+      return undefined;
     }
+    const record = decodePart(entry.value);
+    if (record.below) return void this.markStale();
+    streams.parts.set(id, record);
+    streams.records.set(id, entry);
+    if (record.child === undefined) return id;
+    // A reset is stored in one commit with the first record that names it.
+    if (record.reset && !this.resets.has(id)) this.resets.set(id, entry.modRevision);
+    if (!this.children.has(id)) {
+      const shown = new ShownTask(`${this.id}/${record.child}`, { parent: this, id });
+      this.children.set(id, shown);
+      shown.markStale();
+    }
+    return id;
+  }
+
+  /**
+   * Reads what is stale, here and below, and adds those tasks to `read`. Returns whether a task was
+   * found to be missing.
+   */
+  async refresh(reads: OrderedReads, read: Set<ShownTask> = new Set()): Promise<boolean> {
+    let isMissing = false;
+    do {
+      if (this.#isStale) {
+        await this.#read(reads);
+        read.add(this);
+      }
+      const links = [...this.#staleLinks];
+      this.#staleLinks.clear();
+      const found = await inLanes(links, async (id) => this.children.get(id)?.refresh(reads, read));
+      const missing = links.filter((_, index) => found[index]);
+      if (missing.length === 0) break;
+      isMissing = true;
+      this.#isStale = await this.#mayHaveRemoved(reads, missing);
+    } while (this.#isStale);
     return isMissing || !this.task;
   }
 
   /**
    * If it has succeeded without a worker that resets links, as by a resolve or an older version:
    * takes the links to the children that have not succeeded for reset at its end; compat(data). All
-   * tasks must be current as of `known`.
+   * tasks must be current as of `known`. Returns whether it has reset a link.
    */
-  settle(known: Revision): void {
+  settle(known: Revision): boolean {
     const { state, stateRevision = 0 } = this.task ?? {};
-    if (!state || !this.#hadSucceeded(known)) return;
+    if (!state || !this.#hadSucceeded(known)) return false;
+    const before = this.resets.size;
     const isSettled = this.streams?.head?.settledBy === state.takenAt && !state.resolved;
     for (const [link, { task }] of this.children) {
       const counts = task ? task.state?.state === "succeeded" : isSettled;
       if (!counts && !this.resets.has(link)) this.resets.set(link, stateRevision);
     }
+    return this.resets.size > before;
   }
 
   /** Whether it is gone, or has succeeded and lacks a child that counts: its removal has begun. */
@@ -114,7 +175,7 @@ export class ShownTask {
 
   /** Whether {@link refresh} has something to read. */
   get hasStale(): boolean {
-    return this.isStale || [...this.children.values()].some((child) => child.hasStale);
+    return this.#isStale || this.#staleLinks.size > 0;
   }
 
   /** Whether a child was removed, and its link does not list its parts. */
@@ -149,8 +210,31 @@ export class ShownTask {
     return this.task?.state?.state === "succeeded" && this.task.stateRevision <= at;
   }
 
+  #tellParents(): void {
+    if (!this.#above) return;
+    const { parent, id } = this.#above;
+    parent.#staleLinks.add(id);
+    parent.#tellParents();
+  }
+
+  /**
+   * Whether a task that is missing below these links may have been removed, rather than not be
+   * created yet. The parts of a child are listed in its link before any task below that is removed.
+   */
+  async #mayHaveRemoved(reads: OrderedReads, links: readonly string[]): Promise<boolean> {
+    const headKey = streamHeadKey(this.prefix ?? "");
+    const changes = await inLanes(links, async (id) => {
+      const entry = await reads.read((store) => store.get(headKey + id));
+      return entry?.modRevision !== this.streams?.records.get(id)?.modRevision;
+    });
+    const task = await this.#find(reads);
+    if (!task?.state || task.createRevision !== this.task?.createRevision) return true;
+    const isGone = (id: string) => isForgotten(task.spec, this.link(id).child ?? "");
+    return changes.includes(true) || isFinal(task.state.state) || links.some(isGone);
+  }
+
   async #read(reads: OrderedReads): Promise<void> {
-    this.isStale = false;
+    this.#isStale = false;
     const before = this.task ?? (await this.#find(reads));
     const prefix = before && streamsPrefix(this.id, before.createRevision);
     const streams = prefix === undefined ? undefined : await this.#readStreams(reads, prefix);
@@ -164,9 +248,14 @@ export class ShownTask {
     this.children = new Map();
     for (const [id, { child, below }] of this.streams?.parts ?? []) {
       if (child === undefined) continue;
-      const shown = (!below && known.get(id)) || new ShownTask(`${this.id}/${child}`, this);
-      // It may be partly removed, so only the list counts.
-      if (below) Object.assign(shown, { isStale: false, isComplete: true });
+      const kept = below ? undefined : known.get(id);
+      const shown = kept ?? new ShownTask(`${this.id}/${child}`, { parent: this, id });
+      if (below) {
+        // It may be partly removed, so only the list counts.
+        shown.#isStale = false;
+        shown.isComplete = true;
+      }
+      if (shown.hasStale) this.#staleLinks.add(id);
       this.children.set(id, shown);
     }
     for (const id of this.resets.keys()) if (!this.children.has(id)) this.resets.delete(id);
@@ -195,9 +284,13 @@ export class ShownTask {
       (store) => readRecords(store, this.id),
       ({ readRevision }) => readRevision,
     );
-    if (!task || !this.#parent) return task;
-    const parent = this.#parent.task;
+    if (!task || !this.#above) return task;
+    const parent = this.#above.parent.task;
     const isStep = parent && task.spec.parent?.id === parent.id;
     return isStep && task.createRevision > parent.createRevision ? task : undefined;
   }
+}
+
+function factsOf({ floors, firstRound, settledBy, shows }: StreamHead): string {
+  return JSON.stringify([floors, firstRound, settledBy, shows]);
 }

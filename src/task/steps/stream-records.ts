@@ -92,19 +92,22 @@ export interface StreamEntry {
   readonly values?: unknown;
 }
 
-const decodeHead: Decoder<StreamHead> = decoder(COMMON, HEAD);
-const decodePart: Decoder<StreamPartRecord> = decoder(COMMON, PART);
+/** Reads the head of a task's streams. */
+export const decodeHead: Decoder<StreamHead> = decoder(COMMON, HEAD);
+
+/** Reads the record of a part. */
+export const decodePart: Decoder<StreamPartRecord> = decoder(COMMON, PART);
 
 /** Reads an entry of a stream. */
 export const decodeStreamEntry: Decoder<StreamEntry> = decoder(COMMON, { count: "whole" });
 
-/** The head of a task's streams and their parts, oldest first, as of one revision. */
+/** The head of a task's streams and their parts, oldest first, as of `revision` or later. */
 export interface StoredStreams {
   readonly head: StreamHead | undefined;
-  readonly headRevision: Revision;
-  readonly parts: ReadonlyMap<string, StreamPartRecord>;
+  headRevision: Revision;
+  readonly parts: Map<string, StreamPartRecord>;
   /** The entries from which the parts were read. */
-  readonly records: ReadonlyMap<string, Entry>;
+  readonly records: Map<string, Entry>;
   readonly revision: Revision;
 }
 

@@ -1,0 +1,96 @@
+/** The logs of all tasks that one reader follows. No call visits a log that it does not concern. */
+import { Heap } from "../base/collections/heap.ts";
+import type { ShownTask } from "../task/steps/shown-tasks.ts";
+import { END, ShownLog } from "./shown-log.ts";
+
+/** A tree of logs, which also knows their order. Call {@link moved} after each change of a log. */
+export class ShownLogs {
+  readonly root: ShownLog;
+  readonly #name: string;
+  /** For each log, those below it, by the ids of their links. */
+  readonly #below = new Map<ShownLog, Map<string, ShownLog>>();
+  /** A task that counts again has several links, and so several logs. */
+  readonly #byTask = new Map<string, Set<ShownLog>>();
+  /** An item counts only while `#places` has its key for its log. */
+  readonly #order = new Heap<{ readonly key: string; readonly log: ShownLog }>();
+  readonly #places = new Map<ShownLog, string>();
+  readonly #filled = new Set<ShownLog>();
+
+  constructor(task: ShownTask, name: string) {
+    this.#name = name;
+    this.root = this.#add(new ShownLog(task, name));
+  }
+
+  get all(): ShownLog[] {
+    return [...this.#below.keys()];
+  }
+
+  /** How many logs hold entries. */
+  get filled(): number {
+    return this.#filled.size;
+  }
+
+  /** The log with the lowest next place, if any has one. */
+  get first(): ShownLog | undefined {
+    for (let item = this.#order.first; item; item = this.#order.first) {
+      if (this.#places.get(item.log) === item.key) return item.log;
+      this.#order.removeFirst();
+    }
+    return undefined;
+  }
+
+  has(log: ShownLog): boolean {
+    return this.#below.has(log);
+  }
+
+  ofTask(id: string): ShownLog[] {
+    return [...(this.#byTask.get(id) ?? [])];
+  }
+
+  moved(log: ShownLog): void {
+    const key = log.next;
+    if (key !== END && key !== this.#places.get(log)) this.#order.add({ key, log });
+    this.#places.set(log, key);
+    if (log.entries.length > 0) this.#filled.add(log);
+    else this.#filled.delete(log);
+  }
+
+  /** Makes a log, and all below it, follow their tasks. Adds those that it touches to `touched`. */
+  update(log: ShownLog, position: string, touched: Set<ShownLog>): void {
+    if (!this.has(log) || touched.has(log)) return;
+    touched.add(log);
+    log.update(position);
+    this.moved(log);
+    const links = new Set([...(this.#below.get(log)?.keys() ?? []), ...log.of.children.keys()]);
+    for (const link of links) this.updateLink(log, link, position, touched);
+  }
+
+  /** The same for what is below one part of a log, if that is or was a link. */
+  updateLink(log: ShownLog, link: string, position: string, touched: Set<ShownLog>): void {
+    const below = this.#below.get(log);
+    const [known, child] = [below?.get(link), log.of.children.get(link)];
+    if (known && known.of !== child) {
+      below?.delete(link);
+      this.#remove(known, touched);
+    }
+    if (!below || !child) return;
+    const shown = below.get(link) ?? this.#add(new ShownLog(child, this.#name, { log, link }));
+    below.set(link, shown);
+    this.update(shown, position, touched);
+  }
+
+  #add(log: ShownLog): ShownLog {
+    this.#below.set(log, new Map());
+    this.#byTask.set(log.of.id, (this.#byTask.get(log.of.id) ?? new Set()).add(log));
+    return log;
+  }
+
+  #remove(log: ShownLog, touched: Set<ShownLog>): void {
+    touched.add(log);
+    for (const each of this.#below.get(log)?.values() ?? []) this.#remove(each, touched);
+    for (const each of [this.#below, this.#places, this.#filled]) each.delete(log);
+    const others = this.#byTask.get(log.of.id);
+    others?.delete(log);
+    if (others?.size === 0) this.#byTask.delete(log.of.id);
+  }
+}
