@@ -2,7 +2,7 @@
  * `npm run bench -- shown-children [--children N --at-once N]`: the CPU time of a process that reads
  * a workflow's stream live, while the workflow shows a tenth of `--children`, and then all of them.
  *
- * The workflow starts `--at-once` children at a time, and each writes 20 chunks, 2 ms apart. The
+ * The workflow starts `--at-once` children at a time, and each writes 3 chunks, 2 ms apart. The
  * worker is another process on the same embedded store.
  */
 import { fork } from "node:child_process";
@@ -14,11 +14,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask } from "etask";
 import { readOptions } from "../test/support/program-options.ts";
 
-const CHUNKS = 20;
+const CHUNKS = 3;
 
 const { values, number } = readOptions(import.meta.url, {
   children: { type: "string", default: "1000" },
-  "at-once": { type: "string", default: "1000" },
+  "at-once": { type: "string", default: "1" },
   worker: { type: "string" },
 });
 
@@ -46,7 +46,7 @@ const parent = defineTask({
 async function cpuMsOfReader(children: number): Promise<number> {
   const before = process.cpuUsage();
   let chunks = 0;
-  const task = await parent.delay({ count: children, atOnce: number("at-once", 1, 2_000) });
+  const task = await parent.delay({ count: children, atOnce: number("at-once", 1, 1_000) });
   for await (const _ of task.stream("text")) chunks += 1;
   if (chunks !== children * CHUNKS) throw new Error(`The reader has got ${chunks} chunks.`);
   const { user, system } = process.cpuUsage(before);
@@ -72,7 +72,7 @@ async function measure(children: number): Promise<void> {
   }
 }
 
-if (values.worker === undefined) await measure(number("children", 10, 2_000));
+if (values.worker === undefined) await measure(number("children", 10, 1_000));
 else {
   await using app = await createApp({ store: values.worker, tasks: [parent, child] });
   await app.createWorker({ concurrency: 20 }).run();
