@@ -6,6 +6,7 @@ import { TurnCallbacks } from "./callbacks.ts";
 import { Downloads } from "./downloads.ts";
 import type { RunAgentOptions } from "./options.ts";
 import type { SdkCall } from "./sdk.ts";
+import type { ToolCall } from "./tool-call.ts";
 import { Transcript } from "./transcript.ts";
 
 /** What the record of a response says about each of its tool calls. */
@@ -13,6 +14,8 @@ export interface ToolCallFacts {
   readonly approvalId: string;
   /** The tools that had an approval policy then, which a deploy must not change in a replay. */
   readonly guarded: readonly string[] | "all";
+  /** The call that runs, once the SDK has taken it as valid. */
+  readonly call?: ToolCall;
 }
 
 /** The name of a step of the turn that has these options. */
