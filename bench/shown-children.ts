@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- shown-children [--children N --at-once N]`: the CPU time of a process that reads
- * a workflow's stream live, while the workflow shows a tenth of `--children`, and then all of them.
+ * `npm run bench -- shown-children [--children N --at-once N]`: the CPU time of a process that
+ * reads a workflow's stream live, while it shows a tenth of `--children`, and then all of them.
  *
  * The workflow starts `--at-once` children at a time, and each writes 3 chunks, 2 ms apart. The
  * worker is another process on the same embedded store.

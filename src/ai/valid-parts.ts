@@ -91,7 +91,7 @@ function looksAborted(step: readonly Part[]): boolean {
   return last?.type === "reasoning" || (last !== undefined && !hasItemId(last));
 }
 
-/** What {@link plain} leaves of reasoning is for people. Providers would warn of it in each turn. */
+/** What {@link plain} leaves of reasoning is for people. Providers would warn of it each time. */
 function withoutPlainReasoning(step: Part[]): Part[] {
   if (step.some(isOwnCall)) return step;
   return step.filter((part) => part.type !== "reasoning" || part.id || part.providerMetadata);

@@ -12,7 +12,7 @@ import type { ShownTask } from "../task/steps/shown-tasks.ts";
 import { type StoredStreams, streamFloor } from "../task/steps/stream-records.ts";
 
 /** Sorts after every place, and after every continuation of one. */
-export const END = "~";
+export const LAST_PLACE = "~";
 
 /** Revision, digest and offset: an event, or one of the links that it comes after. */
 const OWN_PLACE = /.{11}(.{10})(.{19})/gy;
@@ -105,7 +105,7 @@ export class ShownLog {
   /** The place of its next entry, or a lower one if that is not read yet. */
   get next(): string {
     const [entry] = this.entries;
-    if (!entry) return this.hasMore ? this.#last || this.begins : END;
+    if (!entry) return this.hasMore ? this.#last || this.begins : LAST_PLACE;
     if (this.#first?.entry !== entry) {
       const place = this.placeOf(entry.modRevision, parseStreamEntryKey(entry.key).offset);
       this.#first = { entry, place };
@@ -126,7 +126,8 @@ export class ShownLog {
     } else if (streams !== this.#seen) {
       this.hasMore = true;
       for (const [id, { name, last = "" }] of this.#seen ? [] : (streams?.parts ?? [])) {
-        const isPast = this.placeOf(streams?.records.get(id)?.modRevision ?? 0, END) <= position;
+        const isPast =
+          this.placeOf(streams?.records.get(id)?.modRevision ?? 0, LAST_PLACE) <= position;
         if (isPast && name === this.#name && last > this.offset) this.offset = last;
       }
       this.#seen = streams;
@@ -164,7 +165,7 @@ export class ShownLog {
   /** The resets that follow from the reset of a link above it, unless all are before a place. */
   resetsAfter(position: string): ShownReset[] {
     const { ends, begins, path } = this;
-    if (!ends || !this.#above || ends + END < position) return [];
+    if (!ends || !this.#above || ends + LAST_PLACE < position) return [];
     const placeOf = (part: string) => ends + digestOf(path + part).slice(0, 12);
     const own = [...(this.of.streams?.parts ?? [])].filter(([, { name }]) => name === this.#name);
     if (this.of.task) return own.map(([part]) => this.reset(part, placeOf(part)));
@@ -207,7 +208,7 @@ export class ShownLog {
   get gaps(): Gap[] {
     const { ends, begins: from, path } = this;
     const { head } = this.of.streams ?? {};
-    const whole = [{ log: this, from, until: (ends ?? "") + END, what: path }];
+    const whole = [{ log: this, from, until: (ends ?? "") + LAST_PLACE, what: path }];
     if (this.#above?.log.of.hasLost(this.#above.link)) return whole;
     // The cursor has the floor of the reader's own task.
     const names = this.#above ? [LINKS, this.#name] : [LINKS];

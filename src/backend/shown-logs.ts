@@ -1,7 +1,7 @@
 /** The logs of all tasks that one reader follows. No call visits a log that it does not concern. */
 import { Heap } from "../base/collections/heap.ts";
 import type { ShownTask } from "../task/steps/shown-tasks.ts";
-import { END, ShownLog } from "./shown-log.ts";
+import { LAST_PLACE, ShownLog } from "./shown-log.ts";
 
 /** A tree of logs, which also knows their order. Call {@link moved} after each change of a log. */
 export class ShownLogs {
@@ -49,7 +49,7 @@ export class ShownLogs {
 
   moved(log: ShownLog): void {
     const key = log.next;
-    if (key !== END && key !== this.#places.get(log)) this.#order.add({ key, log });
+    if (key !== LAST_PLACE && key !== this.#places.get(log)) this.#order.add({ key, log });
     this.#places.set(log, key);
     if (log.entries.length > 0) this.#filled.add(log);
     else this.#filled.delete(log);

@@ -21,8 +21,8 @@ import { readRecords, type StoredTask } from "../read/task-reader.ts";
 import { isFinal } from "../records/state.ts";
 import { isForgotten } from "./forgotten-steps.ts";
 import {
-  decodeHead,
-  decodePart,
+  decodeStreamHead,
+  decodeStreamPart,
   type PartBelow,
   readStreams,
   type StoredStreams,
@@ -98,8 +98,8 @@ export class ShownTask {
   }
 
   /**
-   * Takes a new version of its head or of a part's record from a watch that has missed none. Returns
-   * the id of a part that has changed. It becomes stale if the entry may stand for more than itself.
+   * Takes its head or a part's record from a watch that has missed none. Returns the id of a part
+   * that has changed. It becomes stale if the entry may stand for more than itself.
    */
   apply(entry: Entry): string | undefined {
     const { streams, prefix = "" } = this;
@@ -108,11 +108,11 @@ export class ShownTask {
     const id = entry.key.slice(streamHeadKey(prefix).length);
     if (id === "") {
       // The head is written with each record. Only a change of it can stand for deletions.
-      if (factsOf(decodeHead(entry.value)) !== factsOf(streams.head)) this.markStale();
+      if (factsOf(decodeStreamHead(entry.value)) !== factsOf(streams.head)) this.markStale();
       else streams.headRevision = entry.modRevision;
       return undefined;
     }
-    const record = decodePart(entry.value);
+    const record = decodeStreamPart(entry.value);
     if (record.below) return void this.markStale();
     streams.parts.set(id, record);
     streams.records.set(id, entry);

@@ -93,10 +93,10 @@ export interface StreamEntry {
 }
 
 /** Reads the head of a task's streams. */
-export const decodeHead: Decoder<StreamHead> = decoder(COMMON, HEAD);
+export const decodeStreamHead: Decoder<StreamHead> = decoder(COMMON, HEAD);
 
 /** Reads the record of a part. */
-export const decodePart: Decoder<StreamPartRecord> = decoder(COMMON, PART);
+export const decodeStreamPart: Decoder<StreamPartRecord> = decoder(COMMON, PART);
 
 /** Reads an entry of a stream. */
 export const decodeStreamEntry: Decoder<StreamEntry> = decoder(COMMON, { count: "whole" });
@@ -118,9 +118,9 @@ export async function readStreams(store: Store, prefix: string): Promise<StoredS
   const head = entries[0]?.key === headKey ? entries.shift() : undefined;
   const records = new Map(entries.map((entry) => [entry.key.slice(headKey.length), entry]));
   return {
-    head: head && decodeHead(head.value),
+    head: head && decodeStreamHead(head.value),
     headRevision: head?.modRevision ?? 0,
-    parts: new Map([...records].map(([id, { value }]) => [id, decodePart(value)])),
+    parts: new Map([...records].map(([id, { value }]) => [id, decodeStreamPart(value)])),
     records,
     revision,
   };
@@ -132,7 +132,7 @@ export async function readStreamHead(
   prefix: string,
 ): Promise<StreamHead | undefined> {
   const entry = await store.get(streamHeadKey(prefix));
-  return entry && decodeHead(entry.value);
+  return entry && decodeStreamHead(entry.value);
 }
 
 /** The floor of a stream; `undefined` if the task has no such stream. */
