@@ -92,19 +92,22 @@ export interface StreamEntry {
   readonly values?: unknown;
 }
 
-const decodeHead: Decoder<StreamHead> = decoder(COMMON, HEAD);
-const decodePart: Decoder<StreamPartRecord> = decoder(COMMON, PART);
+/** Reads the head of a task's streams. */
+export const decodeStreamHead: Decoder<StreamHead> = decoder(COMMON, HEAD);
+
+/** Reads the record of a part. */
+export const decodeStreamPart: Decoder<StreamPartRecord> = decoder(COMMON, PART);
 
 /** Reads an entry of a stream. */
 export const decodeStreamEntry: Decoder<StreamEntry> = decoder(COMMON, { count: "whole" });
 
-/** The head of a task's streams and their parts, oldest first, as of one revision. */
+/** The head of a task's streams and their parts, oldest first, as of `revision` or later. */
 export interface StoredStreams {
   readonly head: StreamHead | undefined;
-  readonly headRevision: Revision;
-  readonly parts: ReadonlyMap<string, StreamPartRecord>;
+  headRevision: Revision;
+  readonly parts: Map<string, StreamPartRecord>;
   /** The entries from which the parts were read. */
-  readonly records: ReadonlyMap<string, Entry>;
+  readonly records: Map<string, Entry>;
   readonly revision: Revision;
 }
 
@@ -115,9 +118,9 @@ export async function readStreams(store: Store, prefix: string): Promise<StoredS
   const head = entries[0]?.key === headKey ? entries.shift() : undefined;
   const records = new Map(entries.map((entry) => [entry.key.slice(headKey.length), entry]));
   return {
-    head: head && decodeHead(head.value),
+    head: head && decodeStreamHead(head.value),
     headRevision: head?.modRevision ?? 0,
-    parts: new Map([...records].map(([id, { value }]) => [id, decodePart(value)])),
+    parts: new Map([...records].map(([id, { value }]) => [id, decodeStreamPart(value)])),
     records,
     revision,
   };
@@ -129,7 +132,7 @@ export async function readStreamHead(
   prefix: string,
 ): Promise<StreamHead | undefined> {
   const entry = await store.get(streamHeadKey(prefix));
-  return entry && decodeHead(entry.value);
+  return entry && decodeStreamHead(entry.value);
 }
 
 /** The floor of a stream; `undefined` if the task has no such stream. */
