@@ -3,6 +3,7 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { durationMs } from "../base/time/duration.ts";
 import { requireInteger, requireKnownKeys, requireText, shown } from "../base/values/options.ts";
+import { unmarked } from "../client/chat-parts.ts";
 import type { Duration, StoredRetryOptions } from "../index.ts";
 import { defineStream } from "../task/define/stream.ts";
 import { ai, type SdkCall, validated } from "./sdk.ts";
@@ -140,7 +141,9 @@ export async function sdkCallOf(given: object): Promise<SdkCall & { messages: ai
 async function converted(given: object, tools = Object(given).tools): Promise<SdkCall> {
   const { messages } = Object(given);
   const isUi = Array.isArray(messages) && messages.some((message) => "parts" in Object(message));
-  const models = isUi && { messages: await ai.convertToModelMessages(messages, { tools }) };
+  const models = isUi && {
+    messages: await ai.convertToModelMessages(messages.map(unmarked), { tools }),
+  };
   return { ...given, ...models } as SdkCall;
 }
 

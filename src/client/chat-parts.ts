@@ -71,6 +71,18 @@ export function hidden<Part extends Typed>(part: Part): Part {
   return { ...part, providerMetadata: { ...providerMetadata, etask: { hidden: true } } };
 }
 
+/** A stored message as a model gets it: without the marks of {@link hidden}. */
+export function unmarked<Message>(message: Message): Message {
+  const { parts } = Object(message);
+  if (!Array.isArray(parts)) return message;
+  const bare = parts.map((part) => {
+    const { etask, ...others } = part?.providerMetadata ?? {};
+    if (!etask) return part;
+    return { ...part, providerMetadata: Object.keys(others).length > 0 ? others : undefined };
+  });
+  return { ...message, parts: bare };
+}
+
 /** A stored message as pages may get it. */
 export function withoutHidden<Message extends object>(message: Message): Message {
   const { parts } = Object(message);

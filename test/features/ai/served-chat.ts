@@ -93,7 +93,8 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
     },
   });
   const app = await createApp({ store: setup.store ?? "memory:", tasks: [turn] });
-  await app.createWorker().start();
+  let worker = app.createWorker({ drain: 0 });
+  await worker.start();
   const chats = createChatHandler(app, {
     secret: SECRET,
     authorize: (request) => request.headers.get("x-user") ?? false,
@@ -114,6 +115,12 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
   const ends: (() => unknown)[] = [];
   return {
     ...{ app, api, chats, rows },
+    /** Cuts off the running turns, which another worker continues. */
+    async replaceWorker() {
+      await worker.stop();
+      worker = app.createWorker({ drain: 0 });
+      await worker.start();
+    },
     turns: async () => (await app.tasks.list({ name: "turn" })).items,
     open({ user = "ada", follows = true } = {}) {
       const transport = new DurableChatTransport({ api, headers: { "x-user": user } });
