@@ -5,7 +5,7 @@
 
 import { isAddition, isReasoning, isTransient, unpacked } from "../client/chat-parts.ts";
 import { CHAT_STREAM, type ChatChunk, chatChunks, piecesOf } from "../client/chat-stream.ts";
-import type { StreamWriter, TaskContext } from "../index.ts";
+import type { StreamEvent, StreamWriter, TaskContext } from "../index.ts";
 import type { RunAgentOptions } from "./options.ts";
 import type { ai } from "./sdk.ts";
 import { storedEvents } from "./stream-copy.ts";
@@ -18,6 +18,8 @@ const UNSHOWN_STREAM = "etask.unshown";
 const HIDDEN = { type: "etask-hidden" };
 /** What follows was written after `runAgent` had returned. */
 const RETURNED = { type: "etask-returned" };
+/** What precedes belongs to a message that has no stream. */
+const CLAIMED = "etask-claimed";
 
 /** A value of {@link UNSHOWN_STREAM}. */
 interface Unshown {
@@ -119,12 +121,25 @@ export class Transcript {
     return shown.flatMap((chunk) => (chunk.type === HIDDEN.type ? (parts.shift() ?? []) : chunk));
   }
 
+  /** Without a stream: the app's chunks in the chat's stream that no other message has. */
+  async #unclaimed(): Promise<Chunk[]> {
+    let events: StreamEvent[] = [];
+    for (const event of await storedEvents(this.#ctx, CHAT_STREAM)) {
+      const { type, messageId } = Object(event.type === "chunk" && event.value);
+      if (type === "start") return [];
+      if (type === CLAIMED && messageId === this.id) break;
+      if (type === CLAIMED) events = [];
+      else events.push(event);
+    }
+    const chunks = chatChunks(events).filter(isAddition);
+    const claim = { type: CLAIMED, messageId: this.id };
+    if (chunks.length > 0) await this.#ctx.stream(CHAT_STREAM).write(claim);
+    return chunks;
+  }
+
   /** Without a stream: puts each of the app's chunks before the model call that followed it. */
   async #withAdded(own: readonly Chunk[]): Promise<Chunk[]> {
-    const chat = chatChunks(await storedEvents(this.#ctx, CHAT_STREAM));
-    const chunks: Chunk[] = chat.some(({ type }) => type === "start")
-      ? []
-      : chat.filter(isAddition);
+    const chunks: Chunk[] = await this.#unclaimed();
     const added = await this.#readUnshown();
     let [responses, next] = [0, 0];
     for (const chunk of own) {

@@ -171,7 +171,53 @@ test("a task that runs as a tool adds its data parts, without those of a failed 
   expect(dataOf((await t.until((await turn.delay(undefined)).result())).message)).toEqual([2]);
 });
 
-test("each call has its own parts, also those of callbacks; finish has all usage", async () => {
+const STREAMS = ["chat", false] as const;
+
+test.each(STREAMS)("a stop keeps the parts of a running tool; stream: %s", async (stream) => {
+  const [saved, written] = [[] as ai.UIMessage[], createDeferred<void>()];
+  const execute = async (_: object, call: ai.ToolExecutionOptions<unknown>): Promise<void> => {
+    await messageWriter(call).write({ type: "data-card", data: "half" });
+    written.resolve();
+    await once(call.abortSignal as AbortSignal, "abort");
+    throw new Error("Stopped");
+  };
+  const tools = { slow: ai.tool({ inputSchema, execute }) };
+  const options = { stream, save: (message: ai.UIMessage) => saved.push(message) };
+  const turn = defineTask({
+    name: "turn",
+    run: (_: undefined, ctx) =>
+      runAgent(ctx, { model: scriptedModel([["slow"]]), prompt, tools }, options),
+  });
+  await using t = await testApp({ tasks: [turn], logger: false });
+  const task = await turn.delay(undefined);
+  await t.until(written.promise);
+  await t.app.tasks.cancel(task.id);
+  await t.until(task.settle());
+  expect(saved.map(dataOf)).toEqual([["half"]]);
+});
+
+test.each(STREAMS)("a failed turn keeps what its catch writes; stream: %s", async (stream) => {
+  const saved: ai.UIMessage[] = [];
+  const prepareStep = () => Promise.reject(new Error("No model today"));
+  const turn = defineTask({
+    name: "turn",
+    retry: { attempts: 1 },
+    async run(_: undefined, ctx) {
+      try {
+        const call = { model: scriptedModel([]), prompt, prepareStep };
+        await runAgent(ctx, call, { stream, save: (message) => saved.push(message) });
+      } catch (error) {
+        await messageWriter(ctx).write({ type: "data-note", data: "sorry" });
+        throw error;
+      }
+    },
+  });
+  await using t = await testApp({ tasks: [turn], logger: false });
+  await t.until((await turn.delay(undefined)).settle());
+  expect(saved.map(dataOf)).toEqual([["sorry"]]);
+});
+
+test.each(STREAMS)("each call has its callbacks' parts, and all usage; stream: %s", async (stream) => {
   const turn = defineTask({
     name: "turn",
     async run(_: undefined, ctx) {
@@ -182,6 +228,7 @@ test("each call has its own parts, also those of callbacks; finish has all usage
         const call = { model: scriptedModel([["look"]]), prompt, tools, stopWhen, onEnd };
         const { message } = await runAgent(ctx, call, {
           as,
+          stream,
           messageMetadata: ({ part }) =>
             part.type === "finish" ? { tokens: part.totalUsage.totalTokens } : undefined,
         });
