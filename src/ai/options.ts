@@ -40,9 +40,9 @@ export interface RunAgentOptions<Message extends ai.UIMessage = ai.UIMessage> {
   readonly sendReasoning?: boolean;
   /** `false`: the model's sources are neither shown nor saved. Default `true`. */
   readonly sendSources?: boolean;
-  /** Returns the text that is shown and saved for a tool's error. This turn's model gets the error. */
+  /** Returns the text to show and save for a tool's error. This turn's model gets the error. */
   readonly onError?: (error: unknown) => string;
-  /** Whether `onError`, or a fixed text, replaces a tool's error. Default: if `onError` is given. */
+  /** Whether `onError` or a fixed text replaces a tool's error. Default: if `onError` is set. */
   readonly redactToolErrors?: boolean;
 }
 

@@ -1,8 +1,6 @@
 /** Builds the message of a turn from its transcript, and passes it to `save`. */
 
 import { hidden, isReasoning, isTransient } from "../client/chat-parts.ts";
-import { StepMisusedError } from "../task/define/steps.ts";
-import { currentContext } from "../worker/steps/engine/scope.ts";
 import { uiMessageOf } from "./message.ts";
 import type { ai } from "./sdk.ts";
 import type { Turn } from "./turn.ts";
@@ -42,7 +40,7 @@ export class SavedMessage {
       if (hasContent) await turn.options.save?.(message);
     };
     const undoing = { undo, undoIfUnsure: true, undoRetry: SAVE_RETRY } as const;
-    // A manual retry repeats an undone step. Nothing waits for this one, so the rest stays as it was.
+    // A manual retry repeats an undone step. Nothing depends on this one, so the rest stays.
     this.#partial = turn.ctx.step(turn.name("partial"), () => {}, undoing);
     this.#partial.catch(() => {});
   }
@@ -69,7 +67,6 @@ export class SavedMessage {
     return (chunk) => {
       const whole = this.#whole;
       if (!whole || isTransient(chunk)) return write(chunk);
-      if (options.save && currentContext()?.call) throw new StepMisusedError(LATE_IN_STEP);
       if (this.#added === 0) transcript.markReturn();
       this.#added += 1;
       const written = write(chunk);
@@ -99,7 +96,3 @@ export class SavedMessage {
     return { ...message, parts };
   }
 }
-
-const LATE_IN_STEP =
-  "A step wrote to a message after runAgent had saved it. Return the data from the step, and " +
-  "then await writer.write outside of it.";

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { messageWriter, type RunAgentOptions, runAgent, taskTool } from "../../../src/ai/index.ts";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
-import { defineTask, type TaskContext } from "../../../src/index.ts";
+import { createApp, defineTask, type TaskContext } from "../../../src/index.ts";
 import { createSeededRandom, runHandler, testApp } from "../../../src/testing/index.ts";
 import { scriptedModel } from "./scripted-model.ts";
 import { createPlainChat as createChat, serveChat } from "./served-chat.ts";
@@ -15,7 +15,8 @@ const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval
 const inputSchema = z.object({});
 const stopWhen = ai.isStepCount(9);
 const KINDS = ["plain", "raw", "flaky", "broken", "asks", "cut"];
-const SEEDS = 9;
+/** In the last two, a tool fails beside one that waits for its approval. */
+const SEEDS = [0, 1, 2, 3, 4, 5, 6, 7, 8, 31, 33];
 
 /** What a user sees of a message. */
 function looksOf(message: ai.UIMessage | undefined) {
@@ -53,7 +54,7 @@ function toolsOf(ctx: TaskContext, tried: Set<string>, kept: Set<string>, restar
   return Object.fromEntries(entries) as ai.ToolSet;
 }
 
-describe.each(Array.from({ length: SEEDS }, (_, seed) => seed))("seed %i", (seed) => {
+describe.each(SEEDS)("seed %i", (seed) => {
   const ending = ["end", "stop", "failure"][seed % 3];
   test(`pages and the saved message agree after the ${ending}`, { timeout: 90_000 }, async () => {
     const random = createSeededRandom(seed);
@@ -188,23 +189,26 @@ test.each(STREAMS)("a stop keeps the parts of a running tool; stream: %s", async
     run: (_: undefined, ctx) =>
       runAgent(ctx, { model: scriptedModel([["slow"]]), prompt, tools }, options),
   });
-  await using t = await testApp({ tasks: [turn], logger: false });
+  await using app = await createApp({ store: "memory:", tasks: [turn], logger: false });
+  await app.createWorker().start();
   const task = await turn.delay(undefined);
-  await t.until(written.promise);
-  await t.app.tasks.cancel(task.id);
-  await t.until(task.settle());
+  await written.promise;
+  await app.tasks.cancel(task.id);
+  await task.settle();
   expect(saved.map(dataOf)).toEqual([["half"]]);
 });
 
 test.each(STREAMS)("a failed turn keeps what its catch writes; stream: %s", async (stream) => {
   const saved: ai.UIMessage[] = [];
-  const prepareStep = () => Promise.reject(new Error("No model today"));
+  const tools = { look: ai.tool({ inputSchema, execute: () => "seen" }) };
+  const prepareStep = ({ stepNumber }: { stepNumber: number }) =>
+    stepNumber === 0 ? undefined : Promise.reject(new Error("No model today"));
   const turn = defineTask({
     name: "turn",
     retry: { attempts: 1 },
     async run(_: undefined, ctx) {
       try {
-        const call = { model: scriptedModel([]), prompt, prepareStep };
+        const call = { model: scriptedModel([["look"]]), prompt, tools, stopWhen, prepareStep };
         await runAgent(ctx, call, { stream, save: (message) => saved.push(message) });
       } catch (error) {
         await messageWriter(ctx).write({ type: "data-note", data: "sorry" });
@@ -215,34 +219,38 @@ test.each(STREAMS)("a failed turn keeps what its catch writes; stream: %s", asyn
   await using t = await testApp({ tasks: [turn], logger: false });
   await t.until((await turn.delay(undefined)).settle());
   expect(saved.map(dataOf)).toEqual([["sorry"]]);
+  expect(saved[0]?.parts).toContainEqual(expect.objectContaining({ output: "seen" }));
 });
 
-test.each(STREAMS)("each call has its callbacks' parts, and all usage; stream: %s", async (stream) => {
-  const turn = defineTask({
-    name: "turn",
-    async run(_: undefined, ctx) {
-      const tools = { look: ai.tool({ inputSchema, execute: () => "seen" }) };
-      const messages = [];
-      for (const as of ["one", "two"]) {
-        const onEnd = () => ctx.stream("chat").write({ type: "data-end", data: as });
-        const call = { model: scriptedModel([["look"]]), prompt, tools, stopWhen, onEnd };
-        const { message } = await runAgent(ctx, call, {
-          as,
-          stream,
-          messageMetadata: ({ part }) =>
-            part.type === "finish" ? { tokens: part.totalUsage.totalTokens } : undefined,
-        });
-        messages.push([dataOf(message), message.metadata]);
-      }
-      return messages;
-    },
-  });
-  await using t = await testApp({ tasks: [turn], logger: false });
-  expect(await t.until((await turn.delay(undefined)).result())).toEqual([
-    [["one"], { tokens: 4 }],
-    [["two"], { tokens: 4 }],
-  ]);
-});
+test.each(STREAMS)(
+  "each call has its callbacks' parts, and all usage; stream: %s",
+  async (stream) => {
+    const turn = defineTask({
+      name: "turn",
+      async run(_: undefined, ctx) {
+        const tools = { look: ai.tool({ inputSchema, execute: () => "seen" }) };
+        const messages = [];
+        for (const as of ["one", "two"]) {
+          const onEnd = () => ctx.stream("chat").write({ type: "data-end", data: as });
+          const call = { model: scriptedModel([["look"]]), prompt, tools, stopWhen, onEnd };
+          const { message } = await runAgent(ctx, call, {
+            as,
+            stream,
+            messageMetadata: ({ part }) =>
+              part.type === "finish" ? { tokens: part.totalUsage.totalTokens } : undefined,
+          });
+          messages.push([dataOf(message), message.metadata]);
+        }
+        return messages;
+      },
+    });
+    await using t = await testApp({ tasks: [turn], logger: false });
+    expect(await t.until((await turn.delay(undefined)).result())).toEqual([
+      [["one"], { tokens: 4 }],
+      [["two"], { tokens: 4 }],
+    ]);
+  },
+);
 
 function handle(run: (ctx: TaskContext) => unknown) {
   return runHandler(defineTask({ name: "turn", run: (_: undefined, ctx) => run(ctx) }), undefined);
@@ -279,6 +287,6 @@ test("a write that could not be saved after the turn is refused", async () => {
       await answer(ctx, { save() {} });
       await then(ctx, () => messageWriter(ctx).write({ type: "data-card", data: 1 }));
     });
-  await expect(late((ctx, write) => ctx.step("card", write))).rejects.toThrow("Return the data");
+  await expect(late((ctx, write) => ctx.step("card", write))).rejects.toThrow("agent:save:1");
   await expect(late((_, write) => void write())).rejects.toThrow("agent:save:1");
 });

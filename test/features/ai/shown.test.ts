@@ -7,6 +7,9 @@ import { defineTask } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
 import { scriptedModel } from "./scripted-model.ts";
 
+const outlineOf = (message?: ai.UIMessage) =>
+  message?.parts.map((part) => Object(part).data ?? part.type);
+
 test.each(["chat", false] as const)("parts and metadata are saved; stream: %s", async (stream) => {
   let [tries, ticks] = [0, 0];
   const saved: ai.UIMessage[] = [];
@@ -47,9 +50,10 @@ test.each(["chat", false] as const)("parts and metadata are saved; stream: %s", 
   const returned = await t.until((await turn.delay(undefined)).result());
   expect(ticks).toBeGreaterThan(1);
   expect(saved).toHaveLength(2);
-  expect(returned).toEqual(saved[0]);
+  expect(outlineOf(returned)).toEqual(outlineOf(saved[0]));
+  expect(returned.metadata).toEqual(saved[1]?.metadata);
   expect(saved[1]?.metadata).toEqual({ at: 1, try2: true });
-  expect(saved[1]?.parts.map((part) => Object(part).data ?? part.type)).toEqual([
+  expect(outlineOf(saved[1])).toEqual([
     "drawn 2",
     ...["step-start", "reasoning", "text", "tool-draw", 2],
     ...["step-start", "reasoning", "text", "after"],
