@@ -12,9 +12,9 @@ import {
 } from "./approvals.ts";
 import { ModelSteps } from "./model-steps.ts";
 import type { AgentResult } from "./options.ts";
+import { RecordedTools } from "./recorded-tools.ts";
 import { LIVE } from "./response.ts";
 import { ai, jsonCopy, type SdkCall, type SdkPart } from "./sdk.ts";
-import { durableRepair, durableTools } from "./tool-steps.ts";
 import type { Turn } from "./turn.ts";
 import { UiChunks } from "./ui-chunks.ts";
 
@@ -40,6 +40,7 @@ export class AgentLoop {
   /** The chunks of the message, without those of a model call that is not recorded. */
   readonly chunks: ai.UIMessageChunk[] = [];
   readonly #turn: Turn;
+  readonly #tools: RecordedTools;
   readonly #models: ModelSteps;
   readonly #ui: UiChunks;
   /** The steps and messages of the calls that have ended. */
@@ -53,7 +54,8 @@ export class AgentLoop {
 
   constructor(turn: Turn) {
     this.#turn = turn;
-    this.#models = new ModelSteps(turn);
+    this.#tools = new RecordedTools(turn);
+    this.#models = new ModelSteps(turn, this.#tools);
     this.#ui = new UiChunks(turn);
     this.#carried = { messages: turn.call.messages ?? [] };
   }
@@ -63,9 +65,8 @@ export class AgentLoop {
     const settings = {
       ...turn.call,
       ...TAKEN_OVER,
-      tools: durableTools(turn),
+      ...this.#tools.settings,
       toolApproval: durablePolicy(turn),
-      repairToolCall: durableRepair(turn),
       experimental_download: turn.downloads.note,
       prepareStep: (request: StepRequest) => this.#prepare(request),
       stopWhen: ({ steps }: { steps: Step[] }) => this.#stops([...this.#steps, ...steps]),
@@ -84,7 +85,8 @@ export class AgentLoop {
       await turn.callbacks.idle;
       if (requests.length === 0 || !canResume(last, requests)) {
         const isParsed = last.finishReason === "stop" && !this.#isStopping;
-        const whole = this.#result(last, isParsed ? await result.output : undefined);
+        const output = isParsed ? await this.#models.output(last, () => result.output) : undefined;
+        const whole = this.#result(last, output);
         await turn.callbacks.end(this.#steps, whole.responseMessages);
         return whole;
       }
@@ -102,6 +104,7 @@ export class AgentLoop {
       throw STOP;
     }
     await this.#turn.callbacks.idle;
+    this.#tools.reset();
     const { prepareStep, messages: initialMessages } = this.#turn.call;
     const steps = [...this.#steps, ...request.steps];
     const prepared = await prepareStep?.({
@@ -143,7 +146,8 @@ export class AgentLoop {
         this.#approvalIds.set(part.approvalId, approvalId);
         part = { ...part, approvalId };
       }
-      const chunk = this.#ui.of(part);
+      const shown = this.#tools.asShown(part);
+      const chunk = this.#ui.of(shown.part, shown.tools);
       if (chunk) await this.#show(chunk);
     }
     return requests;
