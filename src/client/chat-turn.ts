@@ -69,6 +69,8 @@ export class TurnView {
     for await (const event of events) {
       const chunks = log.add(event);
       if (!chunks && this.#page && !this.#skips) return this.#lose(new Error(OUTDATED), true);
+      // A tool that has failed beside a waiting one loses its data parts during the wait.
+      if (!this.#page && event.type === "reset" && chunks?.length !== 0) return onOutdated(false);
       for (const chunk of chunks ?? []) {
         if (this.#page) this.#show(chunk);
         else if (chunk.type === "tool-approval-response" && !this.#answered.has(chunk.approvalId)) {
