@@ -3,6 +3,7 @@
 import { InvalidOptionsError } from "../base/errors.ts";
 import { durationMs } from "../base/time/duration.ts";
 import { requireInteger, requireKnownKeys, requireText, shown } from "../base/values/options.ts";
+import { unmarked } from "../client/chat-parts.ts";
 import type { Duration, StoredRetryOptions } from "../index.ts";
 import { defineStream } from "../task/define/stream.ts";
 import { ai, type SdkCall, validated } from "./sdk.ts";
@@ -40,9 +41,9 @@ export interface RunAgentOptions<Message extends ai.UIMessage = ai.UIMessage> {
   readonly sendReasoning?: boolean;
   /** `false`: the model's sources are neither shown nor saved. Default `true`. */
   readonly sendSources?: boolean;
-  /** Returns the text that is shown and saved for a tool's error. This turn's model gets the error. */
+  /** Returns the text to show and save for a tool's error. This turn's model gets the error. */
   readonly onError?: (error: unknown) => string;
-  /** Whether `onError`, or a fixed text, replaces a tool's error. Default: if `onError` is given. */
+  /** Whether `onError` or a fixed text replaces a tool's error. Default: if `onError` is set. */
   readonly redactToolErrors?: boolean;
 }
 
@@ -142,7 +143,7 @@ async function converted(given: object, tools = Object(given).tools): Promise<Sd
   const { messages } = Object(given);
   const isUi = Array.isArray(messages) && messages.some((message) => "parts" in Object(message));
   if (!isUi) return { ...given } as SdkCall;
-  const models = await ai.convertToModelMessages(validHistory(messages), { tools });
+  const models = await ai.convertToModelMessages(validHistory(messages.map(unmarked)), { tools });
   return { ...given, messages: models } as SdkCall;
 }
 
