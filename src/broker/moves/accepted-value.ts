@@ -6,7 +6,8 @@ import { decodeMail, decodeSent } from "../../task/records/mail.ts";
 import { keyOfSent } from "./signal.ts";
 
 /**
- * The value of the signal with this name and id, which was stored at `revision`.
+ * The value of the signal with this name and id, which was stored at `revision`, if that is known.
+ * `undefined` if none was sent.
  *
  * @throws HistoryLostError (`HISTORY_LOST`) if the task has read it, and that revision is too old.
  */
@@ -14,12 +15,13 @@ export async function acceptedValue(
   store: Store,
   task: string,
   signal: { readonly name: string; readonly id: string },
-  revision: Revision,
+  revision?: Revision,
 ): Promise<unknown> {
   const sent = await store.get(keyOfSent(task, { ...signal, value: undefined }));
   const key = sent && decodeSent(sent.value).key;
-  if (key === undefined) return undefined;
-  const then = async () => (await store.range(keyRange(key), { revision })).entries[0];
+  if (!sent || key === undefined) return undefined;
+  const stored = { revision: revision ?? sent.modRevision };
+  const then = async () => (await store.range(keyRange(key), stored)).entries[0];
   const mail = (await store.get(key)) ?? (await then());
   return mail && decodeMail(mail.value).value;
 }

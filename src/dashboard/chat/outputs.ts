@@ -5,7 +5,6 @@ import type { App } from "../../app/app.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { acceptedValue } from "../../broker/moves/accepted-value.ts";
-import { keyOfSent } from "../../broker/moves/signal.ts";
 import { isResult } from "../../client/chat-calls.ts";
 import {
   type BrowserCall,
@@ -61,15 +60,13 @@ function resultOf({ toolCallId }: BrowserCall, chunks: readonly ChatChunk[]) {
 }
 
 async function sentResult(app: App, taskId: string, { id, toolCallId }: BrowserCall) {
-  const { store } = app.services;
   const signal = { name: outputSignal(id), id };
-  const sent = await store.get(keyOfSent(taskId, { ...signal, value: undefined }));
-  if (!sent) return undefined;
-  const answer = await acceptedValue(store, taskId, signal, sent.modRevision).catch((error) => {
-    // The worker has read it, so the stream is about to show it.
+  const answer = await acceptedValue(app.services.store, taskId, signal).catch((error) => {
     if (!isEtaskError(error) || error.code !== "HISTORY_LOST") throw error;
+    // A worker has read it, so the stream is about to show it.
+    return {};
   });
-  return outputChunk(toolCallId, Object(answer));
+  return answer === undefined ? undefined : outputChunk(toolCallId, Object(answer));
 }
 
 function requireOutput(given: unknown): BrowserOutput {
