@@ -213,6 +213,7 @@ export class DurableChatTransport {
       events: readerOfFrames(() => subscribe(this.#options.api, tokens, query, { signal })),
       answered: activity.answered,
       own,
+      shownParts: activity.lastView?.addingParts,
       disconnect,
       isFollowed: () => activity.follower !== undefined,
       lastChunks: () => {

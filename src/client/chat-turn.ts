@@ -1,6 +1,7 @@
 /** Shows one turn in `useChat`: a stream of chunks until the turn ends or needs a person. */
 
 import { isResult, OpenCalls } from "./chat-calls.ts";
+import { isAddition } from "./chat-parts.ts";
 import { browserCallsIn, type ChatChunk, ChatLog, subjectOf } from "./chat-stream.ts";
 import { waitOrAbort } from "./events.ts";
 import type { StreamReader } from "./follow-task.ts";
@@ -19,6 +20,8 @@ export interface TurnReading {
   readonly answered: readonly ChatChunk[];
   /** Those that the page has just given. It already shows the turn up to the pause for them. */
   readonly own: readonly ChatChunk[];
+  /** The `addingParts` of the view that has shown the turn up to that pause. */
+  readonly shownParts: ReadonlySet<string> | undefined;
   /** Whether somebody loads the chat again when the page is outdated. */
   isFollowed(): boolean;
   /** What the page gets after all other chunks. */
@@ -35,6 +38,8 @@ export interface TurnReading {
 export class TurnView {
   readonly stream: ReadableStream<ChatChunk>;
   readonly calls: OpenCalls = new OpenCalls();
+  /** The parts of the stream whose data parts or metadata the page shows. */
+  readonly addingParts: Set<string> = new Set();
   readonly #reading: TurnReading;
   readonly #answered: Map<unknown, ChatChunk>;
   /** The approvals and outputs that were requested, and are not in the stream so far. */
@@ -82,12 +87,16 @@ export class TurnView {
       if (!chunks && this.#page && !this.#skips) return this.#lose(new Error(OUTDATED), true);
       // A tool that has failed beside a waiting one loses its data parts during the wait.
       if (!this.#page && event.type === "reset" && chunks?.length !== 0) return onOutdated(false);
+      if (this.#page && event.type === "reset") this.addingParts.delete(event.part);
+      else if (this.#page && chunks?.some(isAddition)) this.addingParts.add(event.part);
+      const wasSkipping = this.#skips;
       for (const chunk of chunks ?? []) {
         if (this.#page) this.#show(chunk);
         else if (this.#isAnswer(chunk) && !this.#answered.has(subjectOf(chunk))) {
           return onOutdated(false);
         }
       }
+      if (wasSkipping && !this.#skips && this.#hasMissedReset()) return onOutdated(false);
       if (!this.#page && !isFollowed()) return;
     }
     if (!events.ended) return;
@@ -96,6 +105,12 @@ export class TurnView {
     if (events.ended === "succeeded") this.#close([]);
     if (hasFailed) this.#close([{ type: "error", errorText: TURN_FAILED }]);
     onOutdated(isShown);
+  }
+
+  /** A page that answers at once has left the last view before that could read the reset. */
+  #hasMissedReset(): boolean {
+    const { shownParts = [], isFollowed } = this.#reading;
+    return isFollowed() && [...shownParts].some((part) => !this.addingParts.has(part));
   }
 
   #isAnswer(chunk: ChatChunk): boolean {

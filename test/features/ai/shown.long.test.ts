@@ -15,7 +15,8 @@ const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval
 const inputSchema = z.object({});
 const stopWhen = ai.isStepCount(9);
 const KINDS = ["plain", "raw", "flaky", "broken", "asks", "cut"];
-const SEEDS = [0, 1, 2, 3, 4, 5, 6, 7, 8];
+/** In the last two, a tool fails beside one that waits for its approval. */
+const SEEDS = [0, 1, 2, 3, 4, 5, 6, 7, 8, 31, 33];
 
 /** What a user sees of a message. */
 function looksOf(message: ai.UIMessage | undefined) {
