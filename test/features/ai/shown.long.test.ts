@@ -99,6 +99,8 @@ describe.each(SEEDS)("seed %i", (seed) => {
       return live.screen().at(-1);
     }).toContain("The end");
     await restarts;
+    // A page that cannot take a part back loads the answer again.
+    await poll(() => JSON.stringify(live.lastMessage)).toMatch(/^(?!.*lost).*The end/);
     const shown = looksOf(live.lastMessage);
     const late = served.open();
     await poll(() => looksOf(late.lastMessage)).toEqual(shown);
