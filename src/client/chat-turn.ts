@@ -21,7 +21,7 @@ export interface TurnReading {
   /** Those that the page has just given. It already shows the turn up to the pause for them. */
   readonly own: readonly ChatChunk[];
   /** The `addingParts` of the view that has shown the turn up to that pause. */
-  readonly shownParts: ReadonlySet<string> | undefined;
+  readonly shownParts?: ReadonlySet<string> | undefined;
   /** Whether somebody loads the chat again when the page is outdated. */
   isFollowed(): boolean;
   /** What the page gets after all other chunks. */
