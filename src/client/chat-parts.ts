@@ -77,7 +77,7 @@ export function unmarked<Message>(message: Message): Message {
   if (!Array.isArray(parts)) return message;
   const bare = parts.map((part) => {
     const { etask, ...others } = part?.providerMetadata ?? {};
-    if (!etask) return part;
+    if (!etask?.hidden) return part;
     return { ...part, providerMetadata: Object.keys(others).length > 0 ? others : undefined };
   });
   return { ...message, parts: bare };
