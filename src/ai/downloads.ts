@@ -1,11 +1,16 @@
 /** Moves the SDK's downloads into the step of a model call. In a replay, a URL may be gone. */
 
-import { ai, type ModelParams, type ModelPart } from "./sdk.ts";
+import { ai, type Model, type ModelParams, type ModelPart } from "./sdk.ts";
+
+type Prompt = ModelParams["prompt"];
+type Answer = Awaited<ReturnType<Model["doStream"]>>;
 
 /** The fields under which a prompt can have files. */
 const NESTING = ["content", "output", "value"];
 
 const ATTACHMENT_BYTES_MAX = 32 * 2 ** 20;
+const GONE = { type: "text", text: "[The attached file is no longer available.]" };
+const TEMPORARY_STATUSES = [408, 409, 425, 429];
 
 /** For a URL that `allowUrl` of a chat has allowed. It has not seen where a redirect leads. */
 function attachmentDownload(): ai.Experimental_DownloadFunction {
@@ -26,6 +31,8 @@ export class Downloads {
   readonly #own: ai.Experimental_DownloadFunction | undefined;
   /** By URL: whether the model can fetch it. */
   readonly #wanted = new Map<string, boolean>();
+  /** The URLs of earlier attachments that cannot be fetched for good, and so are left out. */
+  readonly #gone = new Set<string>();
 
   constructor(own?: ai.Experimental_DownloadFunction) {
     this.#own = own;
@@ -39,8 +46,42 @@ export class Downloads {
     });
 
   /** The prompt with the files that the SDK has asked for. */
-  async prompt({ prompt }: ModelParams, signal: AbortSignal): Promise<ModelParams["prompt"]> {
-    return this.#wanted.size === 0 ? prompt : ((await this.#within(prompt, signal)) as never);
+  async prompt({ prompt }: ModelParams, signal: AbortSignal): Promise<Prompt> {
+    if (this.#wanted.size === 0) return prompt;
+    const earlier = earlierAttachments(prompt);
+    return withFiles(prompt, async (part) => {
+      const isSupported = this.#wanted.get(urlOf(part));
+      if (isSupported === undefined) return part;
+      if (!earlier.has(part)) return this.#file(part, isSupported, signal);
+      if (this.#gone.has(urlOf(part))) return GONE;
+      return this.#file(part, isSupported, signal).catch((error) => {
+        if (!this.#isLasting(error)) throw error;
+        this.#gone.add(urlOf(part));
+        return GONE;
+      });
+    });
+  }
+
+  /**
+   * Calls the model. A provider that fetches files itself does not say which one is gone. So after
+   * a refusal the worker tries the earlier attachments, and asks again without those that are.
+   */
+  async send(model: Model, params: ModelParams & { abortSignal: AbortSignal }): Promise<Answer> {
+    try {
+      return await model.doStream(params);
+    } catch (refusal) {
+      if (!isRefusal(refusal)) throw refusal;
+      const gone = new Set<object>();
+      for (const part of earlierAttachments(params.prompt)) {
+        await this.#file(part, false, params.abortSignal).catch((error) => {
+          if (isRefusal(error)) gone.add(part);
+        });
+      }
+      if (gone.size === 0) throw refusal;
+      for (const part of gone) this.#gone.add(urlOf(part));
+      const prompt = await withFiles(params.prompt, (part) => (gone.has(part) ? GONE : part));
+      return model.doStream({ ...params, prompt });
+    }
   }
 
   /** A part of a response, with its file if that has come as a URL. */
@@ -49,23 +90,52 @@ export class Downloads {
     return isUrl ? ((await this.#file(part, false, signal)) as ModelPart) : part;
   }
 
-  async #within(value: unknown, signal: AbortSignal): Promise<unknown> {
-    if (Array.isArray(value)) return Promise.all(value.map((each) => this.#within(each, signal)));
-    const node = Object(value);
-    const isSupported = node.type === "file" ? this.#wanted.get(node.data?.url?.href) : undefined;
-    if (isSupported !== undefined) return this.#file(node, isSupported, signal);
-    const field = node.type === "json" ? undefined : NESTING.find((name) => name in node);
-    return field ? { ...node, [field]: await this.#within(node[field], signal) } : value;
+  /** Also a redirect, a refused address and too large a file. A network error has a cause. */
+  #isLasting(error: unknown): boolean {
+    if (isRefusal(error)) return true;
+    if (this.#own || !ai.DownloadError.isInstance(error)) return false;
+    return error.statusCode === undefined ? !error.cause : error.statusCode < 400;
   }
 
   async #file(part: object, isUrlSupportedByModel: boolean, abortSignal: AbortSignal) {
-    const { data, mediaType, providerOptions } = Object(part);
-    const isFromPage = providerOptions?.etask?.fromPage === true;
-    const download = this.#own ?? (isFromPage ? attachmentDownload() : ai.createDownload());
+    const { data, mediaType } = Object(part);
+    const download = this.#own ?? (isFromPage(part) ? attachmentDownload() : ai.createDownload());
     const [file] = await download([{ url: data.url, isUrlSupportedByModel, abortSignal }]);
     if (!file) return part;
     const isFull = /\/[^*]/.test(mediaType);
     const type = isFull ? mediaType : (file.mediaType ?? mediaType);
     return { ...part, mediaType: type, data: { type: "data", data: file.data } };
   }
+}
+
+/** A copy of a prompt, or of a value in it, in which each file is replaced. */
+async function withFiles<Value>(value: Value, replace: (file: object) => unknown): Promise<Value> {
+  if (Array.isArray(value)) {
+    return (await Promise.all(value.map((each) => withFiles(each, replace)))) as Value;
+  }
+  const node = Object(value);
+  if (node.type === "file") return replace(node) as Value;
+  const field = node.type === "json" ? undefined : NESTING.find((name) => name in node);
+  return field ? { ...node, [field]: await withFiles(node[field], replace) } : value;
+}
+
+/** The files that pages have attached as URLs to the questions before the last one. */
+function earlierAttachments(prompt: Prompt): Set<object> {
+  const questions = prompt.filter((message) => message.role === "user").slice(0, -1);
+  const parts = questions.flatMap(({ content }) => content);
+  return new Set(parts.filter((part) => isFromPage(part) && urlOf(part) !== ""));
+}
+
+function isFromPage(part: object): boolean {
+  return Object(part).providerOptions?.etask?.fromPage === true;
+}
+
+function urlOf(part: object): string {
+  return Object(part).data?.url?.href ?? "";
+}
+
+/** Whether a server has answered with a status that says that asking again will not help. */
+function isRefusal(error: unknown): boolean {
+  const { statusCode } = Object(error);
+  return statusCode >= 400 && statusCode < 500 && !TEMPORARY_STATUSES.includes(statusCode);
 }

@@ -40,7 +40,7 @@ export async function tryModel(
     abortSignal.throwIfAborted();
     const prompt = await turn.downloads.prompt(params, abortSignal);
     state = "sent";
-    const { stream } = await model.doStream({ ...params, prompt, abortSignal });
+    const { stream } = await turn.downloads.send(model, { ...params, prompt, abortSignal });
     state = "served";
     await turn.write({ type: "start-step" });
     for await (const given of transformed(stream, turn.call)) {
