@@ -4,18 +4,13 @@
  * it: not before its approval, and not in a replay after its answer.
  */
 
-import { type BrowserOutput, browserCallsIn, type ChatChunk } from "./chat-stream.ts";
+import { type BrowserOutput, browserCallsIn, type ChatChunk, isResult } from "./chat-stream.ts";
 
 /** An output that a page has added. Without an `id`, the turn has not asked for it. */
 export interface AddedOutput {
   readonly id: string | undefined;
   readonly toolCallId: string;
   readonly answer: BrowserOutput;
-}
-
-/** Whether a chunk ends its tool call. */
-export function isResult({ type, preliminary }: ChatChunk): boolean {
-  return type.startsWith("tool-output-") && !preliminary;
 }
 
 /** The calls of one reading of a turn that have no result in its stream. */

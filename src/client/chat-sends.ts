@@ -60,3 +60,8 @@ export function answersIn(
   if (!parts.some((part) => "toolCallId" in part)) throw new Error(NO_ANSWER);
   throw new DOMException("There is nothing new to send.", "AbortError");
 }
+
+/** Whether a browser tool's output is among the answers that the server does not have yet. */
+export function hasOutput(answers: readonly PageAnswer[]): boolean {
+  return answers.some(({ fields }) => fields && "result" in fields);
+}

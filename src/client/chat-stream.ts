@@ -89,7 +89,10 @@ export function chatChunks(events: Iterable<StreamEvent>): ChatChunk[] {
   return log.chunks();
 }
 
-const ENDS_CALL = ["tool-output-available", "tool-output-error", "tool-output-denied"];
+/** Whether a chunk ends its tool call. */
+export function isResult({ type, preliminary }: ChatChunk): boolean {
+  return type.startsWith("tool-output-") && !preliminary;
+}
 
 /** Turns the events of a turn into chunks for the SDK, which knows neither parts nor children. */
 export class ChatLog {
@@ -147,9 +150,7 @@ export class ChatLog {
       this.#stepsOfCalls.set(chunk.toolCallId, String(chunk.step));
       return this.#preview(String(chunk.step));
     }
-    if (ENDS_CALL.includes(chunk.type) && !chunk.preliminary) {
-      this.#calls.delete(this.#stepsOfCalls.get(chunk.toolCallId) ?? "");
-    }
+    if (isResult(chunk)) this.#calls.delete(this.#stepsOfCalls.get(chunk.toolCallId) ?? "");
     return [chunk];
   }
 

@@ -8,7 +8,7 @@ import {
   type OpenedChat,
   type StartedTurn,
 } from "./chat-requests.ts";
-import { answersIn, type PageAnswer, rewriteOf } from "./chat-sends.ts";
+import { answersIn, hasOutput, type PageAnswer, rewriteOf } from "./chat-sends.ts";
 import { CHAT_STREAM, type ChatChunk } from "./chat-stream.ts";
 import { TURN_FAILED, TurnView } from "./chat-turn.ts";
 import { checkClientOptions } from "./events.ts";
@@ -122,6 +122,8 @@ export class DurableChatTransport {
     const answers = message?.role === "assistant" && answersIn(message, lastView?.calls, answered);
     activity.sends += 1;
     activity.refusal = undefined;
+    // If an output is refused, the last view must still notice that of another tab.
+    if (!answers || !hasOutput(answers)) this.#leaveClosedView(activity);
     const sent = this.#whileBusy(activity, () =>
       answers ? this.#answer(call, answers) : this.#send(call, message),
     );
@@ -133,6 +135,7 @@ export class DurableChatTransport {
   reconnectToStream(call: ChatCall): Promise<ChunkStream | null> {
     const activity = this.#activity(call.chatId);
     const { sends, follower } = activity;
+    this.#leaveClosedView(activity);
     return this.#whileBusy(activity, async () => {
       const opened = follower?.takeOpened() ?? (await this.#open(call));
       if (sends !== activity.sends) return null;
@@ -172,10 +175,10 @@ export class DurableChatTransport {
       }
     } catch (error) {
       // Showing the turn again would run `onToolCall` again, whose output would be refused again.
-      const hasOutput = answers.some(({ fields }) => fields && "result" in fields);
-      if (!hasOutput || !turn) this.#recover(call, error, true);
+      if (!hasOutput(answers) || !turn) this.#recover(call, error, true);
       throw error;
     }
+    this.#leaveClosedView(this.#activity(call.chatId));
     const own = answers.map(({ chunk }) => chunk);
     return this.#view(call, { token, id: turn.id }, turn.answered, own);
   }
@@ -230,8 +233,11 @@ export class DurableChatTransport {
     return activity.lastView.stream as ChunkStream;
   }
 
+  #leaveClosedView({ lastView }: Activity): void {
+    if (lastView?.isClosed) lastView.disconnect();
+  }
+
   async #whileBusy<Result>(activity: Activity, work: () => Promise<Result>): Promise<Result> {
-    if (activity.lastView?.isClosed) activity.lastView.disconnect();
     const mark = {};
     activity.busy.add(mark);
     try {

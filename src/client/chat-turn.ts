@@ -1,8 +1,8 @@
 /** Shows one turn in `useChat`: a stream of chunks until the turn ends or needs a person. */
 
-import { isResult, OpenCalls } from "./chat-calls.ts";
+import { OpenCalls } from "./chat-calls.ts";
 import { isAddition } from "./chat-parts.ts";
-import { browserCallsIn, type ChatChunk, ChatLog, subjectOf } from "./chat-stream.ts";
+import { browserCallsIn, type ChatChunk, ChatLog, isResult, subjectOf } from "./chat-stream.ts";
 import { waitOrAbort } from "./events.ts";
 import type { StreamReader } from "./follow-task.ts";
 

@@ -5,12 +5,12 @@ import type { App } from "../../app/app.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { acceptedValue } from "../../broker/moves/accepted-value.ts";
-import { isResult } from "../../client/chat-calls.ts";
 import {
   type BrowserCall,
   type BrowserOutput,
   browserCallsIn,
   type ChatChunk,
+  isResult,
   outputChunk,
   outputSignal,
 } from "../../client/chat-stream.ts";

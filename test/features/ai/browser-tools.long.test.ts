@@ -140,6 +140,31 @@ describe("browser tools in a page", { timeout: 60_000 }, () => {
     expect(tab.ran).toHaveLength(1);
   });
 
+  test("a tab whose output is refused shows another tab's while the turn goes on", async () => {
+    await using served = await serveChat(browserAgent());
+    const owner = open(served);
+    await owner.sendMessage({ text: "locate mail" });
+    const refused = open(served, "x".repeat(300_000), () => true);
+    await poll(() => refused.errors).toEqual([expect.stringMatching(/payloadBytesMax/)]);
+    await owner.answer("locate0", "Bergen");
+    await owner.sendMessage();
+    // A failure would print the large output.
+    await poll(() => refused.screen().at(-1)?.slice(0, 50)).toBe("|[Bergen][approval-requested]");
+    expect([refused.ran, refused.errors.length]).toEqual([["locate0"], 1]);
+  });
+
+  test("an edit replaces a turn that sleeps until the page answers", async () => {
+    await using served = await serveChat(browserAgent(), { handler: { allowEdits: true } });
+    const tab = open(served);
+    await tab.sendMessage({ text: "locate" });
+    const states = async () => (await served.turns()).map(({ state }) => state);
+    await poll(states).toEqual(["scheduled"]);
+    void tab.sendMessage({ text: "weather", messageId: String(tab.messages[0]?.id) });
+    await poll(states).toEqual(["succeeded", "cancelled"]);
+    await poll(tab.screen).toEqual(["weather", "|[sun]|sun"]);
+    expect(tab.errors).toEqual([]);
+  });
+
   test("without browserTool, a tool without execute ends the turn", async () => {
     await using served = await serveChat(browserAgent());
     const tab = open(served, "Bergen");
