@@ -111,10 +111,7 @@ export class NextTaker {
     if (!take) return undefined;
     const beginLater = (attempt: Attempt) =>
       this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#begin(attempt)));
-    // The producer's store goes on after a restore, but this life's take must not.
-    const epoch = this.#deps.store.epochs?.current;
-    const commitTied: Commit = (each) => commit(each === part ? each : tiedTo(epoch, each));
-    const committed = this.#commitWith(take, part, commitTied, beginLater);
+    const committed = this.#commitWith(take, part, commit, beginLater);
     this.#track(committed);
     return committed;
   }
@@ -180,12 +177,13 @@ export class NextTaker {
     commit: Commit,
     begin: (attempt: Attempt) => void,
   ): Promise<PartResult> {
-    const { slots } = this.#deps;
+    const { slots, store } = this.#deps;
     const answered = slots.occupy([take.next.position.queue]);
     this.#deps.occupied();
     let result: PartResult;
     try {
-      result = await commit(take.end.part);
+      // An enqueue or a survivor's outcome goes on after a restore, but this life's take must not.
+      result = await commit(tiedTo(store.epochs?.current, take.end.part));
     } catch (error) {
       answered();
       if (mayBeApplied(error)) this.#track(this.#findOut(take));

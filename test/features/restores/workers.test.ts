@@ -266,3 +266,38 @@ test("an enqueue that waits out the failover is accepted beside a refused outcom
   await world.drive((await world.drive(enqueued)).result());
   await world.until(() => held.signals.length === 3);
 });
+
+test("the outcome of a surviving atMostOnce handler takes no task for the ended life", async () => {
+  await using world = createWorld();
+  const held = gate();
+  const attempts: number[] = [];
+  const format = defineTask({
+    name: "format",
+    atMostOnce: true,
+    run: (_: undefined, ctx) => held.pass(ctx.signal).then(() => Promise.reject(new Error("no"))),
+    onFailed: (_failed, ctx) => void attempts.push(ctx.attempt),
+  });
+  /** The ended life keeps its record for a while, which is all that a take needs. */
+  class SlowToLeave extends PassingStore {
+    override async revoke(lease: LeaseId) {
+      await world.clock.sleep(5_000);
+      return this.below.revoke(lease);
+    }
+  }
+  const { decorate, mark, back } = restorable(world);
+  const app = await world.app([format], { decorate: (store) => new SlowToLeave(decorate(store)) });
+  const worker = app.createWorker({ drain: 0 });
+  await world.drive(format.delay(undefined));
+  await world.drive(worker.start());
+  await world.clock.advance(1_000);
+  mark();
+  const lists = prefixRange(`hand/${worker.id}/`);
+  // The outcome is under way during the outage, together with the take of the hook.
+  const restored = back({ outageMs: 2_000 });
+  held.open();
+  await restored;
+  await world.clock.advance(4_000);
+  expect(world.storage.range(lists, {}).entries).toHaveLength(1);
+  await world.clock.advance(30_000);
+  expect(attempts).toEqual([1]);
+});
