@@ -24,6 +24,12 @@ type StepRequest = Parameters<NonNullable<SdkCall["prepareStep"]>>[0];
 /** Ends a call once its approved tools have run, because `stopWhen` allows no further step. */
 const STOP = new Error("The stop condition is met.");
 
+/**
+ * Stands for a history that an edit has deleted. The SDK refuses an empty one, and a turn that
+ * cannot be replayed cannot be cancelled either. No model gets this message.
+ */
+const DELETED = { role: "user", content: "Deleted" } as const;
+
 /** Settings that the steps apply. The SDK would count replays and waits, or do the work again. */
 const TAKEN_OVER = {
   maxRetries: 0,
@@ -57,7 +63,8 @@ export class AgentLoop {
     this.#tools = new RecordedTools(turn);
     this.#models = new ModelSteps(turn, this.#tools);
     this.#ui = new UiChunks(turn);
-    this.#carried = { messages: turn.call.messages ?? [] };
+    const { messages = [] } = turn.call;
+    this.#carried = { messages: messages.length > 0 ? messages : [DELETED] };
   }
 
   async run(): Promise<Omit<AgentResult<unknown>, "message">> {

@@ -10,6 +10,8 @@ import type { Turn } from "./turn.ts";
 
 type Finish = Extract<ModelPart, { type: "finish" }>;
 
+const NO_MESSAGES = "runAgent got no messages. Store the user's message before its turn starts.";
+
 /** The model call that a step makes. */
 export interface ModelCall {
   readonly model: Model;
@@ -38,6 +40,7 @@ export async function tryModel(
   let failure: { error: unknown } | undefined;
   try {
     abortSignal.throwIfAborted();
+    if (turn.call.messages?.length === 0) throw new FinalError(NO_MESSAGES);
     const prompt = await turn.downloads.prompt(params, abortSignal);
     state = "sent";
     const { stream } = await model.doStream({ ...params, prompt, abortSignal });
