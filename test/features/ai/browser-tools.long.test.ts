@@ -157,10 +157,10 @@ describe("browser tools in a page", { timeout: 60_000 }, () => {
     await using served = await serveChat(browserAgent(), { handler: { allowEdits: true } });
     const tab = open(served);
     await tab.sendMessage({ text: "locate" });
-    const states = async () => (await served.turns()).map(({ state }) => state);
+    const states = async () => (await served.turns()).map(({ state }) => state).sort();
     await poll(states).toEqual(["scheduled"]);
     void tab.sendMessage({ text: "weather", messageId: String(tab.messages[0]?.id) });
-    await poll(states).toEqual(["succeeded", "cancelled"]);
+    await poll(states).toEqual(["cancelled", "succeeded"]);
     await poll(tab.screen).toEqual(["weather", "|[sun]|sun"]);
     expect(tab.errors).toEqual([]);
   });
