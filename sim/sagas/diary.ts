@@ -51,6 +51,9 @@ export class Diary {
   /** Identifies the run to which an attempt belongs. */
   runOf: (id: string, fence: Revision) => string = () => "";
 
+  /** When a task last began a new run. */
+  newRunOf: (id: string) => Revision | undefined = () => undefined;
+
   /** The old tasks for which a new run waits, if every read shows the present. */
   awaitedBy: (id: string) => readonly string[] = () => [];
 

@@ -33,6 +33,8 @@ export class Lineage {
   readonly #now = new Map<string, Edition>();
   readonly #taken = new Map<string, Edition & { readonly generation: number }>();
   readonly #fences = new Map<string, Revision>();
+  /** By task, the revision at which it last began a new run. */
+  readonly newRuns = new Map<string, Revision>();
   /** The tasks that have `removing/{id}`. */
   readonly removing = new Set<string>();
 
@@ -61,6 +63,7 @@ export class Lineage {
     }
     for (const step of steps) this.#noteTake(step);
     const runs = steps.filter((step) => beginsRun(step, specs.get(step.id)));
+    for (const { id, revision } of runs) this.newRuns.set(id, revision);
     return { ...batch, steps, specs, runs };
   }
 

@@ -135,9 +135,11 @@ async function execute(id: string, operation: Operation, doer: Doer, enqueue: En
 
 /** `why` must name a task for which a new run waits. */
 async function explain(id: string, { app, ledger: { diary } }: Doer): Promise<void> {
-  const before = diary.awaitedBy(id);
+  const [before, run] = [diary.awaitedBy(id), diary.newRunOf(id)];
   const text = JSON.stringify(await app.tasks.why(id));
   const after = diary.awaitedBy(id);
+  // Between two runs that both wait, the task has ended, and `why` may have seen that.
+  if (diary.newRunOf(id) !== run) return;
   if (!before.some((each) => after.includes(each))) return;
   diary.count("why of a waiting run");
   if ([...before, ...after].some((each) => text.includes(each))) return;

@@ -41,6 +41,7 @@ export class RunsOracle {
     diary.onAnswer = (call, answer) => this.#callers.answered(call, answer, this.#isCalm);
     const readsDiffer = () => network.faults.has("stale") || network.faults.has("restore");
     diary.awaitedBy = (id) => (readsDiffer() ? [] : old.awaitedBy(id));
+    diary.newRunOf = (id) => lineage.newRuns.get(id);
     diary.runOf = (id, fence) => {
       const { born, fresh, generation } = lineage.at(id, fence) ?? {};
       return `${born}#${fresh}#${generation}`;

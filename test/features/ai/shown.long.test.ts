@@ -152,6 +152,41 @@ test("hidden reasoning and a tool's error stay out of the stream, and reach the 
 });
 
 const prompt = "Go";
+
+test.each([
+  [{}, "The password is wrong.", 1],
+  [{ redactToolErrors: true, sendSources: false }, "An error occurred.", 0],
+])("with %j, a tool's error reads %j, beside %d sources", async (options, errorText, sources) => {
+  const source = {
+    type: "source",
+    sourceType: "url",
+    id: "s",
+    url: "https://example.com",
+  } as const;
+  const model = ai.wrapLanguageModel({
+    model: scriptedModel([["broken"]]),
+    middleware: {
+      async wrapStream({ doStream }) {
+        const cited = new TransformStream({ start: (out) => out.enqueue(source) });
+        return { stream: (await doStream()).stream.pipeThrough(cited) };
+      },
+    },
+  });
+  const execute = (): Promise<string> => Promise.reject(new Error("The password is wrong."));
+  const tools = { broken: ai.tool({ inputSchema, execute }) };
+  const turn = defineTask({
+    name: "turn",
+    run: (_: undefined, ctx) => runAgent(ctx, { model, tools, prompt }, options),
+  });
+  await using t = await testApp({ tasks: [turn], logger: false });
+  const handle = await turn.delay(undefined);
+  const { parts } = (await t.until(handle.result())).message;
+  const errors = parts.flatMap((part) => Object(part).errorText ?? []);
+  expect(errors).toEqual([expect.stringContaining(errorText)]);
+  expect(parts.filter(({ type }) => type === "source-url")).toHaveLength(sources);
+  const shown = JSON.stringify(await eventsOf(t.app, handle.id));
+  expect([shown.includes(errorText), shown.includes(source.url)]).toEqual([true, sources > 0]);
+});
 const dataOf = (message: ai.UIMessage) => message.parts.flatMap((part) => Object(part).data ?? []);
 
 test("a task that runs as a tool adds its data parts, without those of a failed attempt", async () => {
