@@ -9,7 +9,7 @@ import { PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
 import { Beat } from "../beat/beat.ts";
 import { LEADER } from "../beat/on-demand.ts";
-import { runTicker } from "../beat/ticker.ts";
+import type { runTicker } from "../beat/ticker.ts";
 import { type Compare, openDeclarationCheck } from "../broker/declarations/declaration-check.ts";
 import { publishDefinitions } from "../broker/definitions/publish-definitions.ts";
 import { declareLimits } from "../broker/limits/declare-limits.ts";
@@ -345,8 +345,11 @@ export class App implements AsyncDisposable {
   addBeat(declared: readonly Compare[] = []): Beat {
     const { beat: options, middleware, coder } = this.#plan;
     // A schedule from before the codec has a plain input. Its next run encodes it.
-    const ticker: typeof runTicker = (beat, signal) =>
-      runTicker({ ...beat, store: encodingStore(beat.store, coder) }, signal);
+    const ticker: typeof runTicker = (beat, signal) => {
+      // Only the leader calls this, so its module is loaded.
+      const { LOOPS } = LEADER.loaded as NonNullable<typeof LEADER.loaded>;
+      return LOOPS.ticker({ ...beat, store: encodingStore(beat.store, coder) }, signal);
+    };
     const logFindings: typeof runTicker = async (beat, signal) =>
       (DIAGNOSIS.loaded ?? (await DIAGNOSIS.load())).logFindings(beat, signal);
     const beat = new Beat(

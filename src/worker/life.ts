@@ -41,7 +41,7 @@ import type { WorkerRecord } from "../task/records/member-records.ts";
 import type { SpecRecord } from "../task/records/records.ts";
 import { Departure } from "./departure.ts";
 import { drainWorker } from "./drain.ts";
-import type { Isolation } from "./isolation/isolation.ts";
+import { Isolation } from "./isolation/isolation.ts";
 import { DeferredRuns } from "./peers/deferred-runs.ts";
 import { CancelInbox } from "./peers/inbox.ts";
 import { watchLeftQueues } from "./peers/left-queues.ts";
@@ -77,6 +77,9 @@ import { Turns } from "./take/turns/turns.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
 
 const KINDS_REPORTED_MAX = 1_000;
+
+// A worker creates it at its start, when this module is loaded.
+export { Isolation };
 
 /** Dependencies that all lives of a worker share. */
 export interface WorkerDeps {

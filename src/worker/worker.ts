@@ -30,7 +30,7 @@ import { KNOWLEDGE } from "../task/records/knowledge.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
-import { Isolation } from "./isolation/isolation.ts";
+import type { Isolation } from "./isolation/isolation.ts";
 import type { Incarnation, WorkerDeps } from "./life.ts";
 import { LIFE } from "./on-demand.ts";
 import { Autoscaler } from "./scale/autoscaler.ts";
@@ -81,11 +81,13 @@ export interface WorkerServices {
  * ```
  */
 export class Worker implements AsyncDisposable {
-  readonly #deps: WorkerDeps;
+  readonly #deps: Omit<WorkerDeps, "isolation">;
   readonly #stop = new AbortController();
   readonly #giveUp = new AbortController();
   readonly #scaler: Autoscaler | undefined;
   readonly #parts: Pick<WorkerServices, "starting" | "stopped" | "ran" | "layout">;
+  /** Created at the start, so that a producer does not load its code. */
+  #isolation: Isolation | undefined;
   #current: Incarnation | undefined;
   /** Lives that have lost their lease, and still run tasks with `atMostOnce`. */
   readonly #reclaiming = new Set<Incarnation>();
@@ -104,13 +106,6 @@ export class Worker implements AsyncDisposable {
     refuseInRunner();
     const options = resolveWorkerOptions(given);
     const slots = new Slots(options.concurrency, parts.runtime.clock, () => this.#current?.wake());
-    const isolation = new Isolation({
-      ...parts,
-      options: options.isolation,
-      inTest: options.rehearsal !== undefined,
-      sizeMax: concurrencyMax(options),
-      replaced: (error) => this.#endAsReplaced(error),
-    });
     this.#parts = parts;
     const { clock } = parts.runtime;
     this.#scaler = options.scale && new Autoscaler(slots, options.scale, clock);
@@ -130,7 +125,6 @@ export class Worker implements AsyncDisposable {
       middleware,
       options,
       slots,
-      isolation,
       room,
       idleWork: work,
       oldHandlers: new OldHandlers(() => this.#current?.rescan()),
@@ -222,7 +216,7 @@ export class Worker implements AsyncDisposable {
     await this.#started?.catch(() => {});
     await this.#lives;
     this.#giveUp.abort();
-    await this.#deps.isolation.close();
+    await this.#isolation?.close();
     this.#parts.stopped?.(this.#current?.departure.pending);
   }
 
@@ -258,15 +252,24 @@ export class Worker implements AsyncDisposable {
   }
 
   async #begin(): Promise<void> {
-    const { isolation, registry, options } = this.#deps;
-    if (!options.rehearsal?.loadsLazily) await isolation.warmUp(registry.tasks);
+    const { registry, options } = this.#deps;
+    const { Isolation } = LIFE.loaded ?? (await LIFE.load());
+    this.#isolation ??= new Isolation({
+      ...this.#deps,
+      options: options.isolation,
+      inTest: options.rehearsal !== undefined,
+      sizeMax: concurrencyMax(options),
+      replaced: (error) => this.#endAsReplaced(error),
+    });
+    const deps = { ...this.#deps, isolation: this.#isolation };
+    if (!options.rehearsal?.loadsLazily) await deps.isolation.warmUp(registry.tasks);
     const { layout } = this.#parts;
     if (layout?.isStale) await layout.refresh();
     if (layout?.error) throw layout.error;
     this.#declarations = await this.#parts.starting?.();
-    const first = await beginIncarnation(this.#deps, this.#declarations);
+    const first = await beginIncarnation(deps, this.#declarations);
     this.#current = first;
-    this.#lives = this.#live(first);
+    this.#lives = this.#live(first, deps);
     if (process.pid === 1) publish("etask:worker:no-init", { pid: 1 });
     if (this.#declarations) await this.#declarations.first(this.#stop.signal);
   }
@@ -280,11 +283,11 @@ export class Worker implements AsyncDisposable {
     current.sampled();
   }
 
-  async #live(first: Incarnation): Promise<void> {
+  async #live(first: Incarnation, deps: WorkerDeps): Promise<void> {
     const watching = this.#watch();
     const checking = this.#declarations?.repeat(this.#stop.signal);
     const stopWatching = this.#parts.layout?.onNewer(() => this.#stop.abort());
-    await this.#liveOn(first);
+    await this.#liveOn(first, deps);
     stopWatching?.();
     await Promise.all(Array.from(this.#reclaiming, ({ reclaiming }) => reclaiming));
     await watching;
@@ -298,12 +301,12 @@ export class Worker implements AsyncDisposable {
     await runLoop("room", runtime, this.#stop.signal, (signal) => room.run(signal));
   }
 
-  async #liveOn(first: Incarnation): Promise<void> {
-    const { runtime } = this.#deps;
+  async #liveOn(first: Incarnation, deps: WorkerDeps): Promise<void> {
+    const { runtime } = deps;
     await this.#runLife(first);
     await runLoop("worker", runtime, this.#stop.signal, async (signal) => {
       while (!signal.aborted) {
-        const later = { ...this.#deps, followsOutage: this.#current?.endedInOutage === true };
+        const later = { ...deps, followsOutage: this.#current?.endedInOutage === true };
         const next = await beginIncarnation(later, this.#declarations).catch((error) =>
           this.#endIfRefused(error),
         );
