@@ -347,8 +347,8 @@ export class App implements AsyncDisposable {
     // A schedule from before the codec has a plain input. Its next run encodes it.
     const ticker: typeof runTicker = (beat, signal) => {
       // Only the leader calls this, so its module is loaded.
-      const { LOOPS } = LEADER.loaded as NonNullable<typeof LEADER.loaded>;
-      return LOOPS.ticker({ ...beat, store: encodingStore(beat.store, coder) }, signal);
+      const { runTicker } = LEADER.loaded as NonNullable<typeof LEADER.loaded>;
+      return runTicker({ ...beat, store: encodingStore(beat.store, coder) }, signal);
     };
     const logFindings: typeof runTicker = async (beat, signal) =>
       (DIAGNOSIS.loaded ?? (await DIAGNOSIS.load())).logFindings(beat, signal);

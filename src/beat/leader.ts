@@ -24,6 +24,9 @@ export type Loops = Readonly<
   Record<string, (beat: Leadership, signal: AbortSignal) => Promise<void>>
 >;
 
+// An app gives it another store, and must not load it for a producer.
+export { runTicker };
+
 /** The loops of the leading Beat. */
 export const LOOPS: Loops = {
   promoter: runPromoter,

@@ -10,6 +10,9 @@ import { createWorld } from "../../support/world.ts";
  * runs this test with `-u`. It has since gained `firstAt`, `retryAt` and the `queue` of a due
  * entry, which that version ignores.
  */
+/** The random id of a worker or Beat. */
+const PROCESS_ID = /\b[\da-f]{16}\b/g;
+
 test("compat: tasks without steps write what they wrote before there were any", async () => {
   await using world = createWorld(7);
   const { clock } = world;
@@ -65,5 +68,7 @@ test("compat: tasks without steps write what they wrote before there were any", 
     names.set(id, names.get(id) ?? `#${names.size}`);
     return names.get(id) as string;
   });
-  await expect(`${named}\n`).toMatchFileSnapshot("ordinary-writes.txt");
+  const processes = [...new Set(named.match(PROCESS_ID))];
+  const text = named.replace(PROCESS_ID, (id) => `process-${processes.indexOf(id)}`);
+  await expect(`${text}\n`).toMatchFileSnapshot("ordinary-writes.txt");
 });
