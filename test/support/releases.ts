@@ -7,10 +7,15 @@ import { MissingProgram } from "../../scripts/debian.mjs";
 import { ROOT } from "../../scripts/setup.mjs";
 
 /** 0.3.0 is the first release with the PostgreSQL store. */
-const COMMITS = { "0.3.0": "03af8039", "0.4.0": "dcff73f7", "0.5.0": "cfc0747b" } as const;
+const COMMITS = {
+  "0.3.0": "03af8039",
+  "0.4.0": "dcff73f7",
+  "0.5.0": "cfc0747b",
+  "0.6.0": "7ab7035f",
+} as const;
 
 /** The release whose processes share a store with ours during a rolling deploy. */
-export const PREVIOUS_RELEASE = "0.5.0";
+export const PREVIOUS_RELEASE = "0.6.0";
 
 const run = promisify(execFile);
 
