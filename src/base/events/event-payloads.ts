@@ -161,6 +161,17 @@ export interface Events {
   "etask:task:joined-cancelled": { id: string; name: string };
   /** A handler has enqueued with the `unique` key of its own task, so no task was created. */
   "etask:task:joined-itself": { id: string; name: string };
+  /**
+   * An instance of a class was stored without its getters. `source` names the value, as in `result
+   * of step load of order`. `name` is the task type or the agent's method; chunks of streams and
+   * progress details have none. Once in a process for each name and class.
+   */
+  "etask:task:getters-lost": {
+    name?: string;
+    source: string;
+    className: string;
+    getters: readonly string[];
+  };
   /** An error's `retryAfterMs` is not a duration. Agents publish this without `id`. */
   "etask:task:retry-after-invalid": { id?: string; given: string };
   /** The leading Beat has found something that needs attention, or that it is `resolved`. */

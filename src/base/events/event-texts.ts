@@ -106,6 +106,12 @@ export const LOG_LINES: {
     "warn",
     'retryAfterMs is not a duration and was ignored: set it to milliseconds or text such as "30s"',
   ],
+  "etask:task:getters-lost": ({ source, className, getters }) => [
+    "warn",
+    `the ${source} contains an instance of ${className}, whose getters are not stored and will ` +
+      `be undefined: ${getters.join(", ")}. Copy the values that you need into a plain object, ` +
+      `such as { ${getters[0]}: value.${getters[0]} }, or give the class a toJSON method.`,
+  ],
   "etask:task:never-retried": [
     "warn",
     "a task has a retry policy without attempts, so it is never retried: set retry.attempts",
