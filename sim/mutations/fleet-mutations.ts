@@ -56,11 +56,6 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
     source: "etask 0.5.0",
     edits: [
       {
-        file: "src/kinds/rpc/served-call.ts",
-        find: "mayMove ? { ...thrown, final: false } : thrown",
-        replace: "thrown",
-      },
-      {
         file: "src/kinds/rpc/rpc-task.ts",
         find: "Object.assign(error as Error, { final: false });",
         replace: ";",

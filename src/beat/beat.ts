@@ -24,7 +24,7 @@ import type { Store } from "../store/store.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import { LEADER_KEY } from "../task/keys/keyspace.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
-import { KNOWLEDGE } from "../task/records/knowledge.ts";
+import { LAYOUT_MAX } from "../task/records/meta.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
 import { aheadOfOthers, DOUBT_MS, noteDoubt, rest } from "./clock-doubt.ts";
@@ -148,9 +148,8 @@ export class Beat implements AsyncDisposable {
     let id = "";
     const value = () => {
       id = random.hex(8);
-      // compat(live, 0.5): without `calls` and `defers`, it takes this Beat for an older one.
-      const knows = { ...KNOWLEDGE, calls: true, defers: true };
-      return encodeRecord({ id, host: hostname(), pid: process.pid, at: clock.now(), ...knows });
+      const at = clock.now();
+      return encodeRecord({ id, host: hostname(), pid: process.pid, at, layout: LAYOUT_MAX });
     };
     const election = { key: LEADER_KEY, value, ttlMs: this.#options.leaseTtlMs };
     for (let restedAt = Number.NEGATIVE_INFINITY; !signal.aborted; restedAt = clock.monotonic()) {

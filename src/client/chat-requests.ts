@@ -15,8 +15,8 @@ export interface StartedTurn {
 export interface OpenedChat {
   readonly token: string;
   readonly messages: readonly { readonly id: string; readonly role: string }[];
-  /** For a request that deletes messages. compat(live, 0.5): a server of 0.5.0 has none. */
-  readonly version?: string;
+  /** For a request that deletes messages. */
+  readonly version: string;
   /** Its newest turn. `answered` has a chunk for each approval and browser tool with an answer. */
   readonly turn?: {
     readonly id: string;

@@ -21,12 +21,11 @@ export function rewriteOf(
   messageId: string | undefined,
   regenerates: boolean,
 ): { action: "edit" | "send"; regeneration: string; isEdited: boolean } {
-  const { messages, version, turn } = opened;
+  const { messages, version } = opened;
   const at = messages.findIndex(({ id }) => id === messageId);
   const isEarlier = messages.slice(at + 1).some(({ role }) => role === "user");
   const isEdit = at >= 0 && (isEarlier || !regenerates);
-  const regeneration = version ?? turn?.id ?? "none";
-  return { action: isEdit ? "edit" : "send", regeneration, isEdited: !regenerates };
+  return { action: isEdit ? "edit" : "send", regeneration: version, isEdited: !regenerates };
 }
 
 /**

@@ -32,9 +32,6 @@ function streamHeaders(isWatched: boolean): Record<string, string> {
     "content-type": "text/event-stream; charset=utf-8",
     "cache-control": "no-cache, no-transform",
     "x-accel-buffering": "no",
-    // compat(live, 0.5): tells its clients that this server ends a poll by itself.
-    "etask-polls": "1",
-    "access-control-expose-headers": "etask-polls",
     // A closing server would still answer the next request on a connection that was kept alive.
     ...(!isWatched && { connection: "close" }),
   };

@@ -1,7 +1,7 @@
 /** Finds schedules and limits that the store has otherwise than live workers and Beats declare. */
 import { inLanes } from "../base/async/lanes.ts";
 import { differenceText } from "../broker/declarations/difference-text.ts";
-import { olderProcess, readDeclarers } from "../broker/declarations/live-declarers.ts";
+import { readDeclarers } from "../broker/declarations/live-declarers.ts";
 import {
   type Declarer,
   type Difference,
@@ -25,17 +25,15 @@ interface Subject {
   readonly store: Store;
   readonly name: string;
   readonly declarers: readonly Declarer[];
-  readonly older: string | undefined;
 }
 
 /** At most one finding for each of the first 1,000 declared schedules and limits. */
 export async function checkDefinitions(store: Store): Promise<Finding[]> {
   const live = await readDeclarers(store);
-  const declared = [...live.byKey].filter(([key]) => familyOfKey(key) !== "definition");
+  const declared = [...live].filter(([key]) => familyOfKey(key) !== "definition");
   if (declared.length === 0) return [];
-  const older = await olderProcess(store, live);
   const found = await inLanes(declared.slice(0, RECORDS_MAX), async ([key, declarers]) => {
-    const subject = { store, name: nameOfKey(key), declarers, older };
+    const subject = { store, name: nameOfKey(key), declarers };
     if (familyOfKey(key) === "schedule") return checkSchedule(subject);
     return familyOfKey(key) === "limit" ? checkLimit(subject) : [];
   });
@@ -66,7 +64,7 @@ async function checkLimit(subject: Subject): Promise<Finding[]> {
 function differences(what: string, stored: DeclaredHistory, subject: Subject): Finding[] {
   const differing = subject.declarers.find((each) => !isStored(each, stored));
   if (!differing) return [];
-  const obstacle = obstacleToReturn(differing, stored, subject) ?? { is: "next-check" };
+  const obstacle = obstacleToReturn(differing, stored, subject.declarers) ?? { is: "next-check" };
   return [findingOf(what, differing, obstacle)];
 }
 

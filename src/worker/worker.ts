@@ -26,7 +26,7 @@ import { blockedKey } from "../task/keys/diagnosis-keys.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
 import { workerIdOf } from "../task/keys/worker-name.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
-import { KNOWLEDGE } from "../task/records/knowledge.ts";
+import { LAYOUT_MAX } from "../task/records/meta.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { encodeRecord, type SpecRecord } from "../task/records/records.ts";
 import { refuseInRunner } from "./isolation/in-runner.ts";
@@ -359,7 +359,7 @@ async function beginIncarnation(
     version: VERSION,
     ...(options.release && { release: options.release }),
     ...(declarations && { declares: declarations.declares }),
-    ...KNOWLEDGE,
+    layout: LAYOUT_MAX,
     ...(allowedBytes(deps.resultBytesMax) > MESSAGE_PAYLOAD_BYTES_MAX && { large: 1 }),
     ...(options.scale && { scale: options.scale }),
     ...(room.record && { room: room.record }),

@@ -14,11 +14,10 @@ import type {
   DeclaredHistory,
 } from "../../task/records/declarations.ts";
 import { type DifferenceText, differenceText } from "./difference-text.ts";
-import { olderProcess, readDeclarers } from "./live-declarers.ts";
+import { readDeclarers } from "./live-declarers.ts";
 import {
   type Difference,
   declarationOf,
-  type Electorate,
   isStored,
   type OwnDefinition,
   obstacleToReturn,
@@ -100,12 +99,10 @@ export class DeclarationCheck {
     }
     if (differing.length === 0) return;
     const live = await readDeclarers(this.#store);
-    const older = await olderProcess(this.#store, live);
     const restored = new Set<string>();
     for (const [each, own, stored] of differing) {
       if (signal.aborted) return;
-      const electorate: Electorate = { declarers: live.byKey.get(each.key) ?? [], older };
-      const obstacle = obstacleToReturn(own, stored, electorate);
+      const obstacle = obstacleToReturn(own, stored, live.get(each.key) ?? []);
       if (obstacle) this.#note(each, obstacle);
       else if (await this.#restore(each, stored, signal)) restored.add(each.key);
     }

@@ -19,11 +19,6 @@ export function differenceText(difference: Difference): DifferenceText {
         reason: `${difference.process} declares a different definition`,
         remedy: "finish the deploy, so that all workers and Beats have the same code",
       };
-    case "older-etask":
-      return {
-        reason: `${difference.process} runs an older etask, which does not say what it declares`,
-        remedy: "upgrade or stop that process",
-      };
     case "overtaken":
       return {
         reason: "a new definition arrived while the workers and Beats were already running",

@@ -2,27 +2,16 @@
 import { digestOf } from "../../base/values/digest.ts";
 import type { Store } from "../../store/store.ts";
 import { DECLARING_BEATS_RANGE, definitionKey } from "../../task/keys/definition-keys.ts";
-import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
-import { readNamed, readOr } from "../../task/read/task-reader.ts";
+import { readNamed } from "../../task/read/task-reader.ts";
 import { type Declarations, decodeDeclaringBeat } from "../../task/records/declarations.ts";
-import { decodeLeader } from "../../task/records/decode-members.ts";
-import type { Knowledge } from "../../task/records/member-records.ts";
 import { type Declarer, declarationOf } from "./rule.ts";
 
 /** The digest of a task type that has only the defaults. */
 export const DEFAULTS_HASH: string = digestOf({});
 
-/** compat(live, 0.5): a process that reads no newer layout does not publish its declarations. */
-const OLDER_LAYOUT = 2;
-
-/** The declarations of all live workers and Beats. */
-export interface LiveDeclarers {
-  /** By the key of the record that they declare. */
-  readonly byKey: ReadonlyMap<string, readonly Declarer[]>;
-  /** A worker that does not publish its declarations. */
-  readonly olderWorker: string | undefined;
-}
+/** The declarations of all live workers and Beats, by the key of the record that they declare. */
+type LiveDeclarers = ReadonlyMap<string, readonly Declarer[]>;
 
 /** Reads the workers and the Beats that declare something, each in one list. */
 export async function readDeclarers(store: Store): Promise<LiveDeclarers> {
@@ -47,18 +36,5 @@ export async function readDeclarers(store: Store): Promise<LiveDeclarers> {
   for (const { host, pid, declares } of beats.values()) {
     add(`the Beat in process ${pid} on ${host}`, declares);
   }
-  const older = workers.find(isOlder);
-  return { byKey, olderWorker: older && `worker ${older.id}` };
-}
-
-/** A process that does not publish its declarations. Of such Beats, only a leader has a record. */
-export async function olderProcess(store: Store, live: LiveDeclarers): Promise<string | undefined> {
-  if (live.olderWorker !== undefined) return live.olderWorker;
-  const entry = await store.get(LEADER_KEY);
-  const leader = entry && readOr(entry, decodeLeader);
-  return leader && isOlder(leader) ? "the leading Beat" : undefined;
-}
-
-function isOlder({ layout = 1 }: Knowledge): boolean {
-  return layout <= OLDER_LAYOUT;
+  return byKey;
 }

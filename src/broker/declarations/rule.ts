@@ -9,7 +9,6 @@
  *    declare the record agree on it. Then nobody is left to bring the other one back.
  * 4. It does not return through a process that was running when a never-seen definition arrived.
  *    That is a deploy which has reached the producers, but not yet the workers.
- * 5. It does not return while a process lives that does not publish its declarations.
  *
  * No clock takes part. Every write is a compare-and-swap of the record. A definition that returns
  * by mistake, as through an old worker that is alone for a moment, is replaced under rule 3 again.
@@ -32,17 +31,10 @@ export interface Declarer extends Declaration {
   readonly process: string;
 }
 
-/** The live workers and Beats, as far as they matter to one record. */
-export interface Electorate {
-  readonly declarers: readonly Declarer[];
-  /** A process that does not publish its declarations. */
-  readonly older: string | undefined;
-}
-
 /** Why the store does not have a declared definition. */
 export type Difference =
   | { readonly is: "lower-version"; readonly version: number; readonly storedVersion: number }
-  | { readonly is: "disagreement" | "older-etask"; readonly process: string }
+  | { readonly is: "disagreement"; readonly process: string }
   /** All its declarers were running when a never-seen definition arrived. */
   | { readonly is: "overtaken" }
   /** Nothing prevents it: the next check of one of its declarers stores it. */
@@ -66,13 +58,12 @@ export function obstacleAtOpening(
 export function obstacleToReturn(
   own: Declaration,
   stored: DeclaredHistory,
-  { declarers, older }: Electorate,
+  declarers: readonly Declarer[],
 ): Difference | undefined {
   if (versionOf(own) > versionOf(stored)) return undefined;
   if (versionOf(own) < versionOf(stored)) return lowerVersion(own, stored);
   const other = declarers.find(({ hash }) => hash !== own.hash);
   if (other) return { is: "disagreement", process: other.process };
-  if (older !== undefined) return { is: "older-etask", process: older };
   const isAble = (each: Declaration) =>
     versionOf(each) >= versionOf(stored) && !isOvertaken(each, stored);
   if (isAble(own)) return undefined;

@@ -6,7 +6,7 @@ import { FeedRefusal } from "../feed/refusal.ts";
 import { requireChatId, requireUserMessage, type UserMessage } from "./message.ts";
 import type { ChatHandlerOptions } from "./options.ts";
 import { guarded } from "./refusal.ts";
-import { type ChatKey, isTurnOf, readChat, type Stored, startTurn, turnOptions } from "./turns.ts";
+import { type ChatKey, isTurnOf, readChat, type Stored, turnOptions } from "./turns.ts";
 import { isUpToDate, isVersion } from "./version.ts";
 
 /** The chat that a request has been admitted to. */
@@ -74,9 +74,8 @@ export async function send(scene: ChatScene, sent: Sent): Promise<string> {
   if (!isEdit && later.some(({ role }) => role === "user")) throw new FeedRefusal(409, ONLY_LAST);
   const regenerate = stored !== undefined && regeneration !== undefined;
   const message = await messageOf(scene, sent, regenerate ? stored : undefined);
-  await startTurn(app, options.id, () =>
-    guarded(() => given.start({ chat, message, options, body, regenerate })),
-  );
+  // Only the enqueue stops the turn before this one, because `start` may refuse.
+  await guarded(() => given.start({ chat, message, options, body, regenerate }));
   return options.id;
 }
 

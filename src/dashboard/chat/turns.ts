@@ -3,11 +3,8 @@
 import type { App } from "../../app/app.ts";
 import { isEtaskError } from "../../base/errors.ts";
 import { digestOf } from "../../base/values/digest.ts";
-import { isOlderVersion } from "../../base/version.ts";
 import type { OpenedChat } from "../../client/chat-requests.ts";
-import { CHAT_STREAM } from "../../client/chat-stream.ts";
 import type { TaskView } from "../../index.ts";
-import { readWorkers } from "../../task/read/live-workers.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { writtenChunks } from "../feed/approval.ts";
 import { answeredCalls } from "./outputs.ts";
@@ -37,8 +34,6 @@ export interface ChatState {
 
 /** Only the newest turn runs, but those that it has replaced may still be stopping. */
 const RECENT = 3;
-const END_WAIT_MS = 15_000;
-const START_WAIT_MS = 5_000;
 
 /** The tag of a chat's turns. A token shows its tag, so it names neither owner nor chat. */
 export function tagOf({ owner, id }: ChatKey): string {
@@ -113,41 +108,6 @@ export async function cancelTurns(app: App, chat: ChatKey): Promise<void> {
   const { items } = await app.tasks.list({ tag: tagOf(chat), limit: RECENT });
   for (const { id } of items.filter(({ state }) => !isFinal(state))) {
     await app.tasks.cancel(id, { by: "chat" }).catch(unlessRemoved);
-  }
-}
-
-/**
- * Calls `start`, which enqueues the turn `id`. Only that stops the turn before it, because `start`
- * may refuse. compat(live, 0.5): a worker of 0.5.0 reads `replace: "always"` as `true`, and fails a
- * turn if the one before succeeds despite its cancel.
- */
-export async function startTurn(
-  app: App,
-  id: string,
-  start: () => Promise<unknown>,
-): Promise<void> {
-  const workers = await readWorkers(app.store);
-  const hasOlder = workers.some(({ version }) => isOlderVersion(version, "0.6.0"));
-  await start();
-  if (hasOlder) await retryIfReplacedTooLate(app, id);
-}
-
-/** Such a turn fails without starting, and is retried before its page reads it. */
-async function retryIfReplacedTooLate(app: App, id: string): Promise<void> {
-  const replaced = (await app.tasks.get(id))?.replaces;
-  if (!replaced) return;
-  await Promise.allSettled([app.tasks.handle(replaced).settle({ timeout: END_WAIT_MS })]);
-  const late = new AbortController();
-  const { signal } = late;
-  const cancelTimer = app.services.clock.after(START_WAIT_MS, () => late.abort());
-  try {
-    for await (const _first of app.tasks.stream(id, CHAT_STREAM, { signal })) return;
-    if ((await app.tasks.get(id))?.error?.code === "REPLACED_TOO_LATE") await app.tasks.retry(id);
-  } catch (error) {
-    const isSuperseded = isEtaskError(error) && error.code === "TASK_NOT_UNIQUE";
-    if (!signal.aborted && !isSuperseded) unlessRemoved(error);
-  } finally {
-    cancelTimer();
   }
 }
 

@@ -27,7 +27,6 @@ import { type CallStream, Outbox, type Refusal } from "./outbox.ts";
 import { type CallRequest, decodeValue, encodeValue } from "./protocol.ts";
 import { busy, GONE, STALE } from "./refusals.ts";
 import { CallAbortedError, type CallAbortReason, RpcUnavailableError } from "./rpc-errors.ts";
-import { isStartFailure } from "./start-failures.ts";
 import type { WantedCall } from "./task-wanted.ts";
 
 /** How often the store is asked about the task of a call without a caller. */
@@ -287,9 +286,7 @@ export class ServedCall {
       return { is: "stopped", ...(exit && { failure: exit }) };
     }
     const isLeft = reason === "disconnected" && this.isRecorded;
-    const thrown = failureMessage(isLeft ? withoutWorker(error) : error);
-    const mayMove = this.#request.byLabels && isStartFailure({ code: thrown.code });
-    const failure = mayMove ? { ...thrown, final: false } : thrown;
+    const failure = failureMessage(isLeft ? withoutWorker(error) : error);
     this.#outbox.end({ event: "failure", failure });
     return { is: "failure", failure: failure as TaskFailure };
   }

@@ -2,9 +2,8 @@
  * A program that an agent could not start. That is the fault of the node, so a task with labels
  * loses only its attempt, and workers keep such tasks away from the node.
  *
- * compat(live, 0.5): the agent and the worker each drop the error's `final`, because the other may
- * be of 0.5.0. The code alone does not prove that nothing ran: a method may pass on such an error
- * after other work. So a task with `atMostOnce` is retried only if the error has the agent's mark.
+ * The error's code alone does not prove that nothing ran: a method may pass on such an error after
+ * other work. So a task with `atMostOnce` is retried only if the error has the agent's mark.
  */
 import type { Clock } from "../../base/time/clock.ts";
 

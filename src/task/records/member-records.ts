@@ -6,12 +6,8 @@ import type { TaskFailure } from "../failure.ts";
 import type { Declarations } from "./declarations.ts";
 import type { Kinds, RecordOf } from "./record-members.ts";
 
-/** The features that a process knows, see `knowledge.ts`. */
-export interface Knowledge {
-  /** It knows steps and limits. */
-  readonly steps?: true;
-  /** The highest level that it knows, if that is more. */
-  readonly knows?: number;
+/** What workers and Beats publish for `etask store upgrade`. */
+interface Knowledge {
   /** The newest layout of the store that it reads; absent: 1. */
   readonly layout?: number;
 }
@@ -189,12 +185,7 @@ export interface LostRecord extends RecordOf<typeof LOST> {
 }
 
 /** `beat/leader`, as far as other processes depend on it. */
-export interface LeaderRecord extends Knowledge {
-  /** compat(live, 0.5): it resumes tasks that wait for an agent. */
-  readonly calls?: true;
-  /** compat(live, 0.5): it starts deferred runs, and knows all fields of a `NodeSelector`. */
-  readonly defers?: true;
-}
+export interface LeaderRecord extends Knowledge {}
 
 /** The fields of {@link AwayRecord}. */
 export const AWAY = {

@@ -49,23 +49,22 @@ class Model {
   }
 
   /** The checks of these members. */
-  check(members: Iterable<Member>, isOlderLive: boolean): void {
+  check(members: Iterable<Member>): void {
     for (const member of members) {
       const agree = [...this.live].every(({ code }) => code === member.code);
       const isAble = !this.#overtaken.has(member) && this.#versionOf(member) === this.version;
-      if (agree && isAble && !isOlderLive && this.live.has(member)) this.code = member.code;
+      if (agree && isAble && this.live.has(member)) this.code = member.code;
     }
   }
 
   /** What the finding must say; `undefined` if there must be none. */
-  reason(isOlderLive: boolean): RegExp | undefined {
+  reason(): RegExp | undefined {
     const differing = [...this.live].filter(({ code }) => code !== this.code);
     if (differing.length === 0) return undefined;
     const isLower = (member: Member) => this.#versionOf(member) < this.version;
     const reasons = differing.map((member) => {
       if (isLower(member)) return "higher version";
       if ([...this.live].some(({ code }) => code !== member.code)) return "different definition";
-      if (isOlderLive) return "older etask";
       const isAble = (each: Member) => !isLower(each) && !this.#overtaken.has(each);
       return differing.some(isAble) ? "yet to store" : "already running";
     });
@@ -107,10 +106,6 @@ class Deploys {
     return [this.#schedule, this.#limit, this.#type];
   }
 
-  get #isOlderLive(): boolean {
-    return [...this.#live.keys()].some(({ isOlder }) => isOlder);
-  }
-
   #below(bound: number): number {
     return Number.parseInt(this.#random.hex(4), 16) % bound;
   }
@@ -121,9 +116,7 @@ class Deploys {
     const [like] = this.#below(2) === 0 ? this.#live.keys() : [];
     const code = like?.code ?? this.#below(CODES);
     const version = Math.max(0, this.#schedule.version + ([1, -1][this.#below(10)] ?? 0));
-    // An older worker publishes task types by another rule, and an older standby Beat is invisible.
-    const mayBeOlder = role === "producer" || (role === "worker" && code === this.#type.code);
-    const release = mayBeOlder && this.#below(3) === 0 ? this.#older : undefined;
+    const release = this.#below(3) === 0 ? this.#older : undefined;
     const member = { role, code, version, isOlder: release !== undefined };
     this.#steps.push(`start ${JSON.stringify(member)}`);
     const process = await this.#fleet.start(role, code, { version, ...(release && { release }) });
@@ -131,10 +124,9 @@ class Deploys {
     for (const model of models) model.open(member);
     if (role === "producer") return process.stop();
     this.#live.set(member, process);
-    if (member.isOlder) return;
     for (const model of models) {
       model.live.add(member);
-      model.check([member], this.#isOlderLive);
+      model.check([member]);
     }
   }
 
@@ -157,7 +149,7 @@ class Deploys {
   async #minute(): Promise<void> {
     this.#steps.push("a minute");
     await this.#fleet.minute();
-    for (const model of this.#models) model.check(model.live, this.#isOlderLive);
+    for (const model of this.#models) model.check(model.live);
   }
 
   async #compare(): Promise<void> {
@@ -167,7 +159,7 @@ class Deploys {
       count: this.#limit.byHand ?? countOf(Number(this.#limit.code)),
       type: this.#type.code,
     });
-    const reasons = [this.#limit, this.#schedule].map((model) => model.reason(this.#isOlderLive));
+    const reasons = [this.#limit, this.#schedule].map((model) => model.reason());
     const expected = reasons.flatMap((reason) => (reason ? [expect.stringMatching(reason)] : []));
     expect((await this.#fleet.findings()).sort(), story).toEqual(expected);
   }

@@ -1,17 +1,18 @@
-/** Earlier definitions beside the real 0.5.0, which does not publish what it declares. */
+/** Earlier definitions beside the previous release. */
 import { beforeAll, expect, test } from "vitest";
 import { createFleet, type Release } from "../../features/definitions/fleet.ts";
 import { simulateDeploys } from "../../features/definitions/simulation.ts";
+import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { steps } from "../../support/schedules.ts";
 import { loadRelease } from "./load-release.ts";
 
 let release: Release;
 beforeAll(async () => {
-  release = await loadRelease("0.5.0");
+  release = await loadRelease(PREVIOUS_RELEASE);
 }, 300_000);
 
 test.each(["worker", "beat"] as const)(
-  "definitions: none returns beside a %s of 0.5.0",
+  "definitions: none returns while a %s of the previous release declares another",
   async (role) => {
     await using fleet = await createFleet();
     await (await fleet.start("producer", 0, { release })).stop();
@@ -19,12 +20,12 @@ test.each(["worker", "beat"] as const)(
     await fleet.start("worker", 0);
     await fleet.minute();
     expect(await fleet.stored()).toMatchObject({ schedule: 1, count: 2 });
-    const reason = expect.stringContaining("runs an older etask");
+    const reason = expect.stringContaining("declares a different definition");
     expect(await fleet.findings()).toEqual([reason, reason]);
     await older.stop();
     await fleet.minute();
     expect(await fleet.stored()).toEqual({ schedule: 0, count: 1, type: 0 });
-    // 0.5.0 reads what was written, and takes the replaced definition for an old one.
+    // That release reads what was written, and takes the replaced definition for an old one.
     const { app } = await fleet.start("producer", 1, { release });
     expect(await app.schedules.get("nightly")).toMatchObject({ every: 10_000 });
     expect(await app.limits.get("bill")).toMatchObject({ count: 1 });
@@ -32,6 +33,6 @@ test.each(["worker", "beat"] as const)(
   },
 );
 
-test.each(steps(4))("definitions: random deploys with processes of 0.5.0: %i", (seed) =>
+test.each(steps(4))("definitions: random deploys beside the previous release: %i", (seed) =>
   simulateDeploys(seed, 50, release),
 );

@@ -1,4 +1,4 @@
-/** `replace: "always"` beside the real 0.5.0, which reads it as `true`. */
+/** `replace: "always"` beside the previous release. */
 import { beforeAll, expect, test } from "vitest";
 import { aborted } from "../../../src/base/async/aborted.ts";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
@@ -7,6 +7,7 @@ import * as current from "../../../src/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { connect } from "../../stores/postgres/support.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
+import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "./load-release.ts";
 
 const server = postgresForFile();
@@ -15,7 +16,7 @@ const SOON = { timeout: 60_000 };
 
 let old: typeof current;
 beforeAll(async () => {
-  old = await loadRelease("0.5.0");
+  old = await loadRelease(PREVIOUS_RELEASE);
 }, 300_000);
 
 /** Starts a worker of a release. Its task with the input "late" succeeds once it is cancelled. */
@@ -34,14 +35,14 @@ async function work(release: typeof current, store: NonNullable<current.AppOptio
 }
 
 test.each([
-  ["0.5.0", "tx", "REPLACED_TOO_LATE"],
-  ["0.5.0", "SQL", "REPLACED_TOO_LATE"],
-  ["this release", "tx", "succeeded"],
-  ["this release", "SQL", "succeeded"],
-] as const)("always: with a worker of %s, a late call by %s ends as %s", async (who, by, end) => {
+  [PREVIOUS_RELEASE, "tx"],
+  [PREVIOUS_RELEASE, "SQL"],
+  ["this release", "tx"],
+  ["this release", "SQL"],
+] as const)("always: with a worker of %s, a late call by %s succeeds", async (who, by) => {
   const store = newStoreIn(server().url);
   await using app = await current.createApp({ store, logger: false });
-  await using worker = await work(who === "0.5.0" ? old : current, store);
+  await using worker = await work(who === PREVIOUS_RELEASE ? old : current, store);
   await app.tasks.enqueue("job", "late", { unique });
   await worker.began;
   const tx = await connect(store);
@@ -54,10 +55,10 @@ test.each([
     const task = await app.tasks.get("next");
     return task?.error?.code ?? task?.state;
   };
-  await expect.poll(ending, SOON).toBe(end);
+  await expect.poll(ending, SOON).toBe("succeeded");
 });
 
-test("always: a worker of 0.5.0 runs the task if the cancel was in time", async () => {
+test("always: an older worker runs the task if the cancel was in time", async () => {
   const storage = createMemoryStorage();
   await using app = await current.createApp({ store: storage.open(), logger: false });
   const first = await app.tasks.enqueue("job", "first", { unique });
@@ -67,7 +68,7 @@ test("always: a worker of 0.5.0 runs the task if the cancel was in time", async 
   expect((await first.state()).state).toBe("cancelled");
 });
 
-test("always: a chat's turn runs on a worker of 0.5.0 after one that ignored its cancel", async () => {
+test("always: a chat's turn runs on an older worker after one that ignored its cancel", async () => {
   const storage = createMemoryStorage();
   await using app = await current.createApp({ store: storage.open(), logger: false });
   await using worker = await work(old, storage.open());

@@ -4,11 +4,9 @@
  *
  * Workers of a queue that know the same task types form a team. Each team divides all tasks among
  * its members, so that every type has candidates that know it. A task's first candidate is its
- * owner. compat(live, 0.5): workers of 0.5.0 compute the same owners, and are no candidates for
- * other tasks.
+ * owner. compat(live, 0.6): workers of 0.6.0 must compute the same lists.
  */
 import { remember } from "../../../base/collections/remember.ts";
-import { isOlderVersion } from "../../../base/version.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { KeyRange } from "../../../store/range.ts";
 import { fullRange } from "../../../task/keys/full-keys.ts";
@@ -33,10 +31,8 @@ export type CandidateList = readonly string[];
 /** The other workers of one queue. */
 interface QueuePeers {
   readonly all: readonly string[];
-  /** Those of other teams that write marks. */
+  /** Those of other teams. */
   readonly ofOtherTeams: readonly string[];
-  /** Whether one is older than 0.6.0; compat(live, 0.5). */
-  readonly hasOlder: boolean;
 }
 
 /** The lists for one set of live workers. Create another when the set changes. */
@@ -44,7 +40,6 @@ export class Candidates {
   readonly #self: string;
   readonly #workers: ReadonlyMap<string, Peer>;
   readonly #team: string | undefined;
-  readonly #older = new Set<string>();
   readonly #peers = new Map<string, QueuePeers>();
   readonly #ofShards = new Map<string, readonly (readonly CandidateList[])[]>();
   readonly #ofLimited = new Map<string, readonly CandidateList[]>();
@@ -54,10 +49,6 @@ export class Candidates {
     this.#self = self;
     this.#workers = workers;
     this.#team = workers.get(self)?.kindsText;
-    for (const [worker, { record }] of workers) {
-      // compat(live, 0.5): such a worker writes no marks.
-      if (isOlderVersion(record.version, "0.6.0")) this.#older.add(worker);
-    }
   }
 
   /** The range with the marks of all workers that share one of these queues, if there are any. */
@@ -65,7 +56,7 @@ export class Candidates {
     const own = fullRange(queues);
     const isShared = (queue: string) => queue === ALL_QUEUES || takesFrom(queues, queue);
     const ranges = [...this.#workers]
-      .filter(([worker]) => worker !== this.#self && !this.#older.has(worker))
+      .filter(([worker]) => worker !== this.#self)
       .filter(([, { record }]) => record.queues.some(isShared))
       .map(([, { record }]) => fullRange(record.queues));
     if (ranges.length === 0) return undefined;
@@ -77,11 +68,7 @@ export class Candidates {
       const all = [...this.#workers]
         .filter(([worker, { record }]) => worker !== this.#self && takesFrom(record.queues, queue))
         .map(([worker]) => worker);
-      return {
-        all,
-        ofOtherTeams: all.filter((worker) => !this.#isInTeam(worker) && !this.#older.has(worker)),
-        hasOlder: all.some((worker) => this.#older.has(worker)),
-      };
+      return { all, ofOtherTeams: all.filter((worker) => !this.#isInTeam(worker)) };
     });
   }
 
@@ -147,7 +134,7 @@ export class Candidates {
 
   #listOf(owner: string, team: readonly string[], subject: string): CandidateList {
     const others = team
-      .filter((worker) => worker !== owner && !this.#older.has(worker))
+      .filter((worker) => worker !== owner)
       .map((worker) => ({ worker, weight: weigh(worker, subject) }))
       .sort((one, other) => other.weight - one.weight);
     return [owner, ...others.map(({ worker }) => worker)];

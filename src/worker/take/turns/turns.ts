@@ -112,9 +112,8 @@ export class Turns {
     // The worker on which a task has failed leaves its retry to the next one.
     const eachMs = this.#atLeast(task.record.attempt ? BRIEF_MS : PATIENCE_MS);
     const waitMs = before * eachMs + (yields ? this.#atLeast(BRIEF_MS) : 0);
-    const waitMsMax = peers.hasOlder ? olderWaitMs(task) : waitMs;
     const seenAt = this.sightings.timeOf(task.modRevision);
-    return { at: Math.max(seenAt, since?.at ?? seenAt) + Math.min(waitMs, waitMsMax), isFirst };
+    return { at: Math.max(seenAt, since?.at ?? seenAt) + waitMs, isFirst };
   }
 
   /** Whether it is this worker's turn at a task that it owns. If not, it is woken then. */
@@ -223,12 +222,4 @@ export class Turns {
     this.#changes += 1;
     this.#deps.wake();
   }
-}
-
-/**
- * A live worker of 0.5.0 does not say when it is full, and leaves a task to others this long;
- * compat(live, 0.5).
- */
-function olderWaitMs({ record }: ReadyEntry): number {
-  return record.limits ? 25 : 300;
 }
