@@ -62,10 +62,9 @@ export type Outcome =
   | { readonly kind: "released"; readonly spec?: SpecRecord; readonly defers?: Deferral }
   | Sleep;
 
-/** A released task waits for other tasks, and for at least `pauseMs`; see `defer.ts`. */
+/** A released task waits for other tasks; see `defer.ts`. */
 export interface Deferral {
   readonly waitsFor: string;
-  readonly pauseMs: number;
 }
 
 /** The facts that {@link finishPart} needs besides the outcome. */

@@ -1,14 +1,6 @@
 /** Defers a task whose run exists already; `retry/deferral.ts` starts it. */
-import type { Store } from "../../store/store.ts";
-import { readLeader } from "../../task/read/live-agents.ts";
 import { DEFERRED_CHECK_MS, deferredUntil } from "../../task/records/next-state.ts";
 import type { Outcome } from "./attempt-outcome.ts";
-
-/**
- * compat(live, 0.5): that Beat knows no wait for replaced tasks or for the hooks of forgotten
- * steps, and starts the run at once. The pause keeps a worker from taking it again and again.
- */
-const PAUSE_MS = 1_000;
 
 /** The fields that defer a task at `at`, whose own due time is `dueAt`. */
 export function deferredFor(waitsFor: string, at: number, dueAt: number | undefined): Deferring {
@@ -18,10 +10,8 @@ export function deferredFor(waitsFor: string, at: number, dueAt: number | undefi
 type Deferring = ReturnType<typeof deferredUntil> & { readonly waitsFor: string };
 
 /** The outcome of an attempt that finds, before its handler is called, that it has to wait. */
-export async function deferredOutcome(store: Store, waitsFor: string): Promise<Outcome> {
-  // Only a Beat ends a pause.
-  const pauseMs = (await readLeader(store)) ? PAUSE_MS : 0;
-  return { kind: "released", defers: { waitsFor, pauseMs } };
+export function deferredOutcome(waitsFor: string): Outcome {
+  return { kind: "released", defers: { waitsFor } };
 }
 
 /** The `waitsFor` of a task that replaces task `id`. */

@@ -173,7 +173,7 @@ async function checkEarlier(store: Store, spec: SpecRecord, fence: Revision, now
   const seen = { key: claim, modRevision: Math.max(fence, entry?.modRevision ?? 0) };
   const { earlier, doubt } = await standingsOf(store, seen, record.earlier ?? [], record);
   // Usually the task was deferred until they had stopped; see `wait-for-replaced.ts`.
-  if (earlier[0] !== undefined) return deferredOutcome(store, untilStopped(earlier[0]));
+  if (earlier[0] !== undefined) return deferredOutcome(untilStopped(earlier[0]));
   if (!refuses(doubt, spec)) return undefined;
   return { kind: "failed", ...tooLate(spec.id, doubt.inDoubt) } as const;
 }

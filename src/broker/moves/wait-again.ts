@@ -120,11 +120,10 @@ export function released(attempt: Attempt, facts: FinishFacts): FinishPart {
 
 /** The task waits as if it had not been taken, and is not taken until other tasks have ended. */
 export function deferred(attempt: Attempt, deferral: Deferral, facts: FinishFacts): FinishPart {
-  const { waitsFor, pauseMs } = deferral;
   const { at } = facts;
   const waits = waiting(attempt, attempt.state.attempt - 1);
   const starts = hasSteps(attempt.state) && startsOf(attempt.state);
-  const deferring = deferredFor(waitsFor, at, pauseMs > 0 ? at + pauseMs : undefined);
+  const deferring = deferredFor(deferral.waitsFor, at, undefined);
   const state = toScheduled(attempt.state, at, { ...waits, ...starts, ...deferring });
   const also = [overWrite(attempt.id, at), ...facts.also];
   return waitsAgain(attempt, state, withExpiry(attempt, { ...facts, also }));

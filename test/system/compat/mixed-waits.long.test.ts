@@ -26,8 +26,7 @@ async function play(way: "hook" | "replace", mix: readonly [Release, Release, Re
     const child = defineTask({ name: "child", run, onFailed: slow });
     const sync = defineTask({
       name: "sync",
-      // A worker of the previous release uses a start for each take that comes too early.
-      limit: { starts: mix[1] === "new" ? "4/1h" : "20/1h" },
+      limit: { starts: "4/1h" },
       ...(way === "replace" && { unique: { key: "shop", replace: true } }),
       run: async (version: number, ctx) => {
         if (version === 1) return ctx.run(child, undefined).catch(() => again(2));
@@ -52,9 +51,9 @@ async function play(way: "hook" | "replace", mix: readonly [Release, Release, Re
 const MIXES = [
   { caller: "new", worker: "new", beat: "new", withinMs: 50 },
   { caller: "new", worker: "new", beat: "no", withinMs: 300 },
-  { caller: "new", worker: "new", beat: "old", withinMs: 1_500 },
-  { caller: "new", worker: "old", beat: "new", withinMs: 1_500 },
-  { caller: "new", worker: "old", beat: "old", withinMs: 1_500 },
+  { caller: "new", worker: "new", beat: "old", withinMs: 50 },
+  { caller: "new", worker: "old", beat: "new", withinMs: 50 },
+  { caller: "new", worker: "old", beat: "old", withinMs: 50 },
   { caller: "old", worker: "new", beat: "new", withinMs: 50 },
 ] as const;
 

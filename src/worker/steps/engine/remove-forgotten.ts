@@ -95,7 +95,7 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
   }
   // A deferral would cancel the tasks of a run that is under way.
   if (hooked !== undefined && !isUnderWay) {
-    host.leave(await deferredOutcome(store, untilHookEnded(hooked)));
+    host.leave(deferredOutcome(untilHookEnded(hooked)));
     // The attempt is over, and its handler must not be called.
     await new Promise<never>(() => {});
   }
@@ -119,8 +119,6 @@ async function removeTasks(host: StepsHost, forgotten: ReadonlyMap<string, Store
  * Whether no hook of a forgotten step can still run beside the step that takes its place. Usually
  * the run was deferred until then (`broker/retry/forgotten-hooks.ts`). But a person may have
  * retried a failed hook since.
- *
- * compat(live, 0.5): its Beat starts such a run early.
  */
 async function hooksEnded(host: StepsHost, task: StoredTask, key: string): Promise<boolean> {
   const { store, runtime, spec } = host;
