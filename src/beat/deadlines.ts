@@ -7,10 +7,9 @@
  * which its worker should end it. Each change is guarded by the entry and the task as they were
  * read, so any number of these loops is harmless.
  *
- * If an entry names a task that has ended, with the time of its end, some of the task's steps may
- * still be active. compat(live, 0.5): the entry stays until `leftovers.ts` has cancelled them, for
- * a next leader with a version that only knows such entries. If a task was ended by such a version,
- * the other record is written here.
+ * compat(data): releases up to 0.6.0 have written an entry with the time of a task's end if some of
+ * its steps could still be active. It stays until `leftovers.ts` has cancelled them. The oldest
+ * releases wrote no `over/{id}` with it, so that key is written here.
  *
  * An entry may also name a claim that has expired. That of a throttle is removed. That of a
  * debounce is removed once its task no longer waits, and checked again until then. If a claim has
@@ -89,8 +88,7 @@ async function judge(
   if (mustKeepEntries(read)) return true;
   const { task } = read;
   const overdue = task && overdueState(task, now);
-  // Ending a task may create an entry for the time of its end, which must not be the one deleted
-  // here.
+  // Another entry for the same time must not pass for that of the end.
   const endsAt = Math.max(now, at + 1);
   if (overdue) return endOverdue(store, task, overdue, endsAt, find, [del(entry.key)]);
   const ended = hasSteps(task?.state) && isFinal(task.state.state) && task.state.at === at;

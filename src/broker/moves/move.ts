@@ -16,7 +16,7 @@ import { type IndexedTask, isWhole } from "../../task/records/index-entries.ts";
 import { amendedEnd } from "../../task/records/next-state.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isEnded, type StateRecord } from "../../task/records/state-record.ts";
-import { overWrites } from "../../task/steps/over.ts";
+import { overWrite } from "../../task/steps/over.ts";
 import { beginUndo, placedForUndo, undoesFirst, undoFailed } from "./begin-undo.ts";
 import { hookFor, hookWrites } from "./hook.ts";
 import { moveWrites } from "./move-writes.ts";
@@ -70,7 +70,7 @@ export function movePart(
     ...(spec !== task && isWhole(spec) && isWhole(task) ? tagWrites(spec, task.tags) : []),
     ...(news?.writes ?? []),
     // From now on, none of its steps can start, and Beat ends the remaining ones.
-    ...(leavesSteps ? overWrites(id, to.at) : []),
+    ...(leavesSteps ? [overWrite(id, to.at)] : []),
     ...also,
   ];
   if (hook) writes.push(...hookWrites(hook, writes));
