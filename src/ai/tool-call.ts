@@ -79,7 +79,7 @@ export class ToolCall {
       const { json, ...input } = recordValue(await parsed, part.input);
       const record = { ...input, ...(tool && { tool }) };
       if (json === undefined) return new ToolCall(offer, part, record, parsed);
-      // compat(live, 0.5): 0.5.0 parses the text again, so the text gets the schema's defaults.
+      // With the defaults in the text, the input is stored once, and a later schema gets them too.
       const filled = { ...part, input: JSON.stringify(json) };
       const again = await parseInput(offer, filled)
         .then((value) => digestOf(recordValue(value, filled.input)))

@@ -42,9 +42,8 @@ export function withLateExit(
 }
 
 /**
- * Adds a late exit to the record of its attempt. compat(live, 0.5): plain output must go into
- * `error`, because a dashboard of 0.5.0 shows all other fields to everybody. Encoded failures
- * cannot be joined.
+ * Adds a late exit to the record of its attempt. compat(data): plain output is stored in `error`.
+ * Encoded failures cannot be joined.
  */
 export function attemptWithExit(record: AttemptRecord, lateExit: LateExit): AttemptRecord {
   if (record.error?.encoded || lateExit.error.encoded) return { ...record, lateExit };

@@ -27,8 +27,8 @@ export async function answerTurn(app: App, chat: ChatKey, body: unknown): Promis
 }
 
 /**
- * compat(live, 0.5): a page of 0.5.0 approves with its chat's token, which bypasses `authorize`. A
- * server of 0.5.0 still signs tokens that have that right.
+ * compat(api): a page of 0.5.0 approves with its chat's token, which bypasses `authorize`. Tokens
+ * that 0.5.0 has signed have that right.
  */
 export function approvesByChatToken({ url, headers }: Request, secret: string): boolean {
   if (new URL(url).searchParams.get("action") !== "approve") return false;

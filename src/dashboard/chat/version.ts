@@ -12,7 +12,7 @@ export function versionOf({ turns, messages }: ChatState): string {
   return `${digestOf(turns[0]?.id)}.${digestOf(messages.map(({ id }) => id))}`;
 }
 
-/** compat(live, 0.5): a page of 0.5.0 names the turn that it follows instead. */
+/** compat(api): a page of 0.5.0 names the turn that it follows instead. */
 export function isVersion(text: string): boolean {
   return /^[\da-f]{32}\.[\da-f]{32}$/.test(text);
 }

@@ -22,8 +22,8 @@ export const LAYOUT_MAX = 3;
 export const SEED_LAYOUT = 3;
 
 /**
- * The newest layout that the previous release reads, so that a rollback can open a new store;
- * compat(live, 0.5).
+ * A layout that the previous release reads, so that a rollback can open a new store;
+ * compat(live, 0.6).
  */
 const LAYOUT_OF_PREVIOUS = 2;
 
@@ -58,8 +58,8 @@ export class StoreMovedError extends SchemaVersionError {
 }
 
 /**
- * Checks the store's layout, and returns `meta`. compat(live, 0.5): an empty store gets the newest
- * layout that the previous release reads, or a newer one for `needs`.
+ * Checks the store's layout, and returns `meta`. compat(live, 0.6): an empty store gets a layout
+ * that the previous release reads, or a newer one for `needs`.
  *
  * @throws SchemaVersionError (`SCHEMA_VERSION`) when the layout is unknown, or too old for a need.
  * @throws RecordMalformedError (`RECORD_MALFORMED`) when `meta` is not our record.

@@ -1,5 +1,5 @@
 /**
- * The mark with which `etask store copy` closes its source. compat(live, 0.5): it takes the place
+ * The mark with which `etask store copy` closes its source. compat(data): it takes the place
  * of `meta`, and has a layout that no release reads, so that older releases refuse the store too.
  */
 import { COMMON, type Decoder, decodeObject, decoder, type RecordOf } from "./record-members.ts";

@@ -1,7 +1,7 @@
 /**
  * Seeds, from which the tasks that etask creates derive their idempotency keys. A seed follows from
  * the parent, the tick or the failed task, so a task that is created again after a restore has its
- * old keys. compat(live, 0.5): only a store of layout 3 has seeds, because earlier releases would
+ * old keys. compat(data): only a store of layout 3 has seeds, because earlier releases would
  * ignore them.
  *
  * - `seed` depends on no input, and is stored plain. It goes back to the random sequence of a

@@ -1,11 +1,11 @@
-/** A replay uses what was recorded, whatever a deploy has changed, also in a turn of 0.5.0. */
+/** A replay uses what was recorded, whatever a deploy has changed, also in older turns. */
 import * as ai from "ai";
 import { beforeAll, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { runAgent } from "../../../src/ai/index.ts";
 import { defineTask } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
-import { buildRelease } from "../../support/releases.ts";
+import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "../../system/compat/load-release.ts";
 import { CURRENT, callOf, modelOf, type Release, startDeployed } from "./deployed-turn.ts";
 import { BOB, DEPLOYS, paying, plain } from "./deploys.ts";
@@ -13,8 +13,10 @@ import { BOB, DEPLOYS, paying, plain } from "./deploys.ts";
 const releases: Record<string, Release> = { current: CURRENT };
 
 beforeAll(async () => {
-  const agents = await import(`${await buildRelease("0.5.0")}/dist/ai/index.js`);
-  releases["0.5.0"] = { ...(await loadRelease("0.5.0")), ...agents };
+  for (const version of ["0.5.0", PREVIOUS_RELEASE] as const) {
+    const agents = await import(`${await buildRelease(version)}/dist/ai/index.js`);
+    releases[version] = { ...(await loadRelease(version)), ...agents };
+  }
 }, 600_000);
 
 describe.each(["current", "0.5.0"])("recorded by %s", (version) => {
@@ -99,9 +101,9 @@ describe.each(["current", "0.5.0"])("recorded by %s", (version) => {
   });
 });
 
-test("a worker of 0.5.0 that takes over a turn runs the defaults that were approved", async () => {
+test("an older worker that takes over a turn runs the defaults that were approved", async () => {
   await using turn = await startDeployed(plain(paying(100)), { state: "approved" });
-  await turn.deploy(plain(paying(900)), releases["0.5.0"]);
+  await turn.deploy(plain(paying(900)), releases[PREVIOUS_RELEASE]);
   await turn.approve();
   expect(turn.ran).toEqual([BOB]);
   expect(await turn.savedCall()).toMatchObject({ input: BOB, output: "paid" });

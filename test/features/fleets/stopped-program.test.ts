@@ -49,7 +49,7 @@ test("stopped program: a late exit is recorded, a retry warns, and a resolve kee
   await tasks.resolve("x", { result: "formatted" });
   const resolved = { state: "succeeded", error: undefined, attempts: [{ error: EXIT }] };
   expect(await node.view()).toMatchObject(resolved);
-  // A dashboard of 0.5.0 redacts `error`, and passes on all other fields of an attempt.
+  // Plain output is stored only in `error`.
   const { attempts = [] } = (await readTask(node.app.store, "x")) ?? {};
   expect(JSON.stringify(attempts.map(({ error: _redacted, ...rest }) => rest))).not.toContain(
     "formatted",

@@ -1,9 +1,10 @@
-/** Requests are found by key, and handles know their tasks, also beside the real 0.5.0. */
+/** Requests are found by key, and handles know their tasks, also beside earlier releases. */
 import { beforeAll, expect, test, vi } from "vitest";
 import * as current from "../../../src/index.ts";
 import { Statements } from "../../../src/store/postgres/statements.ts";
 import { connect } from "../../stores/postgres/support.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
+import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "./load-release.ts";
 
 const server = postgresForFile();
@@ -15,16 +16,18 @@ const KEYS = [
   `${"https://example.com/".repeat(20)}\t"ü\\`,
 ];
 
+let creator: typeof current;
 let old: typeof current;
 beforeAll(async () => {
-  old = await loadRelease("0.5.0");
+  creator = await loadRelease("0.5.0");
+  old = await loadRelease(PREVIOUS_RELEASE);
 }, 300_000);
 
 /** An app of this release, in a schema that an app of 0.5.0 has created. */
 async function open() {
   const store = newStoreIn(server().url);
   const schema = /schema=(\w+)/.exec(store)?.[1];
-  const previous = await old.createApp({ store, logger: false });
+  const oldest = await creator.createApp({ store, logger: false });
   const app = await current.createApp({ store, logger: false });
   const tx = await connect(store);
   const sql = (text: string, ...values: unknown[]) =>
@@ -33,13 +36,13 @@ async function open() {
     await tx.query("BEGIN");
     return act().finally(() => tx.query("COMMIT"));
   };
-  const close = async () => void (await Promise.all([tx.end(), app.close(), previous.close()]));
-  return { store, app, previous, tx, sql, committed, [Symbol.asyncDispose]: close };
+  const close = async () => void (await Promise.all([tx.end(), app.close(), oldest.close()]));
+  return { store, app, oldest, tx, sql, committed, [Symbol.asyncDispose]: close };
 }
 
 test("each form of a key is found, as a row and as an entry, while requests keep coming", async () => {
   await using shop = await open();
-  const { app, previous, tx } = shop;
+  const { app, oldest, tx } = shop;
   await shop.sql("select etask.enqueue('other')");
   await shop.sql(
     `select etask.leave_request('damaged', '"options": {"unique": "\\377\\\\'::bytea)`,
@@ -57,7 +60,7 @@ test("each form of a key is found, as a row and as an entry, while requests keep
       count += 1;
       const name = `job${count}`;
       if (by === "SQL") await shop.sql("select etask.enqueue($1, $2, $3)", name, input, options);
-      else await shop.committed(() => previous.tasks.enqueue(name, input, { ...options, tx }));
+      else await shop.committed(() => oldest.tasks.enqueue(name, input, { ...options, tx }));
       if (count % 3 === 0) await app.store.inbox?.requests?.takeIn();
       const { created } = await app.tasks.enqueue(name, "direct", options);
       expect({ by, options, created }).toEqual({ by, options, created: false });
@@ -98,10 +101,12 @@ test("calls for other keys scan no backlog, and calls with a request share their
   expect([hot?.length, hot?.isCut, last?.length, last?.isCut]).toEqual([2_000, true, 1, false]);
 });
 
-test.each(["0.5.0", "this release"])("a handle knows a task that %s has completed", async (who) => {
+const WORKERS = [PREVIOUS_RELEASE, "this release"];
+
+test.each(WORKERS)("a handle knows a task that %s has completed", async (who) => {
   await using shop = await open();
   const { app, tx } = shop;
-  const release = who === "0.5.0" ? old : current;
+  const release = who === PREVIOUS_RELEASE ? old : current;
   const mail = release.defineTask({
     name: "mail",
     tags: (tenant: string) => [`tenant:${tenant}`],

@@ -26,7 +26,7 @@ export const PLACE_SQL =
 
 /**
  * The server that a commit expects is passed as its last read, under this number of no part.
- * compat(live, 0.5): so `commit` keeps its parameters, and its older versions ignore the server.
+ * compat(data): so `commit` keeps its parameters, and its older versions ignore the server.
  */
 export const SERVER_PART = -2;
 

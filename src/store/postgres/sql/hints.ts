@@ -4,13 +4,13 @@ import { MARKER_TABLE } from "./tables.ts";
 
 /**
  * A hint and its seal are passed as the first two reads of a commit, under this number of no part.
- * compat(live, 0.5): so `commit` keeps its parameters, and its older versions ignore them.
+ * compat(data): so `commit` keeps its parameters, and its older versions ignore them.
  */
 export const HINT_PART = -1;
 
 /**
  * The secret is a row above all valid keys, because older releases warn of an unknown table;
- * compat(live, 0.5).
+ * compat(data).
  */
 const SECRET_KEY = `${KEYS_END} || 'secret'::bytea`;
 

@@ -131,8 +131,8 @@ function admitSql(s: string): string {
 }
 
 /**
- * PL/pgSQL that lets a call replace a task only if its role could call `cancel`. compat(live, 0.5):
- * 0.5.0 would refuse `"always"`, so the request has `true`, and says the rest outside its options.
+ * PL/pgSQL that lets a call replace a task only if its role could call `cancel`. compat(data):
+ * for `"always"`, a request has `true`, and says the rest outside its options.
  */
 function admitReplaceSql(s: string): string {
   return `
