@@ -15,6 +15,7 @@ import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { openFolder } from "../../support/program.ts";
 import { CODEC_KEY, defineHalfWay040 } from "./half-way-040-tasks.ts";
 import { defineHalfWay050 } from "./half-way-050-tasks.ts";
+import { defineHalfWay060 } from "./half-way-060-tasks.ts";
 import { defineHalfWay } from "./half-way-tasks.ts";
 import { leftBy } from "./left-records.ts";
 
@@ -117,6 +118,23 @@ const STORES: Readonly<Record<string, Stored>> = {
       await answerApproval(app, "chat", { id: `${request?.approvalId}`, approved: true });
     },
     ends: { large: succeeded(true), chat: { state: "succeeded" }, draft: { state: "cancelled" } },
+  },
+  "0.6.0": {
+    write: workflowsOf("7ab7035f"),
+    options: (did) => ({
+      tasks: defineHalfWay060({ ...etask, ...agents }, { did, isRepaired: true }),
+    }),
+    async act(app) {
+      const [request] = await approvalChunks(app, "chat");
+      await answerApproval(app, "chat", { id: `${request?.approvalId}`, approved: true });
+      for (const queue of ["default", "disk"]) await app.queues.resume(queue);
+    },
+    ends: {
+      order: succeeded("order ships"),
+      final: succeeded("post publishes final"),
+      format: succeeded("format sdb"),
+      chat: { state: "succeeded" },
+    },
   },
 };
 

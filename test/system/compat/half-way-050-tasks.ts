@@ -13,7 +13,7 @@ import type { Setting } from "./half-way-tasks.ts";
 export const LARGE_TEXT = "0123456789".repeat(130_000);
 
 /** A model that calls the tool `mail`, and stops once it has the result. */
-function mockModel(did: Setting["did"]) {
+export function mockModel(did: Setting["did"]) {
   const usage = {
     inputTokens: { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0 },
     outputTokens: { total: 1, text: 1, reasoning: 0 },

@@ -1,8 +1,9 @@
 /** What an older version has left in a store, from `workflows-COMMIT.json` or `.json.gz`. */
 import { existsSync } from "node:fs";
-import { readFile } from "node:fs/promises";
-import { gunzipSync } from "node:zlib";
+import { readFile, writeFile } from "node:fs/promises";
+import { gunzipSync, gzipSync } from "node:zlib";
 import { type Part, put } from "../../../src/store/part.ts";
+import { prefixRange } from "../../../src/store/range.ts";
 import type { World } from "../../support/world.ts";
 
 interface Left {
@@ -37,4 +38,15 @@ export async function restore({ storage }: World, commit: string): Promise<strin
   const { parts, effects } = await leftBy(commit, storage.revision);
   for (const part of parts) storage.commit([part]);
   return effects;
+}
+
+/** Saves all records of a world, and the side effects that have happened. */
+export async function saveLeft({ storage }: World, commit: string, effects: string[]) {
+  const records: Left["records"] = {};
+  const { entries } = storage.range(prefixRange(""), {});
+  for (const { key, createRevision, modRevision, value } of entries) {
+    records[key] = [createRevision, modRevision, Buffer.from(value).toString()];
+  }
+  const file = new URL(`./workflows-${commit}.json.gz`, import.meta.url);
+  await writeFile(file, gzipSync(JSON.stringify({ effects, records })));
 }

@@ -1,12 +1,10 @@
 /** `node --import tsx test/system/compat/record-050.ts` records what 0.5.0 leaves half-way. */
-import { writeFile } from "node:fs/promises";
-import { gzipSync } from "node:zlib";
 import type { App } from "../../../src/index.ts";
 import { LARGE_LIMITS } from "../../../src/store/limits.ts";
-import { prefixRange } from "../../../src/store/range.ts";
 import { buildRelease } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
 import { defineHalfWay050, LARGE_TEXT } from "./half-way-050-tasks.ts";
+import { saveLeft } from "./left-records.ts";
 import { loadRelease } from "./load-release.ts";
 
 // Stored errors would contain local paths.
@@ -14,7 +12,8 @@ Error.stackTraceLimit = 0;
 
 const dist = `${await buildRelease("0.5.0")}/dist`;
 const old = { ...(await loadRelease("0.5.0")), ...(await import(`${dist}/ai/index.js`)) };
-const { clock, random, storage, store, drive } = createWorld(1, LARGE_LIMITS);
+const world = createWorld(1, LARGE_LIMITS);
+const { clock, random, store, drive } = world;
 const effects: string[] = [];
 const did = (effect: string) => effects[effects.push(effect) - 1] ?? "";
 const tasks = defineHalfWay050(old, { did, isRepaired: false });
@@ -31,13 +30,4 @@ await drive(app.tasks.enqueue("post", "final", { id: "final" }));
 await clock.advance("1s");
 await drive(app.close());
 
-const records = Object.fromEntries(
-  storage
-    .range(prefixRange(""), {})
-    .entries.map((entry) => [
-      entry.key,
-      [entry.createRevision, entry.modRevision, Buffer.from(entry.value).toString()],
-    ]),
-);
-const file = new URL("./workflows-cfc0747b.json.gz", import.meta.url);
-await writeFile(file, gzipSync(JSON.stringify({ effects, records })));
+await saveLeft(world, "cfc0747b", effects);
