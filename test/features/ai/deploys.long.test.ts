@@ -19,7 +19,7 @@ beforeAll(async () => {
   }
 }, 600_000);
 
-describe.each(["current", "0.5.0"])("recorded by %s", (version) => {
+describe.each(["current", PREVIOUS_RELEASE, "0.5.0"])("recorded by %s", (version) => {
   const start = (...[code, plan]: Parameters<typeof startDeployed>) =>
     startDeployed(code, plan, releases[version]);
   const some = /default changes|Date|stricter|the tool is removed|dynamic tool/;

@@ -4,9 +4,11 @@ import { del } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { deadlineWrite } from "../../../src/task/indexes/deadline-entries.ts";
 import { parseTaskKey, taskKey } from "../../../src/task/keys/keyspace.ts";
 import { OVER_RANGE, overKey } from "../../../src/task/keys/step-keys.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
+import { WITH_STEPS } from "../../../src/task/records/form.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
 import type { StateRecord } from "../../../src/task/records/state-record.ts";
 import { overWrite } from "../../../src/task/steps/over.ts";
@@ -228,7 +230,8 @@ test("over: it holds for a task that an older version has ended, and not for one
   await world.drive(worker.stop());
   await handle.cancel();
   // It writes the entry among the deadlines alone.
-  await app.store.commit([{ guards: [], writes: [del(overKey("x"))] }]);
+  const entry = deadlineWrite(world.clock.now(), "x", WITH_STEPS);
+  await app.store.commit([{ guards: [], writes: [entry, del(overKey("x"))] }]);
   const beat = app.createBeat();
   beat.start();
   await world.until(async () => (await open(app, "x/")) === 0);

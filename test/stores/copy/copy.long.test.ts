@@ -129,7 +129,7 @@ test("store copy: after a kill at any stage, no store is open, and the next run 
   for (const call of ["claim 2", "insert 1", "has 1", "clear 1", "commit 2"]) {
     await killAfter(call);
     await expect(opening(to), call).rejects.toThrow("holds an unfinished copy");
-    await expect(openPrevious(to), call).rejects.toThrow("have version 1000");
+    await expect(openPrevious(to), call).rejects.toThrow("holds an unfinished copy");
   }
   expect(await copy(other.from, to)).toMatchObject(refusal("is not empty"));
   expect(await copy(from, other.to)).toMatchObject(refusal("is marked as moved to"));
