@@ -52,9 +52,37 @@ type ArrivedList<T extends readonly unknown[]> = T[number][] extends T
   ? T extends unknown[]
     ? Arrived<T[number]>[]
     : readonly Arrived<T[number]>[]
-  : Exclude<keyof T, keyof unknown[] | `${number}`> extends never
+  : IsTuple<T> extends true
     ? { [Index in keyof T]: Arrived<T[Index]> }
-    : Arrived<T[number]>[];
+    : Arrived<T[number]>[] & UnlessEmpty<Brands<T>> & UnlessEmpty<Positions<T>>;
+
+/** A mapped tuple is a tuple. Mapping a list with further fields also replaces its methods. */
+type IsTuple<T> = { [Index in keyof T]: null } extends readonly unknown[] ? true : false;
+
+type UnlessEmpty<Fields> = keyof Fields extends never ? unknown : Fields;
+
+/** A list loses its other fields, such as `count`. A brand stays, because it is only a type. */
+type Brands<T> = { [Field in keyof T as BrandField<Field, T[Field]>]: T[Field] };
+
+/** A brand has a symbol or a name such as `__brand` as its key, or a constant as its value. */
+type BrandField<Field, Value> = Field extends keyof unknown[] | `${number}`
+  ? never
+  : Field extends symbol | `__${string}`
+    ? Field
+    : [Value] extends [string | symbol | true]
+      ? string extends Value
+        ? never
+        : Field
+      : never;
+
+/** The known items and length of a branded tuple, or of a list such as `Item[] & { 0: Item }`. */
+type Positions<T extends readonly unknown[]> = {
+  [Field in keyof T as PositionField<Field, T["length"]>]: Arrived<T[Field]>;
+};
+
+type PositionField<Field, Length> = number extends (Field extends "length" ? Length : Field)
+  ? never
+  : Extract<Field, number | `${number}` | "length">;
 
 type JsonValue =
   | string

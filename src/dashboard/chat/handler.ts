@@ -23,6 +23,13 @@ import { SendOrder } from "./send-order.ts";
 import { cancelTurns, readChat, shownTurn, tagOf } from "./turns.ts";
 import { versionOf } from "./version.ts";
 
+type Authorize<Own> = ChatHandlerOptions<Own>["authorize"];
+
+/** Has only the overload that the handler calls, so `(...args)` gets exactly four arguments. */
+type GivenOptions<Own> = Omit<ChatHandlerOptions<Own>, "authorize"> & {
+  authorize(...args: Parameters<Authorize<Own>>): ReturnType<Authorize<Own>>;
+};
+
 /** Answers the requests of `DurableChatTransport`. */
 export interface ChatHandler extends Pick<TaskFeed, "node" | "approve"> {
   /** For Hono, Next and others that use `fetch` requests and responses. `authorize` gets `own`. */
@@ -49,7 +56,7 @@ const OLD_PAGE = "This page is out of date. Reload it, and answer again.";
  */
 export function createChatHandler<Own = OwnRequest>(
   app: App | Promise<App>,
-  given: ChatHandlerOptions<Own>,
+  given: GivenOptions<Own>,
 ): ChatHandler {
   const appOf = appOnUse("createChatHandler", app);
   checkChatOptions(given);

@@ -1,5 +1,6 @@
 import type { QueryResult } from "pg";
 import { expectTypeOf, test } from "vitest";
+import type { z } from "zod";
 import type { Arrived, ArrivesSo } from "../../../src/base/async/arrived.ts";
 import { type BaseTask, defineTask, type ResultOf, type TaskContext } from "../../../src/index.ts";
 
@@ -41,6 +42,39 @@ test("types: an instance arrives without its methods", () => {
   expectTypeOf<Arrived<QueryResult<{ at: Date }>>["rows"]>().toEqualTypeOf<{ at: string }[]>();
   expectTypeOf<Arrived<Rows>>().toEqualTypeOf<{ at: string }[]>();
   expectTypeOf<Arrived<{ count: bigint | null }>>().toEqualTypeOf<{ count: string | null }>();
+});
+
+interface Item {
+  id: number;
+}
+
+declare const brand: unique symbol;
+type Sorted = Item[] & { readonly __brand: "sorted" };
+
+interface Lists {
+  byName: Sorted;
+  bySymbol: readonly Item[] & { readonly [brand]: true };
+  byConstant: Item[] & { readonly brand: "sorted" };
+  byZod: Item[] & z.$brand<"sorted">;
+  ofStrings: string[] & { readonly __brand: "ids" };
+  pair: [Item, Item] & { readonly __brand: "pair" };
+  nonEmpty: Item[] & { 0: Item };
+  recursive: Lists[] & { readonly __brand: "children" };
+}
+
+/** Never called: only the types count. */
+async function brandedFields(lists: Lists): Promise<Lists> {
+  const task = defineTask({ name: "lists", run: async () => lists });
+  return (await task.delay()).result();
+}
+
+test("types: a list keeps its brand, and loses its data fields", () => {
+  expectTypeOf(brandedFields).returns.resolves.toHaveProperty("byName");
+  type Brand = { readonly __brand: "sorted" };
+  type Fields = { count: number; command: string; hasMore: boolean; _total: number };
+  expectTypeOf<Arrived<Date[] & Fields>>().toEqualTypeOf<string[]>();
+  expectTypeOf<Arrived<Date[] & Brand & Fields>>().toEqualTypeOf<string[] & Brand>();
+  expectTypeOf<Arrived<[Date, number] & Brand>[0]>().toEqualTypeOf<string>();
 });
 
 interface Box<Value> {
