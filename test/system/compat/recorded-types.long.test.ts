@@ -21,6 +21,24 @@ test("types: the comparison finds what 0.5.0 broke", async () => {
   );
 }, 600_000);
 
+test("types: the comparison finds what 0.6.0 broke", async () => {
+  const before = readUserTypes(await buildRelease("0.5.0"));
+  const after = readUserTypes(await buildRelease("0.6.0"), { like: before });
+  expect(breakingChanges(before, after)).toEqual(
+    expect.arrayContaining([
+      "dashboard/ChatHandlerOptions.authorize now requires argument 4",
+      "UniqueOptions.replace may now be of type string",
+    ]),
+  );
+}, 600_000);
+
+test("types: code of 0.5.0 meets only the changes that upgrading.md names", async () => {
+  const before = readUserTypes(await buildRelease("0.5.0"));
+  const changes = breakingChanges(before, readUserTypes(ROOT, { like: before }));
+  const named = /(\.unique|^UniqueOptions)\.replace may now be of type string$/;
+  expect(changes.filter((change) => !named.test(change))).toEqual([]);
+}, 300_000);
+
 test("types: the comparison finds breaking members, and allows harmless ones", () => {
   const added: Readonly<Record<string, string>> = {
     StepContext: "charge(): void;",
@@ -35,7 +53,11 @@ test("types: the comparison finds breaking members, and allows harmless ones", (
   const edit = (text: string) =>
     text
       .replaceAll(/(?:interface|class) (\w+).*\{$/gm, (head, name) => head + (added[name] ?? ""))
-      .replaceAll("readonly largeResult?:", "readonly largeResult:");
+      .replaceAll("readonly largeResult?:", "readonly largeResult:")
+      .replace("history(chat: ChatKey", "$&, limit: number")
+      .replace("start(turn: NewTurn", "$&, signal?: AbortSignal")
+      .replace("readonly allowEdits?: boolean", '$& | "own"')
+      .replace("readonly regenerate:", "readonly regenerate?:");
   const before = readUserTypes(ROOT);
   const changes = breakingChanges(before, readUserTypes(ROOT, { like: before, edit }));
   expect(changes).toEqual(
@@ -47,7 +69,10 @@ test("types: the comparison finds breaking members, and allows harmless ones", (
       "tasks/rpc/AgentCall now requires peer",
       "StepOptions now requires largeResult",
       "subclasses now inherit BaseTask.onSucceeded",
+      "dashboard/ChatHandlerOptions.history now requires argument 2",
+      "dashboard/ChatHandlerOptions.allowEdits may now be of type string",
+      "dashboard/NewTurn.regenerate may now be of type undefined",
     ]),
   );
-  expect(changes.filter((change) => change.includes("harmless"))).toEqual([]);
+  expect(changes.filter((change) => /harmless|\.start /.test(change))).toEqual([]);
 }, 300_000);

@@ -11,7 +11,7 @@ async function surfaceOf(folder: string): Promise<ReadonlySet<string>> {
   return new Set(stdout.split("\n"));
 }
 
-const RELEASES = ["0.4.0", PREVIOUS_RELEASE] as const;
+const RELEASES = ["0.4.0", "0.5.0", PREVIOUS_RELEASE] as const;
 
 test.each(RELEASES)(
   "every export, option, flag, route and error code of %s is still there",

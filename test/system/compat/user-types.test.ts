@@ -8,6 +8,6 @@ import { breakingChanges, readUserTypes, type UserTypes } from "./user-types.ts"
 const recorded = new URL(`./user-types-${PREVIOUS_RELEASE}.json`, import.meta.url);
 const before: UserTypes = JSON.parse(readFileSync(recorded, "utf8"));
 
-test("types: users need no new member, and their subclasses inherit none", () => {
+test("types: what users build, extend, call and read is compatible with the previous release", () => {
   expect(breakingChanges(before, readUserTypes(ROOT, { like: before }))).toEqual([]);
 });

@@ -5,6 +5,9 @@
  * type contains or returns. The parameters of callbacks count too, because a user's test calls a
  * handler with a context of its own. A class with private fields does not: only etask can build it.
  *
+ * Users also call the callbacks and read the options of such types, in wrappers and in tests. So a
+ * function must not need more arguments, and a member must not get another kind of value.
+ *
  * A type is known by its path from an export, so that internal names may change. In a path, `(0)`
  * is a first parameter, `()` a result, and `<0>` a type argument.
  */
@@ -19,6 +22,10 @@ export interface UserTypes {
   readonly inherited: readonly string[];
   /** The required members at each path. ` | ` separates the cases of unions and overloads. */
   readonly required: Readonly<Record<string, string>>;
+  /** The fewest arguments with which the function at each path can be called. */
+  readonly arity: Readonly<Record<string, number>>;
+  /** The kinds of value, such as `boolean | undefined`, of each member that users set. */
+  readonly kinds: Readonly<Record<string, string>>;
 }
 
 interface ReadOptions {
@@ -44,17 +51,25 @@ export function readUserTypes(root: string, { like, edit }: ReadOptions = {}): U
     const type = checker.getDeclaredTypeOfSymbol(symbol);
     const value = checker.getTypeOfSymbol(symbol);
     if (symbol.flags & ts.SymbolFlags.Value) walk.visit(name, value, false);
-    if (symbol.flags & ts.SymbolFlags.Type) walk.visit(name, type, isClassToExtend);
+    // Users also build options that reach a parameter only through a type such as `Omit`.
+    const isBuilt = isClassToExtend || name.endsWith("Options");
+    if (symbol.flags & ts.SymbolFlags.Type) walk.visit(name, type, isBuilt);
     if (!isClassToExtend) continue;
     const members = [...walk.membersOf(type), ...walk.membersOf(value)];
     inherited.push(...members.map((member) => `${name}.${nameOf(member)}`));
   }
-  const required = [...walk.required].map(([path, cases]) => [path, [...cases].sort().join(OR)]);
   return {
     exports: exported.map(({ name }) => name).sort(),
     inherited: inherited.sort(),
-    required: Object.fromEntries(required.sort()),
+    required: joined(walk.required),
+    arity: Object.fromEntries([...walk.arity].sort()),
+    kinds: joined(walk.kinds),
   };
+}
+
+function joined(byPath: ReadonlyMap<string, ReadonlySet<string>>): Record<string, string> {
+  const entries = [...byPath].map(([path, cases]) => [path, [...cases].sort().join(OR)]);
+  return Object.fromEntries(entries.sort());
 }
 
 /** The changes that can break code which was written for the release `before`. */
@@ -67,10 +82,20 @@ export function breakingChanges(before: UserTypes, now: UserTypes): string[] {
       return fewest.map((member) => `${path} now requires ${member}`);
     }),
   );
+  const longer = Object.entries(now.arity)
+    .filter(([path, count]) => count > (before.arity[path] ?? count))
+    .map(([path, count]) => `${path} now requires argument ${count}`);
+  const wider = Object.entries(before.kinds).flatMap(([path, kinds]) => {
+    if (kinds.includes("unknown")) return [];
+    const added = without(now.kinds[path]?.split(OR) ?? [], kinds.split(OR));
+    return added.map((kind) => `${path} may now be of type ${kind}`);
+  });
   return [
     ...without(before.exports, now.exports).map((name) => `${name} is no longer exported`),
     ...without(now.inherited, before.inherited).map((name) => `subclasses now inherit ${name}`),
     ...new Set(stricter),
+    ...longer,
+    ...wider,
   ];
 }
 
@@ -125,8 +150,44 @@ function nameOf(member: ts.Symbol): string {
   return member.name.replace(/^__@(\w+)@\d+$/, "[$1]");
 }
 
+const KINDS = Object.entries({
+  unknown: ts.TypeFlags.Any | ts.TypeFlags.Unknown,
+  string: ts.TypeFlags.StringLike,
+  number: ts.TypeFlags.NumberLike,
+  bigint: ts.TypeFlags.BigIntLike,
+  boolean: ts.TypeFlags.BooleanLike,
+  symbol: ts.TypeFlags.ESSymbolLike,
+  null: ts.TypeFlags.Null,
+  undefined: ts.TypeFlags.VoidLike,
+});
+
+/** All strings are one kind, because any release may add an error code or a reason. */
+function kindsOf(checker: ts.TypeChecker, given: ts.Type): string[] {
+  const type = given.flags & ts.TypeFlags.Instantiable ? given.getConstraint() : given;
+  if (!type) return ["unknown"];
+  if (type.flags & ts.TypeFlags.Never) return [];
+  if (type.isUnion()) return type.types.flatMap((each) => kindsOf(checker, each));
+  const parts = type.isIntersection() ? type.types : [type];
+  const [primitive] = KINDS.find(([, flags]) => parts.some((part) => part.flags & flags)) ?? [];
+  if (primitive) return [primitive];
+  if (type.getCallSignatures().length > 0) return ["function"];
+  return [checker.isArrayType(type) || checker.isTupleType(type) ? "array" : "object"];
+}
+
+function arityOf(checker: ts.TypeChecker, { parameters }: ts.Signature): number {
+  const counts = parameters.map((parameter) => {
+    const node = parameter.valueDeclaration as ts.ParameterDeclaration | undefined;
+    if (!node?.dotDotDotToken) return node?.questionToken ? 0 : 1;
+    const rest = checker.getTypeOfSymbol(parameter);
+    return checker.isTupleType(rest) ? (rest as ts.TupleTypeReference).target.minLength : 0;
+  });
+  return counts.reduce((sum, count) => sum + count, 0);
+}
+
 class TypeWalk {
   readonly required = new Map<string, Set<string>>();
+  readonly arity = new Map<string, number>();
+  readonly kinds = new Map<string, Set<string>>();
   readonly #checker: ts.TypeChecker;
   readonly #dist: string;
   readonly #names: ReadonlyMap<ts.Symbol | undefined, string>;
@@ -181,10 +242,15 @@ class TypeWalk {
   #visitMembers(path: string, type: ts.Type, isBuilt: boolean, above: readonly ts.Type[]): void {
     const checker = this.#checker;
     for (const member of this.membersOf(type)) {
-      this.visit(`${path}.${nameOf(member)}`, checker.getTypeOfSymbol(member), isBuilt, above);
+      const memberPath = `${path}.${nameOf(member)}`;
+      const value = checker.getTypeOfSymbol(member);
+      if (isBuilt) this.#recordKinds(memberPath, value);
+      this.visit(memberPath, value, isBuilt, above);
     }
     for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
       if (!signature.declaration || !this.#isPublic(signature.declaration)) continue;
+      const arity = arityOf(checker, signature);
+      this.arity.set(path, Math.min(arity, this.arity.get(path) ?? arity));
       for (const [at, parameter] of signature.parameters.entries()) {
         this.visit(`${path}(${at})`, checker.getTypeOfSymbol(parameter), true, above);
       }
@@ -203,6 +269,12 @@ class TypeWalk {
     });
     const cases = this.required.get(path) ?? new Set();
     this.required.set(path, cases.add(names.sort().join(" ")));
+  }
+
+  #recordKinds(path: string, type: ts.Type): void {
+    for (const kind of kindsOf(this.#checker, type)) {
+      this.kinds.set(path, (this.kinds.get(path) ?? new Set<string>()).add(kind));
+    }
   }
 
   #isOurs({ declarations = [] }: ts.Symbol): boolean {
