@@ -2,17 +2,17 @@
  * Puts the address guard into undici's connections, and checks that it is in effect. A runtime or
  * a bundler may substitute an undici that ignores connectors, or sockets that ignore `lookup`.
  */
-import type * as Undici from "undici";
 import type { buildConnector } from "undici";
 import { type AddressGuard, guardedLookup, requireConnected } from "./address-guard.ts";
 import { HttpRefusedAddressError } from "./http-errors.ts";
+import type { Undici } from "./undici-parts.ts";
 
 /** A label of more than 63 characters fits no DNS query, so no substitute can reach this URL. */
 const NOWHERE = `http://${"etask-".repeat(11)}check.invalid/`;
 
 /** Opens sockets to allowed addresses, and checks each socket's peer before undici writes to it. */
 export function guardedConnector(
-  undici: typeof Undici,
+  undici: Undici,
   guard: AddressGuard,
   timeoutMs: number,
 ): buildConnector.connector {
@@ -36,10 +36,7 @@ export function guardedConnector(
  *
  * @throws HttpRefusedAddressError otherwise.
  */
-export async function requireConnectorUsed(
-  undici: typeof Undici,
-  signal: AbortSignal,
-): Promise<void> {
+export async function requireConnectorUsed(undici: Undici, signal: AbortSignal): Promise<void> {
   let isUsed = false;
   const connect = () => {};
   const factory = (_origin: unknown, options: { readonly connect?: unknown }) => {
@@ -48,7 +45,8 @@ export async function requireConnectorUsed(
   };
   try {
     const options = { connect, factory, httpProxy: "", httpsProxy: "" };
-    await undici.request(NOWHERE, { dispatcher: new undici.EnvHttpProxyAgent(options), signal });
+    const dispatcher = new undici.EnvHttpProxyAgent(options);
+    await undici.request(NOWHERE, { dispatcher, method: "GET", signal });
   } catch {
     // The trial always fails; only `isUsed` matters.
   }

@@ -1,5 +1,4 @@
 import { BlockList, isIP } from "node:net";
-import type * as Undici from "undici";
 import type { buildConnector, Dispatcher } from "undici";
 import { EtaskError } from "../../base/errors.ts";
 import { packageRequire } from "../../base/package-folder.ts";
@@ -11,6 +10,7 @@ import {
   HttpBodyTooLargeError,
   HttpUnreachableError,
 } from "./http-errors.ts";
+import { requireUndici, type Undici } from "./undici-parts.ts";
 
 /** One request on its way to one server. Header names are in lower case. */
 export interface HttpRequest {
@@ -37,7 +37,7 @@ export interface HttpAnswer {
 
 /** What an {@link HttpClient} is made of. */
 export interface HttpClientOptions {
-  readonly undici: typeof Undici;
+  readonly undici: Undici;
   /** Without one, every address may be called. */
   readonly guard?: AddressGuard;
   /** Whether a URL may lead to any address, because the program itself names its origin. */
@@ -50,12 +50,14 @@ export interface HttpClientOptions {
 
 const CONNECT_TIMEOUT_MS = 10_000;
 
-let loading: Promise<typeof Undici> | undefined;
+let loading: Promise<Undici> | undefined;
 
 /** Loads undici when it is needed. An ES bundle of esbuild can only run the installed copy. */
-export function loadUndici(): Promise<typeof Undici> {
-  // Bun replaces the bare name with a module of its own, which ignores dispatchers.
-  loading ??= import("undici/index.js").catch(() => packageRequire()("undici/index.js"));
+export function loadUndici(): Promise<Undici> {
+  loading ??= import("./undici.ts").then(
+    ({ undici }) => undici,
+    () => requireUndici(packageRequire()),
+  );
   return loading;
 }
 
@@ -186,7 +188,7 @@ function asHttpError(error: unknown, what: string, options: HttpClientOptions): 
  * @throws HttpUnreachableError (`HTTP_UNREACHABLE`) naming the variable with an invalid proxy.
  */
 function createRoutes(
-  { Agent, EnvHttpProxyAgent }: typeof Undici,
+  { Agent, EnvHttpProxyAgent }: Undici,
   connect: buildConnector.BuildOptions | buildConnector.connector,
 ): (url: URL) => Dispatcher {
   const proxied = new EnvHttpProxyAgent({

@@ -10,8 +10,6 @@
  * server can refuse an attempt that was overtaken.
  */
 
-// Bun replaces the bare name with a module of its own, which ignores dispatchers.
-import * as undici from "undici/index.js";
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { encodePayload } from "../../base/values/payload.ts";
@@ -36,6 +34,7 @@ import {
 import { isPending, poll } from "./poll.ts";
 import { readAnswer } from "./read-answer.ts";
 import { signBody } from "./signature.ts";
+import { undici } from "./undici.ts";
 import { preloadParser } from "./undici-parser.ts";
 
 /**
