@@ -1,6 +1,7 @@
 import { types } from "node:util";
 import { EtaskError, isEtaskError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
+import { maskedJson } from "../base/security/credentials.ts";
 import { shortened } from "../base/text/printable.ts";
 import { parseDuration, typedDuration } from "../base/time/duration.ts";
 import { copyJson } from "../base/values/json.ts";
@@ -23,7 +24,10 @@ export interface TaskFailure {
   readonly exitCode?: number;
   /** The signal that ended the program, such as `SIGKILL`. */
   readonly signal?: string;
-  /** For a step or a task with `onFailed`: the error's own JSON fields, up to 4 KiB. */
+  /**
+   * For a step or a task with `onFailed`: the error's own JSON fields, up to 4 KiB. Passwords of
+   * URLs, and headers for authorization and cookies, are masked.
+   */
   readonly fields?: Readonly<Record<string, unknown>>;
   readonly cause?: TaskFailure;
   /** The first 8 errors of an `AggregateError`, shortened. */
@@ -187,7 +191,10 @@ function memberOf(of: object, member: string | number): unknown {
 function textOf(value: unknown): string {
   try {
     if (isDirective(value)) return thrownDirectiveText(value);
-    return (typeof value === "object" && JSON.stringify(value)) || String(value);
+    // The fields of an object that is no Error become the message.
+    return (
+      (typeof value === "object" && maskedJson(value, 2 * MESSAGE_LENGTH_MAX)) || String(value)
+    );
   } catch {
     return "a value that cannot be shown";
   }

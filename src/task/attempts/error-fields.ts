@@ -1,4 +1,5 @@
 /** The own fields of an error, such as `status`, which a workflow gets with a step's failure. */
+import { maskedJson } from "../../base/security/credentials.ts";
 import { encodeJson } from "../../base/values/json.ts";
 import { payloadOf } from "../../base/values/payload.ts";
 import { failureOf, type TaskFailure } from "../failure.ts";
@@ -26,7 +27,10 @@ export function failureWithFields(thrown: unknown): TaskFailure {
   return failureOf(thrown, 0, errorFieldsOf);
 }
 
-/** The enumerable fields that are JSON and fit, the smallest first; `undefined` if none do. */
+/**
+ * The enumerable fields that are JSON and fit, the smallest first, with their credentials masked;
+ * `undefined` if there are none.
+ */
 export function errorFieldsOf(error: object): TaskFailure["fields"] {
   const names = attempted(() => Object.keys(error)) ?? [];
   const copies = names
@@ -43,8 +47,9 @@ export function errorFieldsOf(error: object): TaskFailure["fields"] {
 }
 
 function copyOf(error: object, name: string) {
-  const value = payloadOf(Reflect.get(error, name), { what: name, bytesMax: BYTES_MAX });
-  if (value === undefined) return undefined;
+  const copy = payloadOf(Reflect.get(error, name), { what: name, bytesMax: BYTES_MAX });
+  if (copy === undefined) return undefined;
+  const value: unknown = JSON.parse(maskedJson({ [name]: copy }, BYTES_MAX))[name];
   return { name, value, bytes: encodeJson([name, value]).byteLength };
 }
 
