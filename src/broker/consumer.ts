@@ -305,7 +305,8 @@ export class Consumer {
       progress: this.#reporterOf(attempt),
       succeed: async (given, ...extra) => {
         requireNoOptions("succeed", extra);
-        const result = resultOf(attempt.id, given, bytesMaxOf(spec, this.#resultBytesMax));
+        const bytesMax = bytesMaxOf(spec, this.#resultBytesMax);
+        const result = resultOf(spec.name, given, bytesMax, attempt.id);
         await finish({ kind: "succeeded", result });
       },
       fail: async (error, ...extra) => {

@@ -1,5 +1,6 @@
 /** Steps whose results a test has given to `runHandler`. */
 import { InvalidOptionsError } from "../base/errors.ts";
+import { checkGetters } from "../base/events/lost-getters.ts";
 import { outputOf } from "../base/values/payload.ts";
 import type { MapOptions, StepResults } from "../index.ts";
 import { failureWithFields } from "../task/attempts/error-fields.ts";
@@ -98,8 +99,8 @@ export class GivenSteps {
     if (isGiven && neverComes && real?.timer) return real;
     const work = new GivenWork(step);
     if (!isGiven || neverComes) this.#open.set(work, kind);
-    else if (kind === "tasks") work.give(input, (call) => resultsOf(name, given, call));
-    else work.give(input, (value) => resultOf(name, given, value));
+    else if (kind === "tasks") work.give(input, (call) => resultsOf(step, given, call));
+    else work.give(input, (value) => resultOf(step, given, value));
     return work;
   };
 
@@ -121,28 +122,37 @@ export class GivenSteps {
 }
 
 /** A result as it comes back from the store. What `snooze` and `retryAt` return is no value. */
-export function arrived(value: unknown): unknown {
+export function arrived(value: unknown, task: string, of: string = task): unknown {
   if (isDirective(value)) return value;
-  return outputOf(value, { what: "result", bytesMax: Number.POSITIVE_INFINITY });
+  return outputOf(
+    value,
+    { what: "result", of, task, bytesMax: Number.POSITIVE_INFINITY },
+    checkGetters,
+  );
 }
 
-async function resultOf(name: string, given: unknown, input: unknown): Promise<unknown> {
+function arrivedFrom({ name, engine }: Step, value: unknown): unknown {
+  const task = engine.host.spec.name;
+  return arrived(value, task, `step ${name} of ${task}`);
+}
+
+async function resultOf(step: Step, given: unknown, input: unknown): Promise<unknown> {
   try {
-    return arrived(typeof given === "function" ? await given(input) : given);
+    return arrivedFrom(step, typeof given === "function" ? await given(input) : given);
   } catch (error) {
-    throw new StepFailedError(name, failureWithFields(error));
+    throw new StepFailedError(step.name, failureWithFields(error));
   }
 }
 
 async function resultsOf(
-  name: string,
+  step: Step,
   given: unknown,
   { inputs, failures }: MapOptions & { readonly inputs: AsyncIterable<unknown> },
 ): Promise<GivenResults> {
   const all: unknown[] = [];
   for await (const input of inputs) all.push(input);
-  if (typeof given !== "function") return new GivenResults([arrived(given)].flat(), []);
-  const ended = await Promise.allSettled(all.map((input) => resultOf(name, given, input)));
+  if (typeof given !== "function") return new GivenResults([arrivedFrom(step, given)].flat(), []);
+  const ended = await Promise.allSettled(all.map((input) => resultOf(step, given, input)));
   const results = ended.flatMap((end) => (end.status === "fulfilled" ? [end.value] : []));
   const failed = ended.flatMap((end) => (end.status === "rejected" ? [end.reason] : []));
   if (failures !== "collect" && failed.length > 0) throw failed[0];

@@ -14,6 +14,7 @@ import { runStandalone } from "../worker/run/standalone.ts";
 import { stepMethods } from "../worker/steps/engine/methods.ts";
 import type { RunningTry } from "../worker/steps/engine/scope.ts";
 import { StandaloneStreams } from "../worker/streams/standalone-streams.ts";
+import { printGetterWarnings } from "./getter-warnings.ts";
 import { arrived, GivenResults, GivenSteps } from "./given-steps.ts";
 import { HandlerIo } from "./handler-io.ts";
 
@@ -86,6 +87,7 @@ export async function runHandler(
     stuck: given.stuck,
   };
   let percent = 0;
+  const stopPrinting = printGetterWarnings();
   return runStandalone(alone, async (workflow) => {
     const streams = new StandaloneStreams(workflow, signal, fields.stream);
     const context: TaskContext = {
@@ -132,8 +134,8 @@ export async function runHandler(
     await workflow.returned();
     workflow.close(false);
     await streams.close("succeeded");
-    return arrived(result instanceof GivenResults ? await result.toArray() : result);
-  });
+    return arrived(result instanceof GivenResults ? await result.toArray() : result, name);
+  }).finally(stopPrinting);
 }
 
 function storedInput(input: unknown): unknown {

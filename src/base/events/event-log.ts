@@ -25,6 +25,8 @@ export type Logger = {
   readonly [Level in LogLevel | "log"]?: (message: string, facts: LogFacts) => void;
 };
 
+type LogEntry = EventLogLine | ((event: unknown) => EventLogLine) | undefined;
+
 const PLACES_MAX = 4;
 const NOT_THE_USERS = /node:internal|[\\/]node_modules[\\/]etask[\\/]/;
 
@@ -52,13 +54,21 @@ export function logEvents(logger: Logger): () => void {
   };
 }
 
+/** Logs one event to the console, unless this process has a logger, which gets it anyway. */
+export function logWithoutLogger<Name extends keyof Events>(name: Name, event: Events[Name]): void {
+  const entry = LOG_LINES[name] as LogEntry;
+  if (!entry || logged.size > 0) return;
+  const [level, message] = typeof entry === "function" ? entry(event) : entry;
+  consoleLogger[level]?.(message, factsOf(name, event));
+}
+
 function subscribe(logger: Logger): () => void {
   const methodFor = (level: LogLevel) => (level === "info" && !logger.info ? "log" : level);
   const outage = new Outage();
   // Tracked separately, so that an outage does not hide a permanent refusal by the store.
   const refusal = new Outage();
   const ends = (Object.keys(LOG_LINES) as (keyof Events)[]).map((name) => {
-    const entry = LOG_LINES[name] as EventLogLine | ((event: unknown) => EventLogLine) | undefined;
+    const entry = LOG_LINES[name] as LogEntry;
     if (!entry) return () => {};
     if (typeof entry !== "function" && !logger[methodFor(entry[0])]) return () => {};
     const onEvent = (event: unknown) => {

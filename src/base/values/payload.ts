@@ -71,6 +71,8 @@ export interface PayloadRules {
   /** Its place in a list of payloads. */
   readonly at?: string;
   readonly of?: string | undefined;
+  /** The type of the task that has produced an output, for warnings. */
+  readonly task?: string;
   /** Size as JSON in UTF-8. */
   readonly bytesMax: BytesMax;
   /** Its kind, such as `signals`, if that has {@link MESSAGE_PAYLOAD_BYTES_MAX} as a bound. */
@@ -86,12 +88,20 @@ export function payloadOf(value: unknown, rules: PayloadRules): unknown {
   return copyOf(value, rules, false);
 }
 
+/** Gets one instance of each class that was converted to its fields. */
+type InstanceCheck = (instance: object, rules: PayloadRules) => void;
+
 /** The same for a value that work has produced, which is converted where that is possible. */
-export function outputOf(value: unknown, rules: PayloadRules): unknown {
-  return copyOf(value, rules, true);
+export function outputOf(value: unknown, rules: PayloadRules, check?: InstanceCheck): unknown {
+  return copyOf(value, rules, true, check);
 }
 
-function copyOf(value: unknown, rules: PayloadRules, converts: boolean): unknown {
+function copyOf(
+  value: unknown,
+  rules: PayloadRules,
+  converts: boolean,
+  check?: InstanceCheck,
+): unknown {
   if (value === undefined) return undefined;
   const copier = new Copier(rules, converts);
   const copy = copier.copy(value);
@@ -100,6 +110,7 @@ function copyOf(value: unknown, rules: PayloadRules, converts: boolean): unknown
     const { byteLength } = encodeJson(copy);
     if (byteLength > copier.bytesMax) throw tooLarge(rules, byteLength);
   }
+  if (copier.instances) for (const each of copier.instances.values()) check?.(each, rules);
   return copy;
 }
 
@@ -152,6 +163,8 @@ class Copier {
   readonly #measuredBytes: number;
   readonly bytesMax: number;
   bytesAtMost = 0;
+  /** One converted instance of each class, by its prototype. */
+  instances: Map<object, object> | undefined;
 
   constructor(rules: PayloadRules, converts: boolean) {
     this.#rules = rules;
@@ -236,11 +249,17 @@ class Copier {
     return copy;
   }
 
-  #copyMembers(value: Record<string, unknown>): object {
-    if (!isPlain(value) && (!this.#converts || losesContent(value))) {
+  #admitInstance(value: object): void {
+    if (!this.#converts || losesContent(value)) {
       if (!types.isGeneratorObject(value)) throw this.notJson(shown(value), adviceFor(value));
       throw this.notJson("a generator", "use a function without * that returns an array");
     }
+    this.instances ??= new Map();
+    this.instances.set(Object.getPrototypeOf(value), value);
+  }
+
+  #copyMembers(value: Record<string, unknown>): object {
+    if (!isPlain(value)) this.#admitInstance(value);
     const copy: Record<string, unknown> = {};
     for (const key of Object.keys(value)) {
       this.#members.push(key);

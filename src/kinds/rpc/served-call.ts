@@ -9,6 +9,7 @@
  */
 
 import { untilOver } from "../../base/async/within.ts";
+import { checkGetters } from "../../base/events/lost-getters.ts";
 import { outside } from "../../base/events/outside.ts";
 import { nextTurn } from "../../base/time/clock.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
@@ -264,7 +265,11 @@ export class ServedCall {
         throw new FinalError("The task expired while its call was being recorded.");
       const input = decodeValue(this.request.input);
       const returned = await outside(() => method(input, this.#context()));
-      const result = outputOf(returned, RESULT_RULES);
+      const result = outputOf(
+        returned,
+        { ...RESULT_RULES, task: this.request.method },
+        checkGetters,
+      );
       await this.#end?.follow(result, this.signal);
       if (this.#end) return undefined;
       this.#outbox.end({ event: "result", result: { output: encodeValue(result) } });

@@ -1,4 +1,5 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { checkGetters } from "../../base/events/lost-getters.ts";
 import { shown } from "../../base/values/options.ts";
 import { outputOf, type PayloadRules } from "../../base/values/payload.ts";
 import { type Part, put, type Write } from "../../store/part.ts";
@@ -43,7 +44,7 @@ export const PROGRESS_DETAIL_BYTES_MAX = 16_384;
  *   stored.
  */
 export function detailOf(detail: unknown): unknown {
-  return outputOf(detail, DETAIL_RULES);
+  return outputOf(detail, DETAIL_RULES, checkGetters);
 }
 
 const DETAIL_RULES: PayloadRules = {

@@ -1,4 +1,6 @@
 /** Inputs and results of tasks as they are stored. */
+
+import { checkGetters } from "../../base/events/lost-getters.ts";
 import { type BytesMax, enlarged, outputOf, payloadOf } from "../../base/values/payload.ts";
 import type { SpecRecord } from "../records/records.ts";
 
@@ -11,17 +13,18 @@ export function bytesMaxOf({ parent }: Pick<SpecRecord, "parent">, bytesMax: Byt
 }
 
 /**
- * A copy of the result of a handler.
+ * A copy of the result of a handler of the type `task`. `of` names it in messages.
  *
  * @throws NotJsonError (`NOT_JSON`) or PayloadTooLargeError (`PAYLOAD_TOO_LARGE`).
  */
 export function resultOf(
-  of: string,
+  task: string,
   result: unknown,
   bytesMax: BytesMax,
+  of: string = task,
   bounded?: Bounded,
 ): unknown {
-  return outputOf(result, { what: "result", of, bytesMax, bounded });
+  return outputOf(result, { what: "result", of, task, bytesMax, bounded }, checkGetters);
 }
 
 /** The same for a result that is given from outside, and so is checked like an input. */
@@ -35,9 +38,14 @@ export function givenResultOf(
 }
 
 /** A copy of the answer to a signal. Throws like {@link resultOf}. */
-export function answerOf(signal: string, answer: unknown, bytesMax: BytesMax): unknown {
+export function answerOf(
+  task: string,
+  signal: string,
+  answer: unknown,
+  bytesMax: BytesMax,
+): unknown {
   const of = `signal ${signal}`;
-  return outputOf(answer, { what: "answer", of, bytesMax, bounded: "signals" });
+  return outputOf(answer, { what: "answer", of, task, bytesMax, bounded: "signals" }, checkGetters);
 }
 
 /** A copy of an input; `of` and `at` name it in errors. */

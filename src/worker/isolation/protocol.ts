@@ -9,6 +9,7 @@
  */
 
 import type { MessagePort } from "node:worker_threads";
+import type { LostGetters } from "../../base/events/lost-getters.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { RealCost } from "../../task/define/limit-options.ts";
 import type { AbortReason, FailureHints, TaskFailure } from "../../task/failure.ts";
@@ -94,5 +95,6 @@ export type ReturnedValue =
 export type FromRunner =
   | { readonly kind: "ready" }
   | { readonly kind: "crashed"; readonly failure: TaskFailure }
+  | { readonly kind: "getters-lost"; readonly lost: LostGetters }
   | Report
   | RunnerAnswer;

@@ -12,6 +12,7 @@
 
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { publish } from "../../base/events/events.ts";
+import { warnOfLostGetters } from "../../base/events/lost-getters.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { shownBytes } from "../../base/values/byte-size.ts";
 import { type AbortReason, rebuildError, type TaskFailure } from "../../task/failure.ts";
@@ -146,6 +147,9 @@ export class Runner {
       case "log":
       case "chunk":
         this.#asked?.report(message);
+        break;
+      case "getters-lost":
+        warnOfLostGetters(message.lost);
         break;
       case "crashed":
         this.#crash ??= message.failure;

@@ -8,6 +8,7 @@
  * attempt, if there is one.
  */
 
+import { listen } from "../../base/events/events.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import { copyJson } from "../../base/values/json.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
@@ -52,6 +53,8 @@ export function serveRunner(port: RunnerPort): void {
   process.on("unhandledRejection", (error, promise) => {
     if (!givenTo(error)?.forgotten(promise, error)) crash(error);
   });
+  // A runner has no logger, so the worker has to warn.
+  listen("etask:task:getters-lost", (lost) => port.send({ kind: "getters-lost", lost }));
   const tasks = new Map<string, RegisteredTask>();
   let current: { abort: AttemptAbort; context: RunnerContext } | undefined;
   const load = async (place: TaskPlace): Promise<RegisteredTask> => {

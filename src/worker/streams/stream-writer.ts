@@ -1,6 +1,7 @@
 /** What `ctx.stream` returns, the same in a worker and in a runner. */
 import { onAbort } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { checkGetters } from "../../base/events/lost-getters.ts";
 import { requireNoOptions, shown } from "../../base/values/options.ts";
 import { NotJsonError, outputOf } from "../../base/values/payload.ts";
 import type { StreamWriter } from "../../task/define/stream.ts";
@@ -23,7 +24,7 @@ export interface ChunkSink {
 export function createStreamWriter<Value>(name: string, sink: ChunkSink): StreamWriter<Value> {
   const rules = { what: "chunk", of: `the stream ${name}`, bytesMax: CHUNK_BYTES_MAX };
   const add = (value: unknown) => {
-    if (value !== undefined) return sink.add(JSON.stringify(outputOf(value, rules)));
+    if (value !== undefined) return sink.add(JSON.stringify(outputOf(value, rules, checkGetters)));
     throw new NotJsonError(`A chunk of the stream ${name} is undefined. Skip it, or use null.`);
   };
   const write = (value: unknown) => {

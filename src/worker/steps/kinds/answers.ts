@@ -48,9 +48,9 @@ export class SignalAnswers {
           "ctx.waitFor has returned, and not after a timeout.",
       );
     }
-    const { resultBytesMax } = this.#engine.host;
+    const { spec, resultBytesMax } = this.#engine.host;
     if (given instanceof Error) this.#write(step, { error: failureOf(given) });
-    else this.#write(step, { value: answerOf(signal, given, resultBytesMax) });
+    else this.#write(step, { value: answerOf(spec.name, signal, given, resultBytesMax) });
   }
 
   /**

@@ -307,7 +307,7 @@ export class FunctionWork implements StepWork {
     if (isRetryAt(returned)) throw returned;
     if (isAgain(returned)) throw againWithin(this.step.name);
     const bytesMax = this.#isLarge ? enlarged(resultBytesMax) : resultBytesMax;
-    return resultOf(`step ${this.step.name} of ${spec.name}`, returned, bytesMax);
+    return resultOf(spec.name, returned, bytesMax, `step ${this.step.name} of ${spec.name}`);
   }
 
   /** Does not count as a try. */

@@ -152,7 +152,7 @@ async function endOf(
     steps.workflow?.close(false);
     const end = await readOut(returned);
     if (isDirective(end)) return { instead: isAgain(end) ? notInChunk("again()") : end };
-    const result = resultOf("chunk", end, steps.resultBytesMax, "chunks");
+    const result = resultOf(steps.spec.name, end, steps.resultBytesMax, "chunk", "chunks");
     return result === undefined ? [] : [result];
   } catch (error) {
     return { instead: steps.workflow?.misuse ?? error };

@@ -1,0 +1,48 @@
+/**
+ * Warns of getters that a stored value lacks, although its type still has them. They are never
+ * called, because a getter may run a query or reveal a secret.
+ */
+
+import { remember } from "../collections/remember.ts";
+import type { PayloadRules } from "../values/payload.ts";
+import type { Events } from "./event-payloads.ts";
+import { hasListeners, publish } from "./events.ts";
+
+/** The getters of a class, and the value that was stored without them. */
+export type LostGetters = Events["etask:task:getters-lost"];
+
+const GETTERS_MAX = 50;
+const WARNINGS_MAX = 10_000;
+
+const warned = new Map<string, true>();
+
+/** Warns if a copy of the instance's enumerable fields lacks any of its getters. */
+export function checkGetters(instance: object, { what, of, task: name }: PayloadRules): void {
+  const getters = lostGettersOf(instance).slice(0, GETTERS_MAX);
+  if (getters.length === 0) return;
+  const source = of === undefined ? what : `${what} of ${of}`;
+  const className = String(Object.getPrototypeOf(instance).constructor?.name || "a class");
+  warnOfLostGetters({ ...(name !== undefined && { name }), source, className, getters });
+}
+
+/** Publishes the warning once for each task type and class, as soon as it has a listener. */
+export function warnOfLostGetters(lost: LostGetters): void {
+  // By name, because a class that is declared in a handler is a new one in each attempt.
+  const key = JSON.stringify([lost.name ?? lost.source, lost.className, lost.getters]);
+  if (warned.has(key) || !hasListeners("etask:task:getters-lost")) return;
+  remember(warned, key, true, WARNINGS_MAX);
+  publish("etask:task:getters-lost", lost);
+}
+
+function lostGettersOf(instance: object): string[] {
+  const seen = new Set([...Object.keys(instance), "__proto__"]);
+  const getters: string[] = [];
+  for (let owner = instance; owner !== null; owner = Object.getPrototypeOf(owner)) {
+    if (owner === Object.prototype) break;
+    for (const key of Object.getOwnPropertyNames(owner)) {
+      if (!seen.has(key) && Object.getOwnPropertyDescriptor(owner, key)?.get) getters.push(key);
+      seen.add(key);
+    }
+  }
+  return getters;
+}
