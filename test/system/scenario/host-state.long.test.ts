@@ -76,7 +76,7 @@ const FEATURES: Readonly<Record<string, string>> = {
   "the dashboard": `
     const { createDashboard } = await import("etask/dashboard");
     await run(echo, {}, async (app) => {
-      const dashboard = createDashboard(app, { authorize: () => "read" });
+      const dashboard = createDashboard(app, { authorize: () => ["read"] });
       const answer = await dashboard.fetch(new Request(new URL("/api/overview", url)));
       if (!answer.ok) throw new Error(await answer.text());
     });`,

@@ -7,6 +7,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 // An import of node:http would make newer versions of Node install their dispatcher.
 const load = createRequire(import.meta.url);
+// Node wraps process.chdir when it loads this module.
+load("node:worker_threads");
+
 const CLOSING_MS_MAX = 30_000;
 
 /** Sockets and threads, including those that do not keep the process alive. */
