@@ -143,9 +143,10 @@ describe.each([...new Set(["20", CURRENT])])("on Node %s, the process is unchang
     expect(await changesBy(PREAMBLE + code)).toEqual([]);
   });
 
-  test("but not by undici's main file, a listener or a setting", async () => {
+  test("but not by a foreign dispatcher, a listener or a setting", async () => {
     const changes = await changesBy(`
-      await import("undici");
+      const undici = await import("undici");
+      undici.setGlobalDispatcher(new undici.Agent());
       process.on("SIGUSR2", () => {});
       Error.stackTraceLimit = 50;
     `);
