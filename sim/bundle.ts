@@ -13,11 +13,8 @@ export interface Bundle extends AsyncDisposable {
   readonly path: string;
 }
 
-/** Bundles `entry`. `sources` replaces the text of files, by their absolute paths. */
-export async function openBundle(
-  entry: string,
-  sources?: ReadonlyMap<string, string>,
-): Promise<Bundle> {
+/** Bundles `entry` with all that it imports, except packages. */
+export async function openBundle(entry: string): Promise<Bundle> {
   // Inside the repository, so that packages are found.
   const outfile = join(ROOT, ".cache", "programs", `sim-${randomUUID()}.mjs`);
   await build({
@@ -28,16 +25,6 @@ export async function openBundle(
     platform: "node",
     target: "node20",
     packages: "external",
-    plugins: [
-      {
-        name: "edits",
-        setup: ({ onLoad }) =>
-          onLoad({ filter: /\.ts$/ }, ({ path }) => {
-            const contents = sources?.get(path);
-            return contents === undefined ? undefined : { contents, loader: "ts" };
-          }),
-      },
-    ],
   });
   return { path: outfile, [Symbol.asyncDispose]: () => rm(outfile, { force: true }) };
 }

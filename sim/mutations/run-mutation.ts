@@ -1,8 +1,9 @@
 /** Puts a known bug into the sources and runs its plan. */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { openBundle, ROOT } from "../bundle.ts";
+import { ROOT } from "../bundle.ts";
 import type { runPlan } from "../world/run.ts";
+import { loadEdited } from "./edited-modules.ts";
 import type { Mutation } from "./mutations.ts";
 import type { AnyReport, runAnyPlan } from "./run-any-plan.ts";
 
@@ -38,13 +39,12 @@ export async function simulationWith(
   return (await builtWith(changes, "sim/world/run.ts")).runPlan as typeof runPlan;
 }
 
-/** The exports of any module of the simulation, built in the same way. */
+/** The exports of any module of the repository, built in the same way. */
 export async function builtWith(
   changes: Pick<Mutation, "name" | "edits">,
   entry: string,
 ): Promise<Record<string, unknown>> {
-  await using bundle = await openBundle(entry, await editedSources(changes));
-  return await import(bundle.path);
+  return loadEdited(entry, await editedSources(changes));
 }
 
 /** The edited files of a mutation, by path. */
@@ -59,7 +59,7 @@ export async function editedSources({
     const count = text.split(find).length - 1;
     if (count !== 1) {
       throw new Error(
-        `The mutation "${name}" does not fit ${file} any more: what it replaces is there ` +
+        `The mutation "${name}" does not fit ${file} any more: ${JSON.stringify(find)} is there ` +
           `${count} times. Look at what has changed and put the bug back another way.`,
       );
     }

@@ -2,7 +2,7 @@
  * Bugs that break the rules, as edits of the engine's sources.
  *
  * Each listed seed showed its bug when it was chosen, and one is enough. A change of `generate.ts`
- * gives the seeds other programs: then try seeds from 1 on with `checksWith(edits)`.
+ * gives the seeds other programs: then try seeds from 1 on in `shownBy`.
  */
 
 import type { Edit } from "../../../sim/mutations/mutations.ts";

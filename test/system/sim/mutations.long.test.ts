@@ -1,7 +1,8 @@
-import { expect, test } from "vitest";
+import { isDeepStrictEqual } from "node:util";
+import { beforeAll, expect, test } from "vitest";
 import { MUTATIONS } from "../../../sim/mutations/mutations.ts";
-import { type AnyReport, runAnyPlan } from "../../../sim/mutations/run-any-plan.ts";
-import { isCaught, runMutation } from "../../../sim/mutations/run-mutation.ts";
+import type { AnyReport, runAnyPlan } from "../../../sim/mutations/run-any-plan.ts";
+import { builtWith, isCaught, runMutation } from "../../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";
 
 /** They decide latencies and the order of events. */
@@ -11,6 +12,27 @@ function found({ findings }: AnyReport): string {
   return findings[0] ? findingText(findings[0]) : "nothing";
 }
 
+/** Some bugs have the same plan, which needs only one run without a bug. */
+const CONTROLS = MUTATIONS.filter(
+  (mutation) => mutation === MUTATIONS.find(({ plan }) => isDeepStrictEqual(plan, mutation.plan)),
+);
+
+let runUnchanged: typeof runAnyPlan;
+
+beforeAll(async () => {
+  const built = await builtWith({ name: "no bug", edits: [] }, "sim/mutations/run-any-plan.ts");
+  runUnchanged = built.runAnyPlan as typeof runAnyPlan;
+});
+
+test.each(CONTROLS.map(({ name, plan }) => [name, plan] as const))(
+  "mutations: what finds a known bug finds nothing where there is none: %s",
+  async (_name, plan) => {
+    for (const seed of SEEDS) {
+      expect(found(await runUnchanged({ ...plan, seed })), `seed ${seed}`).toBe("nothing");
+    }
+  },
+);
+
 test.each(MUTATIONS.map((mutation) => [mutation.name, mutation] as const))(
   "mutations: the simulation finds the known bug at once: %s",
   async (_name, mutation) => {
@@ -18,12 +40,3 @@ test.each(MUTATIONS.map((mutation) => [mutation.name, mutation] as const))(
     expect(reports.filter((report) => !isCaught(mutation, report)).map(found)).toEqual([]);
   },
 );
-
-test("mutations: what finds a known bug finds nothing where there is none", async () => {
-  for (const { name, plan } of MUTATIONS) {
-    for (const seed of SEEDS) {
-      const report = await runAnyPlan({ ...plan, seed });
-      expect(`${name}, seed ${seed}: ${found(report)}`).toBe(`${name}, seed ${seed}: nothing`);
-    }
-  }
-});
