@@ -257,6 +257,8 @@ export interface Events {
   "etask:task:step-rows-kept": { error: unknown };
   /** A loser of a `ctx.race` in list form continues. Reported once for each task. */
   "etask:task:loser-continues": { id: string; name: string };
+  /** A workflow nears its limit of steps. Reported once for each round. */
+  "etask:task:many-steps": { id: string; name: string; steps: number; limit: number };
   /** This Beat ended a task: it expired, exceeded its total time, or ignored a cancel. */
   "etask:task:overdue": { id: string; state: string; why: string };
   /** A thread or process for isolated tasks was started; `runner` is its id. */

@@ -211,6 +211,11 @@ export const LOG_LINES: {
     "a losing branch of ctx.race([…]) continues until the handler ends; to stop it, name " +
       "the branches: ctx.race({ one: () => …, other: () => … })",
   ],
+  "etask:task:many-steps": [
+    "warn",
+    "a workflow nears its limit of steps, and fails if it exceeds it; to continue a loop without " +
+      "the earlier steps, return again(input)",
+  ],
   "etask:task:overdue": ["warn", "a task was ended because it missed a deadline"],
   "etask:runner:started": ["debug", "a runner for isolated tasks started"],
   "etask:runner:ended": ["debug", "a runner for isolated tasks exited"],

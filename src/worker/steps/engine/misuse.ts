@@ -2,7 +2,6 @@
 import { firstFew } from "../../../base/text/first-few.ts";
 import { shown } from "../../../base/values/options.ts";
 import { ScopeClosedError, StepMisusedError } from "../../../task/define/steps.ts";
-import { isRaceKey } from "../../../task/keys/step-keys.ts";
 import { STEPS_MAX, type StepKind, type StoredStep } from "../../../task/steps/step-record.ts";
 
 /** The kind of a step, and the name of its task or signal if it has one. */
@@ -20,7 +19,7 @@ const KINDS: Readonly<Record<StepKind, (of: string | undefined) => string>> = {
 };
 
 /** How a step is called in messages, and in keys. */
-interface Named {
+export interface Named {
   readonly name: string;
   readonly key: string;
 }
@@ -42,20 +41,15 @@ export function changed(
 
 /**
  * The error if the handler may not ask for this step. `around` is the step whose function asks for
- * it, if any; `asked` are the steps of this attempt, `before` those recorded by earlier ones.
+ * it, if any; `asked` are the steps of this attempt.
  */
 export function misuseBy(
   { name, key }: Named,
   around: string | undefined,
   asked: ReadonlyMap<string, unknown>,
-  before: ReadonlyMap<string, unknown>,
 ): StepMisusedError | undefined {
   if (around !== undefined) return withinAnother(around, name);
-  if (asked.has(key)) return sameName(name);
-  // Steps that the handler no longer asks for count as well, or it could go on forever.
-  if (asked.size + before.size < STEPS_MAX || before.has(key)) return undefined;
-  const passed = [...before.keys()].filter((each) => !asked.has(each) && !isRaceKey(each)).length;
-  return asked.size + passed >= STEPS_MAX ? tooMany(name, passed) : undefined;
+  return asked.has(key) ? sameName(name) : undefined;
 }
 
 /** The error for two steps with the same name. */
@@ -146,7 +140,7 @@ export function callbackLost(name: string): ScopeClosedError {
 }
 
 /** The error for one step too many; `passed` of the recorded ones are no longer asked for. */
-function tooMany(name: string, passed: number): StepMisusedError {
+export function tooMany(name: string, passed: number): StepMisusedError {
   const left = passed === 0 ? "" : `, and no longer calls ${passed} of the recorded steps`;
   return new StepMisusedError(
     `A task can have at most ${STEPS_MAX} steps. The handler calls one more, ${name}${left}. ` +

@@ -35,6 +35,7 @@ import {
 } from "./misuse.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
 import { type Engine, Step, type StepSeed, type StepWork } from "./step.ts";
+import { checkStepLimit } from "./step-limit.ts";
 import type { StepEvent } from "./step-state.ts";
 
 /** Most requests from closed scopes that are rejected; later ones never settle. */
@@ -126,7 +127,8 @@ export class Workflow implements Engine {
     const refused = this.refusal(`The step ${name}`);
     if (refused) return refused;
     const around = call && !call.isSource ? call.step : undefined;
-    const misuse = misuseBy({ name, key }, around, this.steps, history.records);
+    const misuse =
+      misuseBy({ name, key }, around, this.steps) ?? checkStepLimit(this, { name, key });
     if (misuse) {
       this.misuse ??= misuse;
       this.loop.onHandlerActivity();
