@@ -1,9 +1,11 @@
 /** Moves the SDK's downloads into the step of a model call. In a replay, a URL may be gone. */
 
+import { FinalError } from "../task/failure.ts";
 import { ai, type Model, type ModelParams, type ModelPart } from "./sdk.ts";
 
 type Prompt = ModelParams["prompt"];
 type Answer = Awaited<ReturnType<Model["doStream"]>>;
+type DownloadRequest = Parameters<ai.Experimental_DownloadFunction>[0][number];
 
 /** The fields under which a prompt can have files. */
 const NESTING = ["content", "output", "value"];
@@ -13,7 +15,8 @@ const GONE = { type: "text", text: "[The attached file is no longer available.]"
 const TEMPORARY_STATUSES = [408, 409, 425, 429];
 
 /** For a URL that `allowUrl` of a chat has allowed. It has not seen where a redirect leads. */
-function attachmentDownload(): ai.Experimental_DownloadFunction {
+async function attachmentDownload(): Promise<ReturnType<typeof ai.createDownload>> {
+  await requireFetchOption();
   return ai.createDownload({
     maxBytes: ATTACHMENT_BYTES_MAX,
     async fetch(url, init) {
@@ -24,6 +27,18 @@ function attachmentDownload(): ai.Experimental_DownloadFunction {
       throw new ai.DownloadError({ url: String(url), statusCode: response.status, message });
     },
   });
+}
+
+/** An SDK without the option `fetch` would follow redirects. It also fails on a list of URLs. */
+async function requireFetchOption(): Promise<void> {
+  try {
+    await ai.createDownload()([]);
+  } catch {
+    throw new FinalError(
+      "Downloading a chat's attachment needs version 7.0.171 or newer of the package ai, but an " +
+        "older one is installed. Run: npm install ai@7",
+    );
+  }
 }
 
 /** The downloads of one turn. */
@@ -99,13 +114,20 @@ export class Downloads {
 
   async #file(part: object, isUrlSupportedByModel: boolean, abortSignal: AbortSignal) {
     const { data, mediaType } = Object(part);
-    const download = this.#own ?? (isFromPage(part) ? attachmentDownload() : ai.createDownload());
-    const [file] = await download([{ url: data.url, isUrlSupportedByModel, abortSignal }]);
+    const request = { url: data.url, isUrlSupportedByModel, abortSignal };
+    const file = this.#own ? (await this.#own([request]))[0] : await downloadBySdk(part, request);
     if (!file) return part;
     const isFull = /\/[^*]/.test(mediaType);
     const type = isFull ? mediaType : (file.mediaType ?? mediaType);
     return { ...part, mediaType: type, data: { type: "data", data: file.data } };
   }
+}
+
+/** The file of a part; `undefined` if the model fetches it. */
+async function downloadBySdk(part: object, request: DownloadRequest) {
+  if (request.isUrlSupportedByModel) return undefined;
+  const download = isFromPage(part) ? await attachmentDownload() : ai.createDownload();
+  return download(request);
 }
 
 /** A copy of a prompt, or of a value in it, in which each file is replaced. */

@@ -32,10 +32,13 @@ export class RecordedTools {
 
   /** The settings for the SDK's calls. */
   get settings(): object {
+    const resolve = (request: RepairRequest) => this.#resolve(request);
     return {
       tools: this.#tools,
       experimental_refineToolInput: this.#refiners,
-      repairToolCall: (request: RepairRequest) => this.#resolve(request),
+      repairToolCall: resolve,
+      // Its only name before ai 7.0.20.
+      experimental_repairToolCall: resolve,
     };
   }
 

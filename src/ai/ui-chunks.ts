@@ -6,6 +6,8 @@ import { LIVE } from "./response.ts";
 import { ai, jsonCopy, type SdkPart } from "./sdk.ts";
 import type { Turn } from "./turn.ts";
 
+const REDACTED = "An error occurred.";
+
 /** The chunks of one turn. */
 export class UiChunks {
   readonly #turn: Turn;
@@ -36,8 +38,10 @@ export class UiChunks {
       tools,
       sendSources,
       // A page needs a text, and an `onError` that only logs returns none.
-      ...(onError && { onError: (error) => textOr(onError(error), "An error occurred.") }),
+      ...(onError && { onError: (error) => textOr(onError(error), REDACTED) }),
       ...(redactToolErrors !== undefined && { redactToolErrors }),
+      // Before 7.0.171, ai lacks that option and always asks `onError`.
+      ...(redactToolErrors === false && isToolError(part) && { onError: textForModel }),
     });
     return !chunk || LIVE.test(chunk.type) ? chunk : this.#carrying(chunk);
   }
@@ -54,6 +58,17 @@ export class UiChunks {
   #carrying(chunk: ai.UIMessageChunk): ai.UIMessageChunk {
     return withMetadata(chunk, this.#metadata.splice(0));
   }
+}
+
+/** Whether a part is an invalid call or a failure of one of the application's tools. */
+function isToolError(part: SdkPart): boolean {
+  if (part.type === "tool-error") return !part.providerExecuted;
+  return part.type === "tool-call" && part.invalid === true && !part.providerExecuted;
+}
+
+/** What the SDK tells the model about a tool's error. */
+function textForModel(error: unknown): string {
+  return typeof error === "string" || error instanceof Error ? String(error) : REDACTED;
 }
 
 function textOr(given: unknown, otherwise: string): string {

@@ -8,9 +8,10 @@
  * await using app = await createApp({ tasks, telemetry: otel() });
  * ```
  */
-import { type MeterProvider, metrics, type TracerProvider, trace } from "@opentelemetry/api";
+import { type MeterProvider, type TracerProvider, trace } from "@opentelemetry/api";
 import type { Telemetry } from "../app/app.ts";
 import { requireBoolean, requireKnownKeys, requireOneOf } from "../base/values/options.ts";
+import { api, requireApi } from "./api.ts";
 import { observeApp } from "./meter.ts";
 import type { ExceptionLogs } from "./report.ts";
 import { TracingMiddleware } from "./tracing.ts";
@@ -42,11 +43,13 @@ const OPTIONS = ["context", "baggage", "tracerProvider", "meterProvider", "logge
  * Creates a span for each enqueue and each attempt, and reports the metrics of `etask/metrics` to
  * the meter. Register the OpenTelemetry SDK before `createApp`.
  *
- * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed, or if
+ *   `@opentelemetry/api` is too old.
  */
 export function otel(options: OtelOptions = {}): Telemetry {
+  requireApi();
   requireKnownKeys("otel", options, OPTIONS);
-  const { tracerProvider = trace, meterProvider = metrics, loggerProvider } = options;
+  const { tracerProvider = trace, meterProvider = api.metrics, loggerProvider } = options;
   const middleware = new TracingMiddleware({
     context: requireOneOf("context", options.context ?? "link", ["link", "parent"]),
     baggage: requireBoolean("baggage", options.baggage ?? false),
@@ -71,7 +74,7 @@ export function otel(options: OtelOptions = {}): Telemetry {
 /** Makes an SDK export what it has collected. The process's own SDK is behind the API. */
 async function flush(given: TracerProvider | MeterProvider): Promise<void> {
   const registered = given === trace ? trace.getTracerProvider() : given;
-  const provider = registered === metrics ? metrics.getMeterProvider() : registered;
+  const provider = registered === api.metrics ? api.metrics.getMeterProvider() : registered;
   type Flushable = { getDelegate?(): Flushable; forceFlush?(): Promise<void> };
   const own = provider as unknown as Flushable;
   await (own.getDelegate?.() ?? own).forceFlush?.();

@@ -3,13 +3,7 @@
  * dashboards serves both: `etask.attempts` becomes `etask_attempts_total` in Prometheus, and
  * `etask.attempt.duration.seconds` becomes `etask_attempt_duration_seconds`.
  */
-import {
-  type Attributes,
-  createNoopMeter,
-  type Meter,
-  type MeterProvider,
-  type Observable,
-} from "@opentelemetry/api";
+import type { Attributes, Meter, MeterProvider, Observable } from "@opentelemetry/api";
 import type { App } from "../app/app.ts";
 import { listen } from "../base/events/events.ts";
 import { VERSION } from "../base/version.ts";
@@ -17,6 +11,7 @@ import { AppMetrics } from "../metrics/app-metrics.ts";
 import { type Measured, single } from "../metrics/measured.ts";
 import { METRICS, type MetricName, type MetricSpec } from "../metrics/names.ts";
 import { TIME_BUCKETS_S } from "../task/records/statistics.ts";
+import { api } from "./api.ts";
 
 /** Series of gauges, by name and labels. */
 type Gauges = Map<string, { readonly name: MetricName; readonly attributes: Attributes }>;
@@ -41,7 +36,8 @@ const WITHOUT_APP = (
 /** Reports metrics until it is disposed of. Nothing is measured while no SDK is registered. */
 export function observeApp(app: App, provider: MeterProvider): Disposable {
   const meter = provider.getMeter("etask", VERSION);
-  if (meter.constructor === createNoopMeter().constructor) return { [Symbol.dispose]: () => {} };
+  if (meter.constructor === api.createNoopMeter().constructor)
+    return { [Symbol.dispose]: () => {} };
   const known = observed.get(provider);
   const group: Observed = known ?? { apps: [], lastValues: new Map(), stop: () => {} };
   observed.set(provider, group);

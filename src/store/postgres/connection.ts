@@ -4,6 +4,7 @@ import { createDeferred } from "../../base/async/deferred.ts";
 import { library, packageRequire } from "../../base/package-folder.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
+import { isOlderVersion } from "../../base/version.ts";
 import { StoreRefusedError } from "../store-errors.ts";
 import { sqlStateOf } from "./failure.ts";
 
@@ -70,9 +71,12 @@ type Client = Pg.Client & {
   unref(): void;
 };
 
+/** The lowest version in the range of the peer dependency. */
+const PG_VERSION_MIN = "8.11.0";
+
 let loadedPg: typeof Pg | undefined;
 
-/** @throws StoreRefusedError (`STORE_REFUSED`) when `pg` is not installed. */
+/** @throws StoreRefusedError (`STORE_REFUSED`) when `pg` is not installed, or too old. */
 export function loadPg(): typeof Pg {
   if (loadedPg) return loadedPg;
   // Not imported, because bundlers would fail for all who have not installed it.
@@ -84,8 +88,24 @@ export function loadPg(): typeof Pg {
       "A postgres: store needs the package pg, which is not installed. Run: npm install pg";
     throw new StoreRefusedError(text, { cause });
   }
+  const version = pgVersion();
+  if (version && isOlderVersion(version, PG_VERSION_MIN)) {
+    throw new StoreRefusedError(
+      `A postgres: store needs version ${PG_VERSION_MIN} or newer of the package pg, but ` +
+        `${version} is installed. Run: npm install pg@8`,
+    );
+  }
   loadedPg = library("pg") as typeof Pg;
   return loadedPg;
+}
+
+/** `undefined` if `pg` does not export its manifest. Versions that are too old all do. */
+function pgVersion(): string | undefined {
+  try {
+    return Object(library("pg/package.json")).version;
+  } catch {
+    return undefined;
+  }
 }
 
 /**

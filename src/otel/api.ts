@@ -1,0 +1,17 @@
+/** The OpenTelemetry API, for the exports that not all of its versions have. */
+
+// Named imports would fail with a SyntaxError under a version without metrics.
+import * as api from "@opentelemetry/api";
+import { InvalidOptionsError } from "../base/errors.ts";
+
+export { api };
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) if the installed API is too old. */
+export function requireApi(): void {
+  // The package exports neither its version nor its manifest. Gauges came with 1.9.0.
+  if ("createNoopMeter" in api && "createGauge" in api.createNoopMeter()) return;
+  throw new InvalidOptionsError(
+    "etask/otel needs version 1.9.0 or newer of the package @opentelemetry/api, but an older one " +
+      "is installed. Run: npm install @opentelemetry/api@1",
+  );
+}
