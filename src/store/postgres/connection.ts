@@ -215,7 +215,8 @@ export class Connection {
     return new Promise((resolve, reject) => {
       this.#reject = reject;
       client.ref();
-      client.query({ name, text, values, rowMode: "array" }, (error, result) => {
+      // pg 8.11 applies the types of a client only to the first of several statements.
+      client.query({ name, text, values, rowMode: "array", types: AS_TEXT }, (error, result) => {
         this.#reject = undefined;
         client.unref();
         if (error) reject(error);

@@ -1,4 +1,4 @@
-/** The packed file with the lowest accepted version of each peer dependency, and with older ones. */
+/** The packed file with the lowest accepted version of each peer dependency, and older ones. */
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -80,8 +80,8 @@ describe("peers: the lowest accepted version", () => {
 
   test("of @opentelemetry/api gets spans and metrics", async () => {
     expect(await outputOf(TELEMETRY)).toEqual({
-      spans: [expect.any(String), expect.any(String)],
-      metrics: expect.arrayContaining(["etask.attempts"]),
+      spans: ["enqueue double", "process double"],
+      metrics: expect.arrayContaining(["etask.attempt.duration.seconds", "etask.worker.slots"]),
     });
   });
 });

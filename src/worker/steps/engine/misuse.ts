@@ -19,14 +19,14 @@ const KINDS: Readonly<Record<StepKind, (of: string | undefined) => string>> = {
 };
 
 /** How a step is called in messages, and in keys. */
-export interface Named {
+export interface StepName {
   readonly name: string;
   readonly key: string;
 }
 
 /** The error for a name that was recorded for a different step; `undefined` if it was the same. */
 export function changed(
-  { name, key }: Named,
+  { name, key }: StepName,
   { record }: StoredStep,
   is: StepNature,
 ): StepMisusedError | undefined {
@@ -44,7 +44,7 @@ export function changed(
  * it, if any; `asked` are the steps of this attempt.
  */
 export function misuseBy(
-  { name, key }: Named,
+  { name, key }: StepName,
   around: string | undefined,
   asked: ReadonlyMap<string, unknown>,
 ): StepMisusedError | undefined {

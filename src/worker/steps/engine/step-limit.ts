@@ -5,14 +5,17 @@ import { CANVAS } from "../../../task/keys/canvas-names.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
 import { turnStartOf } from "../../../task/steps/step-names.ts";
 import { STEPS_MAX } from "../../../task/steps/step-record.ts";
-import { type Named, tooMany } from "./misuse.ts";
+import { type StepName, tooMany } from "./misuse.ts";
 import type { Engine } from "./step.ts";
 
 /** The number of the step whose first request causes the warning. */
 const WARNING_STEP = 750;
 
 /** The error if the step that the handler requests is one too many. */
-export function checkStepLimit(flow: Engine, { name, key }: Named): StepMisusedError | undefined {
+export function checkStepLimit(
+  flow: Engine,
+  { name, key }: StepName,
+): StepMisusedError | undefined {
   const { steps, history, host } = flow;
   const mayBeNear = steps.size + history.records.size + 1 >= WARNING_STEP;
   if (!mayBeNear || history.records.has(key)) return undefined;
