@@ -1,6 +1,6 @@
 /** The OpenTelemetry API, for the exports that not all of its versions have. */
 
-// Named imports would fail with a SyntaxError under a version without metrics.
+// Named imports would fail with a SyntaxError if the installed API has no metrics.
 import * as api from "@opentelemetry/api";
 import { InvalidOptionsError } from "../base/errors.ts";
 
