@@ -1,37 +1,24 @@
 import { availableParallelism } from "node:os";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { configDefaults, defineConfig, type ViteUserConfig } from "vitest/config";
-import { extent } from "./test/support/extent.ts";
+import { defineConfig, type ViteUserConfig } from "vitest/config";
+import { BROWSER, CHECKS, LONG, QUICK, TAGGED } from "./test/kinds.ts";
 
-/** Repetitions and large sizes, which `npm test` leaves out. */
-const LONG = "test/**/*.long.test.ts";
-/** What needs a browser; `npm test` leaves it out where there is none, and says so. */
-const BROWSER = "test/**/*.browser.test.ts";
 /** What depends on how busy the machine is runs when all other tests have ended. */
-const ALONE = "test/features/idle/hog.long.test.ts";
+const ALONE = /\/idle\/hog\.long/;
+/** These run first, so that they cannot starve the tests that wait for real leases and processes. */
+const COMPUTING = /^test\/(system\/(model|protocols|sim)|repo\/tidy)\//;
+/** Folders whose `.long` files share processes too, which saves loading etask for each. */
+const SHARING =
+  /^test\/features\/(failure|fan-out|fleets|limits|queues|recovery|results|retention|workflows)\//;
 
-/**
- * Folders whose long tests only compute. They run first, so that they cannot starve the tests that
- * wait for real leases and processes.
- */
-const COMPUTING = "test/{system/model,system/protocols,system/sim,repo/tidy}";
-/** At full size, the quick files of the simulation compute for minutes too. */
-const SIMULATING = extent([], ["test/system/sim/*.test.ts"]);
-/** Long tests that share processes as the quick ones do, which saves loading etask for each. */
-const SHARED = "failure,fan-out,fleets,limits,queues,recovery,results,retention,workflows";
-const SHARING = `test/features/{${SHARED}}/*.long.test.ts`;
-/** They parse all sources, in a process of their own, beside lint and types. */
-const TIDY = "test/{repo/tidy/*,system/compat/user-types}.test.ts";
-
-const UNIT = "src/**/*.test.ts";
 /** Unit tests that depend on the path of a source file, or load it twice. */
-const UNIT_OF_FILES = "src/**/{init-project,origin-modules,outside,strays}.test.ts";
+const UNIT_OF_FILES = /^src\/.*\/(init-project|origin-modules|outside|strays)\.test/;
 /**
  * Unit tests load the sources, so they need no build. A run of all tests has a build anyway, and is
  * faster if they use its modules too. scripts/test.mjs sets the variable.
  */
-const ON_SOURCES = process.env.ETASK_TESTS_BUILT ? UNIT_OF_FILES : UNIT;
+const ON_SOURCES = process.env.ETASK_TESTS_BUILT ? UNIT_OF_FILES : /^src\//;
 
 const ROOT = fileURLToPath(new URL(".", import.meta.url));
 
@@ -64,27 +51,48 @@ function phase(groupOrder: number, maxWorkers: number) {
   return { sequence: { groupOrder }, maxWorkers };
 }
 
-// Each process loads and optimizes etask again, so more of them cost more CPU time.
-const quick = { ...phase(2, Math.min(6, availableParallelism() + 1)), isolate: false };
-const computing = phase(3, availableParallelism());
-const waiting = phase(5, 4);
+/** The options of files that share processes. */
+const shared = {
+  isolate: false,
+  // Most of what a test in virtual time allocates is short-lived.
+  execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=64"],
+  // With the interop, each use of a CommonJS package such as TypeScript goes through a proxy.
+  deps: { interopDefault: false },
+};
 
-/** A project whose tests run compiled modules. */
-function project(name: string, include: string[], exclude: string[], options: object) {
-  const test = {
-    name,
-    include,
-    exclude: [...configDefaults.exclude, ...exclude],
-    globalSetup: "test/support/compile.ts",
-    ...options,
-  };
-  return { extends: true as const, plugins: [compiledModules], test };
+// Each process loads and optimizes etask again, so more of them cost more CPU time.
+const cores = Math.min(6, availableParallelism());
+const quick = { ...shared, ...phase(2, cores), tagsFilter: ["!long"] };
+const tagged = { ...shared, ...phase(3, cores), tagsFilter: ["long"] };
+
+/** A project whose tests load the sources. */
+function onSources(name: string, include: readonly string[], options: object) {
+  return { extends: true as const, test: { name, include: [...include], ...options } };
 }
 
-/** Most of what a test in virtual time allocates is short-lived. */
-const execArgv = ["--min-semi-space-size=32", "--max-semi-space-size=64"];
-/** With the interop, each use of a CommonJS package such as TypeScript goes through a proxy. */
-const deps = { interopDefault: false };
+/** A project whose tests run compiled modules. */
+function onModules(name: string, include: readonly string[], options: object) {
+  const globalSetup = "test/support/compile.ts";
+  return { ...onSources(name, include, { globalSetup, ...options }), plugins: [compiledModules] };
+}
+
+/** Two projects, because some of the files load the sources. */
+function onEither(name: string, files: readonly string[], options: object) {
+  const sources = files.filter((path) => ON_SOURCES.test(path));
+  const others = files.filter((path) => !ON_SOURCES.test(path));
+  return [onSources(`${name}-sources`, sources, options), onModules(name, others, options)];
+}
+
+function groupOf(path: string) {
+  if (ALONE.test(path)) return "alone";
+  if (COMPUTING.test(path)) return "computing";
+  return SHARING.test(path) || !path.endsWith(".long.test.ts") ? "sharing" : "isolated";
+}
+
+function long(group: ReturnType<typeof groupOf>, options: object) {
+  const files = LONG.filter((path) => groupOf(path) === group);
+  return onModules(`long-${group}`, files, options);
+}
 
 export default defineConfig({
   plugins: [seededProperties],
@@ -104,37 +112,14 @@ export default defineConfig({
     tags: [{ name: "long", description: "A repetition or a large size in a quick file." }],
     runner: "vitest.runner.ts",
     projects: [
-      {
-        extends: true,
-        test: {
-          name: "sources",
-          include: [ON_SOURCES, TIDY],
-          exclude: [LONG],
-          ...phase(1, 1),
-          isolate: false,
-          execArgv,
-          deps,
-        },
-      },
-      project(
-        "quick",
-        [UNIT, "test/**/*.test.ts"],
-        [ON_SOURCES, TIDY, LONG, BROWSER, ...SIMULATING],
-        {
-          ...quick,
-          execArgv,
-          deps,
-        },
-      ),
-      project("browser", [BROWSER], [], quick),
-      project("long-computing", [`${COMPUTING}/*.long.test.ts`, ...SIMULATING], [], {
-        ...computing,
-        execArgv,
-        deps,
-      }),
-      project("long-sharing", [SHARING], [], { ...phase(4, 4), isolate: false, execArgv }),
-      project("long", [LONG], [ALONE, SHARING, `${COMPUTING}/*`], waiting),
-      project("alone", [ALONE], [], phase(6, 1)),
+      onSources("check", CHECKS, { ...shared, ...phase(1, 1) }),
+      ...onEither("quick", QUICK, quick),
+      ...onEither("long-tagged", TAGGED, tagged),
+      long("computing", { ...shared, ...phase(3, cores), isolate: true }),
+      onModules("browser", BROWSER, { isolate: false, ...phase(4, cores + 1) }),
+      long("sharing", { ...shared, ...phase(5, 4) }),
+      long("isolated", phase(5, 4)),
+      long("alone", phase(6, 1)),
     ],
   },
 });

@@ -1,6 +1,5 @@
 // The report of `npm test -- --coverage`: the share of the lines of src/ that the tests have run,
-// and what each test file adds to it. Coverage tools report only the sum, which does not tell which
-// files belong in the quick run. Lines are those of the compiled modules, which have no types.
+// and what each test file adds to it. Lines are those of the compiled modules, which have no types.
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { ROOT, say } from "./setup.mjs";

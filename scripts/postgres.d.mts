@@ -13,4 +13,4 @@ export type PostgresVersion = 15 | 18;
 
 export function findPostgres(name?: string, version?: PostgresVersion): PostgresProgram;
 export function ensurePostgres18(): Promise<void>;
-export function ensurePostgres(): Promise<void>;
+export function ensurePostgres(programs?: readonly string[]): Promise<void>;

@@ -45,7 +45,7 @@ export function findPostgres(name = "postgres", version = 15) {
     throw new MissingProgram(`PostgreSQL 18 is missing; ${how}`);
   }
   const [what, how] = name === "pgbouncer" ? ["PgBouncer", name] : ["PostgreSQL", "postgresql"];
-  throw new MissingProgram(`${what} is missing; apt-get install ${how}, or run npm test -- --all`);
+  throw new MissingProgram(`${what} is missing; apt-get install ${how}, or run npm test -- --long`);
 }
 
 function usualPlaces() {
@@ -64,11 +64,10 @@ function placesOf18() {
   return [{ folder: join("/", DEBIAN, "18/bin") }, { folder: join(followLink(CACHE_18), "bin") }];
 }
 
-/** Installs Debian's servers into `.cache/postgres/`, unless both are there already. */
-export async function ensurePostgres() {
+/** Installs Debian's servers into `.cache/postgres/`, unless `programs` are there already. */
+export async function ensurePostgres(programs = ["postgres", "pgbouncer"]) {
   try {
-    findPostgres();
-    findPostgres("pgbouncer");
+    for (const program of programs) findPostgres(program);
   } catch {
     if (!hasPackages() || existsSync(CACHE)) return;
     await installAt(CACHE, (to) => fromDebian(["bookworm"], PACKAGES, (root) => keep(root, to)));

@@ -1,17 +1,21 @@
+import type { PostgresVersion } from "../../scripts/postgres.mjs";
 import type { EtcdLine } from "./etcd-server.ts";
 
-const EVERYTHING = process.env.ETASK_TESTS === "all";
+const IS_FOR_RELEASE = process.env.ETASK_TESTS === "all";
 
 /**
- * How much of something is tried: less of it in the quick run, all of it with `npm test -- --all`.
- * For numbers of runs, tasks and stores; what is checked of them is the same.
+ * Chooses the seeds, repetitions or server versions of a test: `usual`, or `release` with
+ * `npm test -- --all`. Never use it to choose cases, because CI must run each of them.
  */
-export function extent<T>(quick: T, all: T): T {
-  return EVERYTHING ? all : quick;
+export function extent<T>(usual: T, release: T): T {
+  return IS_FOR_RELEASE ? release : usual;
 }
 
 /** The release lines of etcd that tests run on. */
 export const ETCD_LINES: readonly EtcdLine[] = extent(["3.5"], ["3.4", "3.5"]);
 
-/** Where there is no etcd, tests that run on any store use the embedded one: scripts/test.mjs. */
+/** The versions of PostgreSQL that tests run on. */
+export const POSTGRES_VERSIONS: readonly PostgresVersion[] = extent([15], [15, 18]);
+
+/** Where there is no etcd, tests that run on any store use the embedded one. */
 export const WITHOUT_ETCD: boolean = process.env.ETASK_ETCD_35 === "none";

@@ -9,7 +9,7 @@ import { put } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
-import { ETCD_LINES, extent } from "../../support/extent.ts";
+import { ETCD_LINES } from "../../support/extent.ts";
 import { changed, wrongStores } from "../../support/wrong-stores.ts";
 import { jsonLines, makePlace, type Place, PROCESSES_MS } from "./command.ts";
 
@@ -22,8 +22,7 @@ async function keysIn(store: Store): Promise<string[]> {
   return (await store.range(prefixRange(""))).entries.map(({ key }) => key);
 }
 
-// The driver's own tests try the same cases on it.
-test.each(extent([], ETCD_LINES))(
+test.each(ETCD_LINES)(
   "selftest: etcd %s passes while others write to it, and keeps no key of it",
   async (line) => {
     await using server = await startEtcd({ line });

@@ -5,7 +5,6 @@ import { TASKS } from "../../../src/dashboard/views/tasks.ts";
 import type { View } from "../../../src/dashboard/views/view.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { prefixRange } from "../../../src/store/range.ts";
-import { extent } from "../../support/extent.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld } from "../../support/world.ts";
@@ -49,7 +48,7 @@ async function entriesRead(tasks: number): Promise<Readonly<Record<string, numbe
 }
 
 test("dashboard: a page reads as much of a small store as of a large one", async () => {
-  const [few, many] = [await entriesRead(1_000), await entriesRead(extent(4_000, 20_000))];
+  const [few, many] = [await entriesRead(1_000), await entriesRead(20_000)];
   expect(
     Object.values(few).every((count) => count < 3_000),
     JSON.stringify(few),

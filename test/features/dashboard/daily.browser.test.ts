@@ -5,7 +5,6 @@ import { aborted } from "../../../src/base/async/aborted.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { createClient } from "../../../src/client/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
 import { defineQuickTask } from "../../support/tasks.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
 import { failAll, goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
@@ -153,6 +152,5 @@ describe("every day", () => {
   });
   afterAll(() => browser.close());
 
-  const all = Object.entries(stories);
-  test.each(extent(all.slice(0, 2), all))("%s", (_name, story) => story(browser));
+  test.each(Object.entries(stories))("%s", (_name, story) => story(browser));
 });

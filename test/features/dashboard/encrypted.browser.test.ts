@@ -3,7 +3,6 @@ import { expect, test } from "vitest";
 import { createClient } from "../../../src/client/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
 import { KEY_A, withKeys } from "../encryption/keys.ts";
 import { failAll, goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
 
@@ -46,7 +45,6 @@ test("a dashboard shows data only with the key, and can retry and cancel without
   const group = groups.find(({ count }) => count === 2)?.key ?? "";
   expect((await client.act({ action: "retryGroup", group })).done).toBe(2);
   expect((await client.act({ action: "cancel", tasks: [{ id }] })).done).toBe(1);
-  if (extent(true, false)) return;
 
   await using browser = await startBrowser();
   await using watched = await openPage(browser, keyless.url);

@@ -3,7 +3,6 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
 import { openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const CARD = "4111111111111111";
@@ -154,6 +153,5 @@ describe("forms", () => {
   });
   afterAll(() => browser.close());
 
-  const all = Object.entries(stories);
-  test.each(extent(all.slice(0, 1), all))("%s", (_name, story) => story(browser));
+  test.each(Object.entries(stories))("%s", (_name, story) => story(browser));
 });

@@ -3,7 +3,6 @@ import axe from "axe-core";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
 import { type Call, defineHeldTask } from "../../support/tasks.ts";
 import {
   failAll,
@@ -322,8 +321,6 @@ const stories = {
   },
 };
 
-const quick = Object.entries(stories).slice(0, 1);
-
 describe("dashboard in a browser", () => {
   let browser: Browser;
   beforeAll(async () => {
@@ -331,22 +328,19 @@ describe("dashboard in a browser", () => {
   });
   afterAll(() => browser.close());
 
-  test.each(extent(quick, Object.entries(stories)))("%s", (_name, story) => story(browser));
+  test.each(Object.entries(stories))("%s", (_name, story) => story(browser));
 
-  test.each(extent(LOOKS.slice(1), LOOKS))(
-    "each page is whole and for everybody: %j",
-    async (look) => {
-      const { served } = await busySystem();
-      await using _served = served;
-      await using watched = await openPage(browser, served.url, look);
-      const { page, faults } = watched;
-      await page.evaluate(axe.source);
-      for (const hash of PAGES) {
-        await goTo(page, hash);
-        const found = await page.evaluate(JUDGE);
-        expect([hash, found]).toEqual([hash, { violations: [], tooWide: 0 }]);
-      }
-      expect(faults).toEqual([]);
-    },
-  );
+  test.each(LOOKS)("each page is whole and for everybody: %j", async (look) => {
+    const { served } = await busySystem();
+    await using _served = served;
+    await using watched = await openPage(browser, served.url, look);
+    const { page, faults } = watched;
+    await page.evaluate(axe.source);
+    for (const hash of PAGES) {
+      await goTo(page, hash);
+      const found = await page.evaluate(JUDGE);
+      expect([hash, found]).toEqual([hash, { violations: [], tooWide: 0 }]);
+    }
+    expect(faults).toEqual([]);
+  });
 });

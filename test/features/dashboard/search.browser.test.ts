@@ -1,7 +1,6 @@
 /** From what somebody knows to the page that he wants, in a real browser. */
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { extent } from "../../support/extent.ts";
 import { defineQuickTask } from "../../support/tasks.ts";
 import { goTo, openPage, serveDashboard, startBrowser } from "./support.ts";
 
@@ -44,9 +43,6 @@ describe("search", () => {
     await expect.poll(() => page.getByRole("row").count()).toBe(3);
     expect(watched.faults).toEqual([]);
   });
-
-  // The following test needs too many tasks for the quick run.
-  if (extent(true, false)) return;
 
   test("a search continues by itself, keeps its hits, and can be stopped and continued", async () => {
     await using served = await serveDashboard();

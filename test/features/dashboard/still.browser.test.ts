@@ -3,7 +3,6 @@ import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
 import { failAll, openPage, serveDashboard, startBrowser } from "./support.ts";
@@ -190,6 +189,5 @@ describe("a page that stands still", () => {
   });
   afterAll(() => browser.close());
 
-  const all = Object.entries(stories);
-  test.each(extent(all.slice(0, 1), all))("%s", (_name, story) => story(browser));
+  test.each(Object.entries(stories))("%s", (_name, story) => story(browser));
 });

@@ -10,7 +10,6 @@ import { createDashboard, createTaskFeed } from "../../../src/dashboard/index.ts
 import { serveNode } from "../../../src/dashboard/node-adapter.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
 
 const TEXT = "Main Street 1\u2028Springfield\u2029\u0085\r\n\ndata: 1";
 const echo = defineTask({ name: "echo", run: (text: string) => text });
@@ -76,7 +75,7 @@ test("streams: only CR and LF end a line, wherever the chunks are cut", async ()
   await events.return();
 });
 
-test.each(extent<readonly ("node" | "fetch")[]>(["node"], ["node", "fetch"]))(
+test.each(["node", "fetch"] as const)(
   "streams: a server closes although pages follow it, through %s",
   async (by) => {
     await using served = await serve(by);

@@ -1,7 +1,6 @@
 /** Finding a customer's tasks, in a real browser. */
 import axe from "axe-core";
 import { expect, test } from "vitest";
-import { extent } from "../../support/extent.ts";
 import { goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
 const ODD = " <img src=x>, a?b&token=#\n\u001b ";
@@ -30,7 +29,6 @@ test("a tag is typed or clicked, and tabs and actions keep it", async () => {
   await page.getByText("1 cancelled.").waitFor();
   expect((await tasks.list({ state: "pending" })).items).toHaveLength(2);
   expect(watched.faults).toEqual([]);
-  if (extent(true, false)) return;
 
   await goTo(page, "tasks?tag=");
   await page.getByRole("alert").getByText(/^tag /).waitFor();

@@ -4,7 +4,6 @@ import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import {
   goTo,
@@ -106,7 +105,7 @@ describe("workflow in a browser", () => {
     await expect.poll(() => calls.length).toBe(1);
     calls[0]?.end.resolve(undefined);
     await expect.poll(() => calls.length).toBe(2);
-    for (const look of extent(LOOKS.slice(1), LOOKS)) {
+    for (const look of LOOKS) {
       await using watched = await openPage(browser, served.url, look);
       const { page, faults } = watched;
       await page.evaluate(axe.source);

@@ -4,7 +4,6 @@ import { type App, createApp, defineTask } from "../../../src/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { noteEvents } from "../../support/events.ts";
-import { extent } from "../../support/extent.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { ROOMY } from "./support.ts";
 
@@ -43,7 +42,7 @@ async function workersOf(app: App) {
   return (await app.broker.workers()).map(({ room }) => room);
 }
 
-for (const { name, open } of extent(stores.slice(-1), stores)) {
+for (const { name, open } of stores) {
   describe(`idle work on ${name}`, () => {
     test("idle: the probe stops it within seconds, gives it back uncounted, and lets it resume", async () => {
       await using opened = await open();

@@ -4,28 +4,12 @@ import { createApp } from "../../../src/app/app.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import type { Middleware } from "../../../src/task/define/middleware.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
-import { actors, derived, inline, type Place, picky, shout } from "./compiled-tasks.ts";
+import { actors, derived, type Place, picky, shout } from "./compiled-tasks.ts";
 import { errorOf, startWorker } from "./support.ts";
 import type { Act } from "./tasks.ts";
 
-// Threads and processes share the code behind `ctx`.
-const each = test.each(extent(actors.slice(0, 1), [...actors]));
-const tasks = actors.map(([, task]) => task);
-
-test("isolation: handlers run where the definition says, and stay there", async () => {
-  await using _world = await startWorker([inline, ...tasks]);
-  const places: Place[] = [];
-  for (const task of [inline, ...tasks, ...tasks]) {
-    places.push((await (await task.delay({ act: "where" })).result()) as Place);
-  }
-  const [here, thread, child, sameThread, sameChild] = places;
-  expect(here?.pid).toBe(process.pid);
-  expect(thread?.pid).toBe(process.pid);
-  expect(thread?.thread).not.toBe(here?.thread);
-  expect(child?.pid).not.toBe(process.pid);
-  expect([sameThread, sameChild]).toEqual([thread, child]);
-});
+const each = test.each([...actors]);
+const _tasks = actors.map(([, task]) => task);
 
 each("isolation: %s: a handler knows its task, and its result is JSON", async (_kind, task) => {
   await using _world = await startWorker([task]);

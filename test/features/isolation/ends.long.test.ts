@@ -2,14 +2,12 @@
 import { expect, test } from "vitest";
 import type { TaskHandle } from "../../../src/task/define/handle.ts";
 import { noteEvents } from "../../support/events.ts";
-import { extent } from "../../support/extent.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { actors, inProcess, inThread, type Place } from "./compiled-tasks.ts";
 import { isAlive, untilDead } from "./processes.ts";
 import { errorOf, startWorker } from "./support.ts";
 
-/** Processes are what a quick run tries; context.test.ts tries threads, too. */
-const each = test.each(extent(actors.slice(-1), [...actors]));
+const each = test.each([...actors]);
 
 /** Waits until the handler has said where it runs. */
 async function placeOf<Detail>(handle: TaskHandle): Promise<Place & Detail> {

@@ -1,13 +1,12 @@
 import { expect, test } from "vitest";
-import { extent } from "../../support/extent.ts";
 import { createWorld } from "../../support/world.ts";
 import { byTenant, countingTask } from "./support.ts";
 
-test("limits: a customer with many tasks holds up nobody with few", async () => {
+async function expectFairness(count: number) {
   await using world = createWorld();
   const { task, order } = countingTask(world.clock, { key: byTenant, ready: 1 });
   const app = await world.app([task]);
-  const large = Array.from({ length: extent(2_000, 100_000) }, () => ({ tenant: "large", ms: 10 }));
+  const large = Array.from({ length: count }, () => ({ tenant: "large", ms: 10 }));
   await world.drive(task.delayMany(large));
   const small = await task.delayMany(Array.from({ length: 10 }, () => ({ tenant: "small" })));
   await app.createWorker({ concurrency: 4 }).start();
@@ -15,7 +14,13 @@ test("limits: a customer with many tasks holds up nobody with few", async () => 
   const last = order.lastIndexOf("small");
   // They take turns, but for what was taken before the small ones were seen.
   expect(order.slice(0, last + 1).filter((tenant) => tenant === "large").length).toBeLessThan(30);
-});
+}
+
+test("limits: a customer with many tasks holds up nobody with few", () => expectFairness(2_000));
+
+test("limits: nor does a customer with 100,000 tasks", { tags: "long" }, () =>
+  expectFairness(100_000),
+);
 
 test("limits: a larger number is a larger weight, also for single keys", async () => {
   await using world = createWorld();

@@ -3,7 +3,6 @@ import { Viewer } from "../../../src/dashboard/viewer.ts";
 import { VIEWS } from "../../../src/dashboard/views/views.ts";
 import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
 import { holdStore } from "../../support/held-store.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -114,7 +113,7 @@ test("limits: the oldest task is seen among thousands of keys, also behind many 
   const freeAt = world.clock.now();
   await task.delay({ tenant: "free" });
   await world.clock.advance(5_000);
-  const others = Array.from({ length: extent(1_500, 10_000) }, (_, at) => ({ tenant: `t-${at}` }));
+  const others = Array.from({ length: 10_000 }, (_, at) => ({ tenant: `t-${at}` }));
   await world.drive(task.delayMany(others));
   const seen = { oldestAt: new Date(firstAt), waitingSince: new Date(freeAt), oldestExact: true };
   expect(await world.drive(app.queues.get("default"))).toMatchObject(seen);
@@ -126,7 +125,7 @@ test("limits: very many lines, and a very long one, cost a queue's view no more"
   const held = holdStore(TroubledStore);
   const { task } = countingTask(world.clock, { key: byTenant, running: 1 });
   const app = await world.app([task], { decorate: held.decorate, beat: false });
-  const [keys, long] = [extent(2_000, 10_000), extent(3_000, 100_000)];
+  const [keys, long] = [10_000, 100_000];
   const firstAt = world.clock.now();
   await world.drive(task.delayMany(Array.from({ length: long }, () => ({ tenant: "long" }))));
   await world.clock.advance(1_000);

@@ -4,7 +4,6 @@ import { readScale } from "../../../src/probe/scale.ts";
 import { type Part, put } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { readyRange } from "../../../src/task/keys/ready-keys.ts";
-import { extent } from "../../support/extent.ts";
 import { createWorld } from "../../support/world.ts";
 import { byTenant, countingTask } from "./support.ts";
 
@@ -47,14 +46,13 @@ test("scale: a worker stays for tasks that wait for a limit alone", async () => 
   expect(paused.tasks).toBe(0);
 });
 
-test("scale: of thousands of keys each task counts, and so does what comes due behind others", async () => {
+async function expectExactScale(keys: number) {
   await using world = createWorld();
   const { task } = countingTask(world.clock, { key: byTenant, running: 2 });
   const late = defineTask({ name: "late", run: () => {} });
   const app = await world.app([task, late], { beat: false });
   const scale = (soonMs?: number) =>
     world.drive(readScale(app, "default", world.clock.now(), soonMs));
-  const keys = extent(1_500, 9_000);
   const inputs = Array.from({ length: keys }, (_, at) => ({ tenant: `t${at}` }));
   await world.drive(task.delayMany(inputs));
   expect(await scale()).toMatchObject({ tasks: keys, tasksExact: true });
@@ -63,7 +61,12 @@ test("scale: of thousands of keys each task counts, and so does what comes due b
   await world.drive(late.delayMany(Array(1_100).fill(undefined), { in: "1m", queue: "other" }));
   await world.drive(late.delayMany([undefined, undefined], { in: "2m" }));
   expect(await scale(600_000)).toMatchObject({ tasks: keys + 102, soon: 2, tasksExact: true });
-});
+}
+
+test("scale: of thousands of keys each task counts, and so does what comes due behind others", () =>
+  expectExactScale(1_500));
+
+test("scale: each task of 9,000 keys counts", { tags: "long" }, () => expectExactScale(9_000));
 
 test("scale: more tasks than workers have places for are said to be at least so many", async () => {
   await using world = createWorld();

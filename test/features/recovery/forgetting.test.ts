@@ -3,7 +3,6 @@ import { createApp } from "../../../src/app/app.ts";
 import { again } from "../../../src/task/define/outcome.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
-import { extent } from "../../support/extent.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
 const tick = defineSignal<number>("tick");
@@ -14,9 +13,8 @@ async function keyCount({ store }: World): Promise<number> {
   return entries.filter(({ key }) => !key.startsWith("stat")).length;
 }
 
-test("again: rounds keep the id, the parent and unread signals, and leave the store level", async () => {
+async function expectLevelRounds(rounds: number) {
   await using world = createWorld();
-  const rounds = extent(20, 1_200);
   const [ids, counts] = [new Set<string>(), [] as number[]];
   const child = defineTask({ name: "child", run: (n: number, ctx) => ctx.run(double, n) });
   const loop = defineTask({
@@ -49,7 +47,12 @@ test("again: rounds keep the id, the parent and unread signals, and leave the st
   expect((await app.tasks.handle("t/loop").log()).lines.at(-1)?.text).toBe(`round ${rounds}`);
   const tree = await app.tasks.tree("t/loop");
   expect(tree?.steps.map(({ name }) => name).sort()).toEqual(["child", "count", "double", "tick"]);
-});
+}
+
+test("again: rounds keep the id, the parent and unread signals, and leave the store level", () =>
+  expectLevelRounds(20));
+
+test("again: 1,200 rounds leave the store level", { tags: "long" }, () => expectLevelRounds(1_200));
 
 test("again: tasks of the last round are cancelled, and its unique key stays taken", async () => {
   await using world = createWorld();

@@ -2,15 +2,13 @@
 import { describe, expect, test } from "vitest";
 import { ListWatch } from "../../../src/dashboard/feed/list-watch.ts";
 import { defineSignal, defineTask } from "../../../src/index.ts";
-import { extent } from "../../support/extent.ts";
 import { type Restore, restorable } from "../../support/restorable.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
-const ALL_WAYS: readonly (readonly [string, Restore])[] = [
+const WAYS: readonly (readonly [string, Restore])[] = [
   ["a failover", {}],
   ["a restore that repeats revisions", { repeats: true }],
 ];
-const WAYS = ALL_WAYS.slice(extent(1, 0));
 const echo = defineTask({ name: "echo", run: (input: number) => input });
 
 async function start(world: World, task: object = echo) {

@@ -10,17 +10,15 @@ import {
   streamsPrefix,
 } from "../../../src/task/keys/stream-keys.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
-import { extent } from "../../support/extent.ts";
 import { type Restore, restorable } from "../../support/restorable.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { serveFeed } from "../dashboard/served-feed.ts";
 import { brief, collect, type Event, shownAfter, storedOf, text } from "../streams/support.ts";
 
-const ALL_WAYS: readonly (readonly [string, Restore])[] = [
+const WAYS: readonly (readonly [string, Restore])[] = [
   ["a failover", {}],
   ["a restore that repeats revisions", { repeats: true }],
 ];
-const WAYS = ALL_WAYS.slice(extent(1, 0));
 const LOST = { code: "HISTORY_LOST" };
 
 /** A task that writes the words which the test says, until it says "". */

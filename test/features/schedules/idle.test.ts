@@ -8,11 +8,10 @@ import { encodeSpec } from "../../../src/broker/enqueue/spec.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { resolveDelayOptions } from "../../../src/task/define/enqueue-options.ts";
 import { createSeededRandom } from "../../../src/testing/seeded-random.ts";
-import { extent } from "../../support/extent.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 
-const TASKS = extent(20_000, 1_000_000);
+const TASKS = 1_000_000;
 const COMMIT = 50;
 const WEEK_MS = 7 * 86_400_000;
 const IDLE_MS = 10 * 60_000;

@@ -1,7 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { compiledProgram } from "../../support/compiled-program.ts";
-import { extent } from "../../support/extent.ts";
 import { openFolder, Program } from "../../support/program.ts";
 import { filesIn, textOf } from "../tidy/files.ts";
 
@@ -39,10 +38,7 @@ function example(name: string, store: string, ...args: string[]): Program {
   return new Program([...program, ...args], { ETASK_STORE: store });
 }
 
-/** Idle work is tried in test/features/idle as well, and needs half a minute here. */
-const QUICK = Object.entries(SAYS).filter(([name]) => !["isolation.ts", "idle.ts"].includes(name));
-
-test.each(extent(QUICK, Object.entries(SAYS)))(
+test.each(Object.entries(SAYS))(
   "examples: %s runs",
   async (name, says) => {
     await using folder = await openFolder();

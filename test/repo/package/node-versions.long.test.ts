@@ -5,6 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { findNode } from "../../../scripts/node.mjs";
+import { extent } from "../../support/extent.ts";
 import { type Packed, type Project, pack, ROOT, runIn, runsTasks } from "./installed.ts";
 
 const TASKS = `
@@ -23,11 +24,9 @@ beforeAll(async () => {
 });
 afterAll(() => packed?.[Symbol.asyncDispose]());
 
-describe.each([
-  ["node", "22"],
-  ["node", "24"],
-  ["bun", "1.5"],
-] as const)("on %s %s", (name, line) => {
+const NODES = extent([], ["22", "24"]).map((line) => ["node", line] as const);
+
+describe.each([...NODES, ["bun", "1.5"] as const])("on %s %s", (name, line) => {
   let node: string;
   let project: Project;
 

@@ -16,7 +16,7 @@ import type { Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { optionsOf } from "../../support/etcd-driver.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
-import { ETCD_LINES, extent } from "../../support/extent.ts";
+import { ETCD_LINES } from "../../support/extent.ts";
 import { createFastClock } from "../../support/fast-clock.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 
@@ -149,8 +149,7 @@ async function untilAccepted<T>(act: () => Promise<T>): Promise<T> {
   }
 }
 
-// Filling an etcd with tasks takes half a minute.
-for (const line of extent([], ETCD_LINES)) {
+for (const line of ETCD_LINES) {
   test(`on etcd ${line}, tasks finish while new ones are refused, until there is room`, async () => {
     await using server = await startEtcd({ line, quotaBytes: 48 * MIB });
     const held = defineHeldTask("held");

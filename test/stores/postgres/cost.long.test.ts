@@ -1,7 +1,9 @@
 /** What commits and ticks cost the server, in counts that do not depend on its speed. */
+
 import type pg from "pg";
 import { describe, expect, test } from "vitest";
 import { createApp, defineTask, openStore } from "../../../src/index.ts";
+import { POSTGRES_VERSIONS } from "../../support/extent.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { SETUPS, type Setup } from "./setups.ts";
 import { begin, connect, putText } from "./support.ts";
@@ -48,7 +50,7 @@ test("such a commit survives a crash, although the server's default is not to wa
   expect(await server.sql("select from etask.entries where key = 'a'")).toHaveLength(1);
 });
 
-test.each([15, 18] as const)("on %i, a long transaction does not slow ticks", async (version) => {
+test.each(POSTGRES_VERSIONS)("on %i, a long transaction does not slow ticks", async (version) => {
   await using server = await startPostgres({ fsync: "off", autovacuum: "off" }, version);
   await (await openStore(server.url)).close();
   await using ticker = await connect(server.url);

@@ -1,4 +1,4 @@
-/** The short check of PostgreSQL; the files beside it run with `npm test -- --all`. */
+/** The smoke test of PostgreSQL; the files beside it run with `npm test -- --long`. */
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";

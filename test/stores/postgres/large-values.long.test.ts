@@ -1,4 +1,5 @@
 /** The log refers to large values, and no reader can tell. */
+
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import fc from "fast-check";
@@ -8,6 +9,7 @@ import { del, put } from "../../../src/store/part.ts";
 import { LARGE_BYTES } from "../../../src/store/postgres/sql/large-values.ts";
 import { keyRange } from "../../../src/store/range.ts";
 import type { Entry, Revision, Store } from "../../../src/store/store.ts";
+import { POSTGRES_VERSIONS } from "../../support/extent.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { buildRelease } from "../../support/releases.ts";
 import { putText } from "./support.ts";
@@ -76,7 +78,7 @@ async function expectHistory(store: Store, states: States, from: Revision): Prom
   }
 }
 
-test.each([15, 18] as const)("on %i, both releases read the same history", async (version) => {
+test.each(POSTGRES_VERSIONS)("on %i, both releases read the same history", async (version) => {
   await using server = await startPostgres({ fsync: "off" }, version);
   const states: States = new Map();
   await using previous = await old.openStore(server.url);

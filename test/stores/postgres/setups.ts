@@ -1,4 +1,5 @@
 import type { PostgresVersion } from "../../../scripts/postgres.mjs";
+import { POSTGRES_VERSIONS } from "../../support/extent.ts";
 import {
   type PostgresServer,
   type Settings,
@@ -27,7 +28,7 @@ export interface Setup {
 }
 
 /** For `describe.each(SETUPS)("$name", (setup) => ...)`. */
-export const SETUPS: readonly Setup[] = ([15, 18] as const).flatMap((version) => [
+export const SETUPS: readonly Setup[] = POSTGRES_VERSIONS.flatMap((version) => [
   createSetup(version, { isPooled: false }),
   createSetup(version, { isPooled: true }),
 ]);

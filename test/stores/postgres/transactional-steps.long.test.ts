@@ -74,7 +74,7 @@ async function open(run: (ctx: TaskContext, input: number) => Promise<unknown>, 
   return { app, start, result, [Symbol.asyncDispose]: () => app.close() };
 }
 
-describe.each(SETUPS.filter((_, index) => index % 3 === 0))("$name", (setup) => {
+describe.each([...SETUPS.slice(0, 1), ...SETUPS.slice(-1)])("$name", (setup) => {
   beforeAll(async () => {
     database = await setup.start({ deadlock_timeout: "50ms" });
     pool = new pg.Pool({ connectionString: database.url }).on("error", () => {});

@@ -1,4 +1,5 @@
 /** The SQL views, compared with the API. */
+
 import { readFile } from "node:fs/promises";
 import fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
@@ -6,6 +7,7 @@ import { readTree } from "../../../src/backend/task-tree.ts";
 import { createApp, defineTask, openStore } from "../../../src/index.ts";
 import { installSql } from "../../../src/store/postgres/sql/install.ts";
 import { TASK_STATES } from "../../../src/task/records/state.ts";
+import { POSTGRES_VERSIONS } from "../../support/extent.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres-server.ts";
 import { setupWarnings } from "./server-states.ts";
 import { begin, connect, putText } from "./support.ts";
@@ -47,7 +49,7 @@ const states = fc.record(
   { requiredKeys: ["attempt", "at", "worker"] },
 );
 
-describe.each([15, 18] as const)("PostgreSQL %i", (version) => {
+describe.each(POSTGRES_VERSIONS)("PostgreSQL %i", (version) => {
   let started: PostgresServer | undefined;
   let databases = 0;
   afterAll(() => started?.[Symbol.asyncDispose]());

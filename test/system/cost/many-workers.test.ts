@@ -1,5 +1,4 @@
 import { describe, expect, test } from "vitest";
-import { extent } from "../../support/extent.ts";
 import { Cluster, type Load } from "./cluster.ts";
 import { costsOf } from "./fleet.ts";
 
@@ -23,15 +22,12 @@ const LOADS: [string, Load][] = [
 ];
 
 describe.each(["plain", "limited"] as const)("16 workers, %s tasks", (kind) => {
-  test.each(extent(LOADS.slice(0, 1), LOADS))(
-    "a task costs at most 2.5 commits %s",
-    async (_, load) => {
-      await using cluster = new Cluster();
-      const workers = await cluster.startWorkers(WORKERS, CONCURRENCY);
-      await cluster.run(kind, load);
-      expect(costsOf(workers, load.tasks).commits).toBeLessThanOrEqual(COMMITS_MAX);
-    },
-  );
+  test.each(LOADS)("a task costs at most 2.5 commits %s", async (_, load) => {
+    await using cluster = new Cluster();
+    const workers = await cluster.startWorkers(WORKERS, CONCURRENCY);
+    await cluster.run(kind, load);
+    expect(costsOf(workers, load.tasks).commits).toBeLessThanOrEqual(COMMITS_MAX);
+  });
 
   test("a task costs at most 2.5 commits while 6 workers are full", async () => {
     await using cluster = new Cluster();

@@ -6,7 +6,6 @@ import { type App, createApp, defineTask } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { noteEvents } from "../../support/events.ts";
-import { extent } from "../../support/extent.ts";
 
 const GOOD_TASKS = 50;
 /** Too large to be copied into a ready entry. */
@@ -132,7 +131,7 @@ afterAll(async () => {
 });
 
 const drivers = [
-  ...extent([], [{ name: "memory", url: () => "memory:" }]),
+  { name: "memory", url: () => "memory:" },
   { name: "embedded", url: () => `embedded:${join(directory, String(opened++))}` },
   { name: "etcd", url: () => `${server.url}/n${opened++}` },
 ];

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { extent } from "../../support/extent.ts";
 import { isDone, MISTAKES, type Mistake, start, stepsFrom } from "./held-call-model.ts";
 import { searchModel } from "./search.ts";
 
@@ -8,14 +7,11 @@ function search(faults: number, mistake?: Mistake) {
 }
 
 test("held calls: no order of steps and faults breaks a rule, and every task can end", () => {
-  const { states, wrong } = search(extent(1, 2));
+  const { states, wrong } = search(2);
   expect(wrong).toBeUndefined();
   expect(states).toBeGreaterThan(1_000);
 }, 300_000);
 
-test.each(extent(MISTAKES.slice(0, 2), [...MISTAKES]))(
-  "held calls: the search finds it if %s",
-  (mistake) => {
-    expect(search(1, mistake).wrong ?? search(2, mistake).wrong).toBeDefined();
-  },
-);
+test.each([...MISTAKES])("held calls: the search finds it if %s", (mistake) => {
+  expect(search(1, mistake).wrong ?? search(2, mistake).wrong).toBeDefined();
+});

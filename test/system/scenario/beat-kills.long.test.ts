@@ -12,8 +12,8 @@ const NAME = "pulse";
 const TTL_MS = 2_000;
 const CANDIDATES = 3;
 const KILLS: Readonly<Record<string, number>> = {
-  embedded: extent(4, 50),
-  ...extent({}, { "etcd 3.5": 10 }),
+  embedded: extent(10, 50),
+  "etcd 3.5": extent(4, 10),
 };
 
 /** Processes of which one leads the Beat. */

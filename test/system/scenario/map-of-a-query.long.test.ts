@@ -2,12 +2,11 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
-import { extent } from "../../support/extent.ts";
 import { scenarioStores } from "./stores.ts";
 import { rows, tasks } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
 
-const COUNT = extent(2_000, 10_000);
+const COUNT = 10_000;
 /** For a hang. It takes 20 s alone, and six times as long beside tests that only compute. */
 const TIMEOUT_MS = 400_000;
 

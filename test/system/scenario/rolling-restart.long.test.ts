@@ -2,13 +2,12 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { createApp, type TaskHandle } from "../../../src/index.ts";
-import { extent } from "../../support/extent.ts";
 import { scenarioStores } from "./stores.ts";
 import { tasks, work } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
 
-const WORKERS = extent(2, 3);
-const TASKS = extent(1_000, 3_000);
+const WORKERS = 3;
+const TASKS = 3_000;
 const BATCH = 100;
 const WORKER = { concurrency: 20, leaseTtl: "10s", drain: "20s" } as const;
 

@@ -3,12 +3,11 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
-import { extent } from "../../support/extent.ts";
 import { scenarioStores } from "./stores.ts";
 import { saga, tasks, whichRound } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
 
-const COUNT = extent(12, 90);
+const COUNT = 90;
 const ROUNDS = ["1 a", "1 b", "1 c", "1 undo-c", "2 a", "2 b", "2 c", "2 undo-c"];
 const AFTER = {
   succeeded: ["2 d"],

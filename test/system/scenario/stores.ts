@@ -3,7 +3,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
-import { ETCD_LINES, extent, WITHOUT_ETCD } from "../../support/extent.ts";
+import { ETCD_LINES, WITHOUT_ETCD } from "../../support/extent.ts";
 
 /** A store for one scenario, and a directory for its files. */
 export interface ScenarioStore extends AsyncDisposable {
@@ -37,10 +37,8 @@ const etcds = ETCD_LINES.map(
 /** Every kind of store that processes can share. */
 export const sharedStores: readonly StoreKind[] = [embedded, ...etcds];
 
-/** Those that scenarios run on: a quick run leaves the embedded store to a few of them. */
-export const scenarioStores: readonly StoreKind[] = WITHOUT_ETCD
-  ? [embedded]
-  : extent(etcds, sharedStores);
+/** Those of them that this machine has. */
+export const scenarioStores: readonly StoreKind[] = WITHOUT_ETCD ? [embedded] : sharedStores;
 
 async function withDirectory(
   urlIn: (directory: string) => string,

@@ -3,11 +3,9 @@ import { runCluster } from "../../../sim/cluster/run-cluster.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";
 import { extent } from "../../support/extent.ts";
 
-/** The quick ones have plain tasks, child tasks and a lasting backlog. */
-const QUICK = [5, 6, 20];
 /** A worker joins, and is full at once, while a retry is left to the others. */
 const JOINING = 8_703_294;
-const SEEDS = extent(QUICK, [...Array.from({ length: 100 }, (_, index) => index + 1), JOINING]);
+const SEEDS = [...Array.from({ length: extent(25, 100) }, (_, index) => index + 1), JOINING];
 
 // `npm run sim -- --cluster --seed N` shows all of a failure.
 test(`cluster: tasks start in time and in order in ${SEEDS.length} worlds`, async () => {

@@ -3,7 +3,7 @@ import { findingText } from "../../../sim/oracle/finding.ts";
 import { runRequests } from "../../../sim/requests/run-requests.ts";
 import { extent } from "../../support/extent.ts";
 
-const SEEDS = extent(4, 60);
+const SEEDS = extent(15, 60);
 
 // `npm run sim -- --requests --seed N` shows all of a failure.
 test(`requests: their rules hold in ${SEEDS} worlds`, async () => {
@@ -15,7 +15,7 @@ test(`requests: their rules hold in ${SEEDS} worlds`, async () => {
 }, 300_000);
 
 // Seeds that have found a fault.
-test.each(extent([], [295, 900_150, 900_151, 9_105_081, 9_106_089]))(
+test.each([295, 900_150, 900_151, 9_105_081, 9_106_089])(
   "requests: seed %i breaks no rule",
   async (seed) => {
     expect((await runRequests(seed)).findings).toEqual([]);

@@ -5,20 +5,17 @@ import { extent } from "../../support/extent.ts";
 type Modes = Omit<SeedsTask, "first" | "count">;
 
 /** The flag of each kind of world, and its number of seeds. */
-const WORLDS = extent<[string, number][]>(
-  [["hooks", 2]],
-  [
-    ["usual", 40],
-    ["codec", 10],
-    ["tags", 10],
-    ["large", 6],
-    ["fleet", 20],
-    ["requests", 20],
-    ["hooks", 16],
-    ["replace", 16],
-    ["cluster", 12],
-  ],
-);
+const WORLDS: [string, number][] = [
+  ["usual", extent(10, 40)],
+  ["codec", extent(4, 10)],
+  ["tags", extent(4, 10)],
+  ["large", extent(3, 6)],
+  ["fleet", extent(5, 20)],
+  ["requests", extent(5, 20)],
+  ["hooks", extent(4, 16)],
+  ["replace", extent(4, 16)],
+  ["cluster", extent(4, 12)],
+];
 
 // `npm run sim -- --restores --hooks --seed N` shows all of a failure.
 test.each(WORLDS)(

@@ -7,10 +7,10 @@ import { type Report, runPlan } from "../../../sim/world/run.ts";
 import { taggedPlanOf } from "../../../sim/world/tags.ts";
 import { extent } from "../../support/extent.ts";
 
-const SEEDS_PER_TEST = extent(2, 20);
-const SEEDS_FOR_ALL_FAULTS = extent(4, 20);
+const SEEDS_PER_TEST = 20;
+const SEEDS_FOR_ALL_FAULTS = 20;
 const GROUPS = extent([1], [1, 21, 41, 61]);
-const TWICE = extent([], [101, 102, 103, 104, 105]);
+const TWICE = extent([101, 102], [101, 102, 103, 104, 105]);
 
 /** What to do about a failure: `npm run sim -- --seed {seed}` shows all of it. */
 function wrongWith({ plan, findings }: Report): string[] {
@@ -29,7 +29,7 @@ test.each(GROUPS)(
   },
 );
 
-test.each(extent([1], [1, 2, 3, 4, 5, 6, 7, 8]))(
+test.each(extent([1, 2, 3], [1, 2, 3, 4, 5, 6, 7, 8]))(
   "simulation: with tags, the index of seed %d is complete, and nothing of it is left",
   { timeout: 120_000 },
   async (seed) => {

@@ -10,7 +10,7 @@ import type { Store } from "../../../../src/store/store.ts";
 import type { RegisteredTask } from "../../../../src/task/define/task.ts";
 import type { WorkerOptions } from "../../../../src/worker/worker-options.ts";
 import { startEtcd } from "../../../support/etcd-server.ts";
-import { extent, WITHOUT_ETCD } from "../../../support/extent.ts";
+import { WITHOUT_ETCD } from "../../../support/extent.ts";
 
 /** A store of any kind, opened for one test. */
 export interface OpenedStore extends AsyncDisposable {
@@ -22,7 +22,7 @@ export const stores: readonly (readonly [name: string, open: () => Promise<Opene
   Object.entries(
     WITHOUT_ETCD
       ? { embedded: openEmbedded }
-      : extent({ etcd: openEtcd }, { memory: openMemory, embedded: openEmbedded, etcd: openEtcd }),
+      : { memory: openMemory, embedded: openEmbedded, etcd: openEtcd },
   );
 
 /** A store of this thread. */
