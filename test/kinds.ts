@@ -30,6 +30,7 @@ const SMOKE = [
   "test/features/dashboard/task-feed.test.ts",
   "test/features/grpc/grpc-task.test.ts",
   "test/features/http/http.test.ts",
+  "test/features/http/own-fetch.test.ts",
   "test/features/isolation/places.test.ts",
 ];
 

@@ -68,9 +68,7 @@ describe.each(stores)("calls on %s:", (_name, open) => {
     expect(lines.map(({ text }) => text)).toEqual(["formats sdb", "slowly"]);
   });
 
-  test("a method does not see the async context in which its agent was started", {
-    tags: "long",
-  }, async () => {
+  test("a method does not see the async context in which its agent was started", async () => {
     await using fleet = await openFleet([format], open);
     const seconds = new AsyncLocalStorage<number>();
     onTestFinished(() => seconds.disable());
@@ -80,7 +78,7 @@ describe.each(stores)("calls on %s:", (_name, open) => {
     expect(await handle.result(WAIT)).toEqual({ seconds: 0 });
   });
 
-  test("a cancel reaches the method, and its end is the task's", { tags: "long" }, async () => {
+  test("a cancel reaches the method, and its end is the task's", async () => {
     await using fleet = await openFleet([format], open);
     const { held, called } = createHeld();
     await fleet.agent({ methods: { "disk.format": held } });

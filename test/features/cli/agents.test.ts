@@ -14,7 +14,7 @@ test("agents: without any, a remark says so", async () => {
   expect(ended).toMatchObject({ code: 0, stdout: "", stderr: "No live agents." });
 });
 
-test("agents: list shows who serves what where, and what it runs", { tags: "long" }, async () => {
+test("agents: list shows who serves what where, and what it runs", async () => {
   await using place = await makePlace();
   await using store = await openStore(place.store);
   const methods = { "disk.wipe": () => 1, "disk.format": () => 1 };

@@ -44,7 +44,7 @@ const STAMPED = `
 test.each([
   "export const app = createApp({ tasks: [task], middleware: [stamp] });",
   "export const middleware = [stamp];",
-])("--app: enqueue and the HTTP API run the middleware of `%s`", { tags: "long" }, async (line) => {
+])("--app: enqueue and the HTTP API run the middleware of `%s`", async (line) => {
   await using place = await makePlace();
   const file = await writeModule(place, `${STAMPED}\n${line}`);
   await place.etask("enqueue", "t", "--id", "with", "--app", file);

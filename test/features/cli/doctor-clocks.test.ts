@@ -100,9 +100,7 @@ test("doctor: it names a workflow that fell asleep on a clock that was ahead", a
   expect(await followAdvice(place)).toEqual([expect.stringContaining("task sleeper")]);
 });
 
-test("doctor: it finds tasks from a clock that was ahead behind many others, and names 20", {
-  tags: "long",
-}, async () => {
+test("doctor: it finds tasks from a clock that was ahead behind many others, and names 20", async () => {
   await using place = await makePlace();
   const enqueue = (count: number) => (app: App) =>
     Promise.all(Array.from({ length: count }, () => app.enqueue("x", 1, { in: "1h" })));

@@ -60,9 +60,7 @@ test("limits list and get: show what is allowed, who takes it up and who waits",
   expect(none).toMatchObject({ code: 1, stderr: expect.stringContaining("LIMIT_NOT_FOUND") });
 });
 
-test("limits set: one number of the limit's own kind, for all keys or for one", {
-  tags: "long",
-}, async () => {
+test("limits set: one number of the limit's own kind, for all keys or for one", async () => {
   await using place = await makeBusyPlace();
   const set = await place.etask("limits", "set", "report", "--running", "3");
   expect(set.stdout).toMatch(/^report is configured as of revision \d+$/);

@@ -68,7 +68,7 @@ test("callback: a form that Express has parsed completes it", async () => {
   expect(await served.task.result()).toEqual(VALUE);
 });
 
-test("callback: a GET and invalid values leave it open", { tags: "long" }, async () => {
+test("callback: a GET and invalid values leave it open", async () => {
   await using served = await serveApproval();
   const refusals: [RequestInit, number][] = [
     [{ method: "GET" }, 405],
@@ -96,9 +96,7 @@ test("callback: a late or unknown token is gone", async () => {
   }
 });
 
-test("callback: without a worker, the value is saved for the next one", {
-  tags: "long",
-}, async () => {
+test("callback: without a worker, the value is saved for the next one", async () => {
   await using served = await serveApproval();
   await served.worker.stop();
   expect((await served.send(json(VALUE))).status).toBe(202);

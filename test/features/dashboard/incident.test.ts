@@ -58,9 +58,7 @@ test("overview: a limit that keeps steps is named with their workflow, the numbe
   });
 });
 
-test("queues: of a long queue all that wait are counted, though few are read", {
-  tags: "long",
-}, async () => {
+test("queues: of a long queue all that wait are counted, though few are read", async () => {
   await using world = createWorld();
   const limited = defineTask({ name: "limited", limit: { starts: "1/1h" }, run: () => {} });
   const { task: held } = defineHeldTask<number>("held");

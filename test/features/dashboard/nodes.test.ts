@@ -104,9 +104,7 @@ test("nodes: a store without any says nothing of them", async () => {
   await expect(read(served.app, "nodes?offset=x")).rejects.toThrow("offset must be");
 });
 
-test("nodes: with 1,000, reads and answers are bounded, and each can be reached", {
-  tags: "long",
-}, async () => {
+test("nodes: with 1,000, reads and answers are bounded, and each can be reached", async () => {
   const store = new TroubledStore(createMemoryStorage().open());
   await using served = await serveDashboard([], {}, { store, beat: false });
   const { app } = served;

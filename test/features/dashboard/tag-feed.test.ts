@@ -319,9 +319,7 @@ test("tag feed: bad input is named", async () => {
   await expect(first(followTasks(url, () => "<p>Sign in"))).rejects.toThrow("feed.token()");
 });
 
-test("a task that cannot fit its budget is over-budget, and so is its workflow", {
-  tags: "long",
-}, async () => {
+test("a task that cannot fit its budget is over-budget, and so is its workflow", async () => {
   const limit = { across: "llm", key: () => "free", starts: "900/1m", cost: 60 };
   const call = defineTask({ name: "call", queue: "unserved", limit, run: () => {} });
   const flow = defineTask({ name: "flow", run: (_, ctx) => ctx.run(call) });

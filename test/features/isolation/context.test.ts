@@ -9,7 +9,6 @@ import { errorOf, startWorker } from "./support.ts";
 import type { Act } from "./tasks.ts";
 
 const each = test.each([...actors]);
-const _tasks = actors.map(([, task]) => task);
 
 each("isolation: %s: a handler knows its task, and its result is JSON", async (_kind, task) => {
   await using _world = await startWorker([task]);
@@ -114,7 +113,7 @@ each(
   },
 );
 
-test("isolation: retryIf is asked where the handler threw", { tags: "long" }, async () => {
+test("isolation: retryIf is asked where the handler threw", async () => {
   await using _world = await startWorker([picky]);
   const handle = await picky.delay(undefined);
   expect(await errorOf(handle)).toMatchObject({ message: "no more" });

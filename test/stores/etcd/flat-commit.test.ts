@@ -48,7 +48,7 @@ describe.each(ETCD_LINES)("flat commits on etcd %s", (line) => {
     }
   });
 
-  test("writers in each other's way count exactly what was applied", { tags: "long" }, async () => {
+  test("writers in each other's way count exactly what was applied", async () => {
     const stores = await Promise.all(
       Array.from({ length: WRITERS }, () => openEtcdStore(optionsOf(server.url))),
     );

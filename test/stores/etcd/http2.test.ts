@@ -89,9 +89,7 @@ describe("a connection to a server of HTTP/2", () => {
     connection.leave();
   });
 
-  test("bodies of any length arrive through small windows, both ways at once", {
-    tags: "long",
-  }, async () => {
+  test("bodies of any length arrive through small windows, both ways at once", async () => {
     await using server = await serve(echo, { initialWindowSize: 1_000 });
     const connection = open(server.port);
     const bodies = [0, 1, 16_384, 70_000, 6_000_000].map((length) => "b".repeat(length));

@@ -56,7 +56,7 @@ test("the log is read only for commits with a key in a watched range", async () 
   }
 });
 
-test("watches from recent revisions share one read, or need none", { tags: "long" }, async () => {
+test("watches from recent revisions share one read, or need none", async () => {
   const { writer, reader, catchUp } = await openPair();
   const revisions: number[] = [];
   for (let n = 0; n < 30; n += 1) revisions.push(await putText(writer, `key/${n}`));

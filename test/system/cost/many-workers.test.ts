@@ -38,9 +38,7 @@ describe.each(["plain", "limited"] as const)("16 workers, %s tasks", (kind) => {
     expect(costsOf([...full, ...free], LIGHT.tasks).commits).toBeLessThanOrEqual(COMMITS_MAX);
   });
 
-  test("a task costs at most 2.5 commits when a commit takes 300 ms", {
-    tags: "long",
-  }, async () => {
+  test("a task costs at most 2.5 commits when a commit takes 300 ms", async () => {
     await using cluster = new Cluster();
     const workers = await cluster.startWorkers(WORKERS, CONCURRENCY);
     cluster.slowDown(300);

@@ -171,7 +171,7 @@ describe("input at enqueue", () => {
     }
   });
 
-  test("input may have 256 KiB, unless the app allows up to 8 MiB", { tags: "long" }, async () => {
+  test("input may have 256 KiB, unless the app allows up to 8 MiB", async () => {
     for (const [payloadBytesMax, most] of [
       [undefined, DEFAULT_BYTES],
       [100, 100],
@@ -260,7 +260,6 @@ describe("input and results at the worker", () => {
 
   test.each(notJson.filter(([what]) => !CONVERTED.includes(what)))(
     "a result with %s fails the task at once",
-    { tags: "long" },
     async (_what, value, path) => {
       const failure = await failureOf(
         anyTask(() => value),
@@ -291,7 +290,7 @@ describe("input and results at the worker", () => {
     expect(await handle.result({ timeout: "5s" })).toBe(jsonOf(MOST_BYTES));
   });
 
-  test("a task that returns nothing has no result", { tags: "long" }, async () => {
+  test("a task that returns nothing has no result", async () => {
     const task = anyTask(() => undefined);
     await using app = await openMemoryApp({ tasks: [task] });
     const handle = await task.delay(1);

@@ -16,6 +16,6 @@ test(`cluster: tasks start in time and in order in ${SEEDS.length} worlds`, asyn
   }
 }, 300_000);
 
-test("cluster: a seed does the same twice, event by event", { tags: "long" }, async () => {
+test("cluster: a seed does the same twice, event by event", async () => {
   expect((await runCluster(5)).digest).toBe((await runCluster(5)).digest);
 });

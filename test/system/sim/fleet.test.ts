@@ -19,6 +19,6 @@ test.each([2129500451, 3740000431, 7078])("fleet: seed %i breaks no rule", async
   expect((await runFleet(seed)).findings).toEqual([]);
 });
 
-test("fleet: a seed does the same twice, event by event", { tags: "long" }, async () => {
+test("fleet: a seed does the same twice, event by event", async () => {
   expect((await runFleet(101)).digest).toBe((await runFleet(101)).digest);
 });

@@ -22,6 +22,6 @@ test.each([295, 900_150, 900_151, 9_105_081, 9_106_089])(
   },
 );
 
-test("requests: a seed does the same twice, event by event", { tags: "long" }, async () => {
+test("requests: a seed does the same twice, event by event", async () => {
   expect((await runRequests(5)).digest).toBe((await runRequests(5)).digest);
 });

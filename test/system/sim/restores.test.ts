@@ -29,7 +29,7 @@ test.each(WORLDS)(
   },
 );
 
-test("restores: a seed does the same twice, event by event", { tags: "long" }, async () => {
+test("restores: a seed does the same twice, event by event", async () => {
   const { failures } = await runSeeds({ restores: true, twice: true, first: 101, count: 2 });
   expect(failures).toEqual([]);
 });

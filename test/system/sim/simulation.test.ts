@@ -45,7 +45,6 @@ test.each(TWICE)("simulation: seed %d does the same twice, event by event", asyn
 });
 
 test("simulation: no task needs the search for forgotten workflows or unknown tasks", {
-  tags: "long",
   timeout: 300_000,
 }, async () => {
   const run = await simulationWith({
@@ -65,7 +64,6 @@ test("simulation: no task needs the search for forgotten workflows or unknown ta
 });
 
 test("simulation: one line is enough for a feature that older versions must not touch", {
-  tags: "long",
   timeout: 300_000,
 }, async () => {
   const last = '{ version: 3, mark: ",", shard: 70, needs: beginsOnce },';
@@ -82,7 +80,6 @@ test("simulation: one line is enough for a feature that older versions must not 
 });
 
 test("simulation: seeds differ, and together they use every kind of fault", {
-  tags: "long",
   timeout: 300_000,
 }, async () => {
   const digests = new Set<string>();

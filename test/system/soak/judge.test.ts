@@ -53,13 +53,13 @@ test.each<[what: string, metric: string, valueAt: Parameters<typeof courseOf>[2]
   ["a step", "rss", (at, noise) => (at < 17 ? 100 : 140) + 5 * noise()],
   ["what falls", "heap", (at, noise) => 40 - at + noise()],
   ["what never changes", "files", () => 28],
-])("soak: %s is no leak", { tags: "long" }, (_what, metric, valueAt) => {
+])("soak: %s is no leak", (_what, metric, valueAt) => {
   for (let seed = 1; seed <= 200; seed += 1) {
     expect(courseOf(metric, 30, valueAt, seed)).toMatchObject({ grows: false });
   }
 });
 
-test("soak: memory that wanders is hardly ever taken for a leak", { tags: "long" }, () => {
+test("soak: memory that wanders is hardly ever taken for a leak", () => {
   const alarms = Array.from({ length: 500 }, (_, seed) => {
     let level = 130;
     return courseOf(
