@@ -1,7 +1,6 @@
 /** `runAgent`: one turn of a model and its tools, as steps of a workflow. */
 
 import type { TaskContext } from "../index.ts";
-import { TURN_STEPS } from "../task/steps/step-names.ts";
 import { AgentLoop } from "./agent-loop.ts";
 import { storable } from "./failures.ts";
 import {
@@ -67,7 +66,7 @@ export async function runAgent(
 ): Promise<AgentResult<unknown>> {
   checkOptions(options);
   requireSdk();
-  const id = await ctx.step(stepName(options, TURN_STEPS.start), (step) => step.id);
+  const id = await ctx.step(stepName(options, "start"), (step) => step.id);
   const turn = new Turn(ctx, await sdkCallOf(before(id, call)), options, id);
   const loop = new AgentLoop(turn);
   const message = new SavedMessage(turn, loop.chunks);

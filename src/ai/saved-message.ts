@@ -1,7 +1,6 @@
 /** Builds the message of a turn from its transcript, and passes it to `save`. */
 
 import { hidden, isReasoning, isTransient } from "../client/chat-parts.ts";
-import { TURN_STEPS } from "../task/steps/step-names.ts";
 import { uiMessageOf } from "./message.ts";
 import type { ai } from "./sdk.ts";
 import type { Turn } from "./turn.ts";
@@ -52,7 +51,7 @@ export class SavedMessage {
     await this.#partial;
     // The stream is stored before the result of a step. compat(data): a workflow that passed this
     // point without the step has recorded a later one.
-    const name = this.turn.name(TURN_STEPS.shown);
+    const name = this.turn.name("shown");
     if (ctx.since(name)) await ctx.step(name, () => {});
     const chunks = await transcript.whole(this.#own);
     const message = await this.#messageOf(chunks);

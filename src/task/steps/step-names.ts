@@ -39,15 +39,13 @@ export function keyOfStep(name: unknown, kind: StepKind): string {
   return `${readable.slice(0, READABLE_MAX) || "step"}-${digestOf(name).slice(0, HASH_LENGTH)}`;
 }
 
-/** How the names of two steps of `runAgent` end: its first, and the one that stores its stream. */
-export const TURN_STEPS = { start: "start", shown: "shown" } as const;
-const SHOWN_SUFFIX = `:${TURN_STEPS.shown}`;
+const SHOWN_SUFFIX = ":shown";
 
 /**
- * For the name of the step that stores the stream of a turn: that of the turn's first step.
+ * For the name of the step that stores the stream of `runAgent`: that of the call's first step.
  * compat(data): only their names identify these steps in a history.
  */
 export function turnStartOf(name: string): string | undefined {
   if (!name.endsWith(SHOWN_SUFFIX)) return undefined;
-  return `${name.slice(0, -SHOWN_SUFFIX.length)}:${TURN_STEPS.start}`;
+  return `${name.slice(0, -SHOWN_SUFFIX.length)}:start`;
 }

@@ -95,6 +95,6 @@ export type ReturnedValue =
 export type FromRunner =
   | { readonly kind: "ready" }
   | { readonly kind: "crashed"; readonly failure: TaskFailure }
-  | { readonly kind: "getters-lost"; readonly lost: LostGetters }
+  | { readonly kind: "getters-lost"; readonly warning: LostGetters }
   | Report
   | RunnerAnswer;

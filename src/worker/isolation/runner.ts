@@ -149,7 +149,7 @@ export class Runner {
         this.#asked?.report(message);
         break;
       case "getters-lost":
-        warnOfLostGetters(message.lost);
+        warnOfLostGetters(message.warning);
         break;
       case "crashed":
         this.#crash ??= message.failure;

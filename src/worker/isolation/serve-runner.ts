@@ -54,7 +54,7 @@ export function serveRunner(port: RunnerPort): void {
     if (!givenTo(error)?.forgotten(promise, error)) crash(error);
   });
   // A runner has no logger, so the worker has to warn.
-  listen("etask:task:getters-lost", (lost) => port.send({ kind: "getters-lost", lost }));
+  listen("etask:task:getters-lost", (warning) => port.send({ kind: "getters-lost", warning }));
   const tasks = new Map<string, RegisteredTask>();
   let current: { abort: AttemptAbort; context: RunnerContext } | undefined;
   const load = async (place: TaskPlace): Promise<RegisteredTask> => {

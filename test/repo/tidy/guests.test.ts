@@ -78,7 +78,6 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "read/as-of",
     "read/current-revision",
     "read/live-agents",
-    "read/live-workers",
     "read/locate-task",
     "read/outline",
     "read/read-statistics",
