@@ -30,6 +30,11 @@ test.each<[unknown]>([
   ["curl -H Authorization: ***"],
   ['{"authorization":"***","status":401}'],
   ["postgres://db/shop?password=***&ssl=true"],
+  [{ HTTP_AUTHORIZATION: "***", proxyAuthorization: "***", setCookie: ["***"] }],
+  ['Sent {"authorization":"***","status":401}'],
+  ['{"set-cookie":["***"],"rawHeaders":["Cookie","***"]}'],
+  [JSON.stringify({ request: '{"authorization":"***"}', head: "GET /\r\nCookie: ***\r\n" })],
+  ['{"detail":"Invalid header Authorization: ***","code":7}'],
 ])("credentials: masked as in %j", (expected) => {
   expect(masked(JSON.parse(JSON.stringify(expected).replaceAll("***", "id=7")))).toEqual(expected);
   expect(masked(expected)).toEqual(expected);
@@ -42,6 +47,10 @@ test.each<[unknown]>([
   ["redis://cache:6379 refused anna@example.com"],
   ["ssh://git@example.com:22/shop"],
   ["file://C:/node_modules/@scope"],
+  ['{ "url": "http://shop:undefined/orders", "user": "anna@example.com" }'],
+  ["git+ssh://git@example.com:shop/cart.git has no cart@2"],
+  ["docker://node:22-alpine@sha256:0a1b"],
+  [{ needsAuthorization: "manager", card_authorization: "declined" }],
   ["Missing authorization: log in first"],
   [{ authorization: { id: "7" }, authorizationCode: "A1", password: "too short", cookie: null }],
   [{ missing: ["authorization", "cookie"], "www-authenticate": "Bearer", "retry-after": "3" }],

@@ -5,8 +5,9 @@
 
 const MASK = "***";
 
-const HEADER =
-  "(?:[a-z]{1,20}-){0,3}(?:authorization|cookie|api-key|(?:auth|access|security|private)-token)";
+/** Without a hyphen only known prefixes count, because `card_authorization` is no header. */
+const PREFIX = "(?:(?:http|proxy|set)_?|(?:[a-z]{1,20}-){0,3})";
+const HEADER = `${PREFIX}(?:authorization|cookie|api-key|(?:auth|access|security|private)-token)`;
 const HEADER_NAME = new RegExp(`^${HEADER}$`, "i");
 
 /** Credentials within a text. The first group is what precedes the secret. */
@@ -23,6 +24,9 @@ const IN_TEXT: readonly RegExp[] = [
 
 /** `scheme://user:` and the rest of its line, up to the next URL. The URL may be invalid. */
 const URL_WITH_COLON = /(\w{0,20}:\/\/[^\s:/?"[]*:)(?!\s)((?:(?!\w{0,20}:\/\/).)+)/g;
+
+/** URLs whose colon precedes a path or an image's tag. */
+const WITHOUT_PASSWORD = /^(?:file:|ssh:\/\/git@|[^@]*@sha256:)/;
 
 /** Schemes whose paths often have an `@`. */
 const WITH_PATHS = /^(?:https?|wss?|docker|oci):/i;
@@ -55,7 +59,23 @@ function isHeaderName(name: unknown): boolean {
   return typeof name === "string" && HEADER_NAME.test(name);
 }
 
+/** JSON, such as the body of a response, is masked member by member, so that it stays valid. */
 function maskedText(text: string): string {
+  const parsed = parsedJson(text);
+  if (!parsed) return maskedPlainText(text);
+  const masked = maskedJson(parsed, text.length);
+  return masked === JSON.stringify(parsed) ? text : masked;
+}
+
+function parsedJson(text: string): object | undefined {
+  try {
+    return /^\s*[[{]/.test(text) ? JSON.parse(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function maskedPlainText(text: string): string {
   let masked = text.replace(URL_WITH_COLON, (url, start: string, rest: string) => {
     const length = passwordLength(start, rest);
     return length > 0 ? start + MASK + rest.slice(length) : url;
@@ -69,7 +89,7 @@ function maskedText(text: string): string {
  * get into errors because their passwords are not encoded, so these may have any character.
  */
 function passwordLength(start: string, rest: string): number {
-  if (start.startsWith("file:")) return 0;
+  if (WITHOUT_PASSWORD.test(start + rest)) return 0;
   const hasPath = WITH_PATHS.test(start);
   const port = hasPath ? /^\d+(?:[/?]|[^@]*[\s"])/ : /^\d+\b[^@]*(?:[\s"]|\?\w+=)/;
   if (port.test(rest)) return 0;
