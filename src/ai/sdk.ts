@@ -3,6 +3,7 @@
 // Named imports would fail with a SyntaxError under an older `ai`.
 import * as ai from "ai";
 import { InvalidOptionsError } from "../base/errors.ts";
+import { isPlain } from "../base/values/payload.ts";
 
 export { ai };
 
@@ -40,12 +41,21 @@ export async function validated(
   return result ? result.value : value;
 }
 
-/** A copy as the SDK would send it, with bytes in base64. A BigInt becomes its digits. */
-export function jsonCopy<Value>(value: Value): Value {
+/**
+ * A copy as the SDK would send it, with bytes in base64. A BigInt becomes its digits. `onInstance`
+ * gets each instance of a class that is converted to its fields.
+ */
+export function jsonCopy<Value>(value: Value, onInstance?: (instance: object) => void): Value {
   const json = JSON.stringify(value, function (this: Record<string, unknown>, key, each) {
     const given = this[key];
     if (typeof given === "bigint") return String(given);
-    return given instanceof Uint8Array ? Buffer.from(given).toString("base64") : each;
+    if (given instanceof Uint8Array) return Buffer.from(given).toString("base64");
+    if (onInstance && isInstance(each)) onInstance(each);
+    return each;
   });
   return json === undefined ? (undefined as Value) : JSON.parse(json);
+}
+
+function isInstance(value: unknown): value is object {
+  return typeof value === "object" && value !== null && !Array.isArray(value) && !isPlain(value);
 }

@@ -1,6 +1,7 @@
 /** Makes each call of a tool a step, or a child task. */
 
 import { InvalidOptionsError } from "../base/errors.ts";
+import { checkGetters } from "../base/events/lost-getters.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
 import { type BrowserOutput, childChunk, outputSignal } from "../client/chat-stream.ts";
 import type { AnyTask, BaseTask, InputOf, ResultOf, StepContext } from "../index.ts";
@@ -135,7 +136,7 @@ async function toolStep(turn: Turn, name: string, work: (step: StepContext) => P
   const run = async (step: StepContext) => {
     const output = await work(step).catch((error) => Promise.reject(storable(error)));
     try {
-      return jsonCopy(output);
+      return storedOutput(output, name, turn.ctx.name);
     } catch {
       // The step fails with an error that names the field.
       return output;
@@ -143,6 +144,16 @@ async function toolStep(turn: Turn, name: string, work: (step: StepContext) => P
   };
   const { toolRetry: retry = { attempts: 1 } } = turn.options;
   return turn.ctx.step(name, run, { retry, largeResult: true });
+}
+
+/** The step only gets the plain copy, so it cannot warn of lost getters itself. */
+function storedOutput(output: unknown, step: string, task: string): unknown {
+  const byClass = new Map<object, object>();
+  const copy = jsonCopy(output, (each) => byClass.set(Object.getPrototypeOf(each), each));
+  for (const instance of byClass.values()) {
+    checkGetters(instance, { what: "result", of: `step ${step} of ${task}`, task });
+  }
+  return copy;
 }
 
 async function runTool(

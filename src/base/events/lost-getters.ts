@@ -11,13 +11,15 @@ import { hasListeners, publish } from "./events.ts";
 /** The getters of a class, and the value that was stored without them. */
 export type LostGetters = Events["etask:task:getters-lost"];
 
+type Source = Pick<PayloadRules, "what" | "of" | "task">;
+
 const GETTERS_MAX = 50;
 const WARNINGS_MAX = 10_000;
 
 const warned = new Map<string, true>();
 
 /** Warns if a copy of the instance's enumerable fields lacks any of its getters. */
-export function checkGetters(instance: object, { what, of, task: name }: PayloadRules): void {
+export function checkGetters(instance: object, { what, of, task: name }: Source): void {
   const getters = lostGettersOf(instance).slice(0, GETTERS_MAX);
   if (getters.length === 0) return;
   const source = of === undefined ? what : `${what} of ${of}`;

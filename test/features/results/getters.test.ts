@@ -1,10 +1,14 @@
 /** A result that is stored without its getters causes one warning for each task type and class. */
+import * as ai from "ai";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { z } from "zod";
+import { runAgent } from "../../../src/ai/index.ts";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { runHandler, testApp } from "../../../src/testing/index.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { noteEvents } from "../../support/events.ts";
 import { startProgram } from "../../support/program.ts";
+import { modelOf } from "../ai/mock-model.ts";
 import { User } from "./getter-tasks.ts";
 
 const LOST = { className: "User", getters: ["isBlocked", "orders"] };
@@ -103,6 +107,21 @@ test("getters: runHandler warns of results, steps and given steps, once each", a
     "step load of getters.step",
     "step reload of getters.given",
   ]);
+});
+
+test("getters: the result of an agent's tool causes the warning too", async () => {
+  using events = noteEvents("etask:task:getters-lost");
+  const execute = () => ({ to: [new User()], at: new Date(0), file: new Uint8Array(1) });
+  const tools = { mail: ai.tool({ inputSchema: z.object({}), execute }) };
+  const agent = defineTask({
+    name: "getters.agent",
+    async run(_: null, ctx) {
+      await runAgent(ctx, { model: modelOf("Sent"), prompt: "mail", tools });
+    },
+  });
+  await runHandler(agent, null);
+  const source = "result of step agent:tool:mail:call0 of getters.agent";
+  expect(events.seen).toEqual([{ name: agent.name, source, ...LOST }]);
 });
 
 test("getters: the worker warns for an isolated task", { tags: "long" }, async () => {
