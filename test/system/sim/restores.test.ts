@@ -4,16 +4,16 @@ import { extent } from "../../support/extent.ts";
 
 type Modes = Omit<SeedsTask, "first" | "count">;
 
-/** The flag of each kind of world, and its number of seeds. */
+/** The flag of each kind of world, and its number of seeds: enough for one loss at least. */
 const WORLDS: [string, number][] = [
   ["usual", extent(10, 40)],
-  ["codec", extent(4, 10)],
-  ["tags", extent(4, 10)],
-  ["large", extent(3, 6)],
-  ["fleet", extent(5, 20)],
-  ["requests", extent(5, 20)],
-  ["hooks", extent(4, 16)],
-  ["replace", extent(4, 16)],
+  ["codec", 10],
+  ["tags", 10],
+  ["large", 6],
+  ["fleet", 20],
+  ["requests", extent(10, 20)],
+  ["hooks", extent(8, 16)],
+  ["replace", extent(8, 16)],
   ["cluster", extent(4, 12)],
 ];
 
