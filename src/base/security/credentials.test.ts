@@ -32,6 +32,8 @@ test.each<[unknown]>([
   ["postgres://db/shop?password=***&ssl=true"],
   [{ HTTP_AUTHORIZATION: "***", proxyAuthorization: "***", setCookie: ["***"] }],
   ['Sent {"authorization":"***","status":401}'],
+  [{ hostname: "db", auth: "shop:***" }],
+  [{ "postgres://shop:***@db/shop": "refused" }],
   ['{"set-cookie":["***"],"rawHeaders":["Cookie","***"]}'],
   [JSON.stringify({ request: '{"authorization":"***"}', head: "GET /\r\nCookie: ***\r\n" })],
   ['{"detail":"Invalid header Authorization: ***","code":7}'],

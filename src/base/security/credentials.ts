@@ -38,11 +38,26 @@ const WITH_PATHS = /^(?:https?|wss?|docker|oci):/i;
 export function maskedJson(value: unknown, lengthMax: number): string {
   return JSON.stringify(value, function (this: object, key: string, member: unknown) {
     if (typeof member === "string") {
+      if (isLoginOfUrl(this, key)) return member.replace(/:.+/s, `:${MASK}`);
       return member && isHeaderValue(this, key) ? MASK : maskedText(member.slice(0, lengthMax));
     }
-    if (!Array.isArray(member) || !isHeaderValue(this, key)) return member;
+    if (!Array.isArray(member)) return withMaskedKeys(member, lengthMax);
+    if (!isHeaderValue(this, key)) return member;
     return member.map((each) => (typeof each === "string" ? MASK : each));
   });
+}
+
+/** A parsed URL and the options of a request have `auth: "user:password"` beside the host. */
+function isLoginOfUrl(holder: object, key: string): boolean {
+  return key === "auth" && ("host" in holder || "hostname" in holder);
+}
+
+/** A URL may be a key, as in a table of failures by server. */
+function withMaskedKeys(value: unknown, lengthMax: number): unknown {
+  if (typeof value !== "object" || value === null) return value;
+  const mask = (key: string) => maskedPlainText(key.slice(0, lengthMax));
+  if (!Object.keys(value).some((key) => key.includes("://") && mask(key) !== key)) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, member]) => [mask(key), member]));
 }
 
 /** Headers come as an object, as `{ name, value }`, or as alternating names and values. */
