@@ -41,7 +41,11 @@ export async function openShop(
 ): Promise<Shop> {
   const store = newStoreIn(database);
   const said: string[] = [];
-  const logger = { warn: (text: string) => void said.push(text) };
+  // On a slow machine, the Beat gets to report the tasks that fail on purpose.
+  const warn = (text: string, { event }: { readonly event: string }) => {
+    if (event !== "etask:beat:finding") said.push(text);
+  };
+  const logger = { warn };
   const handlers: ((ctx: TaskContext) => unknown)[] = [];
   const run = (index: number, ctx: TaskContext) => handlers[index]?.(ctx);
   const flow = defineTask({ name: "flow", queue: FLOWS, run });
