@@ -13,8 +13,11 @@ const UNIT_OR_FEATURE = /^(src|test\/features)\//;
 /** Features whose tests need processes or sockets. Only their smoke tests are quick. */
 const NOT_IN_MEMORY = /^test\/features\/(agents|ai|cli|commands|dashboard|grpc|http|isolation)\//;
 
-/** Runs only before a release. CI has the same cases on etcd 3.5. */
-const FURTHER_VERSION = "test/stores/conformance/etcd-3.4.long.test.ts";
+/** They repeat other tests on a further server or system, so they run only with `--all`. */
+const FOR_RELEASE = [
+  "test/stores/conformance/etcd-3.4.long.test.ts",
+  "test/repo/mac/mac.long.test.ts",
+];
 
 const SMOKE = [
   // The stores. The first two run the example of Concepts, embedded and on etcd.
@@ -35,7 +38,7 @@ const SMOKE = [
 ];
 
 function kindOf(path: string) {
-  if (path === FURTHER_VERSION) return extent("none", "long");
+  if (FOR_RELEASE.includes(path)) return extent("none", "long");
   if (path.endsWith(".browser.test.ts")) return "browser";
   if (path.endsWith(".long.test.ts")) return "long";
   if (CHECKING.test(path)) return "check";

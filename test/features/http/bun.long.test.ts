@@ -1,6 +1,6 @@
 /** HTTP tasks, alerts and request bodies on Bun, which has an undici of its own. */
 import { readdirSync } from "node:fs";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { findNode } from "../../../scripts/node.mjs";
 import { ROOT, runIn } from "../../repo/package/installed.ts";
@@ -52,16 +52,17 @@ test("on Bun, the guard refuses a private host, and Bun's own undici sends nothi
 });
 
 test("the tests of HTTP tasks and alerts pass on Bun", { timeout: 900_000 }, async () => {
-  const options = ["--project=quick", "--maxWorkers=1", "--reporter=json"];
+  const options = ["--maxWorkers=1", "--reporter=json"];
   const args = ["node_modules/vitest/vitest.mjs", "run", ...options, ...FILES];
   const { code, stdout, stderr } = await runIn(ROOT, bun, args, 600_000);
   const report = /^\{"numTotalTestSuites".*/m.exec(stdout)?.[0];
   expect(report, stdout + stderr).toBeDefined();
-  const files: { status: string; assertionResults: { status: string }[] }[] = JSON.parse(
-    report ?? "",
-  ).testResults;
+  const files: { name: string; status: string; assertionResults: { status: string }[] }[] =
+    JSON.parse(report ?? "").testResults;
   const tests = files.flatMap((file) => file.assertionResults);
   expect(tests.filter(({ status }) => status === "failed")).toEqual([]);
-  expect(files.map(({ status }) => status)).toEqual(FILES.map(() => "passed"));
+  expect(files.filter(({ status }) => status !== "passed")).toEqual([]);
+  // A file with quick and long tests is reported twice.
+  expect(new Set(files.map(({ name }) => relative(ROOT, name)))).toEqual(new Set(FILES));
   expect(code, stderr).toBe(0);
 });

@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { MissingProgram } from "../../../scripts/debian.mjs";
+import { TAGGED } from "../../kinds.ts";
 import { ROOT } from "../tidy/files.ts";
 
 /** What touches the system most. */
@@ -41,7 +42,9 @@ test("a Mac's tests pass: no /proc, bash as sh, tools without GNU's options, /tm
     const env = { PATH, HOME, NODE_OPTIONS: `--import=${fileOf("like-mac.mjs")}` };
     const options = { cwd: ROOT, env, maxBuffer: 2 ** 26, timeout: MS_MAX };
     const { stdout } = await promisify(execFile)("unshare", ["--mount", ...program], options);
-    expect(stdout).toMatch(new RegExp(`Test Files +${FILES.length} passed`));
+    // A file with quick and long tests is reported twice.
+    const count = FILES.length + FILES.filter((path) => TAGGED.includes(path)).length;
+    expect(stdout).toMatch(new RegExp(`Test Files +${count} passed`));
   } finally {
     await rm(place, { recursive: true, force: true });
   }
