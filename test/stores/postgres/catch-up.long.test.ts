@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { expect, test } from "vitest";
+import { beforeAll, describe, expect, test } from "vitest";
 import { pollChanges, type TaskChange, watchTasks } from "../../../src/backend/watch-tasks.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { createApp, openStore } from "../../../src/index.ts";
@@ -7,6 +7,7 @@ import { del, put } from "../../../src/store/part.ts";
 import { keyRange, prefixRange } from "../../../src/store/range.ts";
 import type { RangePage, Revision, Store } from "../../../src/store/store.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
+import { postgresForFile } from "../../support/postgres-harness.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres-server.ts";
 import { SETUPS } from "./setups.ts";
 import { putText } from "./support.ts";
@@ -54,25 +55,33 @@ async function* poll(store: Store, start: Revision): AsyncGenerator<TaskChange> 
   }
 }
 
-test.each([
-  ["a watch", (store: Store, after: Revision) => watchTasks(store, "", after, undefined)],
-  ["polling", poll],
-])("postgres: %s reads few rows of the log for each change it is behind", async (_, follow) => {
-  await using server = await startPostgres({ fsync: "off", autovacuum: "off" });
-  const { after, expected } = await writeBacklog(server.url, 400);
-  const before = await logRowsRead(server);
-  const changes: typeof expected = [];
-  {
-    await using store = await openStore(server.url);
-    for await (const { id, task } of follow(store, after)) {
-      if (changes.push({ id, task }) === expected.length) break;
+describe("with a backlog", () => {
+  const sharedServer = postgresForFile({ fsync: "off", autovacuum: "off" });
+  let backlog: Awaited<ReturnType<typeof writeBacklog>>;
+  beforeAll(async () => {
+    backlog = await writeBacklog(sharedServer().url, 400);
+  });
+
+  test.each([
+    ["a watch", (store: Store, after: Revision) => watchTasks(store, "", after, undefined)],
+    ["polling", poll],
+  ])("postgres: %s reads few rows of the log for each change it is behind", async (_, follow) => {
+    const server = sharedServer();
+    const { after, expected } = backlog;
+    const before = await logRowsRead(server);
+    const changes: typeof expected = [];
+    {
+      await using store = await openStore(server.url);
+      for await (const { id, task } of follow(store, after)) {
+        if (changes.push({ id, task }) === expected.length) break;
+      }
     }
-  }
-  expect(changes).toEqual(expected);
-  const rowsPerChange = ((await logRowsRead(server)) - before) / changes.length;
-  expect(rowsPerChange).toBeGreaterThan(1);
-  // A scan for each task makes it more than 300.
-  expect(rowsPerChange).toBeLessThan(40);
+    expect(changes).toEqual(expected);
+    const rowsPerChange = ((await logRowsRead(server)) - before) / changes.length;
+    expect(rowsPerChange).toBeGreaterThan(1);
+    // A scan for each task makes it more than 300.
+    expect(rowsPerChange).toBeLessThan(40);
+  });
 });
 
 test.each(SETUPS)("$name: reads of the past show what was read then", async (setup) => {

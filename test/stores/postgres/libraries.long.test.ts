@@ -4,6 +4,7 @@ import { type BaseTask, createApp, defineTask } from "../../../src/index.ts";
 import { hasSqlState } from "../../../src/store/postgres/failure.ts";
 import { transactionOf } from "../../../src/store/postgres/transaction.ts";
 import { openerOf } from "../../../src/worker/steps/transaction/runner.ts";
+import { extent } from "../../support/extent.ts";
 import { newStoreIn } from "../../support/postgres-harness.ts";
 import { ensureLibraries, importLibrary } from "./packages/import-library.ts";
 import { type Database, SETUPS } from "./setups.ts";
@@ -401,7 +402,9 @@ describe.each(SETUPS)("$name", (setup) => {
     await pool.end();
   });
 
-  describe.each(Object.entries(LIBRARIES).filter(([name]) => isSupported(name)))(
+  const supported = Object.entries(LIBRARIES).filter(([name]) => isSupported(name));
+  const newest = supported.filter(([name]) => !name.endsWith("postgres.js 3"));
+  describe.each(setup.isPooled ? extent(newest, supported) : supported)(
     "tx of %s",
     (name, connect) => testLibrary(name, connect, () => database, setup.isPooled),
   );
