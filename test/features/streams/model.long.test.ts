@@ -14,6 +14,7 @@ import {
 import { createResolvingStore } from "../../../src/store/resolving-store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
+import { extent } from "../../support/extent.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -148,7 +149,7 @@ async function hop(handle: TaskHandle, events: Event[]): Promise<void> {
 }
 
 const FIRST = Number(process.env.ETASK_SEED ?? 1);
-const SEEDS = Array.from({ length: 100 }, (_, index) => FIRST + index);
+const SEEDS = Array.from({ length: extent(20, 100) }, (_, index) => FIRST + index);
 
 test.each(SEEDS)(
   "every reader ends with exactly the output that counted (seed %i)",

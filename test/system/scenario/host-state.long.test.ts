@@ -7,6 +7,7 @@ import { HttpServer, json } from "../../features/http/http-server.ts";
 import { ROOT, runIn } from "../../repo/package/installed.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { extent } from "../../support/extent.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { openFolder } from "../../support/program.ts";
 
@@ -96,7 +97,9 @@ const FEATURES: Readonly<Record<string, string>> = {
 const CURRENT = process.versions.node.split(".")[0] ?? "";
 
 // The fetch of Node 20 fails with a foreign dispatcher, while that of Node 26 does not.
-describe.each([...new Set(["20", CURRENT])])("on Node %s, the process is unchanged", (line) => {
+const LINES = extent(["20"], [...new Set(["20", CURRENT])]);
+
+describe.each(LINES)("on Node %s, the process is unchanged", (line) => {
   let node = process.execPath;
 
   beforeAll(async () => {

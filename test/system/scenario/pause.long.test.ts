@@ -1,9 +1,10 @@
 import { expect, test } from "vitest";
 import { type App, createApp, defineTask, type TaskHandle } from "../../../src/index.ts";
+import { extent } from "../../support/extent.ts";
 import { statesAfter } from "./history.ts";
 import { scenarioStores } from "./stores.ts";
 
-const ROUNDS = 15;
+const ROUNDS = extent(5, 15);
 const WORKERS = 3;
 
 function defineQuick() {
