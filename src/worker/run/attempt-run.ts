@@ -354,7 +354,11 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
 
   /** The handler counts as ended once it waits for a step, because that never continues. */
   #abandon(workflow: Workflow): void {
-    workflow.loop.left.then(() => this.#ended());
+    workflow.loop.left.then(() => {
+      this.#ended();
+      // If its task was given back without it, the executor still waits for its outcome.
+      this.#cut?.({ kind: "released" });
+    });
     workflow.close(false);
   }
 

@@ -80,3 +80,30 @@ test("close: callers that keep enqueuing do not delay it", async () => {
   expect(world.clock.now() - start).toBeLessThanOrEqual(50);
   expect(await world.drive(codes)).toEqual(["STORE_CLOSED", "STORE_CLOSED", "ENQUEUE_CUT"]);
 });
+
+test("close: a workflow that the drain has cut off keeps neither its permit nor its worker", async () => {
+  await using world = createWorld();
+  let tries = 0;
+  const report = defineTask({
+    name: "report",
+    limit: { running: 1 },
+    run: (_: undefined, ctx) =>
+      ctx.step("render", async () => {
+        tries += 1;
+        // It ignores its signal, and ends after its task was given back.
+        await world.clock.sleep(2_000);
+        return tries;
+      }),
+  });
+  const first = await world.app([report]);
+  await world.drive(first.createWorker({ drain: 0 }).start());
+  const { id } = await world.drive(report.delay(undefined));
+  await world.until(() => tries === 1);
+  await world.drive(first.close());
+  await world.clock.advance("5s");
+
+  const second = await world.app([report]);
+  expect(await world.drive(second.broker.workers())).toEqual([]);
+  await world.drive(second.createWorker().start());
+  expect(await world.drive(second.tasks.handle(id).result())).toBe(2);
+});
