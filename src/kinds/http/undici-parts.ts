@@ -3,7 +3,8 @@
  *
  * Its main file must never be loaded. It installs a global dispatcher that cannot be removed, and
  * that the application's own `fetch` would then use. Also, Bun replaces the bare name with a module
- * of its own, which ignores dispatchers.
+ * of its own, which ignores dispatchers. A minor release may move these files, so package.json
+ * accepts only patches.
  */
 import type * as Package from "undici";
 
