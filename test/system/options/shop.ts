@@ -42,7 +42,7 @@ export async function openShop(
   const store = newStoreIn(database);
   const said: string[] = [];
   // On a slow machine, the Beat gets to report the tasks that fail on purpose.
-  const warn = (text: string, { event }: { readonly event: string }) => {
+  const warn = (text: string, { event }: Readonly<Record<string, unknown>>) => {
     if (event !== "etask:beat:finding") said.push(text);
   };
   const logger = { warn };
