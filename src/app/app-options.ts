@@ -17,6 +17,7 @@ import { DEFINITION } from "../task/define/app-definition.ts";
 import { BUDGET_LAYOUT, hasBudget } from "../task/define/limit-options.ts";
 import { type Middleware, requireMiddleware } from "../task/define/middleware.ts";
 import { Registry } from "../task/define/registry.ts";
+import { type ReplayMode, requireReplayMode } from "../task/define/replay.ts";
 import type { RegisteredTask } from "../task/define/task.ts";
 import { requireTaskName } from "../task/keys/names.ts";
 import type { LayoutNeed } from "../task/records/meta.ts";
@@ -63,6 +64,11 @@ export interface AppOptions {
   readonly alerts?: AlertOptions | undefined;
   /** Functions that wrap every enqueue and every attempt, outermost first. */
   readonly middleware?: readonly Middleware[];
+  /**
+   * With `"strict"`, a workflow is paused if a deploy would make it repeat or skip recorded work.
+   * Default `"lenient"`: it goes on.
+   */
+  readonly replay?: ReplayMode;
   /** Encodes the data of tasks before it is stored, such as `encrypt(…)` from `etask/codec`. */
   readonly codec?: Codec | undefined;
   /** The clock, for tests. */
@@ -94,6 +100,7 @@ const OPTIONS = [
   "telemetry",
   "alerts",
   "middleware",
+  "replay",
   "codec",
   "clock",
   "random",
@@ -118,6 +125,7 @@ export interface AppPlan {
   readonly logger: Logger | false;
   readonly telemetry: Telemetry | undefined;
   readonly middleware: readonly Middleware[];
+  readonly replay: ReplayMode | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly coder: Coder;
@@ -154,7 +162,8 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const definition = options[DEFINITION] ?? { ...options };
   const store = definition.store ?? storeOfEnvironment();
   const isReal = typeof store === "string" ? !store.startsWith("memory:") : store.url !== undefined;
-  const runtime = { clock, random, beat, middleware, definition, isReal };
+  const replay = requireReplayMode(options.replay);
+  const runtime = { clock, random, beat, middleware, replay, definition, isReal };
   const coder = new Coder(requireCodec(options.codec), clock);
   const layoutNeeds = coder.decodes ? [CODEC_LAYOUT] : [];
   const limited = [...registry.tasks, ...schedules.map(({ options }) => options)];

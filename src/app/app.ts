@@ -281,6 +281,7 @@ export class App implements AsyncDisposable {
       layout: this.#layout,
       host: this.host,
       middleware: this.#plan.middleware,
+      replay: this.#plan.replay,
       resultBytesMax: this.#plan.payloadBytesMax,
       streamBytesMax: this.#plan.streamBytesMax,
       enqueuedAt: () => this.#workforce.enqueuedAt,

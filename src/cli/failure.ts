@@ -47,6 +47,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
     "Run etask tasks tree ID to see the steps, and etask tasks why ID to see how to recover.",
   ),
   STEP_MISUSED: usage("See docs/guides/workflows.md for the rules for steps."),
+  REPLAY_DIVERGED: usage("See docs/guides/changing-workflows.md for safe changes."),
   SCOPE_CLOSED: usage("See docs/guides/workflows.md for the rules for steps."),
   UNDO_FAILED: failed("Run etask tasks tree ID to see which steps were not undone, and why."),
   CALLBACK_CLOSED: failed("To see what a workflow waits for: etask tasks tree ID"),

@@ -35,6 +35,7 @@ import type { Coder } from "../task/codec/coder.ts";
 import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { RunnableTasks } from "../task/define/registry.ts";
+import type { ReplayMode } from "../task/define/replay.ts";
 import { ALL_QUEUES, takesFrom } from "../task/keys/names.ts";
 import { noteRelease } from "../task/read/releases.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
@@ -89,6 +90,7 @@ export interface WorkerDeps {
   readonly registry: RunnableTasks;
   readonly host: Host;
   readonly middleware: readonly Middleware[];
+  readonly replay?: ReplayMode | undefined;
   readonly options: ResolvedWorkerOptions;
   readonly resultBytesMax: BytesMax;
   readonly streamBytesMax?: number;
@@ -190,6 +192,7 @@ export class Incarnation {
       registry: this.#tasks,
       host: deps.host,
       middleware: deps.middleware,
+      replay: deps.replay,
       tookByName: deps.tookByName,
       takenBatches,
       worker,

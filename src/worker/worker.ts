@@ -22,6 +22,7 @@ import { Coder } from "../task/codec/coder.ts";
 import type { Host } from "../task/define/bindings.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { RunnableTasks } from "../task/define/registry.ts";
+import type { ReplayMode } from "../task/define/replay.ts";
 import { blockedKey } from "../task/keys/diagnosis-keys.ts";
 import { workerKey } from "../task/keys/keyspace.ts";
 import { workerIdOf } from "../task/keys/worker-name.ts";
@@ -51,6 +52,7 @@ export interface WorkerServices {
   readonly host: Host;
   /** The app's middleware, called around every attempt. */
   readonly middleware?: readonly Middleware[];
+  readonly replay?: ReplayMode | undefined;
   readonly resultBytesMax: BytesMax;
   readonly streamBytesMax?: number;
   /** The revision at which the app last put a task into a queue. */

@@ -176,8 +176,13 @@ export const LOG_LINES: {
   ],
   "etask:task:step-passed-by": ({ step, instead }) => [
     "warn",
-    `the finished step ${step} is no longer requested, and ${instead} took its place: a ` +
-      "renamed step runs twice, so restore its old name",
+    `the recorded step ${step} was never requested again, and ${instead} took its place, so work ` +
+      'may have been repeated or skipped. Set replay: "strict" to pause such workflows',
+  ],
+  "etask:task:step-dropped": ({ step }) => [
+    "warn",
+    `the handler returned before the step ${step} had ended, so the step was dropped. Await the ` +
+      "function that calls it",
   ],
   "etask:task:step-retry": ["warn", "a step failed and will be retried"],
   "etask:task:step-blocked": ({ step, failure }) => [

@@ -71,6 +71,12 @@ export function whyPaused(task: TaskView, { error }: TaskView, now: number): Why
     const text = `It was last tried by worker ${worker}, and waits for a key.${cause} The next try is ${next}`;
     return because("key-missing", text, `etask tasks retry ${id}`);
   }
+  if (error?.code === "REPLAY_DIVERGED") {
+    const text =
+      `It is paused, because its replay has left its history. ${error.message} The next replay ` +
+      `is ${next}`;
+    return because("replay-failed", text, `etask tasks retry ${id}`);
+  }
   const text =
     "It is paused, because a replay threw at a point that the workflow had already passed" +
     `${error ? `: ${failureText(error)}` : ""}. Roll back or fix the deploy. The next replay is ` +

@@ -153,7 +153,7 @@ async function whyPassed(store: Store, { id, state }: StoredTask): Promise<reado
   );
   if (renamed.length === 0) return [];
   const text =
-    `Its handler no longer requests these finished steps: ${firstFew(renamed, 5)}. A ` +
+    `Its handler no longer requests these recorded steps: ${firstFew(renamed, 5)}. A ` +
     "renamed step runs twice";
   return [because("steps-passed-by", text, `etask tasks tree ${id}`)];
 }

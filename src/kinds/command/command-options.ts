@@ -78,7 +78,7 @@ export type CommandResult = keyof CommandResults | ((output: CommandOutput) => u
 
 /** Options of {@link commandTask} besides those of every task. */
 export interface CommandTaskOptions<Parsed, In>
-  extends Omit<TaskDefinition<Parsed, unknown, unknown>, "run" | "progress"> {
+  extends Omit<TaskDefinition<Parsed, unknown, unknown>, "run" | "progress" | "replay"> {
   /** Checks the input when the task is enqueued and again before the program starts. */
   readonly input?: StandardSchemaV1<In, Parsed>;
   /**

@@ -26,7 +26,7 @@ export type HttpHeaders = Readonly<Record<string, string | undefined>>;
 
 /** Options of {@link httpTask} besides those of every task. */
 export interface HttpTaskOptions<Parsed, Out, In>
-  extends Omit<TaskDefinition<Parsed, Out, unknown>, "run" | "progress"> {
+  extends Omit<TaskDefinition<Parsed, Out, unknown>, "run" | "progress" | "replay"> {
   /** Checks the input when the task is enqueued and again before the request. */
   readonly input?: StandardSchemaV1<In, Parsed>;
   /** Validates the answer and turns it into the result. */

@@ -19,7 +19,7 @@ import type { RpcTlsOptions } from "./rpc-task.ts";
 
 /** Options of {@link grpcTask}. */
 export interface GrpcTaskOptions<In, Parsed, Out, Progress>
-  extends Omit<TaskDefinition<Parsed, Out, Progress>, "run">,
+  extends Omit<TaskDefinition<Parsed, Out, Progress>, "run" | "replay">,
     GrpcServiceOptions {
   /** Checks the input when the task is enqueued and again before the service is called. */
   readonly input?: StandardSchemaV1<In, Parsed>;

@@ -39,7 +39,7 @@ export type RpcTlsOptions = TlsOptions;
 
 /** Options of {@link rpcTask}. */
 export interface RpcTaskOptions<In, Parsed, Out, Progress>
-  extends Omit<TaskDefinition<Parsed, Out, Progress>, "run"> {
+  extends Omit<TaskDefinition<Parsed, Out, Progress>, "run" | "replay"> {
   /** Checks the input when the task is enqueued and again before the agent is called. */
   readonly input?: StandardSchemaV1<In, Parsed>;
   /** Validates the agent's result. */

@@ -49,7 +49,7 @@ export type BatchHandler<In, Outputs extends readonly unknown[], Progress = unkn
 /** The definition of a task without its handler, for {@link batched}. */
 export type BatchDefinition<In, Progress = unknown> = Omit<
   TaskDefinition<In, unknown, Progress>,
-  "run" | "isolate"
+  "run" | "isolate" | "replay"
 >;
 
 /** The results among a handler's outputs. An error is recognised by its `stack`. */

@@ -1,4 +1,5 @@
 /** A task type without its handler, for programs that enqueue it but must not load its code. */
+
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Arrived, ArrivesSo } from "../../base/async/arrived.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -8,6 +9,7 @@ import { type KeyedOptions, TASK_OPTIONS, type TaskOptions } from "./enqueue-opt
 import type { FailedTask } from "./failed-task.ts";
 import { parseWith, requireSchema } from "./input.ts";
 import { isAgain, isRetryAt, isSnooze } from "./outcome.ts";
+import { type ReplayOptions, replayOptionOf } from "./replay.ts";
 import {
   BaseTask,
   defineTask,
@@ -35,6 +37,7 @@ export type TaskDeclaration<In, Out, Progress = unknown, Parsed = In, Returned =
   derive(
     options: Omit<TaskOptions, keyof KeyedOptions | "onFailed"> &
       Pick<TaskDefinition<Parsed, Out, Progress>, "onFailed"> &
+      ReplayOptions &
       KeyedOptions<Parsed> & { readonly name?: string; readonly run?: never },
   ): TaskDeclaration<In, Out, Progress, Parsed, Returned>;
 } & BaseTask<In, Out, Arrived<Progress>>;
@@ -96,7 +99,7 @@ export type DeclaredBy<In, Out, Progress, Returned> =
     : MistakenTask<In, Out, Progress> &
         Pick<TaskDeclaration<In, Out, Progress, In, Returned>, "implement">;
 
-const DECLARATION = ["name", "input", "output", "progress", ...TASK_OPTIONS];
+const DECLARATION = ["name", "input", "output", "progress", "replay", ...TASK_OPTIONS];
 
 function declared(task: BaseTask, output: StandardSchemaV1 | undefined): BaseTask {
   return Object.assign(task, {
@@ -133,6 +136,7 @@ function implemented(
   );
   const definition = {
     ...Object.fromEntries(options),
+    ...replayOptionOf(declaration),
     name,
     ...(input && { input }),
     ...(onFailed !== undefined && { onFailed }),

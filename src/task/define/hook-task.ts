@@ -1,4 +1,5 @@
 /** The definition by which a worker runs the `onFailed` of a task. */
+
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { FinalError, type TaskFailure } from "../failure.ts";
 import { hookNameOf } from "../keys/hook-names.ts";
@@ -7,6 +8,7 @@ import type { TaskContext } from "./context.ts";
 import type { FailedTask } from "./failed-task.ts";
 import { parseWith } from "./input.ts";
 import { isRetryAt, isSnooze } from "./outcome.ts";
+import { replayOptionOf } from "./replay.ts";
 import type { RegisteredTask } from "./task.ts";
 
 const RETRY = { attempts: 10, backoff: "exponential", delay: "1s", max: "5m" } as const;
@@ -29,6 +31,7 @@ export function hookTaskOf(task: RegisteredTask | undefined): RegisteredTask | u
     name: hookNameOf(task.name),
     input: NO_INPUT,
     retry: RETRY,
+    ...replayOptionOf(task),
     bind: () => () => {},
     run: async ({ uncopied, ...failed }: FailedTask & HookRecord, context: TaskContext<never>) => {
       const stored = uncopied ? await storedInput(context, failed.id) : failed.input;

@@ -31,6 +31,7 @@ import {
 } from "./inputs.ts";
 import { declaredLimits } from "./limit-options.ts";
 import type { Directive } from "./outcome.ts";
+import { replayOptionOf, requireReplayMode } from "./replay.ts";
 import type { Signal } from "./signal.ts";
 import { checkSignalOrStart, type SignalOrStartOptions } from "./signal-or-start-options.ts";
 import { noteDerived } from "./variant.ts";
@@ -316,7 +317,7 @@ declare module "./steps.ts" {
   }
 }
 
-const DEFINITION = ["name", "input", "progress", "run", ...TASK_OPTIONS];
+const DEFINITION = ["name", "input", "progress", "run", "replay", ...TASK_OPTIONS];
 const EXTENSION = [...DEFINITION, "mapError", "methods"];
 
 class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
@@ -329,6 +330,7 @@ class DefinedTask<In, Out, Progress> extends BaseTask<In, Out, Progress> {
     requireKnownKeys("defineTask", definition, DEFINITION);
     const { name, input, progress: _typeOnly, run, ...options } = definition;
     requireFunction("run", run, "(the task's handler)");
+    requireReplayMode(options.replay);
     this.name = name;
     this.input = input;
     this.#run = run;
@@ -372,6 +374,8 @@ class DerivedTask extends BaseTask {
     noteDerived(this, base, extension);
     const declaration = base.isDeclaration ? base : base.declaration;
     if (declaration?.name === this.name) Object.assign(this, { declaration });
+    requireReplayMode(options.replay);
+    Object.assign(this, replayOptionOf(base), replayOptionOf(options));
     if (base.batch) Object.assign(this, { batch: base.batch });
     if (base.callsAgent) Object.assign(this, { callsAgent: true });
     if ("programStop" in base) Object.assign(this, { programStop: base.programStop });

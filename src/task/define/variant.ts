@@ -87,7 +87,8 @@ export function isListed(task: Named): boolean {
 
 /** The first field that only workers with this definition can follow. */
 function fixedIn(changes: TaskOptions): string | undefined {
-  const member = ["run", "mapError", "isolate", "onFailed"].find((each) => each in changes);
+  const members = ["run", "mapError", "isolate", "onFailed", "replay"];
+  const member = members.find((each) => each in changes);
   if (member !== undefined || !changes.retry) return member;
   const { backoff, retryIf, noRetryClasses } = resolveRetry(changes.retry);
   if (retryIf) return "retry.retryIf";

@@ -74,6 +74,8 @@ const STEP = {
   late: "number?",
   /** Set with `late`: the revision of the last result that the handler had received by then. */
   after: "number?",
+  /** 1: the source of a map has requested it, which a replay need not read again. */
+  source: "number?",
   /** When the handler was first called; `ctx.now()` begins with this. */
   began: "number?",
   /** The time of its event, if that is not `at`. */

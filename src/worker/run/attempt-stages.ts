@@ -32,7 +32,13 @@ import { lateReturn } from "./late-return.ts";
 import { noteExit } from "./program-end.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 import { startOver } from "./start-over.ts";
-import { isReplay, pausedReplay, thrownOutcome, unfinishedOutcome } from "./thrown-outcome.ts";
+import {
+  isReplay,
+  pausedReplay,
+  replayOf,
+  thrownOutcome,
+  unfinishedOutcome,
+} from "./thrown-outcome.ts";
 import { undoAttempt } from "./undo-attempt.ts";
 import {
   type JudgingDeps,
@@ -95,9 +101,12 @@ export async function runStages(
       : callHandler(run, input, context, deps.rehearsal));
 
     // 6. Finish its streams and steps.
+    const continues = isSnooze(result) || isRetryAt(result);
+    const judged = continues || runner ? undefined : replayOf(run)?.judgeReturn();
+    if (judged) await judged;
     if (run.streams && !spec.chunk) await run.streams.requireHandled();
     if (run.workflow) {
-      await run.workflow.returned();
+      await run.workflow.returned(continues);
       const cancelled = await lateReturn(run.workflow, result);
       // The workflow stays open, so that its running functions record results for their undos.
       if (cancelled) return cancelled;

@@ -42,6 +42,7 @@ import { contextOf } from "../../task/codec/user-fields.ts";
 import { runFor } from "../../task/define/bindings.ts";
 import type { Middleware } from "../../task/define/middleware.ts";
 import type { Registry } from "../../task/define/registry.ts";
+import { type ReplayMode, replayOptionOf } from "../../task/define/replay.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import { sequenceWithin } from "../../task/keys/ready-keys.ts";
 import type { CancelRecord } from "../../task/records/records.ts";
@@ -72,6 +73,8 @@ import { awaitProgram, endIsolated, outlive } from "./zombies.ts";
 
 /** Dependencies of an {@link Executor}. */
 interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker, "leaseLost"> {
+  /** The `replay` option of the app. */
+  readonly replay?: ReplayMode | undefined;
   readonly registry: Pick<Registry, "find">;
   readonly epoch: Pick<EpochStore, "ended" | "isEnd">;
   /** The worker's store, which outlasts the epoch. */
@@ -271,6 +274,7 @@ export class Executor {
     this.abandonedHandlers.forget(run.attempt.id);
     return new AttemptSteps({ ...this.#deps, awake: this.awake }, run, {
       store: storeForSteps(run, this.#deps, this.keyWaits),
+      isStrict: (replayOptionOf(run.task).replay ?? this.#deps.replay) === "strict",
       patienceMs: patienceOf(run, this.#deps),
       nextSequence: () => sequenceWithin(run.attempt.position.sequence, next()),
       wake: (awakeMs) => void this.abandonedHandlers.wake(run.attempt, awakeMs),

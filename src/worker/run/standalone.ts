@@ -111,6 +111,7 @@ function hostOf(
     aborted: undefined,
     cancel: undefined,
     isStopping: false,
+    isStrict: false,
     fail,
     delivers: nothing,
     nextSequence: unused,

@@ -9,6 +9,7 @@ import { cancelFacts } from "../../broker/moves/cancel-facts.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { pauseAfter } from "../steps/engine/pause.ts";
+import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import {
   type Judged,
@@ -35,8 +36,16 @@ export async function pausedReplay(run: AttemptRun, error: unknown): Promise<Out
   if (!journal.isLoaded && isEtaskError(error) && error.code === "INVALID_INPUT") {
     await run.recall().catch(() => {});
   }
+  const flow = replayOf(run);
+  return flow && pauseAfter(flow, error);
+}
+
+/** The workflow of a handler with a history, even if it has ended before its first step. */
+export function replayOf(run: AttemptRun): Workflow | undefined {
+  if (!isReplay(run)) return undefined;
+  const { journal } = run.steps;
   if (!journal.isLoaded || journal.recordsOf("").size === 0) return undefined;
-  return pauseAfter(run.workflow ?? run.beginWorkflow("", false), error);
+  return run.workflow ?? run.beginWorkflow("", false);
 }
 
 /** Reasons to stop a handler after which its task is given back as if it had not started. */

@@ -123,6 +123,10 @@ export class AttemptSteps implements StepsHost {
     return this.#deps.awake.isEnding || (this.aborted !== undefined && this.aborted !== "timeout");
   }
 
+  get isStrict(): boolean {
+    return this.options.isStrict;
+  }
+
   get coder(): StepsWorker["coder"] {
     return this.#deps.coder;
   }

@@ -71,6 +71,8 @@ export interface StepsOptions {
   readonly store: StepsDeps["store"];
   /** How long its handler stays awake while it waits for steps and nothing changes. */
   readonly patienceMs: number;
+  /** The task or its app has `replay: "strict"`. */
+  readonly isStrict: boolean;
   /** A place in the queue for the next task that it starts. */
   nextSequence(): string;
   /** The outcome after `tries` failures, by the policy of a step or else that of the task. */

@@ -212,9 +212,9 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     edits: [
       edit(
         NEXT_ACTION,
-        "    replay(all, steps, run) ??",
-        `startNew(all.filter((step) => step.isLost && step.kind === "function"), run) ??
-        replay(all, steps, run) ??`,
+        "recorded = replay(all, steps, run);",
+        `recorded = startNew(all.filter((step) => step.isLost && step.kind === "function"), run) ??
+        replay(all, steps, run);`,
       ),
     ],
     shownBy: { mode: "asleep", seeds: [25, 89, 90] },

@@ -147,6 +147,10 @@ export interface StepsHost extends StepsDeps {
   readonly commits: HostCommits;
   readonly slot: HostSlot;
   readonly policy: HostPolicy;
+  /** Every divergence pauses the workflow (rule 16). */
+  readonly isStrict: boolean;
+  /** The loop only replays and judges the history, and then releases the task. */
+  readonly isDry?: boolean;
   readonly coder?: Coder;
   /** The store without decoding, for the records of other tasks. */
   readonly encodedStore?: EncodedStore;

@@ -86,6 +86,16 @@ export function mayHaveHistory({ state }: Attempt): boolean {
   return hasSteps(state) || generationOf(state) > 1;
 }
 
+/**
+ * The fields of an undo or a marker, from where the handler requested it. Only `after` shows that
+ * it was late: with `late`, a replay would wait for it as for a step.
+ */
+export function attachedFacts(where: Omit<StepFacts, "kind">): StepFacts {
+  const { askedAfter = START, after, source } = where;
+  const late = after !== undefined && { after };
+  return { kind: "function", late: 0, askedAfter, ...late, ...(source && { source }) };
+}
+
 /** The history of one task, for one attempt. */
 export class Journal {
   readonly generation: number;
@@ -317,6 +327,12 @@ export class Journal {
     const notes = this.#queue.filter(({ done }) => !done);
     this.#queue = this.#queue.filter(({ done }) => done);
     return notes.map(({ draft }) => draft.write);
+  }
+
+  /** Drops what this attempt has noted and found, because its code does not fit the history. */
+  discard(): void {
+    this.takeNotes();
+    this.#hasNewFindings = false;
   }
 
   /** Findings about the steps, which are stored with the outcome of the attempt. */

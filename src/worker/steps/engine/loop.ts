@@ -4,19 +4,22 @@
  * record nor start anything.
  */
 
-import { createDeferred } from "../../../base/async/deferred.ts";
+import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
 import { inLanes } from "../../../base/async/lanes.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { Revision } from "../../../store/store.ts";
-import { following, latest } from "../../../task/steps/history-position.ts";
+import { following, latest, START } from "../../../task/steps/history-position.ts";
+import type { Position } from "../../../task/steps/step-record.ts";
 import type { LateBranches } from "../heuristics/late-branches.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
+import type { SinceMarkers } from "../kinds/since.ts";
 import { startTasks, type TaskWork } from "../kinds/task.ts";
 import type { Undos } from "../kinds/undo.ts";
+import { findDivergence, type ReplayedWorkflow } from "./divergence.ts";
 import { type Action, nextAction, type RunStatus, waitsForSteps } from "./next-action.ts";
-import { type PausableWorkflow, pauseFor } from "./pause.ts";
+import { type PausableWorkflow, pause, pauseFor } from "./pause.ts";
 import { planSleep, readAgain } from "./sleep.ts";
 import type { Reading, Step, StepLoop } from "./step.ts";
 import type { StepEvent } from "./step-state.ts";
@@ -33,12 +36,14 @@ export const CANCELLED: Outcome = {
 };
 
 /** The part of a workflow that its loop uses. */
-interface LoopWorkflow extends PausableWorkflow {
+interface LoopWorkflow extends PausableWorkflow, ReplayedWorkflow {
   readonly prefix: string;
   readonly undos: Undos;
+  readonly markers: SinceMarkers;
   readonly late: LateBranches;
+  returnedAt: Position | undefined;
   deliver(step: Step, event: StepEvent): Promise<void>;
-  review(isOver: boolean): void;
+  review(): void;
 }
 
 /** Runs the steps of one call of a handler. */
@@ -48,6 +53,8 @@ export class Loop implements StepLoop {
   readonly #left = createDeferred<void>();
   /** Functions that continue after their time was up. */
   readonly #zombies = new Set<Promise<unknown>>();
+  /** Set while the return of the handler looks like a divergence. */
+  #converged: Deferred<void> | undefined;
   #work = 0;
   #isLooping = false;
   /** The handler's own code has run outside of a delivery, and may not be done. */
@@ -62,7 +69,7 @@ export class Loop implements StepLoop {
 
   /** Whether the handler waits for a step, and nothing runs in the background. */
   get rests(): boolean {
-    return this.#work === 0 && waitsForSteps(this.#flow.open);
+    return this.#work === 0 && this.#isHandlerWaiting;
   }
 
   /** Whether a function or other work runs in the background. */
@@ -92,6 +99,14 @@ export class Loop implements StepLoop {
     this.#wakeup.wake();
     if (this.#flow.isClosed && (this.rests || this.#waitsForRace)) this.#left.resolve();
     if (!this.#isLooping && !this.#flow.isClosed) void this.#run();
+  }
+
+  /** Goes on replaying after the handler's return. Resolves if that ends the divergence. */
+  untilConverged(): Promise<void> {
+    this.#converged = createDeferred();
+    this.#hasHandlerActivity = true;
+    this.wake();
+    return this.#converged.promise;
   }
 
   /** Runs work in the background. The handler stays in memory until it has ended. */
@@ -125,9 +140,10 @@ export class Loop implements StepLoop {
         if (this.#flow.isClosed || this.#flow.hasReturned) break;
         if (this.#isMisused && this.#pauses(this.#flow.misuse)) break;
         if (this.#isMisused) throw this.#flow.misuse;
-        if (this.#flow.open.size === 0 && !this.#flow.undos.replay) break;
+        if (this.#converged && this.#endsReturn()) break;
+        if (this.#flow.open.size === 0 && !this.#flow.undos.replay && !this.#converged) break;
         if (this.#flow.host.giveUp.aborted) return this.#leave({ kind: "released" });
-        if (waitsForSteps(this.#flow.open)) this.#flow.host.policy.runs(false);
+        if (this.#isHandlerWaiting) this.#flow.host.policy.runs(false);
         await this.#perform(nextAction([...this.#flow.open], this.#status(), clock.now()));
       }
     } catch (error) {
@@ -135,6 +151,23 @@ export class Loop implements StepLoop {
     } finally {
       this.#isLooping = false;
     }
+  }
+
+  get #isHandlerWaiting(): boolean {
+    return this.#converged !== undefined || waitsForSteps(this.#flow.open);
+  }
+
+  /** Lets the return of the handler count, or a cancel end it. Returns true if either did. */
+  #endsReturn(): boolean {
+    if (this.#flow.host.cancel) {
+      this.#leave(CANCELLED);
+      return true;
+    }
+    if (findDivergence(this.#flow)) return false;
+    this.#converged?.resolve();
+    this.#converged = undefined;
+    this.#flow.returnedAt = undefined;
+    return true;
   }
 
   /** Whether nothing runs, and the handler waits for a race whose winner has settled. */
@@ -167,6 +200,12 @@ export class Loop implements StepLoop {
       wokeAt: this.#wokeAt,
       restMs: () => host.slot.restMs(idleMs),
       holdMs: (position) => (undos.phase === "undo" ? 0 : this.#flow.late.holdMs(position, idleMs)),
+      isDry: host.isDry === true,
+      divergence: () => {
+        const found = findDivergence(this.#flow);
+        return found && { error: found.error, holdMs: Math.ceil(found.patienceMs - idleMs) };
+      },
+      hasUnusedMarker: () => this.#flow.markers.hasUnused,
     };
   }
 
@@ -199,6 +238,15 @@ export class Loop implements StepLoop {
         return this.#flow.journal.flush();
       case "wait":
         return this.#wait(action.ms, action.rests);
+      case "withdraw markers":
+        return this.#flow.markers.withdrawUnused();
+      case "hold":
+        return this.#hold(action.ms);
+      case "pause":
+        return this.#flow.host.leave(pause(this.#flow, action.error));
+      case "abandon":
+        this.#flow.journal.discard();
+        return this.#leave({ kind: "released" });
       case "sleep":
         return this.#sleep();
       case "release":
@@ -228,9 +276,20 @@ export class Loop implements StepLoop {
     const { winning } = step.work;
     // No rollback could reopen a race that the error of a bad deploy has won.
     if (winning && "error" in winning && this.#pauses(winning.error)) return;
-    const position = following(history.last);
+    const position = following(latest(history.last, this.#askedAfter(step)));
     await step.work.record?.(cause, position);
     history.end = latest(history.end, position);
+  }
+
+  /** Later than the last event, if a deploy has removed the steps before this one. */
+  #askedAfter({ facts }: Step): Position {
+    return (facts.late === 0 && facts.askedAfter) || START;
+  }
+
+  #hold(ms: number): Promise<unknown> {
+    const { slot, runtime, giveUp } = this.#flow.host;
+    slot.rest();
+    return this.#wakeup.waitFor(ms, runtime.clock, giveUp);
   }
 
   async #deliver(step: Step, event: StepEvent): Promise<void> {
@@ -270,7 +329,7 @@ export class Loop implements StepLoop {
   }
 
   async #sleep(): Promise<void> {
-    this.#flow.review(false);
+    this.#flow.review();
     const sleep = this.#isMisused ? undefined : await planSleep(this.#flow);
     // A branch may have moved while the sleep was planned without it.
     if (!sleep || this.#hasHandlerActivity || this.#flow.isClosed || this.#flow.host.isStopping)

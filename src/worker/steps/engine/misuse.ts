@@ -10,7 +10,8 @@ export interface StepNature {
   readonly of?: string | undefined;
 }
 
-const KINDS: Readonly<Record<StepKind, (of: string | undefined) => string>> = {
+/** How messages call a step of each kind. */
+export const KINDS: Readonly<Record<StepKind, (of: string | undefined) => string>> = {
   function: () => "a function",
   task: (of) => (of === undefined ? "a task" : `a run of ${of}`),
   tasks: (of) => (of === undefined ? "several tasks" : `several runs of ${of}`),

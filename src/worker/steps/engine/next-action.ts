@@ -1,9 +1,9 @@
 /**
  * Decides what a workflow does next, from the states of its steps. A pure function.
  *
- * First the recorded history is replayed, and nothing starts meanwhile. Then new functions start,
- * and new events are chosen one at a time. When there is none, the handler waits, and finally its
- * task sleeps.
+ * First the recorded history is replayed, and nothing starts meanwhile. A replay that has diverged
+ * ends there. Otherwise new functions start, and new events are chosen one at a time. When there is
+ * none, the handler waits, and finally its task sleeps.
  */
 import type { Revision } from "../../../store/store.ts";
 import { compare, END, following } from "../../../task/steps/history-position.ts";
@@ -40,6 +40,12 @@ export interface RunStatus {
   restMs(): number;
   /** How long an event must wait for a branch that was further along in an earlier call. */
   holdMs(position: Position): number;
+  /** The history is only replayed: nothing is written or started. */
+  readonly isDry?: boolean;
+  /** The divergence that pauses the workflow, unless the handler ends it within `holdMs`. */
+  divergence?(): { readonly error: Error; readonly holdMs: number } | undefined;
+  /** Whether the handler has taken another path than a marker of `ctx.since` says. */
+  hasUnusedMarker?(): boolean;
 }
 
 /** What the loop is to do. */
@@ -52,11 +58,17 @@ export type Action<S> =
   | { readonly do: "deliver" | "postpone"; readonly step: S }
   /** Until something changes, at most for `ms`. */
   | { readonly do: "wait"; readonly ms: number; readonly rests: boolean }
-  | { readonly do: "flush" | "sleep" | "release" | "cancel" | "undo" };
+  /** Until the handler does something, at most for `ms`. */
+  | { readonly do: "hold"; readonly ms: number }
+  | { readonly do: "pause"; readonly error: Error }
+  /** Releases the task without storing what the handler has requested. */
+  | { readonly do: "abandon" }
+  | { readonly do: "withdraw markers" | "flush" | "sleep" | "release" | "cancel" | "undo" };
 
 type In<S, Is extends StepState["is"]> = S & { readonly state: StepState & { readonly is: Is } };
 
 const FLUSH = { do: "flush" } as const;
+const WAIT = { do: "wait", ms: Number.POSITIVE_INFINITY, rests: false } as const;
 
 /** The next action for the steps that are not closed, in the order in which they were requested. */
 export function nextAction<S extends StepStatus>(
@@ -69,8 +81,13 @@ export function nextAction<S extends StepStatus>(
   if (unchecked.length > 0) return { do: "check", steps: unchecked };
   if (run.undoReplay) return beforeUndo(all, run);
   const steps = all.filter(({ isLost }) => !isLost);
+  const recorded = replay(all, steps, run);
+  if (recorded && recorded.do !== "record") return recorded;
   return (
-    replay(all, steps, run) ??
+    diverged(steps, run) ??
+    endDryRun(steps, run) ??
+    withdrawMarkers(run) ??
+    recorded ??
     startNew(steps, run) ??
     nextEvent(steps, run, now) ??
     startAgain(steps, run, now) ??
@@ -103,10 +120,66 @@ function replay<S extends StepStatus>(
   return ms === 0 ? { do: "deliver", step } : (record ?? { do: "wait", ms, rests: false });
 }
 
-/** Rule 2: functions and maps start before the next event is chosen. */
-function startNew<S extends StepStatus>(steps: readonly S[], run: RunStatus) {
-  const ready = inState(steps, "ready").filter(({ kind }) => kind !== "task");
-  return start(ready, run);
+/** Rule 16: the handler gets every stored event, and running functions end, before it is paused. */
+function diverged<S extends StepStatus>(
+  steps: readonly S[],
+  run: RunStatus,
+): Action<S> | undefined {
+  const divergence = run.divergence?.();
+  if (!divergence) return undefined;
+  const stored = deliverStored(steps, run);
+  if (stored) return stored;
+  if (run.isWorking) return WAIT;
+  if (run.isStopping) return { do: "abandon" };
+  const { error, holdMs } = divergence;
+  return holdMs > 0 ? { do: "hold", ms: holdMs } : { do: "pause", error };
+}
+
+/** A dry run ends when the handler has got every stored event, and waits for another one. */
+function endDryRun<S extends StepStatus>(
+  steps: readonly S[],
+  run: RunStatus,
+): Action<S> | undefined {
+  if (!run.isDry) return undefined;
+  // The losers of this race would get no further event.
+  if (inState(steps, "decided").length > 0) return { do: "abandon" };
+  const stored = deliverStored(steps, run);
+  if (stored) return stored;
+  const ms = run.holdMs(END);
+  if (ms > 0) return { do: "wait", ms, rests: false };
+  return waitsForSteps(steps) ? { do: "abandon" } : WAIT;
+}
+
+function deliverStored<S extends StepStatus>(
+  steps: readonly S[],
+  run: RunStatus,
+): Action<S> | undefined {
+  const step = earliest(inState(steps, "ended"));
+  if (!step) return undefined;
+  const ms = run.holdMs(step.state.position);
+  return ms === 0 ? { do: "deliver", step } : { do: "wait", ms, rests: false };
+}
+
+/** Rule 13: a marker is corrected before the first step of the other path is stored. */
+function withdrawMarkers(run: RunStatus): Action<never> | undefined {
+  return run.hasUnusedMarker?.() ? { do: "withdraw markers" } : undefined;
+}
+
+/**
+ * Rule 2: functions and maps start before the next event is chosen, and after the tasks that were
+ * requested before them.
+ */
+function startNew<S extends StepStatus>(
+  steps: readonly S[],
+  run: RunStatus,
+): Action<S> | undefined {
+  const ready = inState(steps, "ready");
+  const own = ready.filter(({ kind }) => kind !== "task");
+  const action = start(own, run);
+  const firstTask = ready.findIndex(({ kind }) => kind === "task");
+  const lastOwn = ready.findLastIndex(({ kind }) => kind !== "task");
+  if (action?.do !== "start" || firstTask < 0 || firstTask > lastOwn) return action;
+  return { do: "start tasks", steps: ready.filter(({ kind }) => kind === "task"), rests: false };
 }
 
 /** Rule 2: deadlines are stored before anything starts. Rule 9: nothing starts during a stop. */
@@ -200,7 +273,7 @@ function afterCancel<S extends StepStatus>(all: readonly S[], run: RunStatus): A
   if (race && step?.kind !== "race") return { do: "record", step: race, cause: "arrival" };
   if (step) return { do: "deliver", step };
   if (!run.isWorking && waitsForSteps(all.filter(isWanted))) return { do: "cancel" };
-  return { do: "wait", ms: Number.POSITIVE_INFINITY, rests: false };
+  return WAIT;
 }
 
 /** Rule 11: the whole history is replayed. A branch may still be on its way to a step. */
@@ -216,7 +289,8 @@ function beforeUndo<S extends StepStatus>(all: readonly S[], run: RunStatus): Ac
   if (step && holdMs === 0) return { do: "deliver", step };
   const isBusy = run.undoReplay?.needsHandler && !waitsForSteps(all);
   const ms = holdMs || (isBusy ? Number.POSITIVE_INFINITY : 0);
-  return ms === 0 ? { do: "undo" } : { do: "wait", ms, rests: false };
+  if (ms > 0) return { do: "wait", ms, rests: false };
+  return diverged<S>([], run) ?? { do: run.isDry ? "abandon" : "undo" };
 }
 
 /** Reads the open steps that were not seen as of that revision and time. */

@@ -25,11 +25,15 @@ export interface PausableWorkflow extends Engine {
 
 /** Returns a pausing outcome if a deploy caused the error. Call it between two turns. */
 export function pauseFor(flow: PausableWorkflow, error: unknown): Outcome | undefined {
-  if (!comesFromDeploy(flow, error)) return undefined;
+  return comesFromDeploy(flow, error) ? pause(flow, error) : undefined;
+}
+
+/** Abandons the handler, and returns the outcome that pauses its workflow. */
+export function pause(flow: PausableWorkflow, error: unknown): Outcome {
   const { attempt, runtime } = flow.host;
   const delayMs = pauseDelayMs(attempt.state, runtime, BACKOFF_MS_MAX);
   // The broken code must leave no deadlines behind.
-  flow.journal.takeNotes();
+  flow.journal.discard();
   flow.close(true);
   flow.host.pauses?.(error);
   return { kind: "snoozed", delayMs, waitsFor: CODE_FIX, pausedBy: failureOf(error) };
@@ -54,7 +58,8 @@ function comesFromDeploy(flow: PausableWorkflow, error: unknown): boolean {
   const { attempt, spec, aborted, cancel } = flow.host;
   if (aborted || cancel || spec.chunk || flow.isClosed) return false;
   // Without an undo, it is safe to fail: a retry resumes the workflow after the fix.
-  if (flow.misuse && error === flow.misuse) return Boolean(attempt.state.undo) && hadPassed(flow);
+  const pausesForMisuse = Boolean(attempt.state.undo) || flow.host.isStrict;
+  if (flow.misuse && error === flow.misuse) return pausesForMisuse && hadPassed(flow);
   return !hintsOf(error).final && flow.failuresIn(error).length === 0 && hadPassed(flow);
 }
 

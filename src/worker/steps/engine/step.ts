@@ -47,6 +47,8 @@ export interface Engine {
   readonly open: ReadonlySet<Step>;
   /** The handler has ended or was abandoned. */
   readonly isClosed: boolean;
+  /** Whether the handler has requested this step, or has got to the end of this race. */
+  isRequested(key: string): boolean;
   /** Where the handler is now, as fields of a record. `late` is 0 directly after an event. */
   whereNow(): Omit<StepFacts, "kind">;
   /** The keys of the steps whose failures an error is, or was caused by. */
@@ -87,6 +89,8 @@ export interface StepWork {
   readonly isDeaf?: boolean;
   /** In state `decided`: the result of the branch that is about to win. */
   readonly winning?: Result | undefined;
+  /** In state `decided`: where the handler was when that branch settled. */
+  readonly decidedAt?: Position | undefined;
   /** In state `new`: checks its input. Has no side effects. */
   check?(): Promise<void>;
   /** In states `ready` and `paused`: starts it in the background. */
@@ -126,6 +130,8 @@ export class Step implements StepSeed {
   /** The handler may return without awaiting it. */
   isOptional = false;
   hasUndo = false;
+  /** Its promise has resolved. */
+  hasResult = false;
   readonly #result = createDeferred<unknown>();
   #state: StepState = { is: "blocked" };
 
@@ -178,6 +184,7 @@ export class Step implements StepSeed {
   /** Settles its promise. */
   settle(result: Result): void {
     this.state = { is: "closed" };
+    this.hasResult = "value" in result;
     if ("error" in result) this.#result.reject(result.error);
     else this.#result.resolve(result.value);
   }

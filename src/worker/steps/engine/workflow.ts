@@ -7,18 +7,24 @@
  */
 import { nextTurn } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";
+import type { ReplayDivergedError } from "../../../task/define/replay.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { RACE_MARK } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
-import { currentKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
+import { currentKey } from "../../../task/steps/forgotten-steps.ts";
+import { latest, START } from "../../../task/steps/history-position.ts";
 import { keyOfStep } from "../../../task/steps/step-names.ts";
-import type { StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
+import type { Position, StepRecord } from "../../../task/steps/step-record.ts";
+import { countLap } from "../heuristics/laps.ts";
 import { LateBranches } from "../heuristics/late-branches.ts";
-import { reportRenamed } from "../heuristics/renamed.ts";
 import { SignalAnswers } from "../kinds/answers.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
+import { SinceMarkers } from "../kinds/since.ts";
 import { Undos } from "../kinds/undo.ts";
+import { findDivergence, kindDiverged } from "./divergence.ts";
+import { MissingRecords } from "./divergence-records.ts";
+import { reportPassedBy } from "./divergence-report.ts";
 import { History } from "./history.ts";
 import type { StepsHost } from "./host.ts";
 import type { Journal, StepFacts } from "./journal.ts";
@@ -27,7 +33,6 @@ import { LooseFailures } from "./loose-failures.ts";
 import {
   changed,
   misuseBy,
-  notAwaited,
   type StepNature,
   scopeClosed,
   sinceWithin,
@@ -37,6 +42,7 @@ import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts"
 import { type Engine, Step, type StepSeed, type StepWork } from "./step.ts";
 import { checkStepLimit } from "./step-limit.ts";
 import type { StepEvent } from "./step-state.ts";
+import { neverAwaited, reportDropped, requireSucceeded } from "./unawaited.ts";
 
 /** Most requests from closed scopes that are rejected; later ones never settle. */
 const REFUSALS_MAX = 10_000;
@@ -54,13 +60,18 @@ export class Workflow implements Engine {
   readonly late: LateBranches;
   readonly undos: Undos;
   readonly answers: SignalAnswers = new SignalAnswers(this);
+  readonly markers: SinceMarkers = new SinceMarkers(this);
+  readonly missing: MissingRecords = new MissingRecords(this);
   readonly loop: Loop = new Loop(this);
   /** The first wrong use of steps. It fails the task even if the handler has caught it. */
   misuse: StepMisusedError | undefined;
   isClosed = false;
   /** The handler has ended, and its last checks are under way. */
   hasReturned = false;
-  /** See `heuristics/renamed.ts`. */
+  /** See `divergence.ts`. */
+  returnedAt: Position | undefined;
+  changedKind: ReplayDivergedError | undefined;
+  /** See `heuristics/laps.ts`. */
   hasCountedLap = false;
   /** The key of the last step or race whose event the handler has received. */
   lastDelivered = "";
@@ -71,12 +82,10 @@ export class Workflow implements Engine {
   readonly #raceCounts = new Map<string, number>();
   /** The keys of failed steps, by the errors that the handler has received for them. */
   readonly #failed = new WeakMap<object, string>();
-  /** How many events had been delivered when each step was requested. */
-  readonly #turns = new Map<string, number>();
-  /** The results of `ctx.since` that this call has recorded. */
-  readonly #changes = new Map<string, boolean>();
   /** Races that were delivered, and settle after the undos of their losers. */
   readonly #undoing = new Set<Step>();
+  /** The handler has returned its result, so no later call runs what it still requests. */
+  #isComplete = false;
   #refused = 0;
   #releaseContexts: (() => void) | undefined;
 
@@ -89,10 +98,12 @@ export class Workflow implements Engine {
     this.history = new History(clock, journal.recordsOf(prefix), takenAt);
     this.looseFailures = new LooseFailures(host.attempt);
     this.undos = new Undos(this);
-    this.late = new LateBranches(this.history, journal, (key) => {
-      const race = this.#races.get(key);
-      return race ? race.state.is !== "blocked" : this.steps.has(key);
-    });
+    this.late = new LateBranches(this.history, journal, (key) => this.isRequested(key));
+  }
+
+  isRequested(key: string): boolean {
+    const race = this.#races.get(key);
+    return race ? race.state.is !== "blocked" : this.steps.has(key);
   }
 
   /** The scope of the running code. */
@@ -147,9 +158,10 @@ export class Workflow implements Engine {
     const seed = { engine: this, scope: this.scope, name, key, stored, facts };
     const mismatch = stored && changed(seed, stored, nature);
     const step = new Step(seed, mismatch ? () => ({ kind }) : create);
-    if (mismatch) step.refuse(mismatch);
+    if (mismatch && this.#isStrict) this.changedKind ??= kindDiverged(step, stored);
+    else if (mismatch) step.refuse(mismatch);
     this.steps.set(key, step);
-    this.#turns.set(key, history.turn);
+    if (this.#isComplete) reportDropped(this, [step]);
     return this.#add(step);
   }
 
@@ -157,7 +169,7 @@ export class Workflow implements Engine {
   requestRace(identity: string, create: (step: Step) => StepWork): Promise<unknown> {
     const count = this.#raceCounts.get(identity) ?? 0;
     this.#raceCounts.set(identity, count + 1);
-    const key = this.#markedKey(`${identity}-${count}`);
+    const key = this.prefix + currentKey(this.host.spec, `${RACE_MARK}${identity}-${count}`);
     const stored = this.history.records.get(key);
     const facts: StepFacts = { kind: "function" };
     const race = new Step(
@@ -181,24 +193,9 @@ export class Workflow implements Engine {
 
   /** Rule 13: whether the code that a deploy has added at this point applies to the workflow. */
   since(name: string): boolean {
-    const { call, history } = this;
-    const own = `since.${keyOfStep(name, "function")}`;
-    const key = this.#markedKey(own);
+    const { call } = this;
     if (call && !call.isSource) throw sinceWithin(call.step, name);
-    const known = this.#changes.get(key) ?? history.records.get(key)?.record.result;
-    if (known !== undefined) return known === true;
-    // If this branch has awaited its own I/O, other branches may have run ahead. So the steps
-    // requested so far are no evidence that the old code got past this point.
-    const isLate = this.whereNow().late !== 0 && !history.isStarting;
-    // A retry that has forgotten the answer has also forgotten all that followed this point.
-    const isRepeated = this.host.spec.forgot?.[RACE_MARK + own] !== undefined;
-    const counts = (step: string) =>
-      !this.#precedesEvent(step) && (isLate ? !this.steps.has(stepOfRecord(step)) : !isRepeated);
-    const result = !history.hasPassed(counts) && (isLate || !this.answers.isReplaying);
-    this.#changes.set(key, result);
-    const facts = { kind: "function", late: 0, askedAfter: history.last, result } as const;
-    if (!this.isClosed) this.journal.note(key, facts);
-    return result;
+    return this.markers.ask(name);
   }
 
   /** The promise for a request from a closed scope (rule 7); `undefined` if the scope is open. */
@@ -227,10 +224,14 @@ export class Workflow implements Engine {
     const isLate = !history.isInTurn && !host.isCalling;
     const sinceCall = () => Math.max(1, Math.ceil(host.runtime.clock.monotonic() - host.calledAt));
     const late = before?.late ?? (isLate ? sinceCall() : 0);
+    // If a deploy has removed the steps before this one, it still follows them.
+    const isSameRun = generationOf(before) === this.journal.generation;
+    const earliest = (isSameRun && before?.askedAfter) || START;
     return {
       late,
       ...(late > 0 && { after: before?.after ?? history.revision }),
-      askedAfter: (late > 0 && before?.askedAfter) || history.last,
+      askedAfter: (late > 0 && before?.askedAfter) || latest(history.last, earliest),
+      ...(this.call?.isSource && { source: 1 }),
       began: history.began,
       ...(history.failures.length > 0 && { handles: history.failures }),
     };
@@ -246,24 +247,45 @@ export class Workflow implements Engine {
   }
 
   /**
-   * Called when the handler has returned. Close the workflow once that result counts.
+   * Called first when the handler has returned a result or `again`. If that may be a divergence,
+   * returns a promise, which resolves only if it is none. Otherwise the loop ends the attempt.
+   */
+  judgeReturn(): Promise<void> | undefined {
+    if (this.isClosed || this.host.cancel) return undefined;
+    this.returnedAt = this.history.last;
+    if (findDivergence(this)) return this.loop.untilConverged();
+    this.returnedAt = undefined;
+    return undefined;
+  }
+
+  /**
+   * Called when the handler has returned; `continues`: it has asked to be called again. Close the
+   * workflow once that result counts.
    *
    * @throws StepMisusedError (`STEP_MISUSED`) if it has misused a step or did not await one, and
    *   the failure of a branch that it did not await.
    */
-  async returned(): Promise<void> {
+  async returned(continues = false): Promise<void> {
     const { losersUndone } = this.undos;
-    if (losersUndone) await losersUndone;
+    if (losersUndone) {
+      this.loop.wake();
+      await losersUndone;
+    }
     this.hasReturned = true;
     // Node reports unhandled rejections only when no code is running.
     if (this.looseFailures.mayExist) await nextTurn(this.host.runtime.clock);
     this.looseFailures.requireNone();
     if (this.misuse) throw this.misuse;
-    for (const { name, interest, isInput, isOptional, scope } of this.steps.values()) {
-      if (isOptional) continue;
-      if (interest === "not yet" && !isInput && !scope.closed) throw notAwaited(name);
-    }
-    this.review(true);
+    const unawaited = neverAwaited(this);
+    if (unawaited.length > 0) await requireSucceeded(this, unawaited);
+    countLap(this);
+    if (continues) return;
+    this.#isComplete = true;
+    reportDropped(
+      this,
+      [...this.open].filter(({ interest }) => interest === "awaited"),
+    );
+    reportPassedBy(this);
   }
 
   /** Called before the workflow fails. Resolves when the results that need an undo are recorded. */
@@ -294,11 +316,9 @@ export class Workflow implements Engine {
     this.loop.wake();
   }
 
-  /** Reports recorded steps that the handler no longer requests; `isOver`: it has ended. */
-  review(isOver: boolean): void {
-    if (this.undos.phase) return;
-    const misuse = reportRenamed(this, this.#turns, isOver);
-    if (!isOver) this.misuse ??= misuse;
+  /** Called before the task sleeps. */
+  review(): void {
+    if (!this.undos.phase) this.misuse ??= countLap(this);
   }
 
   /** Delivers an event. Resolves when the handler has done all that follows from it. */
@@ -332,20 +352,8 @@ export class Workflow implements Engine {
     });
   }
 
-  /**
-   * Whether a record of an earlier run is older than the last event. Its position may be later,
-   * because a timer, signal, map or race that ends after a retry follows what was replayed so far.
-   */
-  #precedesEvent(key: string): boolean {
-    const { journal, history } = this;
-    const event = journal.get(this.lastDelivered)?.record;
-    const { record, revision } = history.records.get(key) as StoredStep;
-    const isEarlierRun = generationOf(record) < journal.generation;
-    return isEarlierRun && event?.position !== undefined && revision < event.fence;
-  }
-
-  #markedKey(name: string): string {
-    return this.prefix + currentKey(this.host.spec, `${RACE_MARK}${name}`);
+  get #isStrict(): boolean {
+    return this.host.isStrict && !this.host.spec.chunk && !this.undos.phase;
   }
 
   #add(step: Step): Promise<unknown> {

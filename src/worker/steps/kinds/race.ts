@@ -164,6 +164,10 @@ class RaceWork implements StepWork {
     return this.#first?.branch.result;
   }
 
+  get decidedAt(): Position | undefined {
+    return this.#first?.at.askedAfter;
+  }
+
   get #losers(): readonly Branch[] {
     return this.#branches.filter((branch) => branch !== this.#winner);
   }

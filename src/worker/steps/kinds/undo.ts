@@ -20,12 +20,12 @@ import { generationOf, hasBegun, isUndoing, UNDO } from "../../../task/records/c
 import { decodeSpec } from "../../../task/records/decode.ts";
 import { isFinal } from "../../../task/records/state.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
-import { START } from "../../../task/steps/history-position.ts";
 import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
 import { runAsUndo } from "../../../task/steps/in-undo.ts";
 import { hasSucceeded, keptIn } from "../../../task/steps/manual-retry.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import { type UndoResult, undosIn } from "../../../task/steps/undo.ts";
+import { attachedFacts } from "../engine/journal.ts";
 import { undoMissing } from "../engine/misuse.ts";
 import type { Engine, Step, StepSeed, StepUndos, StepWork } from "../engine/step.ts";
 import { childId } from "./child.ts";
@@ -89,6 +89,11 @@ export class Undos implements StepUndos {
     return this.#missing.size === 0;
   }
 
+  /** Whether this step needs an undo that the handler has yet to give. */
+  awaits(key: string): boolean {
+    return this.#missing.has(key);
+  }
+
   /** Settles with the replayed handler, or when the replay has delivered all that it can. */
   replayed(handler: Promise<unknown>): Promise<unknown> {
     const settled = handler.finally(() => {
@@ -113,8 +118,8 @@ export class Undos implements StepUndos {
     if (!hasUndo || (stored && !stored.record.done && stored.record.unsure === unsure))
       return undefined;
     host.commits.declaresUndo();
-    const at = { late: 0, askedAfter: facts.askedAfter ?? START, ...(unsure && { unsure }) };
-    return journal.write(attachedKey(key, "undo"), { kind: "function", name, ...at });
+    const record = { ...attachedFacts(facts), name, ...(unsure && { unsure }) };
+    return journal.write(attachedKey(key, "undo"), record);
   }
 
   /**
@@ -208,7 +213,7 @@ export class Undos implements StepUndos {
   #request(key: string): Step {
     const { host, journal } = this.#flow;
     const last = this.#recordOf(key) as StoredStep;
-    const { name = key, askedAfter = START, error, unsure } = last.record;
+    const { name = key, error, unsure } = last.record;
     const generation = generationOf(last.record);
     // A manual retry runs a failed undo again; a replay needs its failure first.
     const runsAgain = error && generation < journal.generation && this.phase !== "replay";
@@ -216,7 +221,7 @@ export class Undos implements StepUndos {
       name: `undo of ${name}`,
       key: attachedKey(key, "undo"),
       stored: runsAgain && !this.#stays(key) ? undefined : last,
-      facts: { kind: "function", name, late: 0, askedAfter, ...(unsure && { unsure }) } as const,
+      facts: { ...attachedFacts(last.record), name, ...(unsure && { unsure }) },
     };
     const since = host.runtime.clock.now();
     const run = async (context: StepContext) => {

@@ -148,7 +148,7 @@ async function endOf(
   try {
     const returned = await run();
     if (steps.streams) await steps.streams.requireHandled();
-    if (steps.workflow) await steps.workflow.returned();
+    if (steps.workflow) await steps.workflow.returned(isDirective(returned));
     steps.workflow?.close(false);
     const end = await readOut(returned);
     if (isDirective(end)) return { instead: isAgain(end) ? notInChunk("again()") : end };

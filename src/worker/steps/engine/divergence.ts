@@ -1,0 +1,153 @@
+/**
+ * Rule 16: a replay diverges if it requests new work, or returns, at a point that its workflow had
+ * passed, while work that was recorded after that point stays unrequested.
+ *
+ * This file finds the divergences that pause a workflow. `next-action.ts` asks for them once the
+ * history is replayed, and before anything is written or started.
+ */
+
+import { shown } from "../../../base/values/options.ts";
+import { ReplayDivergedError } from "../../../task/define/replay.ts";
+import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
+import { compare, START } from "../../../task/steps/history-position.ts";
+import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
+import { patienceForIo } from "../heuristics/late-branches.ts";
+import type { SinceMarkers } from "../kinds/since.ts";
+import {
+  follows,
+  isRepeated,
+  isWork,
+  type MissingRecords,
+  type RecordedWork,
+} from "./divergence-records.ts";
+import { KINDS } from "./misuse.ts";
+import type { Engine, Step } from "./step.ts";
+
+const FIX = "Roll back the deploy, or guard the change with ctx.since.";
+
+/** A difference between the code and the history that pauses the workflow. */
+export interface Divergence {
+  readonly error: ReplayDivergedError;
+  /** How long the handler may be idle, and still request the recorded work. */
+  readonly patienceMs: number;
+}
+
+/** The part of a workflow in which a divergence shows. */
+export interface ReplayedWorkflow extends Engine {
+  readonly missing: MissingRecords;
+  readonly markers: Pick<SinceMarkers, "unaskedAt">;
+  readonly undos: Engine["undos"] & { awaits(key: string): boolean };
+  /** Where the handler has returned, while that is being judged. */
+  readonly returnedAt: Position | undefined;
+  /** In a strict replay: the first step whose record is of another kind. */
+  readonly changedKind: ReplayDivergedError | undefined;
+}
+
+/** Something that the handler does for the first time, and that could not be taken back. */
+interface Departure {
+  readonly point: Position;
+  readonly text: string;
+  readonly step?: string;
+}
+
+/** The divergence that pauses this workflow, unless further events or I/O end it. */
+export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
+  const { host, history, undos, markers } = flow;
+  if (history.records.size === 0 || host.spec.chunk || undos.phase === "undo") return undefined;
+  if (flow.changedKind) return { error: flow.changedKind, patienceMs: 0 };
+  const missing = flow.missing.work().filter(({ mayBeLate }) => !mayBeLate);
+  if (missing.length === 0) return undefined;
+  if (undos.phase) return blockedUndo(flow, missing);
+  for (const { point, text, step } of departuresOf(flow)) {
+    const work = missing.find((each) => follows(each, point));
+    if (!work) continue;
+    const earlier = compare(work.askedAfter, point) < 0 ? work.askedAfter : point;
+    const marker = markers.unaskedAt(earlier);
+    if (marker === undefined && !host.isStrict) continue;
+    const fix =
+      marker === undefined
+        ? FIX
+        : `The workflow has taken the path of ctx.since(${shown(marker)}), which this code does ` +
+          "not call. Start a worker whose code has that path.";
+    return divergence(
+      flow,
+      work,
+      step,
+      `${text} where the history has the step ${work.name}. ${fix}`,
+    );
+  }
+  return undefined;
+}
+
+/** The error for a step whose record is of another kind. */
+export function kindDiverged(
+  { name, key, facts }: Step,
+  { record }: StoredStep,
+): ReplayDivergedError {
+  const [was, is] = [record, facts].map(({ kind, of = key }) => KINDS[kind](of));
+  const message = `The step ${name} was recorded as ${was} but is now ${is}. ${FIX}`;
+  return new ReplayDivergedError(message, name, name);
+}
+
+/** Whether no record shows that a step has begun, and no manual retry explains that. */
+function isUnrecorded({ engine, key, kind }: Step): boolean {
+  const { journal } = engine;
+  if (kind === "race" || journal.get(key) || journal.get(attachedKey(key, "undo"))) return false;
+  return !isRepeated(engine, key);
+}
+
+function* departuresOf({ open, returnedAt }: ReplayedWorkflow): Generator<Departure, void> {
+  for (const step of open) {
+    const { state, facts, name } = step;
+    if (step.isLost) continue;
+    // The record of a race cancels and undoes its losers.
+    if (state.is === "decided" && state.inTurn && step.work.decidedAt) {
+      yield { point: step.work.decidedAt, text: "The code ends a branch of a race" };
+    }
+    const isUnstarted = state.is === "new" || state.is === "ready" || state.is === "blocked";
+    if (isUnstarted && isWork(facts) && isUnrecorded(step)) {
+      const text = `The code requests the step ${name}`;
+      yield { point: facts.askedAfter ?? START, text, step: name };
+    }
+  }
+  if (returnedAt) yield { point: returnedAt, text: "The code returns" };
+}
+
+/** No step starts in the replay for the undos, so a new one hides all that follow it. */
+function blockedUndo(
+  flow: ReplayedWorkflow,
+  missing: readonly RecordedWork[],
+): Divergence | undefined {
+  const work = missing.find(({ key }) => flow.undos.awaits(key));
+  const step = [...flow.open].find((each) => !each.isLost && isUnrecorded(each));
+  if (!work || !step) return undefined;
+  const message =
+    `The code waits for the step ${step.name}, which the history does not have, so it does not ` +
+    `get to the undo of the step ${work.name}. ${FIX}`;
+  return divergence(flow, work, step.name, message);
+}
+
+function divergence(
+  flow: ReplayedWorkflow,
+  work: RecordedWork,
+  requested: string | undefined,
+  message: string,
+): Divergence {
+  const error = new ReplayDivergedError(message, requested, work.name);
+  const { attempt, aborted } = flow.host;
+  // The try that has paused the workflow for this divergence has waited in vain.
+  const hasWaited = attempt.state.error?.message === message;
+  return { error, patienceMs: hasWaited || aborted ? 0 : patienceFor(flow, work) };
+}
+
+/**
+ * After `await Promise.all([step, io])`, the next step is not late if the I/O ended first. In a
+ * replay the step ends first. The I/O took no longer than the call that recorded this work had run.
+ */
+function patienceFor({ history }: Engine, { record, askedAfter }: RecordedWork): number {
+  if (compare(askedAfter, START) === 0) return 0;
+  const starts = [...history.records.values()]
+    .filter((other) => other.record.fence === record.fence)
+    .map(({ record: { since, at, kind } }) => (kind === "function" ? (since ?? at) : at));
+  return patienceForIo(Math.max(0, (record.since ?? record.at) - Math.min(...starts)));
+}

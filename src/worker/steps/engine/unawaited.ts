@@ -1,0 +1,37 @@
+/** The steps for which a handler has not waited when it returns. */
+import { publish } from "../../../base/events/events.ts";
+import { hasSucceeded } from "../../../task/steps/manual-retry.ts";
+import { isWork } from "./divergence-records.ts";
+import { notAwaited } from "./misuse.ts";
+import type { Engine, Step } from "./step.ts";
+
+/** The steps whose promises no code has ever waited for. */
+export function neverAwaited({ steps }: Engine): Step[] {
+  return [...steps.values()].filter(
+    ({ interest, isInput, isOptional, scope }) =>
+      interest === "not yet" && !isInput && !isOptional && !scope.closed,
+  );
+}
+
+/** @throws StepMisusedError (`STEP_MISUSED`) unless all of these steps have succeeded. */
+export async function requireSucceeded({ journal }: Engine, steps: readonly Step[]): Promise<void> {
+  // A result may be on its way to the store.
+  if (journal.state === "writing") await journal.flush();
+  for (const { key, name, kind, state, hasResult } of steps) {
+    if (hasResult) continue;
+    const isUnread = kind === "task" && state.is === "open";
+    const task = isUnread ? await journal.readTask(key, journal.revision) : undefined;
+    const stored = journal.get(key);
+    if (!stored || !hasSucceeded(stored, task)) throw notAwaited(name);
+  }
+}
+
+/** Warns if a branch still waits for work, which the end of the workflow stops or never starts. */
+export function reportDropped({ host }: Engine, steps: Iterable<Step>): void {
+  const dropped = [...steps].find(
+    (step) => step.kind !== "race" && isWork(step.facts) && !step.isLost && !step.hasEnded,
+  );
+  if (!dropped || host.cancel) return;
+  const task = { id: host.attempt.id, name: host.spec.name };
+  publish("etask:task:step-dropped", { ...task, step: dropped.name });
+}

@@ -1,0 +1,143 @@
+/** `ctx.since` (rule 13). Its answer is recorded as a marker, so every replay gets the same. */
+import { RACE_MARK } from "../../../task/keys/step-keys.ts";
+import { generationOf } from "../../../task/records/current.ts";
+import {
+  attachedKey,
+  currentKey,
+  ownKey,
+  stepOfRecord,
+} from "../../../task/steps/forgotten-steps.ts";
+import { compare, START } from "../../../task/steps/history-position.ts";
+import { keyOfStep, turnStartOf } from "../../../task/steps/step-names.ts";
+import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
+import { follows, type MissingRecords, wasLate } from "../engine/divergence-records.ts";
+import { attachedFacts } from "../engine/journal.ts";
+import type { Engine } from "../engine/step.ts";
+
+const MARKER = `${RACE_MARK}since.`;
+
+type Marker = readonly [key: string, stored: StoredStep];
+
+/** The part of a workflow that its markers use. */
+interface MarkedWorkflow extends Engine {
+  readonly answers: Engine["answers"] & { readonly isReplaying: boolean };
+  readonly missing: MissingRecords;
+  readonly lastDelivered: string;
+}
+
+/** The markers of one call of a handler. */
+export class SinceMarkers {
+  readonly #flow: MarkedWorkflow;
+  /** The answers that this call has given, by the keys of their markers. */
+  readonly #answers = new Map<string, boolean>();
+  /** The keys of the true markers that this call has recorded as false. */
+  readonly #withdrawn = new Set<string>();
+  #true: Marker[] | undefined;
+
+  constructor(flow: MarkedWorkflow) {
+    this.#flow = flow;
+  }
+
+  /** Whether the code that a deploy has added at this point applies to the workflow. */
+  ask(name: string): boolean {
+    const flow = this.#flow;
+    const own = MARKER + keyOfStep(name, "function");
+    const key = flow.prefix + currentKey(flow.host.spec, own);
+    const known = this.#answers.get(key) ?? flow.history.records.get(key)?.record.result;
+    const result = known === undefined ? this.#isNewHere(own) : known === true;
+    this.#answers.set(key, result);
+    const needsRecord = known === undefined || this.#withdrawn.delete(key);
+    if (needsRecord && !flow.isClosed) {
+      const named = own !== MARKER + name && { name };
+      flow.journal.note(key, { ...attachedFacts(flow.whereNow()), ...named, result });
+    }
+    return result;
+  }
+
+  /** The name of a user's marker at this point that is true, and that this call did not ask for. */
+  unaskedAt(point: Position): string | undefined {
+    const found = this.#unasked.find(([, { record }]) => isAt(record, point));
+    return found && nameOf(...found);
+  }
+
+  /**
+   * A worker may stop between a true marker and the first step that it guards. If older code then
+   * takes the other path, newer code must follow that path too. So the marker becomes false.
+   */
+  withdrawUnused(): void {
+    for (const [key, { record }] of this.#unused) {
+      this.#withdrawn.add(key);
+      this.#flow.journal.note(key, { ...attachedFacts(record), result: false });
+    }
+  }
+
+  /** Whether {@link withdrawUnused} has something to do. */
+  get hasUnused(): boolean {
+    return this.#unused.length > 0;
+  }
+
+  get #unused(): Marker[] {
+    const { journal, steps, missing, undos } = this.#flow;
+    return this.#unasked.filter(([, { record }]) => {
+      const point = record.askedAfter ?? START;
+      if (undos.phase || wasLate(record) || generationOf(record) < journal.generation) return false;
+      const here = [...steps.values()].filter(({ facts }) => isAt(facts, point));
+      if (here.length === 0 || here.some(({ key }) => this.#hasRecord(key))) return false;
+      return !missing.work().some((work) => follows(work, point));
+    });
+  }
+
+  #hasRecord(step: string): boolean {
+    const { records } = this.#flow.history;
+    return records.has(step) || records.has(attachedKey(step, "undo"));
+  }
+
+  get #unasked(): Marker[] {
+    this.#true ??= [...this.#flow.history.records].filter(([key, stored]) => {
+      const { result, source } = stored.record;
+      if (result !== true || source || !ownKey(key).startsWith(MARKER)) return false;
+      return !this.#isOurs(key, stored);
+    });
+    return this.#true.filter(([key]) => !this.#answers.has(key) && !this.#withdrawn.has(key));
+  }
+
+  /** Whether `runAgent` has asked for this marker. */
+  #isOurs(key: string, stored: StoredStep): boolean {
+    const { host, history } = this.#flow;
+    const start = turnStartOf(nameOf(key, stored));
+    if (start === undefined) return false;
+    return history.records.has(currentKey(host.spec, keyOfStep(start, "function")));
+  }
+
+  #isNewHere(own: string): boolean {
+    const { host, history, steps, answers } = this.#flow;
+    // If this branch has awaited its own I/O, other branches may have run ahead. So the steps
+    // requested so far are no evidence that the old code got past this point.
+    const isLate = this.#flow.whereNow().late !== 0 && !history.isStarting;
+    // A retry that has forgotten the answer has also forgotten all that followed this point.
+    const isRepeated = host.spec.forgot?.[own] !== undefined;
+    const counts = (step: string) =>
+      !this.#precedesEvent(step) && (isLate ? !steps.has(stepOfRecord(step)) : !isRepeated);
+    return !history.hasPassed(counts) && (isLate || !answers.isReplaying);
+  }
+
+  /**
+   * Whether a record of an earlier run is older than the last event. Its position may be later,
+   * because a timer, signal, map or race that ends after a retry follows what was replayed so far.
+   */
+  #precedesEvent(key: string): boolean {
+    const { journal, history, lastDelivered } = this.#flow;
+    const event = journal.get(lastDelivered)?.record;
+    const { record, revision } = history.records.get(key) as StoredStep;
+    const isEarlierRun = generationOf(record) < journal.generation;
+    return isEarlierRun && event?.position !== undefined && revision < event.fence;
+  }
+}
+
+function isAt({ askedAfter }: Pick<StepRecord, "askedAfter">, point: Position): boolean {
+  return askedAfter !== undefined && compare(askedAfter, point) === 0;
+}
+
+function nameOf(key: string, { record }: StoredStep): string {
+  return record.name ?? ownKey(key).slice(MARKER.length);
+}

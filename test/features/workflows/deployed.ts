@@ -1,0 +1,70 @@
+/** An order whose code a test replaces while it sleeps. */
+import { type AppOptions, defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
+import { createWorld } from "../../support/world.ts";
+
+export const packed = defineSignal("packed");
+
+export interface Kit {
+  readonly ctx: TaskContext;
+  /** A function step that notes its name. */
+  step(name: string): Promise<unknown>;
+  /** The same with an undo. */
+  undoable(name: string): Promise<unknown>;
+  child(name: string): Promise<unknown>;
+  map(name: string, inputs?: AsyncIterable<string>): Promise<unknown>;
+  /** I/O outside of steps. */
+  io(ms: number): Promise<unknown>;
+  wait(): Promise<unknown>;
+}
+
+export type Code = (kit: Kit) => Promise<unknown>;
+
+/** Runs an order with the `first` code until it sleeps. */
+export async function deployed(
+  first: Code,
+  options: Pick<AppOptions, "replay"> = { replay: "strict" },
+) {
+  const world = createWorld();
+  const done: string[] = [];
+  const work = defineTask({ name: "work", run: (name: string) => done.push(name) });
+  const kitOf = (ctx: TaskContext): Kit => ({
+    ctx,
+    step: (name) => ctx.step(name, () => done.push(name)),
+    undoable: (name) =>
+      ctx.step(name, () => done.push(name), { undo: () => done.push(`undo ${name}`) }),
+    child: (name) => ctx.run(work, name, { as: name }),
+    map: (name, inputs) => ctx.map(work, inputs ?? [name], { as: name }),
+    io: (ms) => world.clock.sleep(ms),
+    wait: () => ctx.waitFor(packed),
+  });
+  let code = first;
+  const order = defineTask({ name: "order", run: (_: undefined, ctx) => code(kitOf(ctx)) });
+  const app = await world.app([order, work], options);
+  const worker = app.createWorker({ awake: "1s" });
+  await world.drive(worker.start());
+  const handle = await world.drive(order.delay(undefined));
+  await world.clock.advance("10s");
+  return {
+    ...{ world, app, worker, handle, done },
+    deploy(next: Code) {
+      code = next;
+    },
+    async wake() {
+      await world.drive(handle.signal(packed));
+      await world.clock.advance("10s");
+    },
+    why: async () => (await world.drive(app.tasks.why(handle.id))).reasons[0],
+    end: () => world.drive(handle.settle()),
+    [Symbol.asyncDispose]: world[Symbol.asyncDispose],
+  };
+}
+
+/** Code that does these things in a row. A name is a function step, and `"wait"` the signal. */
+export function inOrder(...parts: (string | Code)[]): Code {
+  return async (kit) => {
+    for (const part of parts) {
+      if (typeof part !== "string") await part(kit);
+      else await (part === "wait" ? kit.wait() : kit.step(part));
+    }
+  };
+}

@@ -1,0 +1,252 @@
+/** Rule 16: a replay that has left its history. */
+import { expect, test } from "vitest";
+import {
+  again,
+  BaseTask,
+  createApp,
+  declareTask,
+  defineTask,
+  FinalError,
+} from "../../../src/index.ts";
+import { replayOptionOf } from "../../../src/task/define/replay.ts";
+import { noteEvents } from "../../support/events.ts";
+import { type Code, deployed, inOrder, packed } from "./deployed.ts";
+
+const ORDER = inOrder("charge", "ship", "wait", "mail");
+const SUCCEEDED = { state: "succeeded" };
+const LENIENT = {};
+const nap: Code = ({ ctx }) => ctx.sleep("nap", "1s");
+
+test.each<[string, Code, RegExp]>([
+  ["a renamed step", inOrder("pay", "ship", "wait"), /step pay where .* step charge\./],
+  ["an added step", inOrder("charge", "audit", "ship", "wait"), /step audit where .* step ship\./],
+  ["an added child", inOrder("charge", (kit) => kit.child("audit")), /step audit where/],
+  ["an added map", inOrder("charge", (kit) => kit.map("audit")), /step audit where/],
+  ["a step that is moved forward", inOrder("mail", ORDER), /step mail where .* step charge/],
+  ["a renamed step behind a new sleep", inOrder("charge", nap, "send"), /send where .* ship/],
+  ["an early return", inOrder("charge"), /returns where .* step ship\./],
+  ["a return after I/O", inOrder("charge", (kit) => kit.io(50)), /returns where .* step ship\./],
+  ["a return before the first step", inOrder(), /returns where .* step charge\./],
+  ["an early again", async () => again(undefined), /returns where .* step charge\./],
+  [
+    "a step of another kind",
+    (kit) => kit.child("charge"),
+    /as a function but is now a run of work/,
+  ],
+])("divergence: %s pauses a strict workflow until the rollback", async (_, changed, text) => {
+  await using order = await deployed(ORDER);
+  order.deploy(changed);
+  await order.wake();
+  const why = await order.why();
+  expect(why).toMatchObject({ code: "replay-failed", text: expect.stringMatching(text) });
+  expect(why?.text).toContain("Roll back the deploy, or guard the change with ctx.since");
+  order.deploy(ORDER);
+  expect(await order.end()).toEqual(SUCCEEDED);
+  expect(order.done).toEqual(["charge", "ship", "mail"]);
+});
+
+test("divergence: a branch that returns early does not undo the other one", async () => {
+  const racing =
+    (branch: Code): Code =>
+    async (kit) => {
+      const hold = inOrder(
+        ({ undoable }) => undoable("hold"),
+        ({ ctx }) => ctx.sleep("day", "1d"),
+      );
+      await kit.ctx.race({ own: () => branch(kit), held: () => hold(kit) });
+    };
+  await using order = await deployed(racing(ORDER));
+  order.deploy(racing(inOrder("charge")));
+  await order.wake();
+  expect((await order.why())?.text).toMatch(/ends a branch of a race where .* step ship/);
+  expect(order.done).toEqual(["charge", "hold", "ship"]);
+});
+
+const guarded: Code = async ({ ctx, step }) => ctx.since("audit") && step("audit");
+const beside =
+  (...branches: Code[]): Code =>
+  (kit) =>
+    Promise.all(branches.map((branch) => branch(kit)));
+
+test.each<[string, Code, Code, string[]]>([
+  ["removed steps", ORDER, inOrder("wait", "mail"), ["mail"]],
+  ["a removed sleep", inOrder(nap, ORDER), ORDER, ["mail"]],
+  ["swapped steps", ORDER, inOrder("ship", "charge", "wait", "mail"), ["mail"]],
+  ["a step after all work", ORDER, inOrder("charge", "ship", "log", "wait"), ["log"]],
+  ["a step beside the others", ORDER, beside(inOrder("log"), ORDER), ["log", "mail"]],
+  ["a guarded step", ORDER, inOrder(guarded, ORDER), ["mail"]],
+  ["a removed guard", inOrder(guarded, ORDER), inOrder("audit", ORDER), ["mail"]],
+])("divergence: there is none after a deploy with %s", async (_, before, after, work) => {
+  using pauses = noteEvents("etask:task:paused");
+  using events = noteEvents("etask:task:step-passed-by");
+  await using order = await deployed(before);
+  order.done.length = 0;
+  order.deploy(after);
+  await order.wake();
+  expect([...pauses.seen, ...events.seen]).toEqual([]);
+  expect(await order.end()).toMatchObject(SUCCEEDED);
+  expect(order.done).toEqual(work);
+});
+
+test("divergence: a replay waits for I/O that had ended before its step", async () => {
+  using events = noteEvents("etask:task:paused");
+  const slow: Code = ({ ctx, io }) => ctx.step("slow", () => io(2_000));
+  const prefetching = inOrder(
+    beside(slow, (kit) => kit.io(1_900)),
+    ORDER,
+  );
+  await using order = await deployed(prefetching);
+  // To a replay, this step looks like one whose first try was interrupted.
+  order.deploy(beside(prefetching, inOrder("log")));
+  await order.wake();
+  expect(events.seen).toEqual([]);
+  expect(order.done).toEqual(["charge", "ship", "log", "mail"]);
+});
+
+test("divergence: the steps of a map's source are not missed, and hide no later one", async () => {
+  using events = noteEvents("etask:task:step-passed-by");
+  const paged: Code = (kit) => {
+    async function* pages() {
+      for (const page of ["one", "two"]) yield `item ${await kit.step(page)}`;
+    }
+    return kit.map("items", pages());
+  };
+  await using order = await deployed(inOrder(paged, ORDER));
+  order.deploy(inOrder(paged, "pay"));
+  await order.wake();
+  expect((await order.why())?.text).toMatch(/step pay where .* step charge/);
+  order.deploy(inOrder(paged, ORDER));
+  expect(await order.end()).toEqual(SUCCEEDED);
+  expect(events.seen).toEqual([]);
+});
+
+test("divergence: a change behind I/O only warns", async () => {
+  using pauses = noteEvents("etask:task:paused");
+  using events = noteEvents("etask:task:step-passed-by");
+  const io: Code = (kit) => kit.io(100);
+  await using order = await deployed(inOrder(io, ORDER));
+  order.deploy(inOrder(io, "pay", "ship", "wait"));
+  await order.wake();
+  expect(pauses.seen).toEqual([]);
+  expect(events.seen).toMatchObject([{ step: "charge", instead: "pay" }]);
+});
+
+test.each<[string, Code, object[]]>([
+  ["an added step", inOrder("audit", ORDER), []],
+  ["an early return", inOrder("charge"), [{ step: "ship", instead: "return" }]],
+  [
+    "an added and a renamed step",
+    inOrder("audit", "charge", "send", "wait"),
+    [{ step: "ship", instead: "send" }],
+  ],
+])("divergence: without the option, a workflow goes on after %s", async (_, code, warnings) => {
+  using pauses = noteEvents("etask:task:paused");
+  using events = noteEvents("etask:task:step-passed-by");
+  await using order = await deployed(ORDER, LENIENT);
+  order.deploy(code);
+  await order.wake();
+  expect(await order.end()).toEqual(SUCCEEDED);
+  expect(pauses.seen).toEqual([]);
+  expect(events.seen).toMatchObject(warnings);
+});
+
+test("divergence: old code on the path of a ctx.since pauses without the option", async () => {
+  const pay: Code = ({ ctx, step }) => step(ctx.since("新银行") ? "pay" : "charge");
+  const next = inOrder(pay, "ship", "wait");
+  await using order = await deployed(next, LENIENT);
+  order.deploy(ORDER);
+  await order.wake();
+  expect((await order.why())?.text).toMatch(/step charge where .* step pay\..*since\("新银行"\)/);
+  order.deploy(next);
+  expect(await order.end()).toEqual(SUCCEEDED);
+  expect(order.done).toEqual(["pay", "ship"]);
+});
+
+test("divergence: new code follows old code that has passed an unused marker", async () => {
+  const pay: Code = (kit) =>
+    inOrder(...(kit.ctx.since("bank") ? ["wait", "pay"] : ["charge"]))(kit);
+  const night: Code = ({ ctx }) => ctx.sleep("night", "1m");
+  await using order = await deployed(inOrder(pay, night));
+  order.deploy(inOrder("charge", night));
+  await order.wake();
+  order.deploy(inOrder(pay, night));
+  await order.world.clock.advance("1m");
+  expect(await order.app.tasks.get(order.handle.id)).toMatchObject(SUCCEEDED);
+  expect(order.done).toEqual(["charge"]);
+});
+
+test("divergence: a step that hides an undo pauses without the option", async () => {
+  const saga = inOrder((kit) => kit.undoable("charge"), "wait");
+  await using order = await deployed(saga, LENIENT);
+  order.deploy(inOrder("audit", saga));
+  await order.world.drive(order.handle.cancel());
+  await order.world.clock.advance("10s");
+  expect(await order.app.tasks.get(order.handle.id)).toMatchObject({
+    error: { code: "REPLAY_DIVERGED", message: expect.stringMatching(/step audit.* step charge/) },
+  });
+  order.deploy(saga);
+  expect(await order.end()).toMatchObject({ state: "cancelled" });
+  expect(order.done).toEqual(["charge", "undo charge"]);
+});
+
+test.each([500, 10_000])("divergence: a cancel after %i ms ends the workflow", async (ms) => {
+  await using order = await deployed(ORDER);
+  order.deploy(inOrder("charge"));
+  await order.world.drive(order.handle.signal(packed));
+  await order.world.clock.advance(ms);
+  await order.world.drive(order.handle.cancel());
+  expect(await order.end()).toMatchObject({ state: "cancelled" });
+});
+
+test.each<[string, Code]>([
+  ["return", inOrder("charge")],
+  ["child", inOrder("charge", (kit) => kit.child("refund"))],
+])("divergence: a stopping worker leaves a %s undecided", async (_, code) => {
+  await using order = await deployed(ORDER);
+  order.deploy(code);
+  await order.world.drive(order.handle.signal(packed));
+  await order.world.clock.advance(500);
+  await order.world.drive(order.worker.stop());
+  const { id } = order.handle;
+  expect(await order.app.tasks.get(id)).toMatchObject({ state: "pending", error: undefined });
+  expect(await order.app.tasks.get(`${id}/refund`)).toBeUndefined();
+});
+
+const refusing: Code = ({ ctx }) => ctx.step("ship", () => Promise.reject(new FinalError("No.")));
+
+test("divergence: a manual retry may take another path, but not rename a kept step", async () => {
+  const apologizing: Code = (kit) =>
+    refusing(kit).catch(async (error) => {
+      await kit.step("apologize");
+      throw error;
+    });
+  await using order = await deployed(inOrder("charge", apologizing));
+  order.deploy(inOrder("pay", "ship"));
+  await order.world.drive(order.handle.retry());
+  await order.world.clock.advance("10s");
+  expect((await order.why())?.text).toMatch(/step pay where .* step charge/);
+  order.deploy(inOrder("charge", beside(inOrder("ship"), inOrder("log")), "mail"));
+  expect(await order.end()).toEqual(SUCCEEDED);
+  expect(order.done).toEqual(["charge", "apologize", "ship", "log", "mail"]);
+});
+
+test("replay option: derived and implemented tasks keep it, and a wrong value is refused", async () => {
+  const run = () => {};
+  const strict = declareTask({ name: "order", replay: "strict" }).implement({ run });
+  expect(replayOptionOf(strict.derive({ name: "copy" }))).toEqual({ replay: "strict" });
+  expect(replayOptionOf(strict.derive({ replay: "lenient" }))).toEqual({ replay: "lenient" });
+  const wrong = { replay: true as never };
+  const message = "replay must be one of strict, lenient; got true.";
+  expect(() => defineTask({ name: "order", run, ...wrong })).toThrow(message);
+  expect(() => strict.derive(wrong)).toThrow(message);
+  await expect(async () => createApp({ store: "memory:", ...wrong })).rejects.toThrow(message);
+});
+
+test("replay option: a subclass may use the name for something else", () => {
+  class Video extends BaseTask {
+    readonly name = "video";
+    replay = () => "once more";
+    run = () => this.replay();
+  }
+  expect(replayOptionOf(new Video().derive({ name: "clip" }))).toEqual({});
+});
