@@ -13,6 +13,10 @@ RUN mkdir /data && chown node /data
 VOLUME /data
 ENV ETASK_STORE=embedded:/data
 
+# The version of your code, by which workers recognize a rolling deploy.
+ARG RELEASE
+ENV ETASK_RELEASE=$RELEASE
+
 USER node
 EXPOSE 9464
 CMD ["node_modules/.bin/etask", "worker", "--app", "tasks.ts", "--http", "0.0.0.0:9464"]

@@ -1,4 +1,4 @@
-# Workers and etcd on one machine: docker compose up --build --scale worker=2
+# Workers and etcd on one machine: RELEASE=1 docker compose up --build --scale worker=2
 services:
   etcd:
     image: quay.io/coreos/etcd:v3.5.33
@@ -11,7 +11,10 @@ services:
     restart: unless-stopped
 
   worker:
-    build: .
+    build:
+      context: .
+      args:
+        - RELEASE
     environment:
       ETASK_STORE: etcd://etcd:2379/shop
     depends_on: [etcd]

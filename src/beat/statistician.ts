@@ -41,6 +41,7 @@ export async function runStatistician(beat: BeatDeps, signal: AbortSignal): Prom
     await clear(beat, hourStatsBefore(now - HOURS_KEPT_MS), signal);
     await clear(beat, releaseRange(0, now - HOURS_KEPT_MS), signal);
     await clear(beat, troubleRange("retry", 0, now - HOUR_MS), signal);
+    await clear(beat, troubleRange("paused", 0, now - HOUR_MS), signal);
     await clear(beat, troubleRange("expired", 0, now - HOUR_MS), signal);
     const next = thisHour + HOUR_MS + LATE_MS;
     await pause(beat, next - clock.now() + LATE_MS * random.next(), signal);

@@ -37,6 +37,7 @@ import { readOr, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { tasksAbove } from "../task/steps/above.ts";
+import { isRoutinePause } from "../task/steps/paused.ts";
 import { checkDurations } from "./durations.ts";
 import { endedAdvice, mayHaveFinished, selectionOfEnds } from "./ended-advice.ts";
 import {
@@ -266,7 +267,8 @@ async function retried(scene: Scene, { running }: HeldWork): Promise<Group[]> {
 
 /** Tasks that wait for a fix of their code or for a key, by type. */
 function pausedGroups({ now, see }: Scene, { paused, more }: RetryingPage): Group[] {
-  const alike = groupBy(paused, ({ view }) => `${pausedForKey(view)} ${view.name}`);
+  const lasting = paused.filter(({ view, since }) => !isRoutinePause(view.error, now - since));
+  const alike = groupBy(lasting, ({ view }) => `${pausedForKey(view)} ${view.name}`);
   return [...alike.values()].map((own) => {
     const { view, since } = own.reduce((a, b) => (b.since < a.since ? b : a));
     const { name } = view;

@@ -75,6 +75,7 @@ import { Taker, type TakerDeps } from "./take/taker.ts";
 import { OwnMark } from "./take/turns/own-mark.ts";
 import { RetryHandoff } from "./take/turns/retry-handoff.ts";
 import { Turns } from "./take/turns/turns.ts";
+import { wakePaused } from "./wake-paused.ts";
 import { concurrencyMax, type ResolvedWorkerOptions } from "./worker-options.ts";
 
 const KINDS_REPORTED_MAX = 1_000;
@@ -202,6 +203,7 @@ export class Incarnation {
       book: this.#book,
       recent: this.#recent,
       retries: this.#retries,
+      roster: this.#roster,
       news: new StepNews(store, deps.runtime),
       permits: this.#permits,
       slots,
@@ -468,6 +470,7 @@ export class Incarnation {
         return this.#book?.run(signal);
       }),
       runLoop("left queues", runtime, takingEnds, (signal) => this.#watchLeftQueues(signal)),
+      runLoop("paused workflows", runtime, takingEnds, (signal) => wakePaused(this.#deps, signal)),
       runLoop("ended trees", runtime, takingEnds, (signal) => this.#endedTrees.run(signal)),
       runLoop("deferred runs", runtime, takingEnds, (signal) => this.#deferredRuns.run(signal)),
     ];

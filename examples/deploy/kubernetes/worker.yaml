@@ -23,6 +23,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: worker
+          # The image sets ETASK_RELEASE: docker build --build-arg RELEASE=1 -t shop:1 .
           image: shop:1
           command: [node_modules/.bin/etask, worker, --app, tasks.ts]
           args: [--concurrency, "10", --drain, 1h, --no-beat, --http, "0.0.0.0:9464"]

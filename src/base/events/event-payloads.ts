@@ -252,7 +252,14 @@ export interface Events {
   /** An option of a definition does not apply to a step or a new input. Once for each type. */
   "etask:task:option-ignored": { name: string; option: string; warning: string };
   /** A replay threw at a point that the workflow had passed. The next one is in `delayMs`. */
-  "etask:task:paused": { id: string; name: string; delayMs: number; failure: Failure };
+  "etask:task:paused": {
+    id: string;
+    name: string;
+    delayMs: number;
+    failure: Failure;
+    /** A divergence in its first five minutes, which is normal in a rolling deploy. */
+    routine?: true;
+  };
   /** Data could not be encoded or decoded. Reported at most every 10 s for each app. */
   "etask:codec:failed": { error: unknown };
   /** Old rows of transactional steps could not be removed. A later step tries again. */

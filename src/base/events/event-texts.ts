@@ -202,10 +202,10 @@ export const LOG_LINES: {
   ],
   "etask:task:option-ignored": ({ warning }) => ["warn", warning],
   "etask:task:retry-warning": ["warn", "task retried or resolved despite a warning"],
-  "etask:task:paused": [
-    "error",
-    "the workflow is paused, because its replay threw; roll back or fix the deploy",
-  ],
+  "etask:task:paused": ({ routine }) =>
+    routine
+      ? ["warn", "the workflow is paused until a worker's code matches its history"]
+      : ["error", "the workflow is paused, because its replay failed; roll back or fix the deploy"],
   "etask:task:step-rows-kept": [
     "warn",
     "old rows of etask_transactions.steps could not be removed",

@@ -45,7 +45,7 @@ export type Outcome =
       readonly kind: "snoozed";
       readonly delayMs: number;
       readonly waitsFor?: string;
-      /** The error of a replay that pauses its workflow. */
+      /** Why this worker cannot go on with the task, though another one might. */
       readonly pausedBy?: TaskFailure;
       /** It starts over with this input. */
       readonly again?: TakenInput;

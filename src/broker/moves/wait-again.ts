@@ -42,7 +42,7 @@ import {
 } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
 import { overWrite } from "../../task/steps/over.ts";
-import { MISSING_KEY } from "../../task/steps/paused.ts";
+import { MISSING_KEY, OTHER_RELEASE } from "../../task/steps/paused.ts";
 import { attemptWithExit } from "../../task/stopped-program.ts";
 import { asleep, deadlinesWithSteps, type Sleep, sleepRefusalKeys } from "./asleep.ts";
 import type { Deferral, FinishFacts, FinishPart, Outcome, StartOver } from "./attempt-outcome.ts";
@@ -178,7 +178,7 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
     ...waiting(attempt, earlier),
     ...(unbegun && isFirstTry(attempt.state) && neverBegun(earlier)),
     ...acquitted(attempt.state),
-    ...(!lacksKey(outcome) &&
+    ...(!isUnreadable(outcome) &&
       (unbegun
         ? { refused: refused + 1 }
         : { ...afterSnooze(attempt.state), ...firstStartOf(attempt.state) })),
@@ -190,16 +190,17 @@ export function snoozed(attempt: Attempt, outcome: Snoozed, facts: FinishFacts):
   });
   const guards = calls && !unguarded ? agentAsSeen(calls) : [];
   const otherwise = [taskKey(attempt.id, "cancel"), ...guards.map(({ key }) => key)];
-  const all = unbegun || lacksKey(outcome) ? withExpiry(attempt, facts) : facts;
+  const all = unbegun || isUnreadable(outcome) ? withExpiry(attempt, facts) : facts;
   return waitsAgain(attempt, state, all, guards, otherwise);
 }
 
 /**
- * Whether the task waits for its key. That counts as nothing, not even as a snooze, so the task may
- * still expire, and the record of a call at an agent still decides its next attempt.
+ * Whether the worker lacks the key or the schema for the task's data. That counts as nothing, not
+ * even as a snooze, so the task may still expire, and the record of a call at an agent still
+ * decides its next attempt.
  */
-export function lacksKey(outcome: Outcome): boolean {
-  return outcome.kind === "snoozed" && outcome.waitsFor === MISSING_KEY;
+function isUnreadable({ waitsFor }: Snoozed): boolean {
+  return waitsFor === MISSING_KEY || waitsFor === OTHER_RELEASE;
 }
 
 /** A task that no agent has accepted keeps no permit, and may expire. */

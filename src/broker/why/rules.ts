@@ -181,7 +181,7 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     isError: true,
     afterMs: 0,
     waitFor: () => "a fix of the workflow's code",
-    advice: "After the fix, they resume within 5 minutes, or at once with:",
+    advice: "They resume when a worker with the fix starts. To replay one now, run:",
   },
   "key-missing": {
     ...MISSING,

@@ -9,7 +9,7 @@ import { type TaskView, viewOf } from "../../task/read/view.ts";
 import { currentState, hasYielded, isDeferred } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
-import { isPaused } from "../../task/steps/paused.ts";
+import { isPaused, OTHER_RELEASE } from "../../task/steps/paused.ts";
 import { because, template, type WhyReason } from "./reason.ts";
 import { GRACE_MS } from "./rules.ts";
 import { leftText } from "./time-left.ts";
@@ -138,7 +138,11 @@ function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: stri
   const remedy = `etask tasks edit ${id} --in 0`;
   if (state?.error) {
     const error = seen.error ? `: ${failureText(seen.error)}` : "";
-    const text = `Attempt ${state.attempt + 1} starts in ${left}${error}`;
+    const next =
+      state.waitsFor === OTHER_RELEASE
+        ? `It waits up to 10 minutes for ${OTHER_RELEASE}. The next try`
+        : `Attempt ${state.attempt + 1}`;
+    const text = `${next} starts in ${left}${error}`;
     return because("retry-later", text, remedy);
   }
   if (hasYielded(state)) {

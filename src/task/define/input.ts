@@ -37,6 +37,7 @@ export async function parseWith(
   schema: StandardSchemaV1 | undefined,
   what: string,
   value: unknown,
+  errorOf: (message: string) => Error = invalidInput,
 ): Promise<unknown> {
   if (schema === undefined) return value;
   const outcome = schema["~standard"].validate(value);
@@ -44,10 +45,14 @@ export async function parseWith(
   if (result.issues === undefined) return result.value;
   const texts = result.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);
   const more = result.issues.length - texts.length;
-  throw new InvalidInputError(
+  throw errorOf(
     `The ${what} does not match its schema: ` +
       `${texts.join("; ")}${more > 0 ? `; and ${more} more` : ""}.`,
   );
+}
+
+function invalidInput(message: string): Error {
+  return new InvalidInputError(message);
 }
 
 function issueText(issue: StandardSchemaV1.Issue): string {

@@ -117,6 +117,7 @@ const TABLE = {
   action: { userData: "none", removedBy: "cleanup" },
   cleanup: { userData: "none", removedBy: "cleanup" },
   retry: { userData: "none", removedBy: "beat" },
+  paused: { userData: "none", removedBy: "beat" },
   expired: { userData: "none", removedBy: "beat" },
   stat: { userData: "none", removedBy: "beat" },
   finding: { userData: "none", removedBy: "operator" },

@@ -144,10 +144,11 @@ export function deadlineKeyAt(at: number, key: string): string {
 
 /**
  * Indexes for diagnosis: `retry/…` by the time of a task's next attempt after a failed one, and
- * `expired/…` by the time of its end. compat(data): older versions and the sweeper leave entries
- * behind, which the Beat removes after an hour.
+ * `expired/…` by the time of its end. `paused/…` has those retries that a starting worker wakes.
+ * compat(data): older versions and the sweeper leave entries behind, which the Beat removes after
+ * an hour.
  */
-export type TroubleIndex = "retry" | "expired";
+export type TroubleIndex = "retry" | "paused" | "expired";
 
 /** `{index}/{minute}/{milliseconds}/{id}` */
 export function troubleKey(index: TroubleIndex, at: number, id: string): string {
@@ -162,7 +163,7 @@ export function troubleRange(index: TroubleIndex, from: number, until: number): 
 /** All retries. A `PageReader` that begins at the year 1970 would need 18 reads to find none. */
 export const RETRY_RANGE: KeyRange = prefixRange(PREFIX.retry);
 
-/** The time and the id in such a key; `undefined` for other keys. */
+/** The time and the id in a key under `retry/` or `expired/`; `undefined` for other keys. */
 export function parseTroubleKey(key: string): { at: number; id: string } | undefined {
   return parseTimedKey("retry", key) ?? parseTimedKey("expired", key);
 }

@@ -47,6 +47,16 @@ export function waitOf(state: StateRecord): Wait | undefined {
   return state.calls === undefined ? "time" : "agent";
 }
 
+/** The `waitsFor` of a workflow whose replay has thrown or diverged. */
+export const CODE_FIX = "a fix of its code";
+
+/** Whether a workflow is paused, and waits for the time of its next replay. */
+export function waitsForFix(state: StateRecord | undefined): boolean {
+  return (
+    state?.state === "scheduled" && state.pausedAt !== undefined && state.waitsFor === CODE_FIX
+  );
+}
+
 /** Whether a new run waits until the tasks of earlier ones have ended. */
 export function isDeferred(state: StateRecord | undefined): boolean {
   return state !== undefined && waitOf(state) === "tasks";

@@ -4,7 +4,7 @@
  * | state | entries |
  * |---|---|
  * | pending | `ready/`, so that a worker finds it; `expected/` if its agent is known |
- * | scheduled | `due/`, for the promoter; `call/` for an agent; `retry/` after an error |
+ * | scheduled | `due/`; `call/` for an agent; `retry/` after an error; `paused/` until a fix |
  * | running | a `permit/` for each limit that needs one; `expected/` until its agent has it |
  * | succeeded, cancelled | `expire/`, so that the sweeper finds it |
  * | expired | `expire/`, and `expired/` for diagnosis |
@@ -23,7 +23,7 @@ import { callOrder, expectedKey } from "../keys/call-keys.ts";
 import { claimKey } from "../keys/claim-keys.ts";
 import { failedKey, type TroubleIndex, troubleKey } from "../keys/keyspace.ts";
 import { lineKey, lineOf, poolOf } from "../keys/limit-keys.ts";
-import { hasSteps, hasYielded, isUndoing } from "./current.ts";
+import { hasSteps, hasYielded, isUndoing, waitsForFix } from "./current.ts";
 import { type Form, formOf } from "./form.ts";
 import type { LimitRecord } from "./limit-record.ts";
 import { positionOf } from "./position.ts";
@@ -87,6 +87,7 @@ export function entriesOf(
       const value = () => dueValue(task, positionOf(task, state), form);
       const due = { key: form.dueKey(state.dueAt ?? 0, id), value };
       if (isRetry(state)) entries.push(troubleEntry("retry", state.dueAt ?? 0, task));
+      if (waitsForFix(state)) entries.push(troubleEntry("paused", state.dueAt ?? 0, task));
       return [...entries, due, ...callEntry(task, state)];
     }
     case "expired":

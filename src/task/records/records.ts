@@ -385,7 +385,7 @@ export const COUNTED = {
    * working.
    */
   awakeMs: "number?",
-  /** Since when its replays have thrown; see `task/steps/paused.ts`. */
+  /** Since when it is paused, or its input refused; see `task/steps/paused.ts`. */
   pausedAt: "number?",
   /** The keys of the permits that the task holds until it ends, also while it waits. */
   kept: "permits?",

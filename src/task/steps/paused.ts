@@ -3,12 +3,16 @@
  * stored like a snooze with an error, so every version can replay, cancel and time it out.
  */
 import type { Runtime } from "../../base/async/loop.ts";
+import type { TaskFailure } from "../failure.ts";
+import { CODE_FIX } from "../records/current.ts";
 import type { StateRecord } from "../records/state-record.ts";
 
-/** The `waitsFor` of a workflow whose replay has thrown. */
-export const CODE_FIX = "a fix of its code";
+export { CODE_FIX };
+
 /** The `waitsFor` of a task whose worker or agent could not decode it. */
 export const MISSING_KEY = "the key to its data";
+/** The `waitsFor` of a task whose input was refused during a deploy. It needs no operator. */
+export const OTHER_RELEASE = "a release that accepts its input";
 
 /** The failure of a workflow whose undos no longer wait for its key. It is stored plain. */
 export const UNDOS_GIVEN_UP = {
@@ -18,6 +22,12 @@ export const UNDOS_GIVEN_UP = {
 } as const;
 
 const BACKOFF_MS_MIN = 1_000;
+/** The longest delay between two replays of a paused workflow. */
+export const REPLAY_BACKOFF_MS_MAX = 300_000;
+/** While releases differ, tries are this many times as frequent. */
+const DEPLOY_SPEEDUP = 10;
+/** A divergence is reported as a problem once its pause has lasted this long. */
+const DIVERGENCE_GRACE_MS = 300_000;
 
 /** Whether a task is paused and waits to be tried again. */
 export function isPaused(state: StateRecord | undefined): boolean {
@@ -40,4 +50,14 @@ export function pauseDelayMs(
   const now = clock.now();
   const pausedMs = Math.min(now - (state.pausedAt ?? now), msMax);
   return Math.max(BACKOFF_MS_MIN, Math.ceil(pausedMs * (1 - random.next() / 4)));
+}
+
+/** The shorter delay that applies while a worker of another release could take the next try. */
+export function deployDelayMs(usualMs: number): number {
+  return Math.max(BACKOFF_MS_MIN, Math.ceil(usualMs / DEPLOY_SPEEDUP));
+}
+
+/** Whether a pause is normal so far: in a rolling deploy, old code meets new histories. */
+export function isRoutinePause(error: TaskFailure | undefined, pausedMs: number): boolean {
+  return error?.code === "REPLAY_DIVERGED" && pausedMs < DIVERGENCE_GRACE_MS;
 }

@@ -20,6 +20,7 @@ import type { BytesMax } from "../../base/values/payload.ts";
 import type { MayBeKeyed, TaskContext } from "../../task/define/context.ts";
 import { resolveIsolate } from "../../task/define/isolate.ts";
 import { again, retryAt, snooze } from "../../task/define/outcome.ts";
+import { asRefusedInput } from "../../task/define/stored-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { AttemptAbortedError, rebuildError } from "../../task/failure.ts";
 import type { KeySource } from "../../task/steps/idempotency-key.ts";
@@ -255,6 +256,7 @@ function pass(report: Report, context: TaskContext, chunks: ChunkRelay): void {
 
 function resultOf(answer: RunnerAnswer): unknown {
   if (answer.kind === "returned") return returnedOf(answer.result);
+  if (answer.kind === "refused-input") throw asRefusedInput(thrownThere(answer.failure, {}));
   if (answer.kind === "threw") throw thrownThere(answer.failure, answer.hints);
   return undefined;
 }

@@ -74,6 +74,7 @@ export type Report =
 export type RunOutcome =
   | { readonly kind: "loaded" }
   | { readonly kind: "returned"; readonly result: ReturnedValue }
+  | { readonly kind: "refused-input"; readonly failure: TaskFailure }
   | { readonly kind: "threw"; readonly failure: TaskFailure; readonly hints: FailureHints };
 
 /** An outcome with the memory that the runner uses afterwards. */

@@ -14,10 +14,10 @@ import { copyJson } from "../../base/values/json.ts";
 import { AttemptAbort } from "../../task/attempts/attempt-abort.ts";
 import { isolatedTask } from "../../task/attempts/attempt-here.ts";
 import { failureWithFields } from "../../task/attempts/error-fields.ts";
-import { parseWith } from "../../task/define/input.ts";
 import { isAgain, isRetryAt, isSnooze } from "../../task/define/outcome.ts";
 import { refusesRetry, resolveRetry } from "../../task/define/retry-policy.ts";
 import { runTask } from "../../task/define/run-task.ts";
+import { isRefusedInput, parseStoredInput } from "../../task/define/stored-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { type FailureHints, failureOf, hintsOf, invalidRetryAfter } from "../../task/failure.ts";
 import { inputOf, resultOf } from "../../task/read/task-payloads.ts";
@@ -97,11 +97,12 @@ async function outcomeOf(
     isolatedTask.id = call.id;
     task = await load(call);
     // The handler may change its input, from which its key is derived.
-    const input = await parseWith(task.input, `input of ${call.name}`, copyJson(call.input));
+    const input = await parseStoredInput(task.input, call.name, copyJson(call.input));
     const result = await runTask(task, input, context.of(call, abort));
     await context.streams.requireHandled();
     return { kind: "returned", result: returned(result, call) };
   } catch (error) {
+    if (isRefusedInput(error)) return { kind: "refused-input", failure: failureOf(error) };
     return judged(task, error);
   } finally {
     context.close();

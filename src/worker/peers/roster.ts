@@ -3,6 +3,7 @@
 import type { Clock } from "../../base/time/clock.ts";
 import { type FollowerSink, follow } from "../../coordination/follower.ts";
 import type { Entry, Store, WatchBatch } from "../../store/store.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
 import { nameOfKey, WORKERS_RANGE } from "../../task/keys/keyspace.ts";
 import { takesFrom } from "../../task/keys/names.ts";
 import { readOr } from "../../task/read/task-reader.ts";
@@ -59,6 +60,16 @@ export class Roster implements FollowerSink {
   /** Whether a live worker takes from the queue. */
   isServed(queue: string): boolean {
     return [...this.#workers.values()].some(({ record }) => takesFrom(record.queues, queue));
+  }
+
+  /** Whether a live worker that could run this task has another release than this worker. */
+  hasOtherRelease({ ready, position }: Attempt): boolean {
+    const own = this.#workers.get(this.#self)?.record;
+    if (!own) return false;
+    return [...this.#workers.values()].some(
+      ({ record: { release, kinds, queues } }) =>
+        release !== own.release && kinds.includes(ready.name) && takesFrom(queues, position.queue),
+    );
   }
 
   /** The workers by id. The map follows their changes. */

@@ -30,6 +30,7 @@ import { readSpec, specAtHand } from "./attempt-spec.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
 import { lateReturn } from "./late-return.ts";
 import { noteExit } from "./program-end.ts";
+import type { DeployDeps } from "./rolling-deploy.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
 import { startOver } from "./start-over.ts";
 import {
@@ -49,7 +50,11 @@ import {
 } from "./verdict.ts";
 
 /** What the stages need of their worker. */
-export interface StagesDeps extends AttemptRunDeps, JudgingDeps, Pick<StepsWorker, "rehearsal"> {
+export interface StagesDeps
+  extends AttemptRunDeps,
+    JudgingDeps,
+    DeployDeps,
+    Pick<StepsWorker, "rehearsal"> {
   readonly host: Host;
   readonly resultBytesMax: BytesMax;
   readonly permits: Pick<PermitView, "late">;

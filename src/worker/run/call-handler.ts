@@ -1,6 +1,6 @@
 import { copyJson } from "../../base/values/json.ts";
-import { parseWith } from "../../task/define/input.ts";
 import { runTask } from "../../task/define/run-task.ts";
+import { parseStoredInput } from "../../task/define/stored-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { hookAtOrAbove } from "../../task/keys/hook-names.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
@@ -18,7 +18,7 @@ export function checkedInput(
 ): unknown {
   if (hookOf) return { ...(copyJson(hookOf) as object), input };
   // The inputs of a chunk are checked one by one, each before its call.
-  return task.input && !chunk ? parseWith(task.input, `input of ${name}`, input) : input;
+  return task.input && !chunk ? parseStoredInput(task.input, name, input) : input;
 }
 
 /** Calls a task's handler. A chunk calls it once per input, and a test once per replay. */

@@ -66,6 +66,7 @@ import { storeForSteps } from "./missing-key.ts";
 import { OutcomeRecorder, type OutcomeRecorderDeps } from "./outcome-recorder.ts";
 import { patienceOf, playsCanvas } from "./patience.ts";
 import { keepLateEnd } from "./program-end.ts";
+import { withDeployBackoff } from "./rolling-deploy.ts";
 import { Suspicion } from "./strays.ts";
 import { stepOutcome, unfinishedOutcome } from "./thrown-outcome.ts";
 import { needsResults } from "./undo-attempt.ts";
@@ -341,7 +342,7 @@ export class Executor {
   }
 
   #record(run: AttemptRun, outcome: Outcome): Promise<boolean> {
-    run.recorded ??= this.#commit(run, outcome);
+    run.recorded ??= this.#commit(run, withDeployBackoff(run.attempt, this.#deps, outcome));
     return run.recorded;
   }
 

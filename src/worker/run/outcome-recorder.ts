@@ -27,7 +27,6 @@ import {
   unstartedParts,
 } from "../../broker/moves/permits.ts";
 import { givesBack } from "../../broker/moves/take.ts";
-import { lacksKey } from "../../broker/moves/wait-again.ts";
 import { sweepUnkept } from "../../broker/sweep-entries.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -54,6 +53,7 @@ import { toRunning } from "../../task/records/next-state.ts";
 import type { RetentionRecord, SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import type { AttemptEnding } from "../../task/records/statistics.ts";
+import { CODE_FIX, isRoutinePause, OTHER_RELEASE } from "../../task/steps/paused.ts";
 import type { RecentOutcomes } from "../peers/recent-outcomes.ts";
 import type { StepNews } from "../steps/step-news.ts";
 import type { PermitView } from "../take/limits/permit-view.ts";
@@ -264,13 +264,20 @@ export class OutcomeRecorder {
     const ending = endingOf(outcome);
     const [{ name }, { queue }] = [ready, position];
     book?.note({ name, queue, ranMs, lastedMs: lastedMs(run, ending, endedAt), ...waited }, ending);
-    const end = successOrFailure(outcome);
+    const routine = isRoutine(outcome, endedAt - (state.pausedAt ?? endedAt));
+    const end = routine ? undefined : successOrFailure(outcome);
     if (end) this.#deps.recent?.note(spec ?? ready, run.agentCalls?.facts?.agent, end, endedAt);
     const failure = "error" in outcome ? outcome.error : undefined;
     ended?.({ outcome: ending, ...waited, ...(failure && { error: rebuildError(failure) }) });
-    if (outcome.kind === "snoozed" && outcome.pausedBy && !lacksKey(outcome)) {
+    if (outcome.kind === "snoozed" && outcome.pausedBy && outcome.waitsFor === CODE_FIX) {
       const { delayMs, pausedBy } = outcome;
-      publish("etask:task:paused", { id, name: ready.name, delayMs, failure: pausedBy });
+      publish("etask:task:paused", {
+        id,
+        name,
+        delayMs,
+        failure: pausedBy,
+        ...(routine && { routine }),
+      });
     }
     if (!hasListeners("etask:task:finished")) return;
     const late = ending === "timeout" ? { timedOut: true as const } : undefined;
@@ -397,6 +404,12 @@ function recorded(
 /** When a task could start for the first time. */
 function readyAt({ dueAt, createdAt }: SpecRecord): number {
   return dueAt ?? createdAt;
+}
+
+/** Whether a rolling deploy explains the outcome, so that it does not count against a release. */
+function isRoutine(outcome: Outcome | { readonly kind: "cancelled" }, pausedMs: number): boolean {
+  if (outcome.kind !== "snoozed") return false;
+  return outcome.waitsFor === OTHER_RELEASE || isRoutinePause(outcome.pausedBy, pausedMs);
 }
 
 /** A failed try of a step and a replay that throws are failures, although they use no attempt. */

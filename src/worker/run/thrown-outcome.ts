@@ -11,6 +11,7 @@ import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { pauseAfter } from "../steps/engine/pause.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { AttemptRun } from "./attempt-run.ts";
+import { type DeployDeps, snoozeRefusedInput } from "./rolling-deploy.ts";
 import {
   type Judged,
   type JudgingDeps,
@@ -19,6 +20,8 @@ import {
   totalTimeoutVerdict,
   verdictOf,
 } from "./verdict.ts";
+
+type ThrownDeps = JudgingDeps & DeployDeps;
 
 /** Whether an attempt replays a workflow whose earlier attempts may have recorded steps. */
 export function isReplay({ attempt, spec, batch, workflow }: AttemptRun): boolean {
@@ -52,15 +55,16 @@ export function replayOf(run: AttemptRun): Workflow | undefined {
 const GIVEN_BACK: ReadonlySet<AbortReason> = new Set(["lease-lost", "shutdown", "preempted"]);
 
 /** The outcome of an attempt whose handler has thrown, or was not called. */
-export function unfinishedOutcome(run: AttemptRun, deps: JudgingDeps, thrown: unknown): Outcome {
+export function unfinishedOutcome(run: AttemptRun, deps: ThrownDeps, thrown: unknown): Outcome {
   if (run.aborted !== undefined && GIVEN_BACK.has(run.aborted)) return { kind: "released" };
   if (run.cancelRequest) return { kind: "cancelled", cancel: cancelFacts(run.cancelRequest) };
   if (run.overall) return totalTimeoutVerdict(judgedNow(run, deps));
-  return verdictOf(judgedNow(run, deps), thrown, run.aborted === "timeout");
+  const snoozed = snoozeRefusedInput(run, deps, thrown);
+  return snoozed ?? verdictOf(judgedNow(run, deps), thrown, run.aborted === "timeout");
 }
 
 /** The outcome of an attempt that has thrown `error`. A misuse of steps replaces the error. */
-export function thrownOutcome(run: AttemptRun, deps: JudgingDeps, error: unknown): Outcome {
+export function thrownOutcome(run: AttemptRun, deps: ThrownDeps, error: unknown): Outcome {
   const outcome = unfinishedOutcome(run, deps, run.workflow?.misuse ?? error);
   if (outcome.kind === "failed") run.workflow?.failedBy(error);
   return outcome;
@@ -69,7 +73,7 @@ export function thrownOutcome(run: AttemptRun, deps: JudgingDeps, error: unknown
 /** Like {@link unfinishedOutcome}, for the function of a step or for one input of a chunk. */
 export function stepOutcome(
   run: AttemptRun,
-  deps: JudgingDeps,
+  deps: ThrownDeps,
   end: unknown,
   step: NonNullable<Judged["step"]>,
 ): Outcome {
@@ -77,6 +81,8 @@ export function stepOutcome(
   // Rule 11: neither a cancel nor `totalTimeout` stops an undo.
   const goesOn = timedOut || (step.isUndo && !GIVEN_BACK.has(run.aborted as AbortReason));
   if (run.aborted !== undefined && !goesOn) return unfinishedOutcome(run, deps, end);
+  const snoozed = snoozeRefusedInput(run, deps, end);
+  if (snoozed) return snoozed;
   // A function is timed by itself; the inputs of a chunk share the attempt's time.
   return stepVerdict({ ...judgedNow(run, deps), step }, end, timedOut && run.spec?.chunk === true);
 }

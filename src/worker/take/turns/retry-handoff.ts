@@ -12,13 +12,15 @@
  *
  * A workflow may wake before the next try of its failed step is due. This worker leaves such a
  * wake-up to the others only if the workflow may stay awake until that try.
+ *
+ * A worker that has paused a task leaves every try to the others while that pause lasts. Otherwise
+ * two workers of an old release would pass the task back and forth, beside one that can run it.
  */
 
 import { remember } from "../../../base/collections/remember.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
-import { lacksKey } from "../../../broker/moves/wait-again.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { Attempt } from "../../../task/attempts/attempt.ts";
 import type { Turns } from "./turns.ts";
@@ -50,6 +52,8 @@ interface FailedAttempt {
   readonly attempt: number;
   /** When the next try of a workflow's step is due; 0 for the retry of a whole task. */
   readonly dueAt: number;
+  /** The attempt has paused the task, or refused its input. */
+  readonly isPause: boolean;
   /** Set when the task is first seen ready. */
   wait?: Wait;
 }
@@ -58,8 +62,8 @@ interface FailedAttempt {
 interface Wait {
   readonly revision: Revision;
   readonly since: number;
-  /** It has begun before the retry was due, so the retry may have a later entry. */
-  readonly isEarly: boolean;
+  /** A later entry is left to the others too: the retry was not due yet, or the task is paused. */
+  readonly repeats: boolean;
 }
 
 /** The tasks whose last attempt has failed in one worker. */
@@ -76,29 +80,31 @@ export class RetryHandoff {
 
   /** Notes how an attempt ends. Call it before the commit, which may make the retry ready. */
   ending({ id, state: { attempt } }: Attempt, outcome: Outcome): void {
+    const isPause = outcome.kind === "snoozed" && outcome.pausedBy !== undefined;
     const note = (count: number, dueAt = 0) =>
-      remember(this.#failures, id, { attempt: count, dueAt }, FAILURES_MAX);
+      remember(this.#failures, id, { attempt: count, dueAt, isPause }, FAILURES_MAX);
     if (outcome.kind === "retry") note(attempt);
     else if (outcome.kind === "asleep" && outcome.failing) {
       // A sleep uses no attempt. If no step has failed in this one, an earlier note still holds.
       if (outcome.retryAt !== undefined) note(attempt - 1, outcome.retryAt);
-    } else if (lacksKey(outcome)) note(attempt - 1);
+    } else if (isPause) note(attempt - 1);
     else this.#failures.delete(id);
   }
 
   /** For how long this worker leaves the task to the others before it asks again; 0: not at all. */
   waitMs(entry: ReadyEntry, place: "shard" | "head"): number {
-    const { id, attempt } = entry.record;
+    const { id, attempt, pausedAt } = entry.record;
     const failure = attempt === undefined ? undefined : this.#failures.get(id);
     if (!failure || failure.attempt !== attempt || !this.#deps.turns.hasPeerFor(entry)) return 0;
+    if (failure.isPause && pausedAt === undefined) return 0;
     const { clock, awakeMs, turns } = this.#deps;
     if (clock.now() + awakeMs < failure.dueAt) return 0;
     const now = clock.monotonic();
     const { modRevision: revision } = entry;
-    if (!failure.wait || (failure.wait.isEarly && revision !== failure.wait.revision)) {
+    if (!failure.wait || (failure.wait.repeats && revision !== failure.wait.revision)) {
       if (place === "head" && now < this.#peersFullUntil) return 0;
-      const isEarly = clock.now() < failure.dueAt;
-      failure.wait = { revision, since: now, isEarly };
+      const repeats = failure.isPause || clock.now() < failure.dueAt;
+      failure.wait = { revision, since: now, repeats };
       if (place === "shard") this.#announce(now);
     }
     const hasRoom = turns.hasPeerWithRoom(entry);
@@ -109,7 +115,7 @@ export class RetryHandoff {
       if (place === "head") turns.wakeAt(now + ms);
       return ms;
     }
-    if (!failure.wait.isEarly) this.#failures.delete(id);
+    if (!failure.wait.repeats) this.#failures.delete(id);
     if (place === "head") this.#peersFullUntil = now + FULL_MS;
     return 0;
   }

@@ -1,0 +1,59 @@
+/**
+ * A worker that starts may bring the code for which paused workflows wait, so it ends their
+ * backoff. It passes over `paused/` once, which is one empty read if nothing is paused.
+ */
+
+import { pause, type Runtime } from "../base/async/loop.ts";
+import { promotePart } from "../broker/moves/promote.ts";
+import { commitEach } from "../coordination/commit-bulk.ts";
+import { readBounded } from "../store/bounded-reads.ts";
+import type { Part } from "../store/part.ts";
+import { pagesOf } from "../store/range.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
+import type { RunnableTasks } from "../task/define/registry.ts";
+import { troubleRange } from "../task/keys/keyspace.ts";
+import { takesFrom } from "../task/keys/names.ts";
+import { readOr, readTask } from "../task/read/task-reader.ts";
+import { waitsForFix } from "../task/records/current.ts";
+import { decodeDue } from "../task/records/decode.ts";
+import { positionOf } from "../task/records/position.ts";
+import { REPLAY_BACKOFF_MS_MAX } from "../task/steps/paused.ts";
+
+const WAKES_PER_SECOND = 100;
+
+interface WakeDeps {
+  readonly store: Store;
+  readonly runtime: Runtime;
+  readonly registry: Pick<RunnableTasks, "find">;
+  readonly options: { readonly queues: readonly string[] };
+}
+
+/** Makes the paused workflows that this worker can run ready, each at most once. */
+export async function wakePaused(deps: WakeDeps, signal: AbortSignal): Promise<void> {
+  const { store, runtime } = deps;
+  // Only an operator can have set a later time.
+  const range = troubleRange("paused", 0, runtime.clock.now() + REPLAY_BACKOFF_MS_MAX);
+  let startRevision: Revision | undefined;
+  for await (const page of pagesOf(store, range, { limit: WAKES_PER_SECOND })) {
+    const since = startRevision ?? page.revision;
+    startRevision = since;
+    const entries = page.entries.filter(({ modRevision }) => modRevision <= since);
+    const found = await readBounded(store, entries, (entry, store) =>
+      wakeParts({ ...deps, store }, entry),
+    );
+    const parts = found.flat();
+    if (parts.length > 0) await commitEach(store, parts);
+    if (page.more) await pause(runtime, (1_000 * parts.length) / WAKES_PER_SECOND, signal);
+    if (signal.aborted) return;
+  }
+}
+
+async function wakeParts(deps: WakeDeps, entry: Entry): Promise<Part[]> {
+  const { store, runtime, registry, options } = deps;
+  const listed = readOr(entry, decodeDue);
+  if (!listed || !registry.find(listed.name)) return [];
+  const task = await readTask(store, listed.id);
+  if (!task || !waitsForFix(task.state)) return [];
+  if (!takesFrom(options.queues, positionOf(task.spec, task.state).queue)) return [];
+  return [promotePart(entry, task, runtime.clock.now())];
+}
