@@ -147,3 +147,12 @@ test("a large commit may not read much, so a bulk call joins large tasks in piec
   const handles = await job.delayMany(Array(101).fill(""), options);
   expect(handles.map(({ created }) => created)).toEqual([...Array(100).fill(false), true]);
 }, 120_000);
+
+test("a refused part is listed once, since each read and write searches that list", async () => {
+  const url = newStoreIn(server().url);
+  await using _installed = await openDriverAt(url);
+  const schema = new URL(url).searchParams.get("schema");
+  const threePresent = "'{0,0,0}', '{a,b,c}', '{1,1,1}', '{0,0,0}'";
+  const apply = `${schema}.apply(${threePresent}, '{}', '{}', '{0}', '{a}', '{1}', '{null}')`;
+  expect(await server().sql(`select refused from ${apply}`)).toEqual([{ refused: [0] }]);
+});

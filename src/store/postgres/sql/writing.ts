@@ -242,7 +242,7 @@ begin
   revision := ${s}.write_if(judged, guard_keys[1:], guard_kinds[1:], guard_revisions[1:],
     write_keys, write_values, write_leases);
   if revision is null then
-    select array_agg(g.part) into refused
+    select array_agg(distinct g.part) into refused
     from (select unnest(guard_parts) as part, unnest(guard_keys) as key,
         unnest(guard_kinds) as kind, unnest(guard_revisions) as number) g
       left join lateral (select created, modified from ${s}.entries where key = g.key offset 0) e
