@@ -10,6 +10,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { pause, type Runtime } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { remember } from "../../base/collections/remember.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { wake, wakeAfter } from "../../broker/moves/wake.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Store } from "../../store/store.ts";
@@ -32,6 +33,11 @@ interface Sleeper {
   readonly since: number;
 }
 
+/** Monotonic time that includes what a test has skipped. */
+function elapsedMs(clock: Clock): number {
+  return clock.uptime?.() ?? clock.monotonic();
+}
+
 /** The handlers that one worker has abandoned when their tasks went to sleep. */
 export class AbandonedHandlers {
   readonly #deps: { readonly store: Store; readonly runtime: Runtime; giveUp: AbortSignal };
@@ -44,7 +50,7 @@ export class AbandonedHandlers {
 
   /** Notes that the task of this attempt goes to sleep. */
   note({ id, state: { worker, takenAt } }: Attempt): void {
-    const since = this.#deps.runtime.clock.monotonic();
+    const since = elapsedMs(this.#deps.runtime.clock);
     remember(this.#recent, id, { worker, takenAt, since }, RECENT_MAX);
   }
 
@@ -73,7 +79,8 @@ export class AbandonedHandlers {
     const { store, runtime } = this.#deps;
     const { clock } = runtime;
     const now = clock.monotonic();
-    const recent = [...this.#recent].filter(([, { since }]) => since + RECENT_MS >= now).reverse();
+    const oldest = elapsedMs(clock) - RECENT_MS;
+    const recent = [...this.#recent].filter(([, { since }]) => since >= oldest).reverse();
     this.#recent.clear();
     if (recent.length === 0) return;
     const woken = inLanes(recent, async ([id, sleeper]) => {

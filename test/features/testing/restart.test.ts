@@ -1,0 +1,31 @@
+/** A deploy in a test has the outcome of a real one. */
+import { expect, test } from "vitest";
+import { defineTask } from "../../../src/index.ts";
+import { type TestApp, testApp } from "../../../src/testing/index.ts";
+
+function orderOf(hasAudit: boolean, did: string[]) {
+  return defineTask({
+    name: "order",
+    async run(_: undefined, ctx) {
+      if (hasAudit) await ctx.step("audit", () => did.push("audit"));
+      await ctx.step("charge", () => did.push("charge"), { undo: () => did.push("refund") });
+      await ctx.sleep("packing", "3d");
+    },
+  });
+}
+
+test.each<[string, (t: TestApp) => Promise<void>, string[]]>([
+  ["a skipped day", (t) => t.skip("1d"), ["charge"]],
+  ["70 s that have passed", (t) => t.clock.advance("70s"), ["charge"]],
+  ["50 skipped seconds", (t) => t.skip("50s"), ["charge", "audit"]],
+])("restart: only recent sleepers wake; after %s", async (_, wait, expected) => {
+  const did: string[] = [];
+  const order = orderOf(false, did);
+  await using t = await testApp({ tasks: [order], logger: false });
+  await order.delay(undefined);
+  await t.skip();
+  await wait(t);
+  await t.restart({ tasks: [orderOf(true, did)] });
+  await t.skip("1h");
+  expect(did).toEqual(expected);
+});
