@@ -193,7 +193,7 @@ export interface TaskSteps {
    * tasks, maps and callbacks, unless the handler also waits for them elsewhere.
    */
   race<const Parts extends readonly unknown[]>(parts: Parts): Promise<Awaited<Parts[number]>>;
-  /** Sleeps for a duration or until a time, at most 10 years. */
+  /** Sleeps for a duration or until a time, at most 10 years. A negative duration is due now. */
   sleep(name: string, time: Duration | Instant): Promise<void>;
   /**
    * Waits for a signal and returns its value, `true` if it has none; `undefined` if the timeout

@@ -2,7 +2,12 @@
 
 import { InvalidOptionsError } from "../../../base/errors.ts";
 import { type Instant, instantMs } from "../../../base/time/date.ts";
-import { type Duration, durationMs, TEN_YEARS_MS } from "../../../base/time/duration.ts";
+import {
+  type Duration,
+  durationMs,
+  parseDuration,
+  TEN_YEARS_MS,
+} from "../../../base/time/duration.ts";
 import {
   requireBoolean,
   requireKnownKeys,
@@ -303,7 +308,16 @@ function warnMsOf({ warnAfter }: Pick<SignalOptions, "warnAfter">): number | und
 }
 
 function timeoutAt(now: number, timeout: Duration | undefined): number | undefined {
-  return timeout === undefined ? undefined : now + durationMs("timeout", timeout, 0, TEN_YEARS_MS);
+  return timeout === undefined ? undefined : now + waitMs("timeout", timeout);
+}
+
+/** A negative duration, as from `deadline - ctx.now()`, is due now. */
+function waitMs(option: string, given: Duration): number {
+  const isNegative =
+    typeof given === "string"
+      ? given.startsWith("-") && parseDuration(given.slice(1)) !== undefined
+      : Number.isFinite(given) && given < 0;
+  return isNegative ? 0 : durationMs(option, given, 0, TEN_YEARS_MS);
 }
 
 /** The undo in the options of a step. It is checked now, long before it is needed. */
@@ -394,7 +408,7 @@ function dueOf(time: Duration | Instant, now: number): number {
   if (typeof time === "number" && time > TEN_YEARS_MS) {
     throw misused("A number is read as a duration, so pass a point in time as a Date", time);
   }
-  if (!isInstant) return now + durationMs("time", time as Duration, 0, TEN_YEARS_MS);
+  if (!isInstant) return now + waitMs("time", time as Duration);
   const until = instantMs("time", time);
   if (until <= now + TEN_YEARS_MS) return until;
   throw new InvalidOptionsError("A task can sleep for at most 10 years.");
