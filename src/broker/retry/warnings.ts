@@ -47,6 +47,7 @@ export function retryWarnings(decision: StepsDecision, path: readonly string[]):
     aboutHandledFailures,
     aboutRepeatedWork,
     aboutNewAnswers,
+    aboutFixedHandler,
   ];
   return kinds.flatMap((warn) => warn(decision, path));
 }
@@ -191,7 +192,7 @@ function aboutHandledFailures(decision: StepsDecision, path: readonly string[]):
         "because no step's failure ended the workflow. Check that no later step did that work.",
     );
   }
-  if (fallback && keptFailures.length > 0 && hasOwnError(run)) {
+  if (fallback && keptFailures.length > 0 && mayNeedNewResults(run)) {
     warnings.push(
       `The retry keeps the handled failures of ${list(keptFailures)}, so the handler may throw ` +
         `the same error. To rerun them, retry from ${shown(neededFrom(decision, path))}.`,
@@ -224,6 +225,18 @@ function aboutRepeatedWork(decision: StepsDecision, path: readonly string[]): st
   return warnings;
 }
 
+/** Misuse is fixed by changing the handler's steps, and the plan cannot see the new code. */
+function aboutFixedHandler({ run, keeps }: StepsDecision, path: readonly string[]): string[] {
+  if (run.error?.code !== "STEP_MISUSED") return [];
+  const done = keeps.filter((key) => hasDoneWork(run, key));
+  if (done.length === 0) return [];
+  return [
+    `The retry keeps ${quotedNames(namesInPlan(run, done, path))} only if the fixed handler ` +
+      "still uses the same step names. Check that the fix renames no finished step, and does not " +
+      "return again() before one: that step would run a second time.",
+  ];
+}
+
 function isMap({ records }: EndedRun, key: string): boolean {
   return records.get(key)?.record.kind === "tasks";
 }
@@ -233,13 +246,18 @@ function hasOwnError({ error }: EndedRun): boolean {
   return error !== undefined && error.code !== "STEP_FAILED";
 }
 
+/** Misuse needs a fix of the handler, so repeating a step would not help. */
+function mayNeedNewResults(run: EndedRun): boolean {
+  return hasOwnError(run) && run.error?.code !== "STEP_MISUSED";
+}
+
 /**
  * For a handler that threw its own error: the first failure that stays, or else the last wait if
  * that timed out, or else the last step.
  */
 export function neededFrom(decision: StepsDecision, path: readonly string[]): string | undefined {
   const { run, fallback, keptFailures, keeps } = decision;
-  if (!fallback || !hasOwnError(run)) return undefined;
+  if (!fallback || !mayNeedNewResults(run)) return undefined;
   const lost = new Set(racesIn(run.records).flatMap((race) => race.lost));
   const ended = stepsOfRun(run).filter((key) => !lost.has(key) && endOfStep(run, key));
   const wait = ended.findLast((key) => run.records.get(key)?.record.kind === "signal");

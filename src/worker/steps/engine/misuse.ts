@@ -36,7 +36,8 @@ export function changed(
   if (kind === is.kind && !isOther) return undefined;
   return new StepMisusedError(
     `The step ${name} was recorded as ${KINDS[kind](of)} but is now ${KINDS[is.kind](is.of)}. ` +
-      "Rename the step, then retry the task.",
+      "Roll back, or keep the old step for older workflows with ctx.since, then retry the task. " +
+      "Under a new name alone, the step would run a second time.",
   );
 }
 
@@ -57,7 +58,8 @@ export function misuseBy(
 function sameName(name: string): StepMisusedError {
   return new StepMisusedError(
     `There are two steps named ${name}. Give each step its own name; for ctx.run, ctx.map and ` +
-      'ctx.waitFor use the option "as", as in { as: "page-7" }.',
+      'ctx.waitFor use the option "as", as in { as: "page-7" }. Keep the name of the first ' +
+      "one, or workflows that have finished it will run it again.",
   );
 }
 
@@ -145,7 +147,8 @@ export function tooMany(name: string, passed: number): StepMisusedError {
   const left = passed === 0 ? "" : `, and no longer calls ${passed} of the recorded steps`;
   return new StepMisusedError(
     `A task can have at most ${STEPS_MAX} steps. The handler calls one more, ${name}${left}. ` +
-      "To go on without the earlier steps, return again(input).",
+      "To go on, return again(input) in place of that step, with an input that says where to " +
+      "continue. Returning it earlier would repeat the steps after that point.",
   );
 }
 
