@@ -27,6 +27,7 @@ import { readJournal } from "../task/steps/step-record.ts";
 import { REHEARSAL, type Rehearsal } from "../worker/steps/rehearsal.ts";
 import { HandlerIo } from "./handler-io.ts";
 import { requireRealTimers } from "./real-timers.ts";
+import { RepeatedEnqueues } from "./repeated-enqueues.ts";
 import { StuckTest, whyAwaited } from "./stuck-test.ts";
 import { testInbox } from "./test-inbox.ts";
 import { TimeSkipper } from "./time-skipper.ts";
@@ -63,6 +64,7 @@ interface TestDeps {
   readonly apps: App[];
   readonly time: TimeSkipper;
   readonly stuck: StuckTest;
+  readonly enqueues: RepeatedEnqueues;
 }
 
 /** An app in a test; see {@link testApp}. */
@@ -73,17 +75,19 @@ export class TestApp implements AsyncDisposable {
   readonly #apps: App[];
   readonly #time: TimeSkipper;
   readonly #stuck: StuckTest;
+  readonly #enqueues: RepeatedEnqueues;
   readonly #open: OpenTest;
   #options: TestDeps["options"];
 
   /** @internal Use {@link testApp}. */
-  constructor({ options, clock, store, apps, time, stuck }: TestDeps) {
+  constructor({ options, clock, store, apps, time, stuck, enqueues }: TestDeps) {
     this.clock = clock;
     this.#options = options;
     this.#store = store;
     this.#apps = apps;
     this.#time = time;
     this.#stuck = stuck;
+    this.#enqueues = enqueues;
     this.#open = {
       store,
       clock,
@@ -120,7 +124,7 @@ export class TestApp implements AsyncDisposable {
     this.#time.failures.workerStopped();
     this.#options = { ...this.#options, ...changes };
     this.#time.app = app;
-    await startWorker(this.#time, worker, "app" in this.#options);
+    await startWorker(this.#time, this.#enqueues, worker, "app" in this.#options);
   }
 
   /**
@@ -212,6 +216,7 @@ export class TestApp implements AsyncDisposable {
   /** Closes the app and all that belongs to it. Handlers have a second to end. Idempotent. */
   async close(): Promise<void> {
     this.#stuck.close();
+    this.#enqueues.close();
     const guests = await Promise.allSettled(this.#open.guests.values());
     const apps = guests.flatMap((guest) => (guest.status === "fulfilled" ? [guest.value] : []));
     await this.#time.close([...this.#apps, ...apps]).finally(() => OPEN_TESTS.delete(this.#open));
@@ -262,12 +267,13 @@ export async function testApp(options: TestAppOptions): Promise<TestApp> {
     time.changed();
     stuck.changed();
   };
-  t = new TestApp({ options: given, clock, store, apps, time, stuck });
+  const enqueues = new RepeatedEnqueues();
+  t = new TestApp({ options: given, clock, store, apps, time, stuck, enqueues });
   try {
     // Also for an app whose Beat runs elsewhere: here is nobody else to make delayed tasks ready.
     // It declares nothing, because it outlasts `deploy`.
     app.addBeat().start();
-    await startWorker(time, worker, "app" in given);
+    await startWorker(time, enqueues, worker, "app" in given);
     return t;
   } catch (error) {
     await t.close();
@@ -290,11 +296,12 @@ function withDefinition(options: TestDeps["options"]): TestDeps["options"] {
 /** Handlers are replayed after each step, as they may be anywhere, unless they stay `awake`. */
 async function startWorker(
   { app, failures }: TimeSkipper,
+  enqueues: RepeatedEnqueues,
   given: TestAppOptions["worker"],
   loadsLazily: boolean,
 ): Promise<void> {
   if (given === false || app.registry.runnable.names.length === 0) return;
-  const rehearsed = rehearsal(!given?.awake, (error) => failures.add(error));
+  const rehearsed = rehearsal(!given?.awake, enqueues, (error) => failures.add(error));
   const options = { awake: 0, ...given, [REHEARSAL]: { ...rehearsed, loadsLazily } };
   await app.createWorker(options).start();
 }
@@ -344,13 +351,17 @@ const EVERY_STEP_MAX = 100;
 const AWAKE_MS = 1_000;
 
 /** How the worker of a test treats handlers; `replays`: after every step. */
-function rehearsal(replays: boolean, fail: Rehearsal["fail"]): Rehearsal {
+function rehearsal(
+  replays: boolean,
+  enqueues: RepeatedEnqueues,
+  fail: Rehearsal["fail"],
+): Rehearsal {
   return {
     fail,
     // Each worker has its own, because the code may change with a restart.
     ...(replays && { traces: new Map() }),
     replays: (steps, before) => replays && (steps <= EVERY_STEP_MAX || steps >= 2 * before),
     awakeMs: (steps) => (steps > EVERY_STEP_MAX ? AWAKE_MS : 0),
-    observe: () => new HandlerIo(),
+    observe: (call) => enqueues.observe(call, new HandlerIo()),
   };
 }

@@ -268,6 +268,13 @@ export interface Events {
   "etask:task:loser-continues": { id: string; name: string };
   /** A workflow nears its limit of steps. Reported once for each round. */
   "etask:task:many-steps": { id: string; name: string; steps: number; limit: number };
+  /**
+   * Two validations of a workflow's stored input differ in `field`, such as `input.id`. A worker
+   * reports each task type once.
+   */
+  "etask:task:input-changed": { id: string; name: string; field: string };
+  /** In `testApp`: a replay has enqueued a task of the type `enqueued` again, outside of a step. */
+  "etask:task:enqueue-repeated": { id: string; name: string; enqueued: string };
   /** This Beat ended a task: it expired, exceeded its total time, or ignored a cancel. */
   "etask:task:overdue": { id: string; state: string; why: string };
   /** A thread or process for isolated tasks was started; `runner` is its id. */

@@ -219,7 +219,18 @@ export const LOG_LINES: {
   "etask:task:many-steps": [
     "warn",
     "a workflow nears its limit of steps, and fails if it exceeds it; to continue a loop without " +
-      "the earlier steps, return again(input)",
+      "the earlier steps, return again(input), but not at a point that a running workflow has " +
+      "passed, because it would repeat the steps after that point",
+  ],
+  "etask:task:input-changed": ({ name, field }) => [
+    "warn",
+    `the schema of ${name} returns a different ${field} in each validation, so a replay gets a ` +
+      "different input; generate the value in the caller or in a step",
+  ],
+  "etask:task:enqueue-repeated": ({ name, enqueued }) => [
+    "warn",
+    `the workflow ${name} enqueues ${enqueued} outside of a step, so each replay enqueues it ` +
+      "again; move the call into ctx.step",
   ],
   "etask:task:overdue": ["warn", "a task was ended because it missed a deadline"],
   "etask:runner:started": ["debug", "a runner for isolated tasks started"],

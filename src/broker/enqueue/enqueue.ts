@@ -21,6 +21,7 @@ import { removingKey } from "../../task/keys/step-keys.ts";
 import { expectedEntry, firstEntry } from "../../task/records/index-entries.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { claimAddition } from "../moves/claim-part.ts";
+import { ENQUEUE_OBSERVER } from "./enqueue-observer.ts";
 
 const HAS_ROOM = keyAbsent(ADMISSION_KEY);
 const SIGNAL_AGAIN = "Repeating the call is safe only if it has a signalId.";
@@ -158,6 +159,7 @@ export class EnqueuedTally {
 
   /** Counts one task, if the event has listeners. */
   add({ name, queue }: SpecRecord, { created }: EnqueueReceipt): void {
+    ENQUEUE_OBSERVER.getStore()?.(name, created);
     if (!hasListeners("etask:task:enqueued")) return;
     const how = created ? "created" : "joined";
     const before = this.#kind;

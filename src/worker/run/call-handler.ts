@@ -3,10 +3,12 @@ import { runTask } from "../../task/define/run-task.ts";
 import { parseStoredInput } from "../../task/define/stored-input.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { hookAtOrAbove } from "../../task/keys/hook-names.ts";
+import { hasSteps } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { runChunk } from "../steps/map/chunk.ts";
 import { requireNoHook } from "../steps/map/chunk-hook.ts";
 import type { Rehearsal } from "../steps/rehearsal.ts";
+import { runOf } from "../steps/replay-check.ts";
 import type { AttemptContext } from "./attempt-context.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 
@@ -60,7 +62,9 @@ export function callHandler(
   return new Promise((resolve, reject) => {
     const play = (given: unknown) => {
       const own = context;
-      const observed = rehearsal.observe();
+      const isReplay = own !== first || hasSteps(run.attempt.state);
+      const runKey = runOf({ spec, attempt: run.attempt });
+      const observed = rehearsal.observe({ spec, runKey, isReplay });
       const again = () => {
         observed.end();
         run.replays();

@@ -49,6 +49,7 @@ import type { CancelRecord } from "../../task/records/records.ts";
 import type { PendingCancel } from "../peers/inbox.ts";
 import { AttemptSteps } from "../steps/attempt-steps.ts";
 import { AwakeHandlers } from "../steps/awake-handlers.ts";
+import { InputCheck } from "../steps/input-check.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
 import type { PermitView } from "../take/limits/permit-view.ts";
 import { NO_SLOT, type SlotHandle } from "../take/slot-handle.ts";
@@ -102,6 +103,7 @@ export class Executor {
   hasLeftTasks = false;
   readonly #deps: ExecutorDeps;
   readonly #outcomes: OutcomeRecorder;
+  readonly #inputCheck: InputCheck;
   readonly #running = new LinkedList<AttemptRun>();
   /** The attempts that have ended while their handlers go on. */
   readonly #outliving = new Set<AttemptRun>();
@@ -125,6 +127,7 @@ export class Executor {
     this.keyWaits = new KeyWaits(given.runtime.clock);
     this.#deps = deps;
     this.#outcomes = new OutcomeRecorder(deps);
+    this.#inputCheck = new InputCheck(deps.rehearsal !== undefined);
     this.awake = new AwakeHandlers(deps.slots);
     this.abandonedHandlers = new AbandonedHandlers(deps);
   }
@@ -273,7 +276,8 @@ export class Executor {
     const next = this.#nextSequence ?? createIdSource({ now: () => 1 }, this.#deps.runtime.random);
     this.#nextSequence = next;
     this.abandonedHandlers.forget(run.attempt.id);
-    return new AttemptSteps({ ...this.#deps, awake: this.awake }, run, {
+    const worker = { ...this.#deps, awake: this.awake, inputCheck: this.#inputCheck };
+    return new AttemptSteps(worker, run, {
       store: storeForSteps(run, this.#deps, this.keyWaits),
       isStrict: (replayOptionOf(run.task).replay ?? this.#deps.replay) === "strict",
       patienceMs: patienceOf(run, this.#deps),

@@ -7,6 +7,8 @@
  * by then. So the last report is always stored, and none is written after the outcome. Until the
  * handler reports progress, the progress may come from its steps (`steps/step-progress.ts`).
  *
+ * An answer to a signal does not wait for the period: it flushes the reports before it.
+ *
  * The record also says what a workflow waits for while it is awake. No outcome includes that.
  *
  * While the store is unavailable, a report is kept and retried after the next period. If the store
@@ -36,6 +38,9 @@ const PERIOD_MS = 250;
 /** An agent call that is shorter than this gets no extra write to name its agent. */
 const CALL_MS = 1_000;
 
+/** Commits a record, and resolves to whether it was stored. */
+type Commit = (record: ProgressRecord) => Promise<boolean>;
+
 /** Writes the progress of one attempt. */
 export class ProgressReporter {
   readonly #store: Store;
@@ -46,13 +51,17 @@ export class ProgressReporter {
   /** Whether the handler has reported progress itself. */
   #own = false;
   #isAnew = false;
-  #confirmed: ProgressRecord | undefined;
+  /** The report that has yet to be stored. */
+  #pending: ProgressRecord | undefined;
+  /** How many new reports the handler has made, and how many of them the stored one covers. */
+  #reports = 0;
+  #storedReports = 0;
   #awake: AwakeRecord | undefined;
   /** The wait that the store has; `null` while that is unknown. */
   #storedAwake: AwakeRecord | undefined | null;
-  /** The report in the last confirmed write. Unlike `#confirmed`, it is never from a replay. */
+  /** The report in the last confirmed write. */
   #stored: ProgressRecord | undefined;
-  #writing = false;
+  #writing: Promise<void> | undefined;
   #cancelTimer: CancelTimer | undefined;
   #closed = false;
   #agent: string | undefined;
@@ -71,13 +80,18 @@ export class ProgressReporter {
     if (this.#closed) return;
     this.#own ||= percent !== undefined;
     this.#isAnew &&= percent === undefined;
+    const unstored = this.#storedReports < this.#reports ? this.#pending : undefined;
     this.#note({
       percent: clampPercent(percent ?? this.#latest?.percent ?? 0),
       ...(!this.#own && { bySteps: 1 }),
       ...(detail !== undefined && { detail }),
     });
-    if (isNotified) this.#confirmed = this.#latest;
-    else this.#writeSoon();
+    if (isNotified) {
+      this.#pending = unstored;
+      return;
+    }
+    this.#reports += 1;
+    this.#writeSoon();
   }
 
   /**
@@ -137,24 +151,50 @@ export class ProgressReporter {
     this.#isAnew = true;
   }
 
+  /**
+   * Stores the handler's reports so far, even if the attempt ends meanwhile; `undefined` if they
+   * are stored. `commit` must add the fence, and retry while the store is unavailable.
+   */
+  flush(commit: (write: Write) => Promise<unknown>): Promise<void> | undefined {
+    const wanted = this.#reports;
+    const isStored = () => this.#storedReports >= wanted;
+    const flush = async () => {
+      // A write that is under way could otherwise overwrite the newer report.
+      while (this.#writing && !isStored()) await this.#writing;
+      if (isStored()) return;
+      await this.#write(async (record) => {
+        await commit(progressWrite(this.#held.attempt.id, record));
+        return true;
+      });
+    };
+    return isStored() ? undefined : flush();
+  }
+
   /** Stops writing. Returns the write that the outcome must include, if any. */
   close(): readonly Write[] {
     this.#closed = true;
     this.#cancelTimer?.();
     this.#cancelCall?.();
-    const latest = this.#latest;
-    if (latest === undefined || latest === this.#confirmed || latest.silent) return [];
-    return [progressWrite(this.#held.attempt.id, latest)];
+    const pending = this.#pending;
+    if (pending === undefined || pending.silent) return [];
+    return [progressWrite(this.#held.attempt.id, pending)];
   }
 
   #note(report: Omit<ProgressRecord, "attempt" | "at" | "agent">): void {
     const { attempt } = this.#held.attempt.state;
     const agent = this.#agent === undefined ? undefined : { agent: this.#agent };
     this.#latest = { ...report, ...agent, attempt, at: this.#runtime.clock.now() };
+    this.#pending = this.#latest;
   }
 
   #writeSoon(): void {
-    if (!this.#writing && this.#cancelTimer === undefined) this.#write();
+    if (this.#closed || this.#writing || this.#cancelTimer) return;
+    if (!this.#pending && this.#awake === this.#storedAwake) return;
+    this.#cancelTimer = this.#runtime.clock.after(PERIOD_MS, () => {
+      this.#cancelTimer = undefined;
+      this.#writeSoon();
+    });
+    void this.#write((record) => this.#commitOnce(record));
   }
 
   /** The attempt has lost its task, so the store would refuse all further writes. */
@@ -164,32 +204,34 @@ export class ProgressReporter {
     this.#onStale();
   }
 
-  async #write(): Promise<void> {
-    const [latest, awake] = [this.#latest, this.#awake];
-    const fresh = latest === this.#confirmed ? undefined : latest;
-    if (this.#closed || (!fresh && awake === this.#storedAwake)) return;
+  #write(commit: Commit): Promise<void> {
+    const done = () => {
+      this.#writing = undefined;
+      this.#writeSoon();
+    };
+    // If the store is unavailable, the report is kept and written after the next period.
+    this.#writing = this.#save(commit).then(done, done);
+    return this.#writing;
+  }
+
+  async #save(commit: Commit): Promise<void> {
+    const [pending, awake, reports] = [this.#pending, this.#awake, this.#reports];
     if (awake !== this.#storedAwake) this.#storedAwake = null;
-    this.#writing = true;
-    this.#cancelTimer = this.#runtime.clock.after(PERIOD_MS, () => {
-      this.#cancelTimer = undefined;
-      if (!this.#writing) this.#write();
-    });
-    try {
-      const report = fresh ?? this.#stored ?? (await this.#readStored());
-      const { attempt } = this.#held;
-      const { awake: _earlier, ...own } = report;
-      const part = progressPart(attempt, awake ? { ...own, awake } : own);
-      const [result] = await this.#store.commit([part]);
-      if (result?.applied) {
-        this.#confirmed = fresh ?? this.#confirmed;
-        this.#stored = report;
-        this.#storedAwake = awake;
-      } else if (!this.#closed && (await this.#held.lostBy(attempt))) this.#lose();
-    } catch {
-      // The store is unavailable: the report is kept and written after the next period.
-    }
-    this.#writing = false;
-    if (this.#cancelTimer === undefined) this.#write();
+    const report = pending ?? this.#stored ?? (await this.#readStored());
+    const { awake: _earlier, ...own } = report;
+    if (!(await commit(awake ? { ...own, awake } : own))) return;
+    if (this.#pending === pending) this.#pending = undefined;
+    this.#stored = report;
+    this.#storedAwake = awake;
+    this.#storedReports = reports;
+  }
+
+  async #commitOnce(record: ProgressRecord): Promise<boolean> {
+    const { attempt } = this.#held;
+    const [result] = await this.#store.commit([progressPart(attempt, record)]);
+    if (result?.applied) return true;
+    if (!this.#closed && (await this.#held.lostBy(attempt))) this.#lose();
+    return false;
   }
 
   /** The progress of earlier attempts, which a wait must not hide. */

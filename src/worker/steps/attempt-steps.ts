@@ -157,6 +157,7 @@ export class AttemptSteps implements StepsHost {
       workflow.onRequest = (step, input) => trace.add(step, input);
     }
     if (!isOver) this.workflow = workflow;
+    if (!isOver) this.#deps.inputCheck.begin(this.run.task, this.spec);
     if (isOver || this.isClosed) workflow.close(false);
     return workflow;
   }
@@ -179,6 +180,7 @@ export class AttemptSteps implements StepsHost {
     if (kind === "asleep" || kind === "succeeded") this.#checkReplay();
     if (kind !== "asleep") this.#deps.rehearsal?.traces?.delete(this.attempt.id);
     this.workflow?.close(false);
+    if (this.workflow) this.#deps.inputCheck.compare(this.run.task, this.spec);
     this.slot.close();
     this.rehearsed?.call.end();
     const { journal } = this;

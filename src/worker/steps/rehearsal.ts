@@ -1,4 +1,5 @@
 /** How `testApp` makes a worker replay handlers more often than it would in production. */
+import type { SpecRecord } from "../../task/records/records.ts";
 import type { CallTrace } from "./replay-check.ts";
 
 /** The key of a {@link Rehearsal} among the options of a worker. */
@@ -17,7 +18,16 @@ export interface Rehearsal {
   /** How long it stays awake while nothing changes, at least. */
   awakeMs(steps: number): number;
   /** Starts to observe one call of a handler. */
-  observe(): ObservedCall;
+  observe(call: HandlerCall): ObservedCall;
+}
+
+/** One call of a handler. */
+export interface HandlerCall {
+  readonly spec: SpecRecord;
+  /** The same for a call and its replays. */
+  readonly runKey: string;
+  /** An earlier call has used steps. */
+  readonly isReplay: boolean;
 }
 
 /** One call of a handler whose own I/O is observed. */

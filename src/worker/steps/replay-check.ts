@@ -41,7 +41,7 @@ export class CallTrace {
   /** The error for the first difference. Both calls must have ended, or wait only for steps. */
   differenceFrom(earlier: CallTrace): StepMisusedError | undefined {
     const { host } = this.#flow;
-    if (runOf(this.#flow) !== runOf(earlier.#flow)) return undefined;
+    if (runOf(host) !== runOf(earlier.#flow.host)) return undefined;
     const [difference] = this.#differences(earlier);
     if (difference === undefined) return undefined;
     return new StepMisusedError(
@@ -69,8 +69,8 @@ export class CallTrace {
   }
 }
 
-/** Another attempt, round or manual retry may take another path. */
-function runOf({ host: { spec, attempt } }: Workflow): string {
+/** The same for a call and its replays. Another attempt, round or retry may take another path. */
+export function runOf({ spec, attempt }: Pick<Workflow["host"], "spec" | "attempt">): string {
   return [spec.createdAt, spec.round, attempt.state.generation, attempt.state.attempt].join();
 }
 

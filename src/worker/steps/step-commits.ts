@@ -47,6 +47,7 @@ export class StepCommits implements HostCommits {
   readonly #cancelKeys: readonly string[];
   #hasUndo = false;
   #marking: Promise<unknown> | undefined;
+  #progressFlushed: Promise<void> | undefined;
 
   constructor(worker: StepsWorker, run: StepsRun) {
     this.#deps = worker;
@@ -61,12 +62,20 @@ export class StepCommits implements HostCommits {
     this.#hasUndo = true;
   }
 
+  flushProgress(): void {
+    this.#progressFlushed = this.#run.output.progress.flush(async (write) => {
+      const part = { guards: [], writes: [write], witness: write.key };
+      return (await this.#held(part, this.#send)) ?? this.#lose();
+    });
+  }
+
   lostBy(attempt: Attempt): Promise<boolean> {
     return this.#run.lostBy(attempt);
   }
 
   /** @throws AttemptStaleError (`ATTEMPT_STALE`) if the attempt has lost its task. */
   async commit(part: Part): Promise<Revision> {
+    if (this.#progressFlushed) await this.#progressFlushed;
     return (await this.#held(part, (held) => this.#unlessCancelled(held))) ?? this.#lose();
   }
 

@@ -1,9 +1,11 @@
 /** What `attempt-steps.ts` needs of an attempt and of its worker. */
 
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
+import type { Write } from "../../store/part.ts";
 import type { EncodedStore } from "../../store/views.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { Coder } from "../../task/codec/coder.ts";
+import type { RegisteredTask } from "../../task/define/task.ts";
 import type { AbortReason } from "../../task/failure.ts";
 import type {
   CancelRecord,
@@ -19,6 +21,7 @@ import type { TakenBatches } from "../take/taken-batches.ts";
 import type { AwakeHandlers } from "./awake-handlers.ts";
 import type { HostStreams, StepsDeps } from "./engine/host.ts";
 import type { AwakeWait } from "./engine/waits.ts";
+import type { InputCheck } from "./input-check.ts";
 import type { Rehearsal } from "./rehearsal.ts";
 import type { StepNews } from "./step-news.ts";
 
@@ -26,6 +29,12 @@ import type { StepNews } from "./step-news.ts";
 export interface StepsRun {
   readonly attempt: Attempt;
   readonly spec: SpecRecord | undefined;
+  readonly task: RegisteredTask | undefined;
+  readonly output: {
+    readonly progress: {
+      flush(commit: (write: Write) => Promise<unknown>): Promise<void> | undefined;
+    };
+  };
   readonly signal: AbortSignal;
   readonly aborted: AbortReason | undefined;
   readonly cancelRequest: CancelRecord | undefined;
@@ -57,6 +66,7 @@ export interface StepsWorker extends Omit<StepsDeps, "store"> {
   readonly epoch: { readonly ended: AbortSignal };
   readonly takenBatches: TakenBatches;
   readonly awake: AwakeHandlers;
+  readonly inputCheck: InputCheck;
   readonly news: StepNews;
   readonly settings: Pick<QueueSettings, "of">;
   readonly permits: Pick<PermitView, "budgetsOf" | "chargeTry" | "unchargedTry" | "note">;

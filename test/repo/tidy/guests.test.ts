@@ -99,6 +99,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "tags",
   ],
   broker: [
+    "enqueue/enqueue-observer",
     "limits/limit-view",
     "limits/over-budget",
     "moves/accepted-value",
