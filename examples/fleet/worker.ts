@@ -2,7 +2,12 @@
 import { createApp } from "etask";
 import { nightly, tasks } from "./tasks.ts";
 
-await using app = await createApp({ tasks, schedules: [nightly], beat: { leaseTtl: "2s" } });
+await using app = await createApp({
+  tasks,
+  replay: "strict",
+  schedules: [nightly],
+  beat: { leaseTtl: "2s" },
+});
 const worker = app.createWorker({
   concurrency: 10,
   drain: "1s",

@@ -23,7 +23,8 @@ export const greet = defineTask({
 });
 
 // The one definition for your program, "etask worker --app" and testApp({ app }).
-export const app = createApp({ tasks: [greet] });
+// Strict replay pauses a workflow if a deploy would make it repeat or skip a step.
+export const app = createApp({ tasks: [greet], replay: "strict" });
 `;
 }
 

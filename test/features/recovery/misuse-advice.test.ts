@@ -86,3 +86,26 @@ test.for<[string, StartsOver]>([
   await t.until(task.result());
   expect(sent).toEqual(Array.from({ length: 1_003 }, (_, user) => user));
 });
+
+test("misuse advice: with strict replay, a fix that starts over too early pauses", async () => {
+  const sent: number[] = [];
+  const mailerOf = (perRound: number) =>
+    defineTask({
+      name: "mailer",
+      async run(first: number, ctx) {
+        for (let user = first; user < 4; user += 1) {
+          if (user - first === perRound) return again(user);
+          await ctx.step(`mail ${user % 3}`, () => sent.push(user));
+        }
+        return "done";
+      },
+    });
+  const mailer = mailerOf(10);
+  await using t = await testApp({ tasks: [mailer], replay: "strict", logger: false });
+  const task = await mailer.delay(0);
+  await expect(t.until(task.result())).rejects.toThrow("two steps named");
+  await t.restart({ tasks: [mailerOf(2)] });
+  await t.app.tasks.retry(task.id);
+  await expect(t.skip("1m")).rejects.toMatchObject({ code: "REPLAY_DIVERGED" });
+  expect(sent).toEqual([0, 1, 2]);
+});

@@ -1,6 +1,6 @@
 /** A deploy in a test has the outcome of a real one. */
 import { expect, test } from "vitest";
-import { defineTask } from "../../../src/index.ts";
+import { createApp, defineTask } from "../../../src/index.ts";
 import { type TestApp, testApp } from "../../../src/testing/index.ts";
 
 function orderOf(hasAudit: boolean, did: string[]) {
@@ -28,4 +28,32 @@ test.each<[string, (t: TestApp) => Promise<void>, string[]]>([
   await t.restart({ tasks: [orderOf(true, did)] });
   await t.skip("1h");
   expect(did).toEqual(expected);
+});
+
+test("restart: a step that hides a refund fails the test, and a rollback refunds", async () => {
+  const did: string[] = [];
+  const order = orderOf(false, did);
+  await using t = await testApp({ tasks: [order], logger: false });
+  const { id } = await order.delay(undefined);
+  await t.skip("1d");
+  await t.restart({ tasks: [orderOf(true, did)] });
+  await t.skip("1h");
+  await t.app.tasks.cancel(id);
+  await expect(t.skip("10m")).rejects.toMatchObject({ code: "REPLAY_DIVERGED" });
+  await t.restart({ tasks: [order] });
+  await t.skip("10m");
+  expect(did).toEqual(["charge", "refund"]);
+});
+
+test.each(["testApp", "createApp"])("restart: strict replay as an option of %s", async (where) => {
+  const did: string[] = [];
+  const order = orderOf(false, did);
+  const options = { tasks: [order], replay: "strict", logger: false } as const;
+  await using app = await createApp({ ...options, store: "memory:" });
+  await using t = await testApp(where === "testApp" ? options : { app });
+  await order.delay(undefined);
+  await t.skip("1d");
+  await t.restart({ tasks: [orderOf(true, did)] });
+  await expect(t.skip("3d")).rejects.toMatchObject({ code: "REPLAY_DIVERGED" });
+  expect(did).toEqual(["charge"]);
 });
