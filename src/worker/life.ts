@@ -165,9 +165,7 @@ export class Incarnation {
     this.#status = this.#createStatusReporter();
     this.#tasks = withCanvas(registry);
     const takenBatches = new TakenBatches(worker);
-    this.#book = options.statistics
-      ? new MinuteStatistics(store, deps.runtime, worker, options.release)
-      : undefined;
+    this.#book = options.statistics ? this.#createStatistics() : undefined;
     this.#recent = options.statistics ? this.#createRecentOutcomes() : undefined;
     const giveUp = AbortSignal.any([deps.giveUp, this.#giveUp.signal]);
     // Each outcome that waits for the store adds a listener; Node warns of a leak after ten.
@@ -293,6 +291,11 @@ export class Incarnation {
       cancelWanted: (id, cancelRequest) => this.#executor.cancel(id, cancelRequest),
       runs: (id) => this.#executor.runs(id),
     });
+  }
+
+  #createStatistics(): MinuteStatistics {
+    const { store, runtime, options } = this.#deps;
+    return new MinuteStatistics(store, runtime, this.worker, options.release);
   }
 
   #createRecentOutcomes(): RecentOutcomes {
