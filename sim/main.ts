@@ -10,6 +10,8 @@
  * slow and fails. With `--tags`, their tasks have tags. `--hooks` runs tasks with `onFailed`
  * (`hooks/`), and `--large` gives some tasks of the usual plans inputs that etcd would refuse.
  *
+ * `--deploys` runs two versions of random workflows side by side (`deploys/`).
+ *
  * With `--restores`, the store of any of these worlds returns to an earlier state (`restores/`).
  *
  * `--cluster` runs up to 24 workers (`cluster/`). With one seed, `--timeline MS` prints the commits
@@ -24,6 +26,8 @@ import { readOptions } from "../test/support/program-options.ts";
 import { openBundle } from "./bundle.ts";
 import { clusterPlanOf } from "./cluster/random-plan.ts";
 import { clusterText, costText, timelineOf } from "./cluster/report.ts";
+import { storyOf } from "./deploys/deploy-check.ts";
+import { versionsText } from "./deploys/run-deploys.ts";
 import { MUTATIONS } from "./mutations/mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { findingText } from "./oracle/finding.ts";
@@ -58,6 +62,7 @@ const { values, number } = readOptions(import.meta.url, {
   requests: { type: "boolean", default: false },
   hooks: { type: "boolean", default: false },
   replace: { type: "boolean", default: false },
+  deploys: { type: "boolean", default: false },
   cluster: { type: "boolean", default: false },
   timeline: { type: "string" },
   worker: { type: "string" },
@@ -72,6 +77,7 @@ const { values, number } = readOptions(import.meta.url, {
 const MODES = [
   "cluster",
   "replace",
+  "deploys",
   "fleet",
   "hooks",
   "requests",
@@ -130,6 +136,7 @@ async function one(seed: number): Promise<void> {
   const report = other ?? (await runPlan(planFor(seed, values)));
   say(`seed ${seed} at ${commit()}: ${report.events} events, digest ${report.digest}`);
   if (values.cluster) tellCluster(seed, report);
+  if (values.deploys) for (const line of versionsText(seed)) say(`  ${line}`);
   if (report.findings.length === 0) {
     say("Nothing was found.");
     return;
@@ -148,7 +155,8 @@ function tell({ findings, trace }: Omit<Report, "plan">): void {
   if (!first) return;
   say(findingText(first));
   if (values.cluster && values.timeline !== undefined) return;
-  for (const line of trace.last(LINES, first.subject, "incident:", "peace")) say(`  ${line}`);
+  const subject = values.deploys ? storyOf(first.subject) : first.subject;
+  for (const line of trace.last(LINES, subject, "incident:", "peace")) say(`  ${line}`);
 }
 
 function tellCluster(seed: number, report: Omit<Report, "plan">): void {

@@ -1,6 +1,7 @@
 /** Runs some seeds and sums their results. */
 
 import { runCluster } from "./cluster/run-cluster.ts";
+import { runDeploys } from "./deploys/run-deploys.ts";
 import { runFleet } from "./fleet/run-fleet.ts";
 import { runHooks } from "./hooks/run-hooks.ts";
 import { findingText } from "./oracle/finding.ts";
@@ -28,6 +29,8 @@ export interface SeedsTask extends WorldOptions {
   readonly hooks?: boolean;
   /** Run worlds with `unique.replace` instead. */
   readonly replace?: boolean;
+  /** Run workflows whose code changes instead. */
+  readonly deploys?: boolean;
   /** Run clusters of many workers instead. */
   readonly cluster?: boolean;
   /** Give all processes of the usual plans a codec. */
@@ -44,6 +47,7 @@ export function otherWorld(
 ): ((seed: number, options: WorldOptions) => Promise<Counts>) | undefined {
   if (modes.cluster) return runCluster;
   if (modes.replace) return runReplace;
+  if (modes.deploys) return runDeploys;
   if (modes.fleet) return runFleet;
   if (modes.hooks) return runHooks;
   return modes.requests ? runRequests : undefined;

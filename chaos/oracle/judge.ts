@@ -1,6 +1,7 @@
 /** Checks a run by everything that is known of it: the history, the journals, and what is left. */
 import type {
   ClusterInvariant,
+  DeployInvariant,
   Finding,
   HookInvariant,
   Invariant,
@@ -179,6 +180,7 @@ type CommonInvariant = Exclude<
   | "V1"
   | OperatorInvariant
   | SagaInvariant
+  | DeployInvariant
   | RequestInvariant
   | ClusterInvariant
   | ReplaceInvariant

@@ -9,13 +9,13 @@ import type { BaseTask } from "../../src/task/define/task.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
-import { FAULTS, NO_FAULTS } from "../network/faults.ts";
+import { NO_FAULTS } from "../network/faults.ts";
 import { Network } from "../network/network.ts";
 import { restoresOf, type WorldOptions } from "../restores/plan.ts";
 import { Restores } from "../restores/restores.ts";
 import { Actor, type Role, type SimLife } from "../world/actor.ts";
-import { Incidents } from "../world/incidents.ts";
 import { Ledger } from "../world/ledger.ts";
+import { planFaults } from "../world/random-faults.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { HookCheck } from "./hook-check.ts";
 import { ORDERED, tasksOf } from "./tasks.ts";
@@ -23,7 +23,6 @@ import { ORDERED, tasksOf } from "./tasks.ts";
 const CALLS_MS = 8_000;
 const WAIT_MS_MAX = 600_000;
 const IDS = ["t0", "t1", "t2", "t3", "t4", "t5"];
-const ACCIDENTS = ["kill", "kill", "restart", "pause", "cut off", "outage", "end a lease"] as const;
 const OPTIONS = [
   {},
   {},
@@ -67,7 +66,7 @@ export async function runHooks(
   const hasFailed = () => check.findings.length > 0;
   // The workers publish their definitions first.
   await scheduler.run(1_000, hasFailed);
-  if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"));
+  if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), CALLS_MS);
   const chance = chanceFor(seed, "calls");
   for (let count = 0; count < 120; count += 1) {
     scheduler.after(chance.between(0, CALLS_MS), () => {
@@ -106,22 +105,4 @@ function call({ tasks }: App, customer: BaseTask, chance: Chance): Promise<unkno
     () => tasks.cancel(chance.pick(["loop", "customer"])),
     () => tasks.enqueue("sync", null, { unique: { key: "shop", replace: true } }),
   ])();
-}
-
-function planFaults(network: Network, actors: readonly Actor[], chance: Chance): void {
-  const { scheduler } = network;
-  const faults = FAULTS.filter(() => chance.happens(0.3));
-  const rates = faults.map((fault) => [fault, chance.between(0, 0.05)]);
-  network.rates = { ...NO_FAULTS, ...Object.fromEntries(rates) };
-  const incidents = new Incidents(
-    network,
-    new Map(actors.map((each) => [each.name, each])),
-    chance,
-  );
-  for (let count = 1 + chance.below(4); count > 0; count -= 1) {
-    const ms = chance.pick([200, 2_000, 7_000]);
-    const incident = { kind: chance.pick(ACCIDENTS), actor: chance.pick(actors).name, ms };
-    const happen = () => incidents.happen({ ...incident, at: scheduler.now });
-    scheduler.after(chance.between(0, CALLS_MS), happen);
-  }
 }

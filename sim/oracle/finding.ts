@@ -59,6 +59,7 @@ export type Invariant =
   | "A21"
   | RequestInvariant
   | HookInvariant
+  | DeployInvariant
   | ReplaceInvariant
   | ClusterInvariant
   | RestoreInvariant
@@ -82,6 +83,9 @@ export type RestoreInvariant = `E${1 | 2 | 3 | 4 | 5 | 6}`;
 
 /** The same in `sim/hooks`. */
 export type HookInvariant = `H${1 | 2 | 3 | 4 | 5}`;
+
+/** The same in `sim/deploys`. */
+export type DeployInvariant = `D${1 | 2 | 3 | 4 | 5 | 6}`;
 
 /** A violation of an invariant. */
 export interface Finding {

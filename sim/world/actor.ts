@@ -43,6 +43,8 @@ export interface ActorWorld {
   readonly declares?: boolean;
   /** Whether they define sagas, whose budgets need the newer layout of the store. */
   readonly sagas?: boolean;
+  /** Whether handlers differ between lives. Otherwise three of four seeds replay strictly. */
+  readonly changesCode?: boolean;
   /** The codec of each life, if there is one. */
   codecOf?(life: SimLife): Codec | undefined;
   /** Other tasks than the usual ones, and what to do with each new app. */
@@ -90,6 +92,10 @@ function usualTasks({ process, clock }: SimLife, world: ActorWorld): BaseTask[] 
     ...(defineFlows(clock, around, ledger.hears.bind(ledger), plain) as BaseTask[]),
     ...(sagas ? defineSagas(clock, ledger, around) : []),
   ];
+}
+
+function replayOf({ seed, changesCode }: ActorWorld): { replay?: "strict" } {
+  return !changesCode && chanceFor(seed, "replay").happens(0.75) ? { replay: "strict" } : {};
 }
 
 const RETRY_MS = 500;
@@ -157,7 +163,7 @@ export class Actor {
       const isLarge = network.storage.limits.valueBytesMax === SCALED_LIMITS.valueBytesMax;
       const options = { store, tasks, clock, random, beat, codec, logger: false } as const;
       const large = isLarge && { payloadBytesMax: SCALED_PAYLOAD_BYTES };
-      this.#app = await createApp({ ...options, ...large });
+      this.#app = await createApp({ ...options, ...large, ...replayOf(this.#with) });
       program?.opened(this.#app);
       this.#worker = role.kind === "worker" ? this.#app.createWorker(role.options) : undefined;
       await this.#worker?.start();

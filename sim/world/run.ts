@@ -420,7 +420,11 @@ function calmFrom({ rates, incidents, restores }: Plan): number {
  * An error that a loop survives must come from an unavailable store. A bug in the program, or a
  * request that the store refuses for good, is a finding.
  */
-export function noteErrors(world: Pick<World, "fail">): Disposable {
+export function noteErrors(
+  world: Pick<World, "fail">,
+  /** Only in a world whose handlers change, which judges divergences itself. */
+  deploys?: { warns(id: string, step: string): void },
+): Disposable {
   const failed = (event: unknown) => {
     const { loop, error } = event as Events["etask:loop:failed"];
     const passes = isEtaskError(error) && !["STORE_DENIED", "INVALID_COMMIT"].includes(error.code);
@@ -433,17 +437,23 @@ export function noteErrors(world: Pick<World, "fail">): Disposable {
     const { id } = event as Events["etask:task:woken-late"];
     world.fail("W4", id, "the Beat says that it was forgotten");
   };
-  // No handler's code changes here.
   const passed = (event: unknown) => {
     const { id, step } = event as Events["etask:task:step-passed-by"];
-    world.fail("W3", id, `it no longer requests its step ${step}`);
+    if (deploys) deploys.warns(id, step);
+    else world.fail("W3", id, `it no longer requests its step ${step}`);
   };
+  const paused = (event: unknown) => {
+    const { id, failure } = event as Events["etask:task:paused"];
+    if (!deploys && failure.code === "REPLAY_DIVERGED") world.fail("D1", id, failure.message);
+  };
+  subscribe("etask:task:paused", paused);
   subscribe("etask:loop:failed", failed);
   subscribe("etask:task:step-passed-by", passed);
   subscribe("etask:task:woken-late", forgotten);
   process.on("unhandledRejection", unhandled);
   return {
     [Symbol.dispose]: () => {
+      unsubscribe("etask:task:paused", paused);
       unsubscribe("etask:loop:failed", failed);
       unsubscribe("etask:task:step-passed-by", passed);
       unsubscribe("etask:task:woken-late", forgotten);

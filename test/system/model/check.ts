@@ -170,7 +170,8 @@ export async function check(
 ): Promise<Verdict> {
   const { program, setting } = await caseOf(seed, mode);
   const title = `seed ${seed}, mode ${mode}`;
-  if (setting !== undefined) return checkProgram(title, program, { ...setting, ...more });
+  const lenient = seed % 4 === 0 && { isLenient: true };
+  if (setting) return checkProgram(title, program, { ...setting, ...lenient, ...more });
   return { kind: "unfit", report: () => `${title}\n${textOf(program)}\nIt cannot be retried.` };
 }
 
@@ -216,6 +217,7 @@ export async function judge(
   // Another input repeats all laps, and a plan knows only the last one.
   const plan = setting.input && program.laps ? undefined : engine.plan;
   const differences = [
+    ...engine.divergences,
     ...model.violations,
     ...compare(judged(model), judged(engine), { timed: program.timed, crashAt }),
     ...(plan ? checkPlan(program, engine.lines, plan) : []),

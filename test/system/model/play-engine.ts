@@ -24,6 +24,8 @@ export interface Setting extends Fate {
   readonly awake: number;
   /** All processes have a codec, and each one encrypts with another key than the one before. */
   readonly encrypts?: boolean;
+  /** The apps do not have `replay: "strict"`. */
+  readonly isLenient?: boolean;
   /** The worker stops gracefully, and another one starts. */
   readonly stopAt?: number;
   /** From `from` on, the worker makes `skip` commits, and dies before or after the next. */
@@ -32,6 +34,8 @@ export interface Setting extends Fate {
 
 export interface Observation extends Course {
   readonly lines: readonly Line[];
+  /** The pauses for a divergence. No program may have one, not even an unjudged one. */
+  readonly divergences: readonly string[];
   /** The plan of the manual retry, if there was one. */
   readonly plan: RetryPlan | undefined;
 }
@@ -70,12 +74,14 @@ class Stage {
   plan: RetryPlan | undefined;
   readonly #world: World;
   readonly #timed: boolean;
+  readonly #replay: { readonly replay?: "strict" };
   readonly #keys: string[] | undefined;
   readonly #began: number;
   readonly #memory = new Map<string, number>();
   readonly #owners: Host["owners"];
 
-  constructor(world: World, { timed, notesIds }: Program, { encrypts }: Setting) {
+  constructor(world: World, { timed, notesIds }: Program, { encrypts, isLenient }: Setting) {
+    this.#replay = isLenient ? {} : { replay: "strict" };
     this.#keys = encrypts ? [KEY_A, KEY_B] : undefined;
     this.#owners = notesIds && new Map();
     this.#world = world;
@@ -138,7 +144,8 @@ class Stage {
     };
     const { child, all } = defineTasks(host, breaksAt);
     const codec = this.#keys && withKeys(...this.#keys.reverse());
-    const app = await this.#world.app(all, { store, ...codec, ...(!beat && { beat }) });
+    const options = { store, ...codec, ...this.#replay, ...(!beat && { beat }) };
+    const app = await this.#world.app(all, options);
     return { app, store, child, exit };
   }
 
@@ -275,7 +282,8 @@ export async function playEngine(
   }
   const patience = stage.now + (program.timed ? 2_000 : 300_000);
   while (!ended && stage.now < patience) await clock.advance(500);
-  const observation = { lines: [...stage.lines], plan: stage.plan, ...course() };
+  const { divergences } = stage.recorder;
+  const observation = { lines: [...stage.lines], plan: stage.plan, divergences, ...course() };
   for (const cancel of timers) cancel();
   first.store.trouble = undefined;
   first.store.away = false;

@@ -6,7 +6,8 @@
 import { fieldsIn } from "../../../src/base/values/json.ts";
 import type { WatchBatch } from "../../../src/store/store.ts";
 import { UNDO } from "../../../src/task/records/current.ts";
-import { isFinal, type TaskState } from "../../../src/task/records/state.ts";
+import { isFinal } from "../../../src/task/records/state.ts";
+import type { StateRecord } from "../../../src/task/records/state-record.ts";
 import { ownKey } from "../../../src/task/steps/forgotten-steps.ts";
 import type { RaceRecord } from "../../../src/task/steps/step-record.ts";
 import { Workflow } from "../../../src/worker/steps/engine/workflow.ts";
@@ -73,6 +74,8 @@ Workflow.prototype.deliver = function (this: Workflow, step, event) {
 /** Notes what happens in one world. */
 export class Recorder {
   readonly entries: Entry[] = [];
+  /** A line for each pause with `REPLAY_DIVERGED`. */
+  readonly divergences: string[] = [];
   /** Their code goes on in memory, which a killed process would not. */
   readonly deadWorkers = new Set<string | undefined>();
   readonly #clock: Clock;
@@ -142,7 +145,9 @@ export class Recorder {
     this.#rounds.set(id, round);
   }
 
-  #state(path: string, { state, undo }: { state: TaskState; undo?: number }): void {
+  #state(path: string, { state, undo, error }: StateRecord): void {
+    if (state === "scheduled" && error?.code === "REPLAY_DIVERGED")
+      this.divergences.push(`workflow${path} has diverged: ${error.message}`);
     if (path === "" && this.#hasEnded && !isFinal(state)) {
       this.#add("retry ");
       this.#renewed.add(path);

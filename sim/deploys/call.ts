@@ -1,0 +1,112 @@
+/**
+ * What one call of a handler has requested and received, as told by the handler itself.
+ *
+ * The engine compares stored positions. These checks read none: a point is the set of results that
+ * the handler had received, so two points in parallel branches may have no order. There the rules
+ * leave a choice, and the engine may pause or go on.
+ */
+import type { Version, Versioned } from "./changes.ts";
+import type { Statement } from "./program.ts";
+
+/** The names of the steps whose results or failures a handler has received. */
+export type Point = ReadonlySet<string>;
+
+/** A call of `ctx.step`, `ctx.run`, `ctx.map`, `ctx.sleep` or `ctx.since`. */
+export interface Request {
+  readonly statement: Extract<Statement, { name: string }>;
+  readonly point: Point;
+}
+
+/** A request that has left a record in the store. */
+export interface Recorded extends Request {
+  readonly version: Version;
+  /** All that its call had requested by then. */
+  readonly beside: ReadonlySet<string>;
+  /** Only its undo is recorded, which says that it has begun, but not of what kind it is. */
+  readonly isOnlyBegun: boolean;
+  /** The answer of a `ctx.since`. */
+  readonly isTrue: boolean;
+}
+
+/** One call of a handler. */
+export class Call {
+  readonly id: string;
+  readonly type: Versioned;
+  readonly version: Version;
+  /** The records of earlier calls, by name. */
+  readonly history: ReadonlyMap<string, Recorded>;
+  readonly requests: Map<string, Request> = new Map();
+  /** Absent while the handler runs, and if the failure of a step has ended it. */
+  end: { readonly by: "return" | "throw"; readonly point: Point } | undefined;
+  #point: Point = new Set();
+
+  constructor(id: string, type: Versioned, version: Version, history: Call["history"]) {
+    this.id = id;
+    this.type = type;
+    this.version = version;
+    this.history = new Map(history);
+  }
+
+  request(statement: Request["statement"]): void {
+    this.requests.set(statement.name, { statement, point: this.#point });
+  }
+
+  receive(name: string): void {
+    this.#point = new Set([...this.#point, name]);
+  }
+
+  endBy(by: "return" | "throw"): void {
+    this.end = { by, point: this.#point };
+  }
+
+  /** The recorded work that it has not requested. */
+  unrequested(): Recorded[] {
+    return this.#ignored().filter(({ statement }) => "effect" in statement);
+  }
+
+  /** The true answers of `ctx.since` for which it has not asked. */
+  unaskedMarkers(): Recorded[] {
+    return this.#ignored().filter(({ isTrue }) => isTrue);
+  }
+
+  /** Its steps, including sleeps, that have no record of their own. */
+  unrecorded(): Request[] {
+    return [...this.requests.values()].filter(
+      ({ statement: { is, name } }) =>
+        is !== "since" && (this.history.get(name)?.isOnlyBegun ?? true),
+    );
+  }
+
+  /** The name of work that it has requested with another kind than the recorded one. */
+  changedKind(): string | undefined {
+    return [...this.requests].find(([name, { statement }]) => {
+      const recorded = this.history.get(name);
+      return recorded && !recorded.isOnlyBegun && recorded.statement.is !== statement.is;
+    })?.[0];
+  }
+
+  /** Unrequested work that was surely requested at this point or after it. */
+  skippedAt(point: Point): string[] {
+    const skipped = this.unrequested().filter((work) =>
+      [...point].every((name) => work.point.has(name) || this.#isSleepInstead(name, work)),
+    );
+    return skipped.map(({ statement }) => statement.name);
+  }
+
+  /** Whether all unrequested work had surely ended before this point. */
+  isBeyondUnrequested(point: Point): boolean {
+    return this.unrequested().every(({ statement }) =>
+      [...point].some((name) => this.history.get(name)?.point.has(statement.name)),
+    );
+  }
+
+  /** A sleep of code that lacks the work does not take a workflow past that work. */
+  #isSleepInstead(name: string, work: Recorded): boolean {
+    if (this.requests.get(name)?.statement.is !== "sleep" || work.beside.has(name)) return false;
+    return !this.history.get(name)?.beside.has(work.statement.name);
+  }
+
+  #ignored(): Recorded[] {
+    return [...this.history.values()].filter(({ statement }) => !this.requests.has(statement.name));
+  }
+}

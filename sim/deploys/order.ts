@@ -1,0 +1,26 @@
+/** What the checks of deploys remember of one workflow. */
+import type { Call, Recorded } from "./call.ts";
+import type { Version } from "./changes.ts";
+
+/** One workflow, through all calls of its handler. */
+export class Order {
+  /** By the names of steps. */
+  readonly records: Map<string, Recorded> = new Map();
+  /** The steps and children whose success is stored. */
+  readonly succeeded: Set<string> = new Set();
+  /** Those whose undo is recorded, and those whose undo has run. */
+  readonly undoable: Set<string> = new Set();
+  readonly undone: Set<string> = new Set();
+  /** While it runs: the revision of its take, and the call that may write. */
+  takenAt: number | undefined;
+  call: Call | undefined;
+  /** The version that has paused it in its last attempt. */
+  pausedBy: Version | undefined;
+  isWarned = false;
+  isCancelled = false;
+
+  /** The successful work whose undo has not run. */
+  owedUndos(): string[] {
+    return [...this.undoable].filter((name) => this.succeeded.has(name) && !this.undone.has(name));
+  }
+}

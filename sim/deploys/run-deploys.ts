@@ -1,0 +1,159 @@
+/**
+ * Runs a world whose workflows have two versions. Its workers change between these one by one, in
+ * both directions. Odd seeds have faults of the store and of processes.
+ */
+import { type Chance, chanceFor } from "../engine/chance.ts";
+import { Scheduler } from "../engine/scheduler.ts";
+import { Trace } from "../engine/trace.ts";
+import { NO_FAULTS } from "../network/faults.ts";
+import { Network } from "../network/network.ts";
+import { restoresOf, type WorldOptions } from "../restores/plan.ts";
+import { Restores } from "../restores/restores.ts";
+import { Actor, type SimLife } from "../world/actor.ts";
+import { Ledger } from "../world/ledger.ts";
+import { planFaults } from "../world/random-faults.ts";
+import { measuresOf, noteErrors, type Report } from "../world/run.ts";
+import { type Version, type Versioned, versionedOf } from "./changes.ts";
+import { DeployCheck } from "./deploy-check.ts";
+import { blockText } from "./program.ts";
+import { tasksOf } from "./tasks.ts";
+
+const ORDERS_PER_TYPE = 2;
+const ORDERS_MS = 3_000;
+const DEPLOYS_MS = 6_000;
+/** Longer than the longest pause. */
+const SETTLE_MS_MAX = 400_000;
+/** A workflow may need one version to go on, and then the other for its undos. */
+const LAST_DEPLOYS = [1, 0, 1] as const;
+
+/** A worker whose code can be replaced. */
+interface Host {
+  readonly actor: Actor;
+  deploy(version: Version): void;
+}
+
+function typesOf(seed: number): Versioned[] {
+  const chance = chanceFor(seed, "programs");
+  return ["a", "b", "c"].map((name) => versionedOf(name, chance.happens(0.6), chance));
+}
+
+/** Both versions of each workflow of a seed, as lines. */
+export function versionsText(seed: number): string[] {
+  return typesOf(seed).flatMap(({ name, isStrict, versions }) =>
+    versions.map((block, at) => `${name}${isStrict ? ", strict" : ""}, ${at}: ${blockText(block)}`),
+  );
+}
+
+/** Runs the world of a seed and returns its report. */
+export async function runDeploys(
+  seed: number,
+  options: WorldOptions = {},
+): Promise<Omit<Report, "plan">> {
+  const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
+  const network = new Network(scheduler, chanceFor(seed, "network"));
+  const check = new DeployCheck(network);
+  using _errors = noteErrors(check, { warns: (id, step) => check.warns(id, step) });
+  network.listen((batch) => check.step(batch));
+  const types = typesOf(seed);
+  const hosts = ["w1", "w2"].map((name) => createHost(name, { seed, network, types, check }));
+  const program = () => ({ tasks: [], opened: () => {} });
+  const shared = { seed, network, ledger: new Ledger(), program, changesCode: true };
+  const user = new Actor(shared, "user", { kind: "beat" });
+  const actors = [user, ...hosts.map(({ actor }) => actor)];
+  if (options.restores) {
+    const world = { seed, network, victims: () => actors, fail: check.fail.bind(check) };
+    new Restores(world, restoresOf(seed, { from: 1_000, until: DEPLOYS_MS, mayRepeat: false }));
+  }
+  for (const actor of actors) actor.start();
+  const hasFailed = () => check.findings.length > 0;
+  // The workers publish their definitions first.
+  await scheduler.run(200, hasFailed);
+  if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), DEPLOYS_MS);
+  planOrders(user, { seed, network, types, check });
+  planDeploys(scheduler, hosts, chanceFor(seed, "deploys"));
+  await scheduler.run(scheduler.now + DEPLOYS_MS, hasFailed);
+  network.rates = NO_FAULTS;
+  await network.restores?.expectRescued(hasFailed);
+  for (const version of LAST_DEPLOYS) {
+    const until = scheduler.now + SETTLE_MS_MAX;
+    while (!hasFailed() && !check.isSettledUnder(version) && scheduler.now < until) {
+      for (const host of hosts) host.deploy(version);
+      await scheduler.run(scheduler.now + 250, hasFailed);
+    }
+  }
+  if (!hasFailed()) for (const id of check.open()) check.fail("I15", id, "no version ends it");
+  const { findings, takes, ends, played } = check;
+  const tasks = types.length * ORDERS_PER_TYPE;
+  return { ...measuresOf(scheduler, network, findings), played, tasks, takes, ends };
+}
+
+interface Scene {
+  readonly seed: number;
+  readonly network: Network;
+  readonly types: readonly Versioned[];
+  readonly check: DeployCheck;
+}
+
+function createHost(name: string, { seed, network, types, check }: Scene): Host {
+  let version: Version = 0;
+  // Restarts cause most of a world's events, so most workers change their code between two calls.
+  const restarts = chanceFor(seed, "restarts").happens(0.25);
+  const awake = chanceFor(seed, `${name} options`).pick([0, 0, 100, restarts ? 1_500 : 0]);
+  const options = {
+    concurrency: 4,
+    drain: 300,
+    leaseTtl: 6_000,
+    awake,
+    idle: false,
+    statistics: false,
+  } as const;
+  const program = ({ clock }: SimLife) => {
+    const first = version;
+    const versionNow = () => (restarts ? first : version);
+    return { tasks: tasksOf(types, versionNow, clock, check), opened: () => {} };
+  };
+  const world = { seed, network, ledger: new Ledger(), program, changesCode: true };
+  const actor = new Actor(world, name, {
+    kind: "worker",
+    beat: false,
+    get options() {
+      return { ...options, release: restarts ? `v${version}` : "any" };
+    },
+  });
+  const restart = () => {
+    actor.kill();
+    actor.start();
+  };
+  const deploy = (next: Version) => {
+    if (next === version) return;
+    version = next;
+    network.count(next === 1 ? "deploy" : "rollback");
+    if (restarts) actor.stop().then(() => actor.start(), restart);
+  };
+  return { actor, deploy };
+}
+
+function planOrders(user: Actor, { seed, network: { scheduler }, types, check }: Scene): void {
+  const chance = chanceFor(seed, "orders");
+  for (const { name } of types) {
+    for (let count = 0; count < ORDERS_PER_TYPE; count += 1) {
+      const id = `${name}${count}`;
+      const at = chance.between(0, ORDERS_MS);
+      scheduler.after(at, () => user.app?.tasks.enqueue(name, null, { id }).catch(() => {}));
+      if (!chance.happens(0.2)) continue;
+      scheduler.after(at + chance.between(0, DEPLOYS_MS - ORDERS_MS), () => {
+        check.cancels(id);
+        user.app?.tasks.cancel(id).catch(() => {});
+      });
+    }
+  }
+}
+
+/** Each worker gets the new version, and half of them lose it again. */
+function planDeploys(scheduler: Scheduler, hosts: readonly Host[], chance: Chance): void {
+  for (const host of hosts) {
+    const at = chance.between(0, ORDERS_MS);
+    scheduler.after(at, () => host.deploy(1));
+    if (chance.happens(0.5)) scheduler.after(chance.between(at, DEPLOYS_MS), () => host.deploy(0));
+  }
+}

@@ -1,0 +1,110 @@
+/** Runs one version of the random workflows, and tells the check what their handlers do. */
+import type { Clock } from "../../src/base/time/clock.ts";
+import type { TaskContext } from "../../src/task/define/context.ts";
+import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
+import { FinalError } from "../../src/task/failure.ts";
+import type { Call } from "./call.ts";
+import type { Version, Versioned } from "./changes.ts";
+import type { DeployCheck } from "./deploy-check.ts";
+import type { Block, Statement, Work } from "./program.ts";
+
+interface Running {
+  readonly ctx: TaskContext;
+  readonly call: Call;
+  readonly check: DeployCheck;
+  readonly clock: Clock;
+  readonly job: BaseTask<Work, void>;
+}
+
+const retry = { attempts: 2, delay: "300ms" } as const;
+
+/** The error of a `throw` statement. */
+class Bug extends Error {}
+
+/** The definitions for one life of a process. */
+export function tasksOf(
+  types: readonly Versioned[],
+  versionNow: () => Version,
+  clock: Clock,
+  check: DeployCheck,
+): BaseTask[] {
+  const job = defineTask({
+    name: "job",
+    retry,
+    run: (work: Work, ctx) => perform(work, ctx.attempt, clock),
+  });
+  const workflows = types.map((type) =>
+    defineTask({
+      name: type.name,
+      retry,
+      ...(type.isStrict && { replay: "strict" as const }),
+      run: async (_: null, ctx) => {
+        const version = versionNow();
+        const call = check.called(ctx, type, version);
+        try {
+          await runBlock(type.versions[version], { ctx, call, check, clock, job });
+          call.endBy("return");
+        } catch (error) {
+          if (error instanceof Bug) call.endBy("throw");
+          throw error;
+        }
+      },
+    }),
+  );
+  return [job, ...workflows] as BaseTask[];
+}
+
+async function perform({ ms, fails }: Work, attempt: number, clock: Clock): Promise<void> {
+  if (ms > 0) await clock.sleep(ms);
+  if (fails === "always") throw new FinalError("Never.");
+  if (fails === "once" && attempt === 1) throw new Error("Not yet.");
+}
+
+/** Resolves to whether the handler returns early. */
+async function runBlock(block: Block, running: Running): Promise<boolean> {
+  for (const statement of block) if (await runStatement(statement, running)) return true;
+  return false;
+}
+
+async function runStatement(statement: Statement, running: Running): Promise<boolean> {
+  const { ctx, call } = running;
+  switch (statement.is) {
+    case "return":
+      return true;
+    case "throw":
+      throw new Bug("A bad deploy.");
+    case "all":
+      await Promise.all(statement.branches.map((branch) => runBlock(branch, running)));
+      return false;
+    case "try":
+      return runBlock(statement.body, running).catch(async (error) => {
+        await runStatement(statement.refund, running);
+        if (statement.rethrows) throw error;
+        return false;
+      });
+    case "since":
+      call.request(statement);
+      return runBlock(ctx.since(statement.name) ? statement.fresh : statement.old, running);
+    default:
+      call.request(statement);
+      try {
+        if (statement.is === "sleep") await ctx.sleep(statement.name, statement.ms);
+        else await requestWork(statement, running);
+        return false;
+      } finally {
+        call.receive(statement.name);
+      }
+  }
+}
+
+function requestWork(work: Work, { ctx, call, check, clock, job }: Running): Promise<unknown> {
+  const { is, name, hasUndo } = work;
+  const undo = hasUndo && { undo: () => check.undoes(call, name) };
+  if (is === "map") return ctx.map(job, [work, work], { as: name });
+  if (is === "child") return ctx.run(job, work, { as: name, ...undo });
+  const run = () => {
+    check.starts(call, name);
+    return perform(work, ctx.attempt, clock);
+  };
+  return ctx.step(name, run, { retry, ...undo });
+}

@@ -1,0 +1,32 @@
+/** Faults for the worlds that have no plan. */
+import type { Chance } from "../engine/chance.ts";
+import { FAULTS, NO_FAULTS } from "../network/faults.ts";
+import type { Network } from "../network/network.ts";
+import type { Actor } from "./actor.ts";
+import { Incidents } from "./incidents.ts";
+
+const ACCIDENTS = ["kill", "kill", "restart", "pause", "cut off", "outage", "end a lease"] as const;
+
+/** Turns on some faults of requests, and schedules up to four accidents within `withinMs`. */
+export function planFaults(
+  network: Network,
+  actors: readonly Actor[],
+  chance: Chance,
+  withinMs: number,
+): void {
+  const { scheduler } = network;
+  const faults = FAULTS.filter(() => chance.happens(0.3));
+  const rates = faults.map((fault) => [fault, chance.between(0, 0.05)]);
+  network.rates = { ...NO_FAULTS, ...Object.fromEntries(rates) };
+  const incidents = new Incidents(
+    network,
+    new Map(actors.map((each) => [each.name, each])),
+    chance,
+  );
+  for (let count = 1 + chance.below(4); count > 0; count -= 1) {
+    const ms = chance.pick([200, 2_000, 7_000]);
+    const incident = { kind: chance.pick(ACCIDENTS), actor: chance.pick(actors).name, ms };
+    const happen = () => incidents.happen({ ...incident, at: scheduler.now });
+    scheduler.after(chance.between(0, withinMs), happen);
+  }
+}
