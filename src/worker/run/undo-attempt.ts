@@ -41,6 +41,7 @@ export async function undoAttempt(
   }
   try {
     if (!undos.areGiven) await undos.replayed(call());
+    if (undos.replay?.hasSettled) flow.returnedAt = flow.history.last;
   } catch (thrown) {
     const paused = await pauseAfter(flow, thrown);
     if (paused) return paused;

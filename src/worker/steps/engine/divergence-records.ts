@@ -38,6 +38,30 @@ export function follows({ askedAfter, receivedAt }: RecordedWork, point: Positio
   return receivedAt !== undefined && compare(receivedAt, point) > 0;
 }
 
+/**
+ * The points at which the handler has left this work out, on its way to `point`; none if the work
+ * lies behind it. A timer is stored before any work that is requested with it or after it (rule 2).
+ * One that was stored later comes from other code, so its end takes no handler past the work.
+ */
+export function pointsBefore(flow: Engine, work: RecordedWork, point: Position): Position[] {
+  const points = follows(work, point) ? [point] : [];
+  let reached = point;
+  for (const { key } of [...flow.steps.values()].reverse()) {
+    const stored = flow.journal.get(key);
+    if (!stored || stored.created <= work.created || !isTimerAt(stored.record, reached)) continue;
+    reached = askedAfterOf(stored);
+    if (compare(work.askedAfter, reached) >= 0) points.push(reached);
+  }
+  return points;
+}
+
+/** Whether a sleep, or a wait with a timeout, has ended at this position. */
+function isTimerAt(record: StepRecord, point: Position): boolean {
+  const { kind, until, position } = record;
+  const isTimer = kind === "time" || (kind === "signal" && until !== undefined);
+  return isTimer && !wasLate(record) && position !== undefined && compare(position, point) === 0;
+}
+
 /** Whether a manual retry has forgotten a step, so that it runs again under this key. */
 export function isRepeated({ host: { spec } }: Engine, key: string): boolean {
   return spec.forgot !== undefined && Object.hasOwn(spec.forgot, ownKey(key));

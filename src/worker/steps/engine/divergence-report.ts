@@ -6,7 +6,7 @@
 import { publish } from "../../../base/events/events.ts";
 import { START } from "../../../task/steps/history-position.ts";
 import type { ReplayedWorkflow } from "./divergence.ts";
-import { follows, isRepeated, isWork, type RecordedWork } from "./divergence-records.ts";
+import { isRepeated, isWork, pointsBefore, type RecordedWork } from "./divergence-records.ts";
 import type { Step } from "./step.ts";
 
 /** In place of a step's name, if the handler has returned where the history goes on. */
@@ -21,7 +21,7 @@ export function reportPassedBy(flow: ReplayedWorkflow): void {
   for (const work of flow.missing.work()) {
     if (passed.get(work.key)?.instead !== undefined) continue;
     const step = inPlaceOf(flow, work, paired);
-    if (!step && !follows(work, history.last)) continue;
+    if (!step && pointsBefore(flow, work, history.last).length === 0) continue;
     if (step) paired.add(step);
     const instead = step?.name ?? RETURN;
     passed.set(work.key, { ...passed.get(work.key), instead });
@@ -43,7 +43,7 @@ function inPlaceOf(
     isWork(facts) && !isRepeated(flow, key) && (!stored || stored.created > nextAttempt);
   const steps = [...flow.steps.values()];
   const first = steps.find(
-    (step) => isNewer(step) && follows(work, step.facts.askedAfter ?? START),
+    (step) => isNewer(step) && pointsBefore(flow, work, step.facts.askedAfter ?? START).length > 0,
   );
   if (!first) return undefined;
   const [, predecessor] = work.askedAfter;

@@ -14,13 +14,13 @@ import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
 import { patienceForIo } from "../heuristics/late-branches.ts";
 import type { SinceMarkers } from "../kinds/since.ts";
 import {
-  follows,
   isRepeated,
   isWork,
   type MissingRecords,
+  pointsBefore,
   type RecordedWork,
 } from "./divergence-records.ts";
-import { KINDS } from "./misuse.ts";
+import { changed, KINDS } from "./misuse.ts";
 import type { Engine, Step } from "./step.ts";
 
 const FIX = "Roll back the deploy, or guard the change with ctx.since.";
@@ -54,15 +54,17 @@ interface Departure {
 export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
   const { host, history, undos, markers } = flow;
   if (history.records.size === 0 || host.spec.chunk || undos.phase === "undo") return undefined;
-  if (flow.changedKind) return { error: flow.changedKind, patienceMs: 0 };
+  const changedKind = flow.changedKind ?? undoOfChangedKind(flow);
+  if (changedKind) return { error: changedKind, patienceMs: 0 };
   const missing = flow.missing.work().filter(({ mayBeLate }) => !mayBeLate);
   if (missing.length === 0) return undefined;
-  if (undos.phase) return blockedUndo(flow, missing);
+  if (undos.phase) return blockedUndo(flow, missing) ?? skippedUndo(flow, missing);
   for (const { point, text, step } of departuresOf(flow)) {
-    const work = missing.find((each) => follows(each, point));
+    const work = missing.find((each) => pointsBefore(flow, each, point).length > 0);
     if (!work) continue;
     const earlier = compare(work.askedAfter, point) < 0 ? work.askedAfter : point;
-    const marker = markers.unaskedAt(earlier);
+    const points = [earlier, ...pointsBefore(flow, work, point).filter((each) => each !== point)];
+    const [marker] = points.flatMap((each) => markers.unaskedAt(each) ?? []);
     if (marker === undefined && !host.isStrict) continue;
     const fix =
       marker === undefined
@@ -125,6 +127,37 @@ function blockedUndo(
     `The code waits for the step ${step.name}, which the history does not have, so it does not ` +
     `get to the undo of the step ${work.name}. ${FIX}`;
   return divergence(flow, work, step.name, message);
+}
+
+/** A strict replay for the undos must not return before it has given them. */
+function skippedUndo(
+  flow: ReplayedWorkflow,
+  missing: readonly RecordedWork[],
+): Divergence | undefined {
+  const { host, undos, returnedAt } = flow;
+  if (!host.isStrict || !returnedAt) return undefined;
+  const work = missing.find(
+    (each) => undos.awaits(each.key) && pointsBefore(flow, each, returnedAt).length > 0,
+  );
+  if (!work) return undefined;
+  const message = `The code returns before it gets to the undo of the step ${work.name}. ${FIX}`;
+  return divergence(flow, work, undefined, message);
+}
+
+/** A step of another kind gives no undo, and the handler may have caught its error. */
+function undoOfChangedKind({
+  host,
+  undos,
+  steps,
+}: ReplayedWorkflow): ReplayDivergedError | undefined {
+  if (!host.isStrict || !undos.phase) return undefined;
+  for (const step of steps.values()) {
+    const { key, stored, facts } = step;
+    if (!stored || !undos.awaits(key)) continue;
+    if (changed(step, stored, { kind: facts.kind, of: facts.of ?? key }))
+      return kindDiverged(step, stored);
+  }
+  return undefined;
 }
 
 function divergence(

@@ -1,0 +1,52 @@
+/** Rule 16: divergences behind a new sleep, and in the replay for the undos. */
+import { expect, test } from "vitest";
+import { noteEvents } from "../../support/events.ts";
+import { type Code, deployed, inOrder } from "./deployed.ts";
+
+const DIVERGED = { error: { code: "REPLAY_DIVERGED" } };
+const LENIENT = {};
+const sleep =
+  (name: string): Code =>
+  ({ ctx }) =>
+    ctx.sleep(name, "2s");
+
+test("divergence: new sleeps do not hide that the last recorded step was renamed", async () => {
+  await using order = await deployed(inOrder("charge", "wait"));
+  order.deploy(inOrder(sleep("one"), sleep("two"), "pay", "wait"));
+  await order.wake();
+  expect(order.done).toEqual(["charge"]);
+  order.deploy(inOrder("charge", "wait"));
+  expect(await order.end()).toEqual({ state: "succeeded" });
+});
+
+test("divergence: without the option, a renamed step behind a new sleep warns", async () => {
+  using events = noteEvents("etask:task:step-passed-by");
+  await using order = await deployed(inOrder("charge", "wait"), LENIENT);
+  order.deploy(inOrder(sleep("one"), "pay", "wait"));
+  await order.wake();
+  expect(events.seen).toMatchObject([{ step: "charge", instead: "pay" }]);
+});
+
+test("divergence: a sleep on each path does not hide a ctx.since from old code", async () => {
+  const old = inOrder(sleep("old"), "charge", "wait");
+  const fresh = inOrder(sleep("new"), "pay", "wait");
+  await using order = await deployed((kit) => (kit.ctx.since("bank") ? fresh : old)(kit), LENIENT);
+  order.deploy(old);
+  await order.wake();
+  expect(order.done).toEqual(["pay"]);
+});
+
+test.each<[string, Code]>([
+  ["an early return", inOrder()],
+  ["a caught change of kind", (kit) => kit.child("charge").catch(() => kit.step("apologize"))],
+])("divergence: %s loses no undo of a strict workflow", async (_, changed) => {
+  const saga = inOrder((kit) => kit.undoable("charge"), "wait");
+  await using order = await deployed(saga);
+  order.deploy(changed);
+  await order.world.drive(order.handle.cancel());
+  await order.world.clock.advance("10s");
+  expect(await order.app.tasks.get(order.handle.id)).toMatchObject(DIVERGED);
+  order.deploy(saga);
+  expect(await order.end()).toMatchObject({ state: "cancelled" });
+  expect(order.done).toEqual(["charge", "undo charge"]);
+});
