@@ -19,6 +19,8 @@ export class DeployCheck {
   readonly history: HistoryCheck = new HistoryCheck();
   readonly findings: Finding[] = this.history.findings;
   readonly played: Map<string, number> = new Map();
+  /** From the last deploy on, a throw that leaves out no recorded work is a `FinalError`. */
+  areThrowsFixed = false;
   takes = 0;
   ends = 0;
   readonly #orders = new Map<string, Order>();
@@ -62,6 +64,12 @@ export class DeployCheck {
     this.#goesOn(call, (call.requests.get(name) as Request).point, `starts ${name}`);
   }
 
+  /** A user is about to cancel a workflow. */
+  cancels(id: string): void {
+    this.#order(id).isCancelled = true;
+    this.#note(id, "is to be cancelled");
+  }
+
   /** An undo runs. */
   undoes({ id }: Call, name: string): void {
     this.#note(id, `undoes ${name}`);
@@ -102,6 +110,8 @@ export class DeployCheck {
         isTrue: fields.result === true,
       });
     }
+    if (before?.statement.is === "since")
+      records.set(name, { ...before, isTrue: fields.result === true });
     if (isUndo) undoable.add(name);
     else if (fields.done && !fields.error) succeeded.add(name);
   }
@@ -201,12 +211,6 @@ export class DeployCheck {
     if (moves.every(({ point }) => call.isBeyondUnrequested(point))) return undefined;
     if (type.isStrict) return end ? "a return" : "new work";
     return call.unaskedMarkers().length > 0 ? "a ctx.since" : undefined;
-  }
-
-  /** A user is about to cancel a workflow. */
-  cancels(id: string): void {
-    this.#order(id).isCancelled = true;
-    this.#note(id, "is to be cancelled");
   }
 
   #order(id: string): Order {

@@ -44,17 +44,17 @@ export function versionsText(seed: number): string[] {
   );
 }
 
-/** Runs the world of a seed and returns its report. */
+/** Runs the world of a seed and returns its report. `types` replace its random workflows. */
 export async function runDeploys(
   seed: number,
-  options: WorldOptions = {},
+  options: WorldOptions & { readonly types?: readonly Versioned[] } = {},
 ): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, chanceFor(seed, "network"));
   const check = new DeployCheck(network);
   using _errors = noteErrors(check, { warns: (id, step) => check.warns(id, step) });
   network.listen((batch) => check.step(batch));
-  const types = typesOf(seed);
+  const { types = typesOf(seed) } = options;
   const hosts = ["w1", "w2"].map((name) => createHost(name, { seed, network, types, check }));
   const program = () => ({ tasks: [], opened: () => {} });
   const shared = { seed, network, ledger: new Ledger(), program, changesCode: true };
@@ -74,7 +74,8 @@ export async function runDeploys(
   await scheduler.run(scheduler.now + DEPLOYS_MS, hasFailed);
   network.rates = NO_FAULTS;
   await network.restores?.expectRescued(hasFailed);
-  for (const version of LAST_DEPLOYS) {
+  for (const [at, version] of LAST_DEPLOYS.entries()) {
+    check.areThrowsFixed = at === LAST_DEPLOYS.length - 1;
     const until = scheduler.now + SETTLE_MS_MAX;
     while (!hasFailed() && !check.isSettledUnder(version) && scheduler.now < until) {
       for (const host of hosts) host.deploy(version);

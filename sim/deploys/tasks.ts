@@ -42,11 +42,14 @@ export function tasksOf(
         const version = versionNow();
         const call = check.called(ctx, type, version);
         try {
-          await runBlock(type.versions[version], { ctx, call, check, clock, job });
+          await execute(runBlock(type.versions[version], { ctx, call, check, clock, job }));
           call.endBy("return");
         } catch (error) {
-          if (error instanceof Bug) call.endBy("throw");
-          throw error;
+          if (!(error instanceof Bug)) throw error;
+          call.endBy("throw");
+          // Rule 13 also holds a throw before a sleep of the other version, until a fix.
+          const isFixed = check.areThrowsFixed && call.unrequested().length === 0;
+          throw isFixed ? new FinalError("Refused.") : error;
         }
       },
     }),
@@ -60,36 +63,59 @@ async function perform({ ms, fails }: Work, attempt: number, clock: Clock): Prom
   if (fails === "once" && attempt === 1) throw new Error("Not yet.");
 }
 
-/** Resolves to whether the handler returns early. */
-async function runBlock(block: Block, running: Running): Promise<boolean> {
-  for (const statement of block) if (await runStatement(statement, running)) return true;
+/**
+ * Yields what the handler awaits, and returns whether it returns early. Async functions would add
+ * an `await` for each statement, and one before the first step counts as I/O.
+ */
+type Execution = Generator<Promise<unknown>, boolean>;
+
+async function execute(execution: Execution, first = execution.next()): Promise<void> {
+  let next = first;
+  while (!next.done) {
+    next = await next.value.then(
+      () => execution.next(),
+      (error) => execution.throw(error),
+    );
+  }
+}
+
+function* runBlock(block: Block, running: Running): Execution {
+  for (const statement of block) if (yield* runStatement(statement, running)) return true;
   return false;
 }
 
-async function runStatement(statement: Statement, running: Running): Promise<boolean> {
+function* runStatement(statement: Statement, running: Running): Execution {
   const { ctx, call } = running;
   switch (statement.is) {
     case "return":
       return true;
     case "throw":
       throw new Bug("A bad deploy.");
-    case "all":
-      await Promise.all(statement.branches.map((branch) => runBlock(branch, running)));
+    case "all": {
+      const branches = statement.branches.map((each) => runBlock(each, running));
+      const waiting = branches.flatMap((each) => {
+        const first = each.next();
+        return first.done ? [] : [execute(each, first)];
+      });
+      if (waiting.length > 0) yield Promise.all(waiting);
       return false;
+    }
     case "try":
-      return runBlock(statement.body, running).catch(async (error) => {
-        await runStatement(statement.refund, running);
+      try {
+        return yield* runBlock(statement.body, running);
+      } catch (error) {
+        yield* runStatement(statement.refund, running);
         if (statement.rethrows) throw error;
         return false;
-      });
+      }
     case "since":
       call.request(statement);
-      return runBlock(ctx.since(statement.name) ? statement.fresh : statement.old, running);
+      return yield* runBlock(ctx.since(statement.name) ? statement.fresh : statement.old, running);
     default:
       call.request(statement);
       try {
-        if (statement.is === "sleep") await ctx.sleep(statement.name, statement.ms);
-        else await requestWork(statement, running);
+        if (statement.is === "sleep") yield ctx.sleep(statement.name, statement.ms);
+        else yield requestWork(statement, running);
         return false;
       } finally {
         call.receive(statement.name);

@@ -1,0 +1,104 @@
+import { expect, test } from "vitest";
+import type { Block, Statement, Work } from "../../../sim/deploys/program.ts";
+import { runDeploys } from "../../../sim/deploys/run-deploys.ts";
+import { builtWith } from "../../../sim/mutations/run-mutation.ts";
+import { findingText } from "../../../sim/oracle/finding.ts";
+
+const SEEDS = Array.from({ length: 20 }, (_, index) => index + 1);
+const ENGINE = "src/worker/steps/engine";
+
+// `npm run sim -- --deploys --seed N` shows all of a failure.
+test("deploys: their rules hold in 20 worlds", async () => {
+  let pauses = 0;
+  for (const seed of SEEDS) {
+    const { findings, played } = await runDeploys(seed);
+    expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
+    pauses += played?.get("pause for new work") ?? 0;
+  }
+  expect(pauses).toBeGreaterThan(0);
+}, 300_000);
+
+function step(name: string, more: Partial<Work> = {}): Work {
+  return { is: "step", name, effect: name, ms: 0, hasUndo: false, fails: "never", ...more };
+}
+
+const charge = step("charge", { hasUndo: true });
+const pay = step("pay", { effect: "charge" });
+const night: Statement = { is: "sleep", name: "night", ms: 2_000 };
+const ship = step("ship");
+const ORDER: Block = [charge, night, ship];
+
+interface KnownBug {
+  readonly name: string;
+  readonly caughtBy: string;
+  readonly isStrict: boolean;
+  /** What replaces `ORDER`. */
+  readonly code: Block;
+  readonly file: string;
+  readonly find: string;
+  readonly replace: string;
+}
+
+test.each<KnownBug>([
+  {
+    name: "a removed step pauses a workflow that is past it",
+    caughtBy: "D1",
+    isStrict: true,
+    code: [night, ship],
+    file: `${ENGINE}/divergence-records.ts`,
+    find: "follows(work, point) ? [point] : []",
+    replace: "[point]",
+  },
+  {
+    name: "an early return ends a strict workflow",
+    caughtBy: "D2",
+    isStrict: true,
+    code: [{ is: "return" }],
+    file: `${ENGINE}/divergence.ts`,
+    find: "if (returnedAt) yield",
+    replace: "if (false) yield",
+  },
+  {
+    name: "old code ignores a ctx.since",
+    caughtBy: "D3",
+    isStrict: false,
+    code: [{ is: "since", name: "bank", fresh: [pay], old: [charge] }, night, ship],
+    file: `${ENGINE}/divergence.ts`,
+    find: "marker === undefined && !host.isStrict",
+    replace: "!host.isStrict",
+  },
+  {
+    name: "an added step hides an undo",
+    caughtBy: "D5",
+    isStrict: true,
+    code: [step("audit"), ...ORDER],
+    file: `${ENGINE}/divergence.ts`,
+    find: "if (!work || !step) return undefined;",
+    replace: "return undefined;",
+  },
+  {
+    name: "a renamed step gets no warning",
+    caughtBy: "D6",
+    isStrict: false,
+    code: [pay, night, ship],
+    file: `${ENGINE}/divergence-report.ts`,
+    find: "if (!first) return undefined;",
+    replace: "return undefined;",
+  },
+])(
+  "deploys: the simulation finds that $name",
+  { timeout: 300_000 },
+  async ({ name, caughtBy, isStrict, code, ...edit }) => {
+    const built = await builtWith({ name, edits: [edit] }, "sim/deploys/run-deploys.ts");
+    const versions = [ORDER, code] as const;
+    const types = ["a", "b", "c"].map((type) => ({ name: type, isStrict, versions, changes: 1 }));
+    for (const seed of SEEDS) {
+      const [found] = (await (built.runDeploys as typeof runDeploys)(seed, { types })).findings;
+      if (!found) continue;
+      expect(found.invariant, findingText(found)).toBe(caughtBy);
+      expect((await runDeploys(seed, { types })).findings).toEqual([]);
+      return;
+    }
+    expect.fail("No seed finds it.");
+  },
+);
