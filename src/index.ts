@@ -15,6 +15,12 @@ export type {
   Workers,
 } from "./app/nouns.ts";
 export type { PollOptions, TaskOperations } from "./app/operations/table.ts";
+export type {
+  ReplayCheckOptions,
+  ReplayGroup,
+  ReplayProgress,
+  ReplayReport,
+} from "./app/replay/report.ts";
 export type { StepView, TaskTree, WholeTree } from "./backend/task-tree.ts";
 export type { ProgressUpdate } from "./backend/update-progress.ts";
 export type { ChangeKind, ChangePage, TaskChange } from "./backend/watch-tasks.ts";

@@ -76,12 +76,16 @@ export interface AppOptions {
   /** The source of random numbers, for tests. */
   readonly random?: Random;
   /** @internal */ readonly [WATCHED]?: boolean;
+  /** @internal */ readonly [DRY]?: boolean;
   /** @internal The options of the app that a test has moved. */
   readonly [DEFINITION]?: AppOptions | undefined;
 }
 
 /** @internal The option of a worker under `--watch`, whose limits and schedules always apply. */
 export const WATCHED: unique symbol = Symbol.for("etask.watched");
+
+/** @internal The option of an app that is opened for a replay, and whose writes are discarded. */
+export const DRY: unique symbol = Symbol.for("etask.dry");
 
 /** The `telemetry` option: the outermost middleware, which may also observe the app. */
 export interface Telemetry extends Middleware {
@@ -131,6 +135,10 @@ export interface AppPlan {
   readonly coder: Coder;
   readonly webhook: string | undefined;
   readonly watched: boolean;
+  /** Its writes are discarded. */
+  readonly isDry?: boolean;
+  /** It serves replayed handlers in place of another app, so no task is bound to it. */
+  readonly isStandIn?: boolean;
   /**
    * A feature whose records older releases would damage adds itself here, in `appPlanOf`;
    * compat(data).
@@ -168,7 +176,7 @@ export function appPlanOf(options: AppOptions): AppPlan {
   const layoutNeeds = coder.decodes ? [CODEC_LAYOUT] : [];
   const limited = [...registry.tasks, ...schedules.map(({ options }) => options)];
   if (limited.some(({ limit }) => hasBudget(limit))) layoutNeeds.push(BUDGET_LAYOUT);
-  return {
+  const plan: AppPlan = {
     ...runtime,
     payloadBytesMax: payloadLimitOf(payloadBytes, given, coder.encodes),
     streamBytesMax: wholeBytes(
@@ -187,6 +195,21 @@ export function appPlanOf(options: AppOptions): AppPlan {
     logger,
     watched,
     layoutNeeds,
+  };
+  return options[DRY] ? dryPlanOf(plan) : plan;
+}
+
+/** The plan for a replay, which stores, reports and measures nothing. */
+export function dryPlanOf(plan: AppPlan): AppPlan {
+  return {
+    ...plan,
+    isDry: true,
+    schedules: [],
+    layoutNeeds: [],
+    logger: false,
+    webhook: undefined,
+    telemetry: undefined,
+    middleware: plan.middleware.filter((each) => each !== plan.telemetry),
   };
 }
 

@@ -46,7 +46,13 @@ import { Worker } from "../worker/worker.ts";
 import type { WorkerOptions } from "../worker/worker-options.ts";
 import { Agents } from "./agents.ts";
 import { Alerter } from "./alerts/alerter.ts";
-import { type AppOptions, type AppPlan, appPlanOf, type Telemetry } from "./app-options.ts";
+import {
+  type AppOptions,
+  type AppPlan,
+  appPlanOf,
+  dryPlanOf,
+  type Telemetry,
+} from "./app-options.ts";
 import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
 import { Callbacks } from "./callbacks.ts";
 import { DEFAULT_STORE, fallbackWarning } from "./default-store.ts";
@@ -60,6 +66,8 @@ import { type OpenTest, testFor } from "./open-tests.ts";
 import { openForSchedules } from "./opening.ts";
 import { addMethods } from "./operations/operation.ts";
 import { OPERATIONS, type TaskOperations } from "./operations/table.ts";
+import { REPLAY, STAND_INS } from "./replay/on-demand.ts";
+import type { ReplayedApp } from "./replay/replay.ts";
 import { TaskServices } from "./task-services.ts";
 import { Workforce } from "./workforce.ts";
 
@@ -88,6 +96,10 @@ const OBSERVED_MS_MAX = 5_000;
 const DRAIN_MS_MAX = 10_000;
 /** How long a call waits for a codec that fails, as it would for a store that is away. */
 const CODEC_PATIENCE_MS = 9_000;
+
+const NO_WORKER_IN_REPLAY =
+  "A worker cannot start during a replay. Start it in another module than the one that exports " +
+  "the app.";
 
 /** The members of an app that reach its store. */
 const ON_STORE = [
@@ -208,19 +220,35 @@ export class App implements AsyncDisposable {
       return isKnown;
     });
     this.host = host;
-    this.#unbinds = [
-      ...registry.served.map((task) => task.bind(host)),
-      addHost(host, registry.tasks),
-    ];
+    this.#unbinds = plan.isStandIn ? [] : bindAll(registry, host);
     this.#own = { ...this };
     for (const member of ON_STORE) {
-      const get = () => (testFor(plan)?.app ?? this.#own)[member];
+      const get = () => (this.#standIn ?? this.#own)[member];
       Object.defineProperty(this, member, { get });
     }
     Object.defineProperty(this, DEFINITION, { value: plan.definition });
-    for (const { name, retry } of registry.tasks) {
+    for (const { name, retry } of plan.isDry ? [] : registry.tasks) {
       if (retry && retry.attempts === undefined) publish("etask:task:never-retried", { name });
     }
+  }
+
+  /** The app that takes the place of this one in a test, or for a handler that is replayed. */
+  get #standIn(): App | undefined {
+    const plan = this.#plan;
+    if (plan.isStandIn) return undefined;
+    return (
+      testFor(plan)?.app ??
+      STAND_INS.getStore()?.forOpen(plan, this.#own.store, (store) => {
+        const opened = { layout: new LayoutMonitor(store, this.#runtime), declared: [] };
+        return new App(store, standInPlanOf(plan), () => store.close(), opened);
+      })
+    );
+  }
+
+  /** @internal What `app.tasks.replay` needs. */
+  get replayed(): ReplayedApp {
+    const own = { app: this, plan: dryPlanOf(this.#plan), context: STAND_INS };
+    return testFor(this.#plan)?.app.replayed ?? own;
   }
 
   /** @deprecated Use `app.tasks.enqueue`. */
@@ -287,6 +315,7 @@ export class App implements AsyncDisposable {
       enqueuedAt: () => this.#workforce.enqueuedAt,
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
       starting: async () => {
+        if (this.#plan.isDry) throw new InvalidOptionsError(NO_WORKER_IN_REPLAY);
         const loading = this.#plan.beat && loadAll([LEADER, DIAGNOSIS]);
         if (loading) await loading;
         if (this.#alerter) await this.#alerter.prepare();
@@ -417,14 +446,18 @@ export class App implements AsyncDisposable {
 export function createApp(options: AppOptions = {}): Promise<App> {
   try {
     const plan = appPlanOf(APP_OVERRIDE.change?.(options) ?? options);
+    let hasOpened = false;
     const openOwn = onceOpen(async () => {
       const app = await openApp(plan);
+      hasOpened = true;
       for (const unbind of unbinds) unbind();
       return app;
     });
     const open = (): Promise<App> => {
       const test = testFor(plan);
       if (test) return openInTest(test, plan);
+      const standIns = hasOpened ? undefined : STAND_INS.getStore();
+      if (standIns) return standIns.forUnopened(plan, () => openApp(standInPlanOf(plan)));
       return openOwn().catch((error) => (testFor(plan) ? open() : Promise.reject(error)));
     };
     const enqueuer = enqueuerOnFirstUse(open, plan);
@@ -436,6 +469,15 @@ export function createApp(options: AppOptions = {}): Promise<App> {
     if (APP_OVERRIDE.change) throw error;
     return Object.defineProperty(Promise.reject(error), DEFINITION, { value: options });
   }
+}
+
+/** Connects the tasks to their app. Returns the functions that disconnect them. */
+function bindAll(registry: Registry, host: AppHost): (() => void)[] {
+  return [...registry.served.map((task) => task.bind(host)), addHost(host, registry.tasks)];
+}
+
+function standInPlanOf(plan: AppPlan): AppPlan {
+  return { ...dryPlanOf(plan), isStandIn: true };
 }
 
 async function openInTest({ app, store, clock, guests }: OpenTest, plan: AppPlan): Promise<App> {
@@ -469,7 +511,7 @@ async function openApp(plan: AppPlan): Promise<App> {
   const closeStore = async () => {
     const reported = stopReports?.();
     if (reported) await reported;
-    if (!isOpenStore(given)) await store?.close();
+    if (plan.isDry || !isOpenStore(given)) await store?.close();
   };
   const release: Release = async (inUse) => {
     try {
@@ -484,7 +526,8 @@ async function openApp(plan: AppPlan): Promise<App> {
     }
   };
   try {
-    store = isOpenStore(given) ? given : await openStoreAt(given, { clock, random });
+    if (plan.isDry) store = await (REPLAY.loaded ?? (await REPLAY.load())).openDryStore(plan);
+    else store = isOpenStore(given) ? given : await openStoreAt(given, { clock, random });
     stopReports = reportLosses(store, { clock, random });
     if (testFor(plan)) throw new StoreClosedError("A test app was opened meanwhile.");
     const layout = new LayoutMonitor(store, { clock, random });
@@ -506,6 +549,7 @@ async function openApp(plan: AppPlan): Promise<App> {
 /** Stores the app's limits and schedules, and returns their comparisons with the store. */
 async function declare(store: Store, plan: AppPlan): Promise<Compare[]> {
   const { registry, schedules, name, watched, clock, random } = plan;
+  if (plan.isDry) return [];
   const limits = await declareLimits(store, registry.tasks, watched);
   const declared = limits ? [limits] : [];
   if (schedules.length === 0) return declared;

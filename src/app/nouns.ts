@@ -90,6 +90,9 @@ import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
 import { removeTask, TooLargeForFullEtcdError } from "../task/removal/remove-task.ts";
+import { REPLAY } from "./replay/on-demand.ts";
+import type { ReplayedApp } from "./replay/replay.ts";
+import type { ReplayCheckOptions, ReplayReport } from "./replay/report.ts";
 import type { TaskServices } from "./task-services.ts";
 
 /** One page of tasks. With `partial`, older ones may be missing; see {@link Tasks.list}. */
@@ -140,6 +143,7 @@ export interface TasksDeps {
   /** @internal */ readonly services: TaskServices;
   /** @internal */ readonly registry: Registry;
   /** @internal */ readonly host: Enqueuer;
+  /** @internal */ readonly replayed: ReplayedApp;
 }
 
 /** Operations on all tasks of a store, whichever program enqueued them. */
@@ -398,6 +402,17 @@ export class Tasks {
       (id, change, view) => editor.through(view).retry(id, change),
       options,
     );
+  }
+
+  /**
+   * Replays the matching unfinished workflows with this app's code, and reports those that a deploy
+   * of it would break. No step starts and nothing is written, but code outside of steps runs.
+   *
+   * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
+   */
+  async replay(filter: TaskFilter = {}, options: ReplayCheckOptions = {}): Promise<ReplayReport> {
+    const { replayAll } = REPLAY.loaded ?? (await REPLAY.load());
+    return replayAll(this.#app.replayed, filter, options);
   }
 
   /** Cancels all matching tasks that have not ended. */

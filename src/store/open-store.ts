@@ -60,6 +60,19 @@ export async function openStore(
   options: OpenStoreOptions = {},
 ): Promise<Store> {
   requireKnownKeys("openStore", options, ["clock", "random", "inline", "tend"]);
+  return openDecorated(url, options);
+}
+
+/** Like {@link openStore}, for a caller that only reads, and whose role may do no more. */
+export function openStoreToRead(url: string | StoreConfig, runtime: Runtime): Promise<Store> {
+  return openDecorated(url, { ...runtime, inline: true, tend: false, isReader: true });
+}
+
+interface DriverOptions extends OpenStoreOptions {
+  readonly isReader?: boolean;
+}
+
+async function openDecorated(url: string | StoreConfig, options: DriverOptions): Promise<Store> {
   const { clock = systemClock, random = systemRandom } = options;
   const location = storeLocationOf(url);
   const driver = await openDriver(location, isStoreConfig(url) ? url.url : url, options);
@@ -76,7 +89,7 @@ export async function openStore(
 async function openDriver(
   location: StoreLocation,
   url: string,
-  options: OpenStoreOptions,
+  options: DriverOptions,
 ): Promise<Store> {
   const runtime = { clock: options.clock ?? systemClock, random: options.random ?? systemRandom };
   switch (location.driver) {
@@ -99,8 +112,9 @@ async function openDriver(
       const { openPostgresStore } = await import("./postgres/postgres-store.ts").catch(
         throwReplaced,
       );
-      const { inline = false, tend = true } = options;
-      return openPostgresStore(location, { ...runtime, url, tend, isLeaseThread: inline && !tend });
+      const { inline = false, tend = true, isReader = false } = options;
+      const isLeaseThread = inline && !tend && !isReader;
+      return openPostgresStore(location, { ...runtime, url, tend, isLeaseThread, isReader });
     }
   }
 }

@@ -9,6 +9,7 @@ import { CHANGE_COMMANDS } from "./tasks-act.ts";
 import { ERASE_COMMAND } from "./tasks-erase.ts";
 import { LIST_COMMANDS } from "./tasks-list.ts";
 import { SHOW_LOG } from "./tasks-log.ts";
+import { addTasksReplay } from "./tasks-replay.ts";
 import { SHOW_STATS } from "./tasks-stats.ts";
 import { addTasksStream } from "./tasks-stream.ts";
 import { SHOW_TREE } from "./tasks-tree.ts";
@@ -61,6 +62,7 @@ export function addTasks(program: Command, cli: Cli): void {
     erase: ERASE_COMMAND,
   });
   addTasksStream(tasks, cli);
+  addTasksReplay(tasks, cli);
 }
 
 async function showTask(run: CommandRun): Promise<void> {

@@ -62,13 +62,14 @@ export class Database {
   onRevision: (revision: Revision) => void = () => {};
   /** Called when another server has been proven. */
   onServer: () => void = () => {};
+  readonly #isReader: boolean;
   #isUpgraded: boolean;
   /** Another schema may have been renamed to ours. Nothing is read or committed until we know. */
   #mayBeRenamed = false;
   #identifying: Promise<string | undefined> | undefined;
   #proving: Promise<void> | undefined;
 
-  constructor(statements: Statements, s: string, installed: Installed) {
+  constructor(statements: Statements, s: string, installed: Installed, isReader = false) {
     const { isUpgraded, limits, logOid, missing } = installed;
     this.statements = statements;
     this.s = s;
@@ -78,6 +79,7 @@ export class Database {
     this.logOid = logOid;
     this.hasRequests = !missing.includes("requests");
     this.#isUpgraded = isUpgraded;
+    this.#isReader = isReader;
   }
 
   /** Notes a revision of the proven server. */
@@ -176,24 +178,41 @@ export class Database {
     return this.#identifying;
   }
 
-  /** Ends expired leases, and takes in some of the deposits of a range. */
+  /** Ends expired leases, and takes in some of the deposits of a range. A reader does neither. */
   async tend(
     range: KeyRange = NOWHERE,
     asked: readonly string[] = [],
     tries: Pick<SqlRequest, "isOnce" | "budgetMs"> = {},
   ): Promise<Tended> {
     const before = this.seen;
-    const [revision, more, open, server, expiry] = await this.call({
+    const call: ProcedureCall = {
       procedure: "tend",
       columns: ["integer", "boolean", "integers", "text", "integer?"],
       values: [Buffer.from(range.start), Buffer.from(range.end), `{${asked.join()}}`],
       ...tries,
-    });
+    };
+    const row = await (this.#isReader ? this.#look(call) : this.call(call));
+    const [revision, more, open, server, expiry] = row;
     if (this.server === "") this.server = String(server);
     if (this.server !== server || Number(revision) < before) await this.#prove();
     else this.note(Number(revision));
     const expiryMs = Number(expiry ?? Number.POSITIVE_INFINITY);
     return { more: more === "t", open: membersIn(open), server: String(server), expiryMs };
+  }
+
+  /** The answer of `tend`, without its writes. */
+  async #look(call: ProcedureCall): Promise<Row> {
+    const text = `select ${this.s}.readable(null), false, '{}', ${this.s}.server(), null`;
+    try {
+      return await this.statements.row({ ...call, text, values: [] });
+    } catch (error) {
+      if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
+      throw new StoreUnavailableError(
+        "This PostgreSQL server is a replica, or no etask process has written to it since it " +
+          "started. Use the address of the primary, and start a worker first.",
+        "no",
+      );
+    }
   }
 
   async #prove(): Promise<void> {

@@ -90,6 +90,46 @@ export async function ensureInstalled(
   }
 }
 
+/**
+ * Like {@link ensureInstalled}, for a role that may only read: it creates and upgrades nothing.
+ *
+ * @throws StoreRefusedError, StoreDeniedError saying what to change.
+ */
+export async function requireInstalled(
+  statements: Statements,
+  location: PostgresLocation,
+): Promise<Installed> {
+  const { schema, address } = location;
+  const runWritable = runnerFor(statements, location);
+  const run: Run = (text, ...columns) =>
+    runWritable(`set transaction read only; ${text}`, ...columns);
+  const [role, hasTables, formerName] = await run(
+    `select quote_ident(current_user), ${hasTablesSql(schema)}, ${formerNameSql(schema)}`,
+    ...(["text", "boolean", "text?"] as const),
+  );
+  if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
+  if (hasTables !== "t") {
+    throw new StoreRefusedError(
+      `There is no store in schema ${schema} at ${address}. Check the database and ?schema=NAME ` +
+        "in the URL.",
+    );
+  }
+  try {
+    const found = await inspect(run, location);
+    return { ...accepted(schema, found), secret: found.secret };
+  } catch (error) {
+    const { cause } = error as Error;
+    if (sqlStateOf(cause) !== "42501") throw error;
+    const s = quoted(schema);
+    throw new StoreDeniedError(
+      `The role ${role} may not read the tables in schema ${schema} at ${address}. Let their ` +
+        `owner run: GRANT USAGE ON SCHEMA ${s} TO ${role}; ` +
+        `GRANT SELECT ON ALL TABLES IN SCHEMA ${s} TO ${role}`,
+      { cause },
+    );
+  }
+}
+
 /** A {@link Run} that gives a server that is starting or failing over `connectTimeoutMs`. */
 export function runnerFor(statements: Statements, location: PostgresLocation): Run {
   const budgetMs = location.connectTimeoutMs;

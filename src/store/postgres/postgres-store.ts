@@ -31,7 +31,7 @@ import { loadPg, type Row } from "./connection.ts";
 import { Database } from "./database.ts";
 import { sqlStateOf } from "./failure.ts";
 import { TickingInbox } from "./inbox.ts";
-import { ensureInstalled } from "./install.ts";
+import { ensureInstalled, requireInstalled } from "./install.ts";
 import { PastReader } from "./past-reader.ts";
 import { PageSource } from "./reader.ts";
 import { type PostgresState, STATE_SQL } from "./report.ts";
@@ -54,6 +54,8 @@ export interface PostgresStoreOptions extends Partial<Runtime> {
   readonly tend?: boolean;
   /** It only keeps leases alive, and needs fewer connections. Default false. */
   readonly isLeaseThread?: boolean;
+  /** @internal Opening and reading write nothing, so the right to select suffices. */
+  readonly isReader?: boolean;
 }
 
 /**
@@ -70,6 +72,7 @@ export async function openPostgresStore(
     url,
     tend = true,
     isLeaseThread = false,
+    isReader = false,
   }: PostgresStoreOptions = {},
 ): Promise<PostgresStore> {
   loadPg();
@@ -78,8 +81,8 @@ export async function openPostgresStore(
   const size = isLeaseThread ? LEASE_POOL : { min: 0, max: location.connectionsMax - 1 };
   const statements = new Statements(location, size, runtime);
   try {
-    const installed = await ensureInstalled(statements, location);
-    const database = new Database(statements, quoted(location.schema), installed);
+    const installed = await (isReader ? requireInstalled : ensureInstalled)(statements, location);
+    const database = new Database(statements, quoted(location.schema), installed, isReader);
     await database.tend(undefined, [], { budgetMs: location.connectTimeoutMs });
     if (installed.secret?.server === database.server) database.secret.use(installed.secret.hex);
     else if (!isLeaseThread) await database.secret.load({ budgetMs: location.connectTimeoutMs });

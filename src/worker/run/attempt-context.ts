@@ -24,6 +24,17 @@ import { createStreamWriter, refuseLateWrite } from "../streams/stream-writer.ts
 import type { AttemptRun } from "./attempt-run.ts";
 import type { HandlerOutput } from "./handler-output.ts";
 
+type ContextOutput = Pick<HandlerOutput, "report" | "advance" | "setCost" | "log">;
+
+/** What a context needs of its attempt. */
+export interface ContextRun
+  extends Pick<AttemptRun, "attempt" | "spec" | "signal" | "sharesSignal" | "beginWorkflow">,
+    Partial<Pick<AttemptRun, "streams" | "batch">> {
+  readonly output: ContextOutput;
+  callsAgents(): AgentCalls;
+  usesStreams(prefix: string): Pick<NonNullable<AttemptRun["streams"]>, "writer">;
+}
+
 interface ContextDeps {
   readonly store: Store;
   readonly host: Host;
@@ -44,7 +55,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   readonly fence: Revision;
   readonly store: Store;
   readonly #deps: ContextDeps;
-  readonly #run: AttemptRun;
+  readonly #run: ContextRun;
   /** The names of its steps begin with this. */
   #prefix = "";
   /** A later call of the handler has a context of its own. */
@@ -53,7 +64,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   #methods: TaskSteps | undefined;
 
   constructor(
-    run: AttemptRun,
+    run: ContextRun,
     { name, headers = NO_HEADERS, tags }: SpecRecord,
     deps: ContextDeps,
   ) {
@@ -102,7 +113,7 @@ export class AttemptContext implements AttemptCall, AttemptFacts, MayBeKeyed, Ma
   }
 
   /** A call that was abandoned for a replay writes nothing more. An input of a chunk may. */
-  get #output(): HandlerOutput | undefined {
+  get #output(): ContextOutput | undefined {
     return this.#isOver && this.#prefix === "" ? undefined : this.#run.output;
   }
 

@@ -10,8 +10,8 @@ const run = promisify(execFile);
 
 test.each([
   ["ta", "tasks"],
-  ["tasks re", "retry resolve remove"],
-  ["help tasks re", "retry resolve remove"],
+  ["tasks re", "retry resolve remove replay"],
+  ["help tasks re", "retry resolve remove replay"],
   ["schedules create nightly --overlap buffer", "bufferOne bufferAll"],
   ["schedules create nightly --overlap=buffer", "--overlap=bufferOne --overlap=bufferAll"],
   ["schedules create nightly --task disk.scrub --tim", "--time-zone --timeout"],

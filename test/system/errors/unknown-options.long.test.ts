@@ -93,12 +93,12 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["enqueue", "job", 1, {}, BAD],
   ],
   Tasks: [
-    ["cancelMany failed list removeMany retryMany watch", BAD],
+    ["cancelMany failed list removeMany replay retryMany watch", BAD],
     ["cancel edit followLog get handle log remove resolve retry take tree why", ID, BAD],
     ["streams", ID, BAD],
     ["stream", ID, "a", BAD],
     ["ask signal", ID, go, 1, BAD],
-    ["cancelMany editMany removeMany", { name: "job" }, BAD],
+    ["cancelMany editMany removeMany replay", { name: "job" }, BAD],
     ["editMany", BAD, { priority: 1 }],
     ["editMany", { name: "job" }, { priority: 1 }, BAD],
     ["retryMany", { change: BAD }],
@@ -238,7 +238,7 @@ const WITHOUT_ROW = {
     DashboardClient.act DashboardClient.call DashboardClient.get`,
   "is a callback": `
     BaseTask.mapError BaseTask.methods BaseTask.run ClaimOptions.* IdleOptions.* ManyOptions.*
-    BaseTask.onFailed LimitOptions.cost
+    BaseTask.onFailed LimitOptions.cost ReplayCheckOptions.*
     Codec.* Middleware.* PurgeOptions.* RetryOptions.* TaskExtension.* Telemetry.* UndoOptions.*
     UndoIfUnsureOptions.* UniqueOptions.* action again base handleOf next options work
     BaseTask.tags KeyedOptions.tags encrypt().* db db.* use`,

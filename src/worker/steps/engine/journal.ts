@@ -134,7 +134,9 @@ export class Journal {
     const { records, passed } = await this.patiently(read);
     this.#passed = passed;
     await this.#remove(new Map(takeForgotten(spec, records)));
-    this.revision = await this.patiently(() => deleteDiscarded(store, spec, this.revision));
+    if (!this.#host.isDry) {
+      this.revision = await this.patiently(() => deleteDiscarded(store, spec, this.revision));
+    }
     for (const [key, stored] of records) this.#keep(key, stored);
     const tasks = [...records].filter(([, { record }]) => record.kind === "task" && !record.error);
     await inLanes(tasks, ([key]) => this.readTask(key, attempt.fence));
@@ -168,7 +170,8 @@ export class Journal {
 
   async #remove(forgotten: ReadonlyMap<string, StoredStep>): Promise<void> {
     if (forgotten.size === 0) return;
-    this.#hasForgottenTasks = !(await this.patiently(() => removeForgotten(this.#host, forgotten)));
+    const remove = () => removeForgotten(this.#host, forgotten);
+    this.#hasForgottenTasks = this.#host.isDry || !(await this.patiently(remove));
     const { steps, fatal = {} } = this.#passed;
     const kept = <T>(all: Readonly<Record<string, T>>) =>
       Object.fromEntries(Object.entries(all).filter(([key]) => !forgotten.has(key)));

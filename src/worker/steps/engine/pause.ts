@@ -64,7 +64,7 @@ function comesFromDeploy(flow: PausableWorkflow, error: unknown): boolean {
 }
 
 /** Whether an earlier call got further: it saw a later event, or requested another step here. */
-function hadPassed(flow: PausableWorkflow): boolean {
+export function hadPassed(flow: PausableWorkflow): boolean {
   return comparableRecords(flow).some(([key, stored]) => {
     const order = compare(reachedBy(stored), flow.history.last);
     const { position, askedAfter } = stored.record;

@@ -210,7 +210,7 @@ class RaceWork implements StepWork {
     const { engine, key } = this.step;
     const race = raceIn(stored) as RaceRecord;
     const keys = race.cancelled ? [] : race.lost.filter((each) => engine.journal.mayRun(each));
-    if (keys.length === 0) return;
+    if (keys.length === 0 || engine.host.isDry) return;
     engine.loop.during(async () => {
       await cancelTasks(engine, keys);
       const { at: _at, fence: _fence, ...facts } = stored.record;

@@ -1,0 +1,83 @@
+import { type Clock, nextTurn } from "../../base/time/clock.ts";
+import type { StoreInbox } from "../../store/inbox.ts";
+import { isOpenStore, openStoreToRead } from "../../store/open-store.ts";
+import { guardHolds, type Part } from "../../store/part.ts";
+import { PassingStore } from "../../store/passing-store.ts";
+import type { Lease, PartResult, Store } from "../../store/store.ts";
+import { InvalidCommitError, StoreClosedError } from "../../store/store-errors.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
+import type { AppPlan } from "../app-options.ts";
+
+/** Opens the store of an app for a replay, without writing to it. */
+export async function openDryStore({ given, clock, random }: AppPlan): Promise<Store> {
+  if (isOpenStore(given)) return new DryStore(given, clock);
+  const store = await openStoreToRead(given, { clock, random });
+  return new DryStore(store, clock, () => store.close());
+}
+
+/**
+ * Reads a store, and discards all writes. A commit gets the answer that the store would give, so
+ * that a handler which enqueues outside of a step takes the same path as in a worker.
+ */
+export class DryStore extends PassingStore {
+  readonly #clock: Clock;
+  readonly #release: (() => Promise<void>) | undefined;
+  #isClosed = false;
+
+  constructor(below: Store, clock: Clock, release?: () => Promise<void>) {
+    super(below);
+    this.#clock = clock;
+    this.#release = release;
+  }
+
+  /** Whoever opened it again could write. */
+  override get url(): undefined {
+    return undefined;
+  }
+
+  override get config(): undefined {
+    return undefined;
+  }
+
+  override get upkeep(): undefined {
+    return undefined;
+  }
+
+  override get inbox(): StoreInbox | undefined {
+    const { inbox } = this.below;
+    if (!inbox) return undefined;
+    return {
+      read: (tx, keys) => inbox.read(tx, keys),
+      put: () => currentRevision(this.below),
+      pending: () => undefined,
+    };
+  }
+
+  override async commit(parts: readonly Part[]): Promise<PartResult[]> {
+    // Code that repeats a write until it shows must not block the timeout that ends it.
+    await nextTurn(this.#clock);
+    if (this.#isClosed) throw new StoreClosedError("The replay that ran this code has ended.");
+    const revision = await currentRevision(this.below);
+    const read = (keys: readonly string[]) => Promise.all(keys.map((key) => this.get(key)));
+    const judge = async ({ guards, otherwise = [] }: Part) => {
+      const entries = await read(guards.map(({ key }) => key));
+      const applied = guards.every((guard, index) => guardHolds(guard, entries[index]));
+      return { applied, revision, reads: applied ? [] : await read(otherwise) };
+    };
+    return Promise.all(parts.map(judge));
+  }
+
+  /** Without a lease, nothing can take a task. */
+  override async grant(): Promise<Lease> {
+    throw new InvalidCommitError("A replay cannot hold a lease. Move this call into ctx.step.");
+  }
+
+  override async keepAlive(): Promise<void> {}
+
+  override async revoke(): Promise<void> {}
+
+  override async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#release?.();
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * `app.tasks.replay`: lists the unfinished workflows page by page, and replays a few at a time.
+ * Only their ids and a bounded report are kept.
+ */
+import type { AsyncLocalStorage } from "node:async_hooks";
+import { onAbort } from "../../base/async/aborted.ts";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { outside } from "../../base/events/outside.ts";
+import { nextTurn } from "../../base/time/clock.ts";
+import { durationMs } from "../../base/time/duration.ts";
+import { requireKnownKeys, shown } from "../../base/values/options.ts";
+import { withCanvas } from "../../canvas/plan.ts";
+import { runFor } from "../../task/define/bindings.ts";
+import type { HandlerApp } from "../../task/define/context.ts";
+import { FILTERS, type Selection, selectionOf, type TaskFilter } from "../../task/query/filter.ts";
+import { matchOf, type Query, queryIndex } from "../../task/query/query.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
+import { isFinal } from "../../task/records/state.ts";
+import {
+  isReplayable,
+  type ReplayDeps,
+  replayWorkflow,
+} from "../../worker/replay/replay-workflow.ts";
+import { witnessStrays } from "../../worker/run/strays.ts";
+import type { AppPlan } from "../app-options.ts";
+import { inReplayLanes } from "./lanes.ts";
+import type { ReplayCheckOptions, ReplayReport } from "./report.ts";
+import { StandIns } from "./stand-ins.ts";
+import { Tally } from "./tally.ts";
+
+export { openDryStore } from "./dry-store.ts";
+
+const PAGE = 500;
+const TIMEOUT_MS_MAX = 3_600_000;
+
+/** The app whose code is replayed. */
+export interface ReplayedApp {
+  readonly app: HandlerApp;
+  readonly plan: AppPlan;
+  /** Tells all apps of the process that a replayed handler is calling. */
+  readonly context: AsyncLocalStorage<StandIns>;
+}
+
+/** See `app.tasks.replay`. */
+export async function replayAll(
+  { app, plan, context }: ReplayedApp,
+  filter: TaskFilter,
+  options: ReplayCheckOptions,
+): Promise<ReplayReport> {
+  const { clock, random } = plan;
+  const selection = unfinishedOf(filter, clock.now());
+  const { timeout = "10s", onProgress, signal } = requireOptions(options);
+  const { host, store } = app;
+  const stop = new AbortController();
+  const standIns = new StandIns();
+  const deps: ReplayDeps = {
+    store,
+    runtime: { clock, random },
+    coder: plan.coder,
+    tasks: withCanvas(plan.registry.runnable),
+    middleware: plan.middleware,
+    resultBytesMax: plan.payloadBytesMax,
+    replay: plan.replay,
+    timeoutMs: durationMs("timeout", timeout, 1, TIMEOUT_MS_MAX),
+    signal: stop.signal,
+    around: (call) =>
+      outside(() => context.run(standIns, () => runFor(host, () => call(app.host)))),
+  };
+  const tally = new Tally();
+  const check = async (id: string, onIdle: (bytes: number) => void) => {
+    const found = await replayWorkflow({ ...deps, onIdle }, id);
+    stop.signal.throwIfAborted();
+    if (!found) return;
+    tally.add(id, found.name, found.problem);
+    onProgress?.(tally.progress);
+  };
+  const forgetSignal = signal && onAbort(signal, (reason) => stop.abort(reason));
+  const forgetStrays = witnessStrays(() => {});
+  try {
+    for await (const ids of pagesOf(app, selection)) {
+      stop.signal.throwIfAborted();
+      await inReplayLanes(ids, check);
+    }
+    return tally.report;
+  } finally {
+    stop.abort();
+    forgetSignal?.();
+    await standIns[Symbol.asyncDispose]();
+    // Node reports the unhandled rejections of the last handlers only after this turn.
+    await nextTurn(clock);
+    forgetStrays();
+  }
+}
+
+/** The ids of the selected workflows. Those created later are left out, so that there is an end. */
+async function* pagesOf(app: HandlerApp, selection: Selection): AsyncGenerator<readonly string[]> {
+  const { store, clock } = app.services;
+  const begin = await currentRevision(store);
+  const fits: Selection["fits"] = (task, view) =>
+    task.createRevision <= begin && isReplayable(task) && selection.fits(task, view);
+  let cursor: string | undefined;
+  do {
+    const query: Query = { ...selection, fits, store, clock, order: "id", limit: PAGE, cursor };
+    const page = await queryIndex(query, async (listed, view) => {
+      return (await matchOf({ store: view, fits }, listed))?.id;
+    });
+    yield page.items;
+    cursor = page.cursor;
+    // An embedded store can answer without giving other work a turn.
+    await nextTurn(clock);
+  } while (cursor !== undefined);
+}
+
+function unfinishedOf(filter: TaskFilter, now: number): Selection {
+  // Only a task that has failed has a reason.
+  requireKnownKeys(
+    "filter",
+    filter,
+    FILTERS.filter((name) => name !== "reason"),
+  );
+  const selection = selectionOf(filter, now);
+  const final = selection.states?.find(isFinal);
+  if (final === undefined) return selection;
+  throw new InvalidOptionsError(
+    "Only unfinished workflows are replayed, so state must be scheduled, pending or running; " +
+      `got ${shown(final)}.`,
+  );
+}
+
+function requireOptions(options: ReplayCheckOptions): ReplayCheckOptions {
+  requireKnownKeys("replay", options, ["timeout", "onProgress", "signal"]);
+  const { onProgress, signal } = options;
+  if (onProgress !== undefined && typeof onProgress !== "function") {
+    throw new InvalidOptionsError(`onProgress must be a function; got ${shown(onProgress)}.`);
+  }
+  if (signal !== undefined && !(signal instanceof AbortSignal)) {
+    throw new InvalidOptionsError(`signal must be an AbortSignal; got ${shown(signal)}.`);
+  }
+  return options;
+}

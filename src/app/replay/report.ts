@@ -1,0 +1,45 @@
+/** The options and the result of `app.tasks.replay`. */
+import type { Duration } from "../../base/time/duration.ts";
+
+/** Options of `app.tasks.replay`. */
+export interface ReplayCheckOptions {
+  /** How long a handler may take to get from one step to the next. Default `"10s"`. */
+  readonly timeout?: Duration;
+  /** Called after each workflow. */
+  readonly onProgress?: (progress: ReplayProgress) => void;
+  /** Ends the call, which then rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/** How far a replay has got. */
+export interface ReplayProgress {
+  /** Number of workflows that were checked. */
+  readonly checked: number;
+  /** Number of those that have a problem. */
+  readonly affected: number;
+}
+
+/** The result of `app.tasks.replay`. */
+export interface ReplayReport extends ReplayProgress {
+  /** The problems, the most frequent first. At most 100; `affected` also counts the others. */
+  readonly groups: readonly ReplayGroup[];
+}
+
+/** Workflows of one task type that have the same problem. */
+export interface ReplayGroup {
+  /** The task type. */
+  readonly name: string;
+  /** `hangs`: the handler exceeded the `timeout`. `unreadable`: the codec cannot decode it. */
+  readonly problem: "diverges" | "throws" | "unknown-task" | "hangs" | "unreadable";
+  /** What these workflows would do after the deploy. `fail` may follow retries. */
+  readonly effect: "pause" | "continue" | "fail" | "wait";
+  /** Describes the problem of the first workflow in `ids`. */
+  readonly message: string;
+  /** For a divergence: the step that the code requests. Absent if it returns. */
+  readonly requested?: string;
+  /** For a divergence: the step in the history that the code does not request. */
+  readonly recorded?: string;
+  readonly count: number;
+  /** Up to 10 of the workflows. */
+  readonly ids: readonly string[];
+}

@@ -1,0 +1,123 @@
+/** `etask tasks replay` */
+import { existsSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+import { createApp, defineTask } from "../../../src/index.ts";
+import { startEtcd } from "../../support/etcd-server.ts";
+import { startPostgres } from "../../support/postgres-server.ts";
+import { jsonLines, makePlace, type Place, PROCESSES_MS } from "./command.ts";
+
+vi.setConfig({ testTimeout: 2 * PROCESSES_MS });
+
+const LIBRARY = new URL("../../../dist/index.js", import.meta.url).href;
+const CLEAN = { code: 0, stdout: "Checked 2 workflows: none affected." };
+
+/** Everything in this module would write, if another command loaded it. */
+const MODULE = `
+  import { createApp, defineSchedule, defineTask } from "${LIBRARY}";
+  const mail = defineTask({ name: "mail", limit: { running: 1 }, run: () => {} });
+  const order = defineTask({
+    name: "order",
+    replay: "strict",
+    async run(_, ctx) {
+      await mail.delay();
+      if (process.env.HANG) await new Promise(() => {});
+      await ctx.step(process.env.STEP ?? "charge", () => process.exit(9));
+      await ctx.sleep("wait", "1d");
+    },
+  });
+  const schedules = [defineSchedule({ name: "digest", task: mail, every: "1h" })];
+  export const app = await createApp({ tasks: [order, mail], schedules });
+  await mail.delay();
+  if (process.env.WORKER) await app.createWorker().start();`;
+
+/** Leaves sleeping workflows in the store. */
+async function fill({ store }: Place, count = 2): Promise<void> {
+  const order = defineTask({
+    name: "order",
+    async run(_: unknown, ctx) {
+      await ctx.step("charge", () => 1);
+      await ctx.sleep("wait", "1d");
+    },
+  });
+  await using app = await createApp({ store, tasks: [order], beat: false, logger: false });
+  await app.tasks.enqueueMany(
+    "order",
+    Array.from({ length: count }, (_, n) => ({ id: `o-${n}` })),
+  );
+  await app.createWorker({ awake: 0, concurrency: 100 }).start();
+  const asleep = async () =>
+    (await app.tasks.list({ state: "scheduled", limit: count })).items.length;
+  await expect.poll(asleep, { timeout: PROCESSES_MS, interval: 300 }).toBe(count);
+}
+
+async function replay(place: Place, env: Record<string, string> = {}, ...flags: string[]) {
+  await writeFile(join(place.directory, "app.mjs"), MODULE);
+  return place.etaskWith({ env }, "tasks", "replay", "--app", "app.mjs", ...flags);
+}
+
+test("tasks replay: reports groups, exits with 1, and leaves the store unchanged", async () => {
+  await using place = await makePlace();
+  await fill(place);
+  const revision = () => place.within(async (app) => (await app.tasks.list()).revision);
+  const before = await revision();
+  expect(await replay(place)).toMatchObject({ ...CLEAN, stderr: "" });
+  const renamed = await replay(place, { STEP: "pay" });
+  expect([renamed.code, ...renamed.stdout.split("\n")]).toEqual([
+    1,
+    "order: 2 workflows would diverge and pause",
+    expect.stringMatching(/pay.*charge/),
+    expect.stringMatching(/^ {2}o-\d, o-\d$/),
+    "Checked 2 workflows: 2 affected.",
+  ]);
+  const hung = await replay(place, { HANG: "1" }, "--timeout=50ms", "--prefix=o-1", "--json");
+  expect(jsonLines(hung.stdout)).toMatchObject([{ groups: [{ problem: "hangs", ids: ["o-1"] }] }]);
+  expect((await replay(place, { WORKER: "1" })).stderr).toContain("A worker cannot start");
+  expect(await revision()).toBe(before);
+});
+
+test("tasks replay: prints its progress", async () => {
+  await using place = await makePlace();
+  await fill(place, 100);
+  expect((await replay(place)).stderr).toContain("Checked 100 workflows: none affected so far");
+});
+
+test("tasks replay: needs --app, and creates no store", async () => {
+  await using place = await makePlace();
+  expect((await place.etask("tasks", "replay")).stderr).toContain("Add: --app FILE");
+  expect(await replay(place)).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("does not exist"),
+  });
+  expect(existsSync(join(place.directory, "store"))).toBe(false);
+});
+
+test("tasks replay: a PostgreSQL role that may only select suffices", async () => {
+  await using server = await startPostgres();
+  await using place = await makePlace(server.url);
+  expect((await replay(place)).stderr).toContain("There is no store in schema etask");
+  await fill(place);
+  await server.sql(`create role reader login password 'secret';
+    alter role reader set default_transaction_read_only = on`);
+  const env = { ETASK_STORE: server.url.replace("admin@", "reader:secret@") };
+  const [grants = ""] = /GRANT USAGE.*TO reader/.exec((await replay(place, env)).stderr) ?? [];
+  await server.sql(grants);
+  // A reader that may write would take this enqueue in.
+  await server.sql("select etask.enqueue('mail')");
+  expect(await replay(place, env)).toMatchObject({ ...CLEAN, stderr: "" });
+});
+
+test("tasks replay: an etcd role that may only read suffices", async () => {
+  await using server = await startEtcd({ line: "next", auth: true });
+  for (const right of ["read", "readwrite"]) {
+    await server.ctl("role", "add", right);
+    await server.ctl("role", "grant-permission", right, "--prefix=true", right, "shop/");
+    await server.ctl("user", "add", `${right}:secret`);
+    await server.ctl("user", "grant-role", right, right);
+  }
+  const urlOf = (user: string) => `etcd://${user}:secret@127.0.0.1:${server.endpoint.port}/shop`;
+  await using place = await makePlace(urlOf("readwrite"));
+  await fill(place);
+  expect(await replay(place, { ETASK_STORE: urlOf("read") })).toMatchObject(CLEAN);
+});
