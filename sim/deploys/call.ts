@@ -20,7 +20,7 @@ export interface Request {
 /** A request that has left a record in the store. */
 export interface Recorded extends Request {
   readonly version: Version;
-  /** All that its call had requested by then. */
+  /** All that its call had requested by then. For a sleep, also the call that has ended it. */
   readonly beside: ReadonlySet<string>;
   /** Only its undo is recorded, which says that it has begun, but not of what kind it is. */
   readonly isOnlyBegun: boolean;

@@ -112,6 +112,11 @@ export class DeployCheck {
     }
     if (before?.statement.is === "since")
       records.set(name, { ...before, isTrue: fields.result === true });
+    if (before?.statement.is === "sleep" && call)
+      records.set(name, {
+        ...before,
+        beside: new Set([...before.beside, ...call.requests.keys()]),
+      });
     if (isUndo) undoable.add(name);
     else if (fields.done && !fields.error) succeeded.add(name);
   }
@@ -163,9 +168,10 @@ export class DeployCheck {
     const { isCancelled, isWarned } = this.#order(id);
     // Nothing is decided after a cancel, and a rescuer's failure is not the handler's.
     if (isCancelled || !this.#isByWorker(id)) return;
+    // Rule 13: a step's own failure never pauses a workflow.
+    if (!end) return;
     const changed = type.isStrict ? call.changedKind() : undefined;
     if (changed) this.fail("D2", id, `it ends although ${changed} has changed its kind`);
-    if (!end) return;
     this.#goesOn(call, end.point, `ends with a ${end.by}`);
     const points = [end, ...call.unrecorded().filter(isWork)].map(({ point }) => point);
     const [skipped] = points.flatMap((point) => call.skippedAt(point));

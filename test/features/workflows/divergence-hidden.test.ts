@@ -5,23 +5,56 @@ import { type Code, deployed, inOrder } from "./deployed.ts";
 
 const DIVERGED = { error: { code: "REPLAY_DIVERGED" } };
 const LENIENT = {};
+/** No step follows the charge, so no record shows that the handler has received its result. */
+const CHARGING: Code = async ({ step, wait }) => {
+  await Promise.all([step("charge"), wait()]);
+};
 const sleep =
   (name: string): Code =>
   ({ ctx }) =>
     ctx.sleep(name, "2s");
 
 test("divergence: new sleeps do not hide that the last recorded step was renamed", async () => {
-  await using order = await deployed(inOrder("charge", "wait"));
+  await using order = await deployed(CHARGING);
   order.deploy(inOrder(sleep("one"), sleep("two"), "pay", "wait"));
   await order.wake();
   expect(order.done).toEqual(["charge"]);
-  order.deploy(inOrder("charge", "wait"));
+  order.deploy(CHARGING);
   expect(await order.end()).toEqual({ state: "succeeded" });
+});
+
+const minute: Code = ({ ctx }) => ctx.sleep("minute", "1m");
+
+test("divergence: a sleep does not hide the step that older code ran in its place", async () => {
+  const fresh = inOrder(minute, "pay", "wait");
+  await using order = await deployed(fresh);
+  order.deploy(CHARGING);
+  await order.world.clock.advance("1m");
+  order.deploy(fresh);
+  await order.wake();
+  expect(order.done).toEqual(["charge"]);
+});
+
+test("divergence: a step that ran beside a sleep may be removed", async () => {
+  await using order = await deployed((kit) => Promise.all([minute(kit), kit.step("remind")]));
+  order.deploy(inOrder(minute, "ship"));
+  await order.world.clock.advance("1m");
+  expect(order.done).toEqual(["remind", "ship"]);
+});
+
+test("divergence: a new sleep does not bring back a removed map that lies behind", async () => {
+  await using order = await deployed((kit) =>
+    Promise.all([inOrder(({ map }) => map("items"), minute)(kit), kit.wait()]),
+  );
+  order.deploy(inOrder((kit) => Promise.all([sleep("new")(kit), minute(kit)]), "ship"));
+  await order.wake();
+  await order.world.clock.advance("1m");
+  expect(order.done).toEqual(["items", "ship"]);
 });
 
 test("divergence: without the option, a renamed step behind a new sleep warns", async () => {
   using events = noteEvents("etask:task:step-passed-by");
-  await using order = await deployed(inOrder("charge", "wait"), LENIENT);
+  await using order = await deployed(CHARGING, LENIENT);
   order.deploy(inOrder(sleep("one"), "pay", "wait"));
   await order.wake();
   expect(events.seen).toMatchObject([{ step: "charge", instead: "pay" }]);

@@ -40,22 +40,37 @@ export function follows({ askedAfter, receivedAt }: RecordedWork, point: Positio
 
 /**
  * The points at which the handler has left this work out, on its way to `point`; none if the work
- * lies behind it. A timer is stored before any work that is requested with it or after it (rule 2).
- * One that was stored later comes from other code, so its end takes no handler past the work.
+ * lies behind it. The end of a timer that other code has set takes no handler past the work.
  */
 export function pointsBefore(flow: Engine, work: RecordedWork, point: Position): Position[] {
   const points = follows(work, point) ? [point] : [];
   let reached = point;
+  // Two versions may give their events the same position, so the order of the store counts too.
+  let reachedAt = Number.POSITIVE_INFINITY;
   for (const { key } of [...flow.steps.values()].reverse()) {
     const stored = flow.journal.get(key);
-    if (!stored || stored.created <= work.created || !isTimerAt(stored.record, reached)) continue;
-    reached = askedAfterOf(stored);
+    if (!stored || stored.revision > reachedAt || !isTimerAt(stored.record, reached)) continue;
+    const before = withoutTimer(stored, reached, work);
+    if (!before) break;
+    reached = before;
+    reachedAt = stored.created > work.created ? stored.created : stored.revision;
     if (compare(work.askedAfter, reached) >= 0) points.push(reached);
   }
   return points;
 }
 
-/** Whether a sleep, or a wait with a timeout, has ended at this position. */
+/** The point before a timer that has ended at `end`, unless the work's own code had set it. */
+function withoutTimer(timer: StoredStep, end: Position, work: RecordedWork): Position | undefined {
+  // Rule 2: that code would have stored it before the work.
+  if (timer.created > work.created) return askedAfterOf(timer);
+  const isSameAttempt = timer.created > work.record.fence;
+  if (isSameAttempt || compare(work.askedAfter, end) >= 0) return undefined;
+  // In a rolling deploy, code without this timer may have started the work meanwhile.
+  const [revision, key, count] = end;
+  return [revision, key, count - 1];
+}
+
+/** Whether a sleep has ended at this position, or a wait has timed out there. */
 function isTimerAt(record: StepRecord, point: Position): boolean {
   const { kind, until, position } = record;
   const isTimer = kind === "time" || (kind === "signal" && until !== undefined);
