@@ -358,7 +358,9 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     rule: 13,
     bug: "since is true wherever the old code has been",
-    edits: [edit(WORKFLOW, "!history.hasPassed(", "true || history.hasPassed(")],
+    edits: [
+      edit("src/worker/steps/kinds/since.ts", "!history.hasPassed(", "true || history.hasPassed("),
+    ],
     shownBy: { mode: "deploy", seeds: [4, 6] },
   },
   {
