@@ -32,7 +32,6 @@ const RACE = "src/worker/steps/kinds/race.ts";
 const TRIES = "src/worker/steps/kinds/tries.ts";
 const UNDO = "src/worker/steps/kinds/undo.ts";
 const WAIT = "src/worker/steps/kinds/wait.ts";
-const WORKFLOW = "src/worker/steps/engine/workflow.ts";
 
 const INSTALL_ON_A_VM: Program = {
   timed: true,
