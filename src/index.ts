@@ -254,7 +254,11 @@ export {
   snooze,
 } from "./task/define/outcome.ts";
 export { TaskDuplicateError, UnknownTaskError } from "./task/define/registry.ts";
-export { ReplayDivergedError, type ReplayMode, type ReplayOptions } from "./task/define/replay.ts";
+export {
+  ReplayDivergedError,
+  type ReplayMode,
+  type TaskReplayOptions,
+} from "./task/define/replay.ts";
 export type {
   Backoff,
   ErrorClass,

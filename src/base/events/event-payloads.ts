@@ -226,8 +226,8 @@ export interface Events {
   /** A workflow has ended with `count` unread signals, which have these names. */
   "etask:task:signals-unread": { id: string; count: number; signals: readonly string[] };
   /**
-   * The handler of task `id` has ended without asking for its recorded `step`. In its place it asked
-   * for the step `instead`, or it returned: then `instead` is `"return"`.
+   * The handler of task `id` has ended without asking for its recorded `step`. In its place it
+   * asked for the step `instead`, or it returned: then `instead` is `"return"`.
    */
   "etask:task:step-passed-by": { id: string; name: string; step: string; instead: string };
   /** The handler of task `id` has returned while one of its branches waited for `step`. */

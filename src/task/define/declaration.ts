@@ -9,7 +9,7 @@ import { type KeyedOptions, TASK_OPTIONS, type TaskOptions } from "./enqueue-opt
 import type { FailedTask } from "./failed-task.ts";
 import { parseWith, requireSchema } from "./input.ts";
 import { isAgain, isRetryAt, isSnooze } from "./outcome.ts";
-import { type ReplayOptions, replayOptionOf } from "./replay.ts";
+import { replayOptionOf, type TaskReplayOptions } from "./replay.ts";
 import {
   BaseTask,
   defineTask,
@@ -37,7 +37,7 @@ export type TaskDeclaration<In, Out, Progress = unknown, Parsed = In, Returned =
   derive(
     options: Omit<TaskOptions, keyof KeyedOptions | "onFailed"> &
       Pick<TaskDefinition<Parsed, Out, Progress>, "onFailed"> &
-      ReplayOptions &
+      TaskReplayOptions &
       KeyedOptions<Parsed> & { readonly name?: string; readonly run?: never },
   ): TaskDeclaration<In, Out, Progress, Parsed, Returned>;
 } & BaseTask<In, Out, Arrived<Progress>>;

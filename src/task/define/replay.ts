@@ -8,7 +8,7 @@ const MODES = ["strict", "lenient"] as const;
 export type ReplayMode = (typeof MODES)[number];
 
 /** The option of a task's definition, and of an app. */
-export interface ReplayOptions {
+export interface TaskReplayOptions {
   /**
    * With `"strict"`, a workflow is paused if a deploy would make it repeat or skip recorded work.
    * A task's value replaces that of its app. Default `"lenient"`: the workflow goes on.
@@ -25,7 +25,7 @@ export function requireReplayMode(given: unknown): ReplayMode | undefined {
  * The option as a task has it. `BaseTask` does not declare the field, because a user's subclass may
  * have a member of that name for another purpose.
  */
-export function replayOptionOf(task: object | undefined): ReplayOptions {
+export function replayOptionOf(task: object | undefined): TaskReplayOptions {
   const { replay } = Object(task);
   return MODES.includes(replay) ? { replay } : {};
 }

@@ -72,7 +72,7 @@ const STEP = {
    * follow immediately from the call or from a result; else 0. Absent: not measured.
    */
   late: "number?",
-  /** Set with `late`: the revision of the last result that the handler had received by then. */
+  /** Set if I/O may have preceded its request: the revision of the last result before that. */
   after: "number?",
   /** 1: the source of a map has requested it, which a replay need not read again. */
   source: "number?",

@@ -57,7 +57,12 @@ async function replay(host: DryHost, task: RegisteredTask, context: AttemptConte
 
 /** As in `run/undo-attempt.ts`: an error of the handler matters only if it pauses the workflow. */
 async function replayForUndos({ workflow }: DryHost, running: Promise<unknown>): Promise<void> {
-  await workflow.undos.replayed(running).catch((error) => pauseAfter(workflow, error));
+  try {
+    await workflow.undos.replayed(running);
+    if (workflow.undos.replay?.hasSettled) workflow.returnedAt = workflow.history.last;
+  } catch (error) {
+    await pauseAfter(workflow, error);
+  }
   workflow.loop.wake();
   // The engine ends the replay when it has delivered all that it can.
   await new Promise(() => {});

@@ -1,5 +1,6 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import type { Runtime } from "../../base/async/loop.ts";
+import { currentMicrotasks, type MicrotaskRun } from "../../base/async/microtasks.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Write } from "../../store/part.ts";
@@ -55,6 +56,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   /** When the handler was last called, by the monotonic clock, and whether it has yet to yield. */
   handlerCalledAt = 0;
   isCalling = false;
+  /** The microtasks among which the handler was called. */
+  calledIn: MicrotaskRun | undefined;
   /** The time limits of the handler, and of each function of its steps. */
   timeout: TimeoutRecord | undefined;
   /** The handler has taken `ctx.signal` outside of a function, and may pass it to one. */
@@ -132,6 +135,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   calls(): void {
     this.handlerCalledAt = this.#deps.runtime.clock.monotonic();
     this.isCalling = true;
+    this.calledIn = currentMicrotasks();
   }
 
   /** The handler's log and progress. */

@@ -110,6 +110,10 @@ export class AttemptSteps implements StepsHost {
     return this.run.handlerCalledAt;
   }
 
+  get isBeforeIo(): boolean {
+    return this.run.calledIn?.isOver === false;
+  }
+
   get isCalling(): boolean {
     return this.run.isCalling;
   }

@@ -1,5 +1,6 @@
 /** What `attempt-steps.ts` needs of an attempt and of its worker. */
 
+import type { MicrotaskRun } from "../../base/async/microtasks.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import type { Write } from "../../store/part.ts";
 import type { EncodedStore } from "../../store/views.ts";
@@ -40,6 +41,7 @@ export interface StepsRun {
   readonly cancelRequest: CancelRecord | undefined;
   readonly handlerCalledAt: number;
   readonly isCalling: boolean;
+  readonly calledIn: MicrotaskRun | undefined;
   readonly slot: SlotHandle | undefined;
   readonly timeout: TimeoutRecord | undefined;
   readonly streams: HostStreams | undefined;

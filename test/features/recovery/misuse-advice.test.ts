@@ -51,7 +51,7 @@ test.each(["run", "map"])("misuse advice: ctx.%s goes on once its id is free", a
   const id = way === "run" ? "order/charge" : "order/charge.00000";
   await t.run(charge, 0, { id });
   const task = await order.delay(undefined, { id: "order" });
-  await expect(t.until(task.result())).rejects.toThrow("Remove that task, then retry.");
+  await expect(t.until(task.result())).rejects.toThrow("Retry once that task is gone.");
   await t.app.tasks.remove(id);
   await t.app.tasks.retry(task.id);
   await t.until(task.result());

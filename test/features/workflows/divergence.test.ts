@@ -1,5 +1,7 @@
 /** Rule 16: a replay that has left its history. */
+
 import { expect, test } from "vitest";
+import { z } from "zod";
 import {
   again,
   BaseTask,
@@ -24,6 +26,11 @@ test.each<[string, Code, RegExp]>([
   ["an added map", inOrder("charge", (kit) => kit.map("audit")), /step audit where/],
   ["a step that is moved forward", inOrder("mail", ORDER), /step mail where .* step charge/],
   ["a renamed step behind a new sleep", inOrder("charge", nap, "send"), /send where .* ship/],
+  [
+    "a renamed step behind a new callback",
+    inOrder(({ ctx }) => ctx.callback("ok"), "pay"),
+    /pay where .* charge/,
+  ],
   ["an early return", inOrder("charge"), /returns where .* step ship\./],
   ["a return after I/O", inOrder("charge", (kit) => kit.io(50)), /returns where .* step ship\./],
   ["a return before the first step", inOrder(), /returns where .* step charge\./],
@@ -45,7 +52,7 @@ test.each<[string, Code, RegExp]>([
   expect(order.done).toEqual(["charge", "ship", "mail"]);
 });
 
-test("divergence: a branch that returns early does not undo the other one", async () => {
+test.each([0, 50])("divergence: a branch that returns after %i ms undoes no other", async (ms) => {
   const racing =
     (branch: Code): Code =>
     async (kit) => {
@@ -56,7 +63,7 @@ test("divergence: a branch that returns early does not undo the other one", asyn
       await kit.ctx.race({ own: () => branch(kit), held: () => hold(kit) });
     };
   await using order = await deployed(racing(ORDER));
-  order.deploy(racing(inOrder("charge")));
+  order.deploy(racing(inOrder("charge", async (kit) => ms && kit.io(ms))));
   await order.wake();
   expect((await order.why())?.text).toMatch(/ends a branch of a race where .* step ship/);
   expect(order.done).toEqual(["charge", "hold", "ship"]);
@@ -120,6 +127,33 @@ test("divergence: the steps of a map's source are not missed, and hide no later 
   expect(events.seen).toEqual([]);
 });
 
+test("divergence: an await without I/O hides no change", async () => {
+  const settled: Code = async () => {};
+  await using order = await deployed(inOrder(settled, ORDER));
+  order.deploy(inOrder(settled, "pay"));
+  await order.wake();
+  expect((await order.why())?.text).toMatch(/step pay where .* step charge/);
+});
+
+test("divergence: an added child whose input is refused undoes nothing", async () => {
+  const charge: Code = (kit) => kit.undoable("charge");
+  const audit = defineTask({ name: "audit", input: z.string().min(1), run() {} });
+  await using order = await deployed(inOrder(charge, "ship", "wait"));
+  order.deploy(inOrder(charge, ({ ctx }) => ctx.run(audit, ""), "ship", "wait"));
+  await order.wake();
+  expect(await order.why()).toMatchObject({ code: "replay-failed" });
+  expect(order.done).toEqual(["charge", "ship"]);
+});
+
+test("divergence: without the option, a workflow that fails gets the warning too", async () => {
+  using events = noteEvents("etask:task:step-passed-by");
+  await using order = await deployed(ORDER, LENIENT);
+  order.deploy(inOrder("charge", "refund", () => Promise.reject(new Error("Bug."))));
+  await order.wake();
+  expect(await order.end()).toMatchObject({ state: "failed" });
+  expect(events.seen).toMatchObject([{ step: "ship", instead: "refund" }]);
+});
+
 test("divergence: a change behind I/O only warns", async () => {
   using pauses = noteEvents("etask:task:paused");
   using events = noteEvents("etask:task:step-passed-by");
@@ -166,10 +200,10 @@ test("divergence: new code follows old code that has passed an unused marker", a
   const pay: Code = (kit) =>
     inOrder(...(kit.ctx.since("bank") ? ["wait", "pay"] : ["charge"]))(kit);
   const night: Code = ({ ctx }) => ctx.sleep("night", "1m");
-  await using order = await deployed(inOrder(pay, night));
-  order.deploy(inOrder("charge", night));
+  await using order = await deployed(beside(pay, night));
+  order.deploy(beside(inOrder("charge"), night));
   await order.wake();
-  order.deploy(inOrder(pay, night));
+  order.deploy(beside(pay, night));
   await order.world.clock.advance("1m");
   expect(await order.app.tasks.get(order.handle.id)).toMatchObject(SUCCEEDED);
   expect(order.done).toEqual(["charge"]);

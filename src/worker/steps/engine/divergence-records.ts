@@ -29,7 +29,7 @@ export function isWork({ kind, of }: Pick<StepRecord, "kind" | "of">): boolean {
 
 /** Whether a record was requested after I/O. compat(data): older versions did not measure that. */
 export function wasLate({ late, after, askedAfter }: StepRecord): boolean {
-  return late !== 0 || after !== undefined || askedAfter === undefined;
+  return late === undefined || after !== undefined || askedAfter === undefined;
 }
 
 /** Whether this work was recorded after a point of the history. */
@@ -38,43 +38,43 @@ export function follows({ askedAfter, receivedAt }: RecordedWork, point: Positio
   return receivedAt !== undefined && compare(receivedAt, point) > 0;
 }
 
-/**
- * The points at which the handler has left this work out, on its way to `point`; none if the work
- * lies behind it. The end of a timer that other code has set takes no handler past the work.
- */
-export function pointsBefore(flow: Engine, work: RecordedWork, point: Position): Position[] {
-  const points = follows(work, point) ? [point] : [];
-  let reached = point;
-  // Two versions may give their events the same position, so the order of the store counts too.
-  let reachedAt = Number.POSITIVE_INFINITY;
-  for (const { key } of [...flow.steps.values()].reverse()) {
-    const stored = flow.journal.get(key);
-    if (!stored || stored.revision > reachedAt || !isTimerAt(stored.record, reached)) continue;
-    const before = withoutTimer(stored, reached, work);
-    if (!before) break;
-    reached = before;
-    reachedAt = stored.created > work.created ? stored.created : stored.revision;
-    if (compare(work.askedAfter, reached) >= 0) points.push(reached);
+/** A point of the history, and the waits that the handler has gone through since its last work. */
+export class Approach {
+  readonly #point: Position;
+  /** The last one first. */
+  readonly #waits: StoredStep[] = [];
+
+  constructor({ steps, journal }: Engine, point: Position) {
+    this.#point = point;
+    let reached = point;
+    for (const { key, facts } of [...steps.values()].reverse()) {
+      const stored = isWork(facts) ? undefined : journal.get(key);
+      if (!stored?.record.done || wasLate(stored.record)) continue;
+      if (compare(eventPosition(key, stored), reached) !== 0) continue;
+      this.#waits.push(stored);
+      reached = askedAfterOf(stored);
+    }
   }
-  return points;
-}
 
-/** The point before a timer that has ended at `end`, unless the work's own code had set it. */
-function withoutTimer(timer: StoredStep, end: Position, work: RecordedWork): Position | undefined {
-  // Rule 2: that code would have stored it before the work.
-  if (timer.created > work.created) return askedAfterOf(timer);
-  const isSameAttempt = timer.created > work.record.fence;
-  if (isSameAttempt || compare(work.askedAfter, end) >= 0) return undefined;
-  // In a rolling deploy, code without this timer may have started the work meanwhile.
-  const [revision, key, count] = end;
-  return [revision, key, count - 1];
-}
+  /**
+   * The points at which the handler has left this work out; none if the work lies behind it. A wait
+   * is stored before any work that is requested with it or after it (rule 2). One that a later
+   * attempt has stored comes from other code, so its end takes no handler past the work.
+   */
+  pointsBefore(work: RecordedWork): Position[] {
+    const points = follows(work, this.#point) ? [this.#point] : [];
+    for (const wait of this.#waits) {
+      if (Math.min(wait.created, wait.record.fence) <= work.created) break;
+      const reached = askedAfterOf(wait);
+      if (compare(work.askedAfter, reached) >= 0) points.push(reached);
+    }
+    return points;
+  }
 
-/** Whether a sleep has ended at this position, or a wait has timed out there. */
-function isTimerAt(record: StepRecord, point: Position): boolean {
-  const { kind, until, position } = record;
-  const isTimer = kind === "time" || (kind === "signal" && until !== undefined);
-  return isTimer && !wasLate(record) && position !== undefined && compare(position, point) === 0;
+  /** Whether the handler has left this work out on its way. */
+  skips(work: RecordedWork): boolean {
+    return this.pointsBefore(work).length > 0;
+  }
 }
 
 /** Whether a manual retry has forgotten a step, so that it runs again under this key. */
@@ -87,6 +87,7 @@ export class MissingRecords {
   readonly #flow: Engine;
   /** By the key of their step, oldest first. A replay of unchanged code empties the list. */
   #missing: (readonly [key: string, stored: StoredStep])[] | undefined;
+  #work: readonly RecordedWork[] = [];
   /** The positions at which the handler had requested steps, as text. */
   #responses: ReadonlySet<string> | undefined;
 
@@ -95,19 +96,24 @@ export class MissingRecords {
   }
 
   /** The missing work, oldest first, without what a manual retry may have made needless. */
-  work(): RecordedWork[] {
+  work(): readonly RecordedWork[] {
     const flow = this.#flow;
-    this.#missing = (this.#missing ?? expectedIn(flow)).filter(([key]) => !flow.isRequested(key));
-    const work = this.#missing.filter(([key, { record }]) => !isRaceKey(key) && isWork(record));
-    if (work.length === 0) return [];
-    const late = this.#missing.filter(([, { record }]) => wasLate(record));
-    const [firstLate] = late.map(([, stored]) => askedAfterOf(stored)).sort(compare);
+    const missing = (this.#missing ?? expectedIn(flow)).filter(([key]) => !flow.isRequested(key));
+    if (missing.length !== this.#missing?.length) this.#work = this.#workAmong(missing);
+    this.#missing = missing;
     const { generation } = flow.host.spec.ending ?? flow.journal;
-    const sameUntil = generation > 1 ? firstChangeByRetry(flow) : 0;
-    const isExpected = ({ record, created }: StoredStep) =>
-      generationOf(record) >= generation || created < sameUntil;
-    return work
-      .filter(([, stored]) => isExpected(stored))
+    if (generation === 1 || this.#work.length === 0) return this.#work;
+    const sameUntil = firstChangeByRetry(flow);
+    return this.#work.filter(
+      ({ record, created }) => generationOf(record) >= generation || created < sameUntil,
+    );
+  }
+
+  #workAmong(missing: readonly (readonly [string, StoredStep])[]): RecordedWork[] {
+    const late = missing.filter(([, { record }]) => wasLate(record));
+    const [firstLate] = late.map(([, stored]) => askedAfterOf(stored)).sort(compare);
+    return missing
+      .filter(([key, { record }]) => !isRaceKey(key) && isWork(record))
       .map(([key, stored]) => {
         const askedAfter = askedAfterOf(stored);
         const mayFollowLate = firstLate !== undefined && compare(askedAfter, firstLate) > 0;
@@ -157,10 +163,14 @@ function expectedIn({ history }: Engine): (readonly [string, StoredStep])[] {
  * a step that it has requested runs again or was resolved.
  */
 function firstChangeByRetry(flow: Engine): Revision {
-  const { host, journal, steps } = flow;
+  const { host, journal, history, steps } = flow;
   const forgotten = Object.keys(host.spec.forgot ?? {});
   if (forgotten.some((key) => isRaceKey(stepOfRecord(key)))) return 0;
   let first = Number.POSITIVE_INFINITY;
+  for (const stored of history.records.values()) {
+    const [, predecessor] = askedAfterOf(stored);
+    if (isRepeated(flow, predecessor)) first = Math.min(first, stored.created);
+  }
   for (const { key, stored } of steps.values()) {
     // The record of a forgotten step is gone, and with it its place in the history.
     if (isRepeated(flow, key)) return 0;

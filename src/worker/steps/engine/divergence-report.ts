@@ -6,47 +6,59 @@
 import { publish } from "../../../base/events/events.ts";
 import { START } from "../../../task/steps/history-position.ts";
 import type { ReplayedWorkflow } from "./divergence.ts";
-import { isRepeated, isWork, pointsBefore, type RecordedWork } from "./divergence-records.ts";
+import { Approach, isRepeated, isWork, type RecordedWork } from "./divergence-records.ts";
 import type { Step } from "./step.ts";
 
 /** In place of a step's name, if the handler has returned where the history goes on. */
 const RETURN = "return";
 
-/** Called when the handler has returned. Findings are stored with the attempt's outcome. */
-export function reportPassedBy(flow: ReplayedWorkflow): void {
+/** Work that this call has requested, and how the handler got there. */
+interface Requested {
+  readonly step: Step;
+  readonly approach: Approach;
+}
+
+/** Called at the handler's final end. Findings are stored with the attempt's outcome. */
+export function reportPassedBy(flow: ReplayedWorkflow, end: "returned" | "failed"): void {
   const { host, journal, history } = flow;
   if (history.records.size === 0 || host.spec.chunk || host.cancel) return;
   const passed = new Map(Object.entries(journal.passed.steps));
+  // A failure cuts off the branches that are doing I/O.
+  const missing = flow.missing.work().filter(({ mayBeLate }) => end === "returned" || !mayBeLate);
+  if (missing.length === 0) return;
+  const requested = [...flow.steps.values()]
+    .filter(({ key, facts }) => isWork(facts) && !isRepeated(flow, key))
+    .map((step) => ({ step, approach: new Approach(flow, step.facts.askedAfter ?? START) }));
+  const toReturn = end === "returned" ? new Approach(flow, history.last) : undefined;
   const paired = new Set<Step>();
-  for (const work of flow.missing.work()) {
+  let hasFindings = false;
+  for (const work of missing) {
     if (passed.get(work.key)?.instead !== undefined) continue;
-    const step = inPlaceOf(flow, work, paired);
-    if (!step && pointsBefore(flow, work, history.last).length === 0) continue;
+    const step = inPlaceOf(flow, work, requested, paired);
+    if (!step && !toReturn?.skips(work)) continue;
     if (step) paired.add(step);
     const instead = step?.name ?? RETURN;
     passed.set(work.key, { ...passed.get(work.key), instead });
-    journal.passed = { ...journal.passed, steps: Object.fromEntries(passed) };
+    hasFindings = true;
     const task = { id: host.attempt.id, name: host.spec.name };
     publish("etask:task:step-passed-by", { ...task, step: work.name, instead });
   }
+  if (hasFindings) journal.passed = { ...journal.passed, steps: Object.fromEntries(passed) };
 }
 
 /** If new work was requested at a point before this work: the new step nearest to its place. */
 function inPlaceOf(
-  flow: ReplayedWorkflow,
+  { history }: ReplayedWorkflow,
   work: RecordedWork,
+  requested: readonly Requested[],
   paired: ReadonlySet<Step>,
 ): Step | undefined {
-  const fences = Array.from(flow.history.records.values(), ({ record }) => record.fence);
+  const fences = Array.from(history.records.values(), ({ record }) => record.fence);
   const nextAttempt = Math.min(...fences.filter((fence) => fence > work.created));
-  const isNewer = ({ key, facts, stored }: Step) =>
-    isWork(facts) && !isRepeated(flow, key) && (!stored || stored.created > nextAttempt);
-  const steps = [...flow.steps.values()];
-  const first = steps.find(
-    (step) => isNewer(step) && pointsBefore(flow, work, step.facts.askedAfter ?? START).length > 0,
-  );
+  const isNewer = ({ stored }: Step) => !stored || stored.created > nextAttempt;
+  const first = requested.find(({ step, approach }) => isNewer(step) && approach.skips(work));
   if (!first) return undefined;
   const [, predecessor] = work.askedAfter;
-  const later = steps.slice(steps.findIndex(({ key }) => key === predecessor) + 1);
-  return later.find((step) => isNewer(step) && !paired.has(step)) ?? first;
+  const later = requested.slice(requested.findIndex(({ step }) => step.key === predecessor) + 1);
+  return (later.find(({ step }) => isNewer(step) && !paired.has(step)) ?? first).step;
 }

@@ -14,16 +14,18 @@ import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
 import { patienceForIo } from "../heuristics/late-branches.ts";
 import type { SinceMarkers } from "../kinds/since.ts";
 import {
+  Approach,
   isRepeated,
   isWork,
   type MissingRecords,
-  pointsBefore,
   type RecordedWork,
 } from "./divergence-records.ts";
-import { changed, KINDS } from "./misuse.ts";
+import { changed, STEP_KIND_TEXTS } from "./misuse.ts";
 import type { Engine, Step } from "./step.ts";
 
 const FIX = "Roll back the deploy, or guard the change with ctx.since.";
+/** Tries are frequent for this long after a pause has begun, so they do not wait for I/O again. */
+const QUICK_TRIES_MS = 60_000;
 
 /** A difference between the code and the history that pauses the workflow. */
 export interface Divergence {
@@ -35,7 +37,7 @@ export interface Divergence {
 /** The part of a workflow in which a divergence shows. */
 export interface ReplayedWorkflow extends Engine {
   readonly missing: MissingRecords;
-  readonly markers: Pick<SinceMarkers, "unaskedAt">;
+  readonly markers: Pick<SinceMarkers, "hasUnasked" | "unaskedAt">;
   readonly undos: Engine["undos"] & { awaits(key: string): boolean };
   /** Where the handler has returned, while that is being judged. */
   readonly returnedAt: Position | undefined;
@@ -56,14 +58,16 @@ export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
   if (history.records.size === 0 || host.spec.chunk || undos.phase === "undo") return undefined;
   const changedKind = flow.changedKind ?? undoOfChangedKind(flow);
   if (changedKind) return { error: changedKind, patienceMs: 0 };
+  if (!host.isStrict && !undos.phase && !markers.hasUnasked) return undefined;
   const missing = flow.missing.work().filter(({ mayBeLate }) => !mayBeLate);
   if (missing.length === 0) return undefined;
   if (undos.phase) return blockedUndo(flow, missing) ?? skippedUndo(flow, missing);
   for (const { point, text, step } of departuresOf(flow)) {
-    const work = missing.find((each) => pointsBefore(flow, each, point).length > 0);
+    const approach = new Approach(flow, point);
+    const work = missing.find((each) => approach.skips(each));
     if (!work) continue;
     const earlier = compare(work.askedAfter, point) < 0 ? work.askedAfter : point;
-    const points = [earlier, ...pointsBefore(flow, work, point).filter((each) => each !== point)];
+    const points = [earlier, ...approach.pointsBefore(work).filter((each) => each !== point)];
     const [marker] = points.flatMap((each) => markers.unaskedAt(each) ?? []);
     if (marker === undefined && !host.isStrict) continue;
     const fix =
@@ -86,7 +90,7 @@ export function kindDiverged(
   { name, key, facts }: Step,
   { record }: StoredStep,
 ): ReplayDivergedError {
-  const [was, is] = [record, facts].map(({ kind, of = key }) => KINDS[kind](of));
+  const [was, is] = [record, facts].map(({ kind, of = key }) => STEP_KIND_TEXTS[kind](of));
   const message = `The step ${name} was recorded as ${was} but is now ${is}. ${FIX}`;
   return new ReplayDivergedError(message, name, name);
 }
@@ -103,7 +107,7 @@ function* departuresOf({ open, returnedAt }: ReplayedWorkflow): Generator<Depart
     const { state, facts, name } = step;
     if (step.isLost) continue;
     // The record of a race cancels and undoes its losers.
-    if (state.is === "decided" && state.inTurn && step.work.decidedAt) {
+    if (state.is === "decided" && step.work.decidedAt) {
       yield { point: step.work.decidedAt, text: "The code ends a branch of a race" };
     }
     const isUnstarted = state.is === "new" || state.is === "ready" || state.is === "blocked";
@@ -136,9 +140,8 @@ function skippedUndo(
 ): Divergence | undefined {
   const { host, undos, returnedAt } = flow;
   if (!host.isStrict || !returnedAt) return undefined;
-  const work = missing.find(
-    (each) => undos.awaits(each.key) && pointsBefore(flow, each, returnedAt).length > 0,
-  );
+  const approach = new Approach(flow, returnedAt);
+  const work = missing.find((each) => undos.awaits(each.key) && approach.skips(each));
   if (!work) return undefined;
   const message = `The code returns before it gets to the undo of the step ${work.name}. ${FIX}`;
   return divergence(flow, work, undefined, message);
@@ -167,10 +170,10 @@ function divergence(
   message: string,
 ): Divergence {
   const error = new ReplayDivergedError(message, requested, work.name);
-  const { attempt, aborted } = flow.host;
-  // The try that has paused the workflow for this divergence has waited in vain.
-  const hasWaited = attempt.state.error?.message === message;
-  return { error, patienceMs: hasWaited || aborted ? 0 : patienceFor(flow, work) };
+  const { attempt, aborted, runtime } = flow.host;
+  const { pausedAt = Number.NEGATIVE_INFINITY } = attempt.state;
+  const hasJustWaited = runtime.clock.now() - pausedAt < QUICK_TRIES_MS;
+  return { error, patienceMs: hasJustWaited || aborted ? 0 : patienceFor(flow, work) };
 }
 
 /**
@@ -178,9 +181,10 @@ function divergence(
  * replay the step ends first. The I/O took no longer than the call that recorded this work had run.
  */
 function patienceFor({ history }: Engine, { record, askedAfter }: RecordedWork): number {
-  if (compare(askedAfter, START) === 0) return 0;
+  if (compare(askedAfter, START) === 0 && record.late === 0) return 0;
   const starts = [...history.records.values()]
     .filter((other) => other.record.fence === record.fence)
-    .map(({ record: { since, at, kind } }) => (kind === "function" ? (since ?? at) : at));
+    // A wait may have begun days before that call.
+    .map(({ record: { since, at, fence }, created }) => (created > fence ? (since ?? at) : at));
   return patienceForIo(Math.max(0, (record.since ?? record.at) - Math.min(...starts)));
 }

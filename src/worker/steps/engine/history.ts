@@ -1,4 +1,5 @@
 /** Tracks a handler's position in the event history of its task. */
+import { currentMicrotasks, type MicrotaskRun } from "../../../base/async/microtasks.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import type { Revision } from "../../../store/store.ts";
 import { compare, latest, reachedBy, START } from "../../../task/steps/history-position.ts";
@@ -23,11 +24,10 @@ export class History {
   isInTurn = false;
   /** True if the last event is only the end of a race that a branch has won without a step. */
   followsNoStep = false;
-  /** In a replay: true from the first use of steps until a timer or I/O can run. */
-  isStarting = false;
   /** The steps whose failures the handler is receiving in this turn. */
   failures: readonly string[] = [];
   readonly #clock: Clock;
+  readonly #startedIn: MicrotaskRun | undefined;
   /**
    * The initial value of `end`, ignoring positions estimated from older versions' records;
    * compat(data).
@@ -50,7 +50,12 @@ export class History {
     this.began = began ?? oldest;
     this.#time = this.began;
     this.#movedAt = clock.monotonic();
-    if (records.size > 0) this.#start();
+    if (records.size > 0) this.#startedIn = currentMicrotasks();
+  }
+
+  /** In a replay: true from the first use of steps until a timer or I/O can run. */
+  get isStarting(): boolean {
+    return this.#startedIn?.isOver === false;
   }
 
   /** The time of the last delivered event. It never decreases. */
@@ -103,14 +108,5 @@ export class History {
       this.#clock.nextTurn(turn);
       this.#clock.nextTurn(turn);
     });
-  }
-
-  #start(): void {
-    this.isStarting = true;
-    const end = () => {
-      this.isStarting = false;
-    };
-    // A tick that a microtask schedules runs once the microtask queue is empty.
-    queueMicrotask(() => process.nextTick(end));
   }
 }

@@ -170,6 +170,8 @@ export interface StepsHost extends StepsDeps {
   readonly calledAt: number;
   /** The handler has just been called and has not awaited anything yet. */
   readonly isCalling: boolean;
+  /** The handler has just been called, and no timer or I/O can have run since. */
+  readonly isBeforeIo?: boolean;
   /** `own`: the worker got a cancel request. `found`: a write met one, maybe of an ancestor. */
   readonly cancel: "own" | "found" | undefined;
   /** The worker is stopping. */

@@ -19,7 +19,7 @@ import { startTasks, type TaskWork } from "../kinds/task.ts";
 import type { Undos } from "../kinds/undo.ts";
 import { findDivergence, type ReplayedWorkflow } from "./divergence.ts";
 import { type Action, nextAction, type RunStatus, waitsForSteps } from "./next-action.ts";
-import { type PausableWorkflow, pause, pauseFor } from "./pause.ts";
+import { type PausableWorkflow, pauseFor, pauseWorkflow } from "./pause.ts";
 import { planSleep, readAgain } from "./sleep.ts";
 import type { Reading, Step, StepLoop } from "./step.ts";
 import type { StepEvent } from "./step-state.ts";
@@ -243,7 +243,7 @@ export class Loop implements StepLoop {
       case "hold":
         return this.#hold(action.ms);
       case "pause":
-        return this.#flow.host.leave(pause(this.#flow, action.error));
+        return this.#flow.host.leave(pauseWorkflow(this.#flow, action.error));
       case "abandon":
         this.#flow.journal.discard();
         return this.#leave({ kind: "released" });

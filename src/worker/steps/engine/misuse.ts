@@ -11,7 +11,7 @@ export interface StepNature {
 }
 
 /** How messages call a step of each kind. */
-export const KINDS: Readonly<Record<StepKind, (of: string | undefined) => string>> = {
+export const STEP_KIND_TEXTS: Readonly<Record<StepKind, (of: string | undefined) => string>> = {
   function: () => "a function",
   task: (of) => (of === undefined ? "a task" : `a run of ${of}`),
   tasks: (of) => (of === undefined ? "several tasks" : `several runs of ${of}`),
@@ -35,7 +35,7 @@ export function changed(
   const isOther = of !== undefined && is.of !== undefined && of !== is.of;
   if (kind === is.kind && !isOther) return undefined;
   return new StepMisusedError(
-    `The step ${name} was recorded as ${KINDS[kind](of)} but is now ${KINDS[is.kind](is.of)}. ` +
+    `The step ${name} was recorded as ${STEP_KIND_TEXTS[kind](of)} but is now ${STEP_KIND_TEXTS[is.kind](is.of)}. ` +
       "Roll back, or keep the old step for older workflows with ctx.since, then retry the task. " +
       "Under a new name alone, the step would run a second time.",
   );

@@ -4,17 +4,15 @@
  */
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
-import { failureOf, hintsOf } from "../../../task/failure.ts";
+import { FinalError, failureOf, hintsOf } from "../../../task/failure.ts";
 import { isRaceKey } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, reachedBy } from "../../../task/steps/history-position.ts";
-import { CODE_FIX, pauseDelayMs } from "../../../task/steps/paused.ts";
+import { CODE_FIX, pauseDelayMs, REPLAY_BACKOFF_MS_MAX } from "../../../task/steps/paused.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import { changed } from "./misuse.ts";
 import type { Engine } from "./step.ts";
-
-const BACKOFF_MS_MAX = 300_000;
 
 /** The part of a workflow that is needed to pause it. */
 export interface PausableWorkflow extends Engine {
@@ -25,13 +23,13 @@ export interface PausableWorkflow extends Engine {
 
 /** Returns a pausing outcome if a deploy caused the error. Call it between two turns. */
 export function pauseFor(flow: PausableWorkflow, error: unknown): Outcome | undefined {
-  return comesFromDeploy(flow, error) ? pause(flow, error) : undefined;
+  return comesFromDeploy(flow, error) ? pauseWorkflow(flow, error) : undefined;
 }
 
 /** Abandons the handler, and returns the outcome that pauses its workflow. */
-export function pause(flow: PausableWorkflow, error: unknown): Outcome {
+export function pauseWorkflow(flow: PausableWorkflow, error: unknown): Outcome {
   const { attempt, runtime } = flow.host;
-  const delayMs = pauseDelayMs(attempt.state, runtime, BACKOFF_MS_MAX);
+  const delayMs = pauseDelayMs(attempt.state, runtime, REPLAY_BACKOFF_MS_MAX);
   // The broken code must leave no deadlines behind.
   flow.journal.discard();
   flow.close(true);
@@ -60,7 +58,12 @@ function comesFromDeploy(flow: PausableWorkflow, error: unknown): boolean {
   // Without an undo, it is safe to fail: a retry resumes the workflow after the fix.
   const pausesForMisuse = Boolean(attempt.state.undo) || flow.host.isStrict;
   if (flow.misuse && error === flow.misuse) return pausesForMisuse && hadPassed(flow);
-  return !hintsOf(error).final && flow.failuresIn(error).length === 0 && hadPassed(flow);
+  const failures = flow.failuresIn(error);
+  if (failures.length === 0) return !hintsOf(error).final && hadPassed(flow);
+  // A step whose input was refused has no record. The same code would have met that refusal before.
+  const isRefusal =
+    !(error instanceof FinalError) && !failures.some((key) => flow.journal.get(key));
+  return flow.host.isStrict && isRefusal && hadPassed(flow);
 }
 
 /** Whether an earlier call got further: it saw a later event, or requested another step here. */

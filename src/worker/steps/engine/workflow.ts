@@ -224,12 +224,13 @@ export class Workflow implements Engine {
     const isLate = !history.isInTurn && !host.isCalling;
     const sinceCall = () => Math.max(1, Math.ceil(host.runtime.clock.monotonic() - host.calledAt));
     const late = before?.late ?? (isLate ? sinceCall() : 0);
+    const followsIo = before?.late ? before.after !== undefined : late > 0 && !host.isBeforeIo;
     // If a deploy has removed the steps before this one, it still follows them.
     const isSameRun = generationOf(before) === this.journal.generation;
     const earliest = (isSameRun && before?.askedAfter) || START;
     return {
       late,
-      ...(late > 0 && { after: before?.after ?? history.revision }),
+      ...(followsIo && { after: before?.after ?? history.revision }),
       askedAfter: (late > 0 && before?.askedAfter) || latest(history.last, earliest),
       ...(this.call?.isSource && { source: 1 }),
       began: history.began,
@@ -285,7 +286,7 @@ export class Workflow implements Engine {
       this,
       [...this.open].filter(({ interest }) => interest === "awaited"),
     );
-    reportPassedBy(this);
+    reportPassedBy(this, "returned");
   }
 
   /** Called before the workflow fails. Resolves when the results that need an undo are recorded. */
@@ -304,6 +305,7 @@ export class Workflow implements Engine {
       const fatal = { ...journal.passed.fatal, [key]: journal.generation };
       journal.passed = { ...journal.passed, fatal };
     }
+    reportPassedBy(this, "failed");
   }
 
   /** Nothing more starts or is delivered. `continues`: the handler will be called again. */

@@ -10,9 +10,9 @@ import {
 import { compare, START } from "../../../task/steps/history-position.ts";
 import { keyOfStep, turnStartOf } from "../../../task/steps/step-names.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
-import { follows, type MissingRecords, wasLate } from "../engine/divergence-records.ts";
+import { follows, isWork, type MissingRecords, wasLate } from "../engine/divergence-records.ts";
 import { attachedFacts } from "../engine/journal.ts";
-import type { Engine } from "../engine/step.ts";
+import type { Engine, Step } from "../engine/step.ts";
 
 const MARKER = `${RACE_MARK}since.`;
 
@@ -33,6 +33,8 @@ export class SinceMarkers {
   /** The keys of the true markers that this call has recorded as false. */
   readonly #withdrawn = new Set<string>();
   #true: Marker[] | undefined;
+  /** Those of them that have not been found to be in use. */
+  #maybeUnused: Marker[] | undefined;
 
   constructor(flow: MarkedWorkflow) {
     this.#flow = flow;
@@ -52,6 +54,11 @@ export class SinceMarkers {
       flow.journal.note(key, { ...attachedFacts(flow.whereNow()), ...named, result });
     }
     return result;
+  }
+
+  /** Whether any marker of the user is true, and this call has not asked for it. */
+  get hasUnasked(): boolean {
+    return this.#unasked.length > 0;
   }
 
   /** The name of a user's marker at this point that is true, and that this call did not ask for. */
@@ -77,14 +84,32 @@ export class SinceMarkers {
   }
 
   get #unused(): Marker[] {
+    const { history } = this.#flow;
+    const isReached = ([, { record }]: Marker) =>
+      compare(record.askedAfter ?? START, history.last) <= 0;
+    const stays = (marker: Marker) =>
+      this.#isUnasked(marker) && (!isReached(marker) || this.#isUnused(marker));
+    this.#maybeUnused = (this.#maybeUnused ?? this.#unasked).filter(stays);
+    return this.#maybeUnused.filter(isReached);
+  }
+
+  /** Whether the handler takes a new path at this marker, and no recorded work can depend on it. */
+  #isUnused([, { record }]: Marker): boolean {
     const { journal, steps, missing, undos } = this.#flow;
-    return this.#unasked.filter(([, { record }]) => {
-      const point = record.askedAfter ?? START;
-      if (undos.phase || wasLate(record) || generationOf(record) < journal.generation) return false;
-      const here = [...steps.values()].filter(({ facts }) => isAt(facts, point));
-      if (here.length === 0 || here.some(({ key }) => this.#hasRecord(key))) return false;
-      return !missing.work().some((work) => follows(work, point));
-    });
+    const point = record.askedAfter ?? START;
+    if (undos.phase || wasLate(record) || generationOf(record) < journal.generation) return false;
+    const later = [...steps.values()].filter(
+      ({ facts }) => compare(facts.askedAfter ?? START, point) >= 0,
+    );
+    const here = later.filter(({ facts }) => isAt(facts, point));
+    const isRecorded = ({ key }: Step) => this.#hasRecord(key);
+    if (here.every(isRecorded) || missing.work().some((work) => follows(work, point))) return false;
+    // A recorded step here may be the guarded one, in code from which the guard was removed.
+    return !here.some(isRecorded) || !later.some((step) => isWork(step.facts) && isRecorded(step));
+  }
+
+  #isUnasked([key]: Marker): boolean {
+    return !this.#answers.has(key) && !this.#withdrawn.has(key);
   }
 
   #hasRecord(step: string): boolean {
@@ -98,7 +123,7 @@ export class SinceMarkers {
       if (result !== true || source || !ownKey(key).startsWith(MARKER)) return false;
       return !this.#isOurs(key, stored);
     });
-    return this.#true.filter(([key]) => !this.#answers.has(key) && !this.#withdrawn.has(key));
+    return this.#true.filter((marker) => this.#isUnasked(marker));
   }
 
   /** Whether `runAgent` has asked for this marker. */
