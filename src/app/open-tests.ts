@@ -25,6 +25,11 @@ export interface OpenTest {
 /** The open tests of this process, the newest last. */
 export const OPEN_TESTS: Set<OpenTest> = processWide("tests", () => new Set<OpenTest>());
 
+/** Whether an app is that of a test, whose clock moves only when the test moves it. */
+export function isTestApp({ given }: AppPlan): boolean {
+  return [...OPEN_TESTS].some(({ store }) => store === given);
+}
+
 /** The test that stands in for an app. Of several: that of the running code, or the newest. */
 export function testFor({ given, definition, isReal }: AppPlan): OpenTest | undefined {
   if (OPEN_TESTS.size === 0) return undefined;

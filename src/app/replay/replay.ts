@@ -6,7 +6,7 @@ import type { AsyncLocalStorage } from "node:async_hooks";
 import { onAbort } from "../../base/async/aborted.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { outside } from "../../base/events/outside.ts";
-import { nextTurn } from "../../base/time/clock.ts";
+import { nextTurn, unfakedClock } from "../../base/time/clock.ts";
 import { durationMs } from "../../base/time/duration.ts";
 import { requireKnownKeys, shown } from "../../base/values/options.ts";
 import { withCanvas } from "../../canvas/plan.ts";
@@ -23,6 +23,7 @@ import {
 } from "../../worker/replay/replay-workflow.ts";
 import { witnessStrays } from "../../worker/run/strays.ts";
 import type { AppPlan } from "../app-options.ts";
+import { isTestApp } from "../open-tests.ts";
 import { inReplayLanes } from "./lanes.ts";
 import type { ReplayCheckOptions, ReplayReport } from "./report.ts";
 import { StandIns } from "./stand-ins.ts";
@@ -47,7 +48,9 @@ export async function replayAll(
   filter: TaskFilter,
   options: ReplayCheckOptions,
 ): Promise<ReplayReport> {
-  const { clock, random } = plan;
+  const { random } = plan;
+  // A replay waits only for the I/O of handlers, which takes real time in a test too.
+  const clock = isTestApp(plan) ? { ...unfakedClock, now: () => plan.clock.now() } : plan.clock;
   const selection = unfinishedOf(filter, clock.now());
   const { timeout = "10s", onProgress, signal } = requireOptions(options);
   const { host, store } = app;

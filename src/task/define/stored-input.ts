@@ -5,8 +5,8 @@ import { InvalidInputError, parseWith } from "./input.ts";
 
 const CAUSES =
   "If the input was valid when it was enqueued, then a deploy has changed the schema, or the " +
-  "schema depends on the time, as in a date that must be in the future. Move such a check to " +
-  "the caller.";
+  "schema depends on the time, as in a date that must be in the future. Roll back the deploy, " +
+  "or move such a check to the caller.";
 
 /** A handler can throw `INVALID_INPUT` too, after it has had effects, so the code does not tell. */
 const refusals = new WeakSet<object>();
@@ -32,5 +32,5 @@ export function asRefusedInput(error: Error): Error {
 
 /** Whether a task's schema has refused its stored input, so that its handler was not called. */
 export function isRefusedInput(thrown: unknown): boolean {
-  return thrown instanceof Error && refusals.has(thrown);
+  return refusals.has(thrown as object);
 }

@@ -290,8 +290,9 @@ test("undo: a step that a deploy has put in front of it is named, and ctx.since 
   await t.asleep();
   version = 2;
   await t.task.cancel();
-  const message = expect.stringContaining("stopped at the step check; if that is new, guard it");
-  expect(await t.end()).toMatchObject({ error: { code: "UNDO_FAILED", message } });
+  await t.world.clock.advance("10s");
+  const message = expect.stringMatching(/waits for the step check,.* ctx\.since/);
+  expect(await t.task.state()).toMatchObject({ error: { code: "REPLAY_DIVERGED", message } });
   version = 3;
   await t.task.retry();
   expect([await t.end(), t.did]).toEqual([{ state: "cancelled" }, ["room", "undo room!"]]);

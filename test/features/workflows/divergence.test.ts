@@ -11,6 +11,7 @@ import {
   FinalError,
 } from "../../../src/index.ts";
 import { replayOptionOf } from "../../../src/task/define/replay.ts";
+import { testApp } from "../../../src/testing/index.ts";
 import { noteEvents } from "../../support/events.ts";
 import { type Code, deployed, inOrder, packed } from "./deployed.ts";
 
@@ -262,6 +263,47 @@ test("divergence: a manual retry may take another path, but not rename a kept st
   order.deploy(inOrder("charge", beside(inOrder("ship"), inOrder("log")), "mail"));
   expect(await order.end()).toEqual(SUCCEEDED);
   expect(order.done).toEqual(["charge", "apologize", "ship", "log", "mail"]);
+});
+
+test.each<[string, Code, string[], object[]]>([
+  ["guarded", ({ ctx, step }) => step(ctx.since("bank") ? "pay" : "charge"), [], []],
+  ["renamed", inOrder("pay"), ["pay"], [{ step: "charge", instead: "pay" }]],
+])(
+  "divergence: a %s step after an undone one is not repeated unnoticed",
+  async (_, pay, work, warnings) => {
+    using events = noteEvents("etask:task:step-passed-by");
+    const reserve: Code = (kit) => kit.undoable("reserve");
+    await using order = await deployed(inOrder(reserve, "charge", refusing));
+    order.done.length = 0;
+    order.deploy(inOrder(reserve, pay, "ship"));
+    await order.world.drive(order.handle.retry());
+    expect(await order.end()).toEqual(SUCCEEDED);
+    expect(order.done).toEqual(["reserve", ...work, "ship"]);
+    expect(events.seen).toMatchObject(warnings);
+  },
+);
+
+test("divergence: a test sees it in a check, and in the replay for an undo", async () => {
+  const version = (returns: boolean) =>
+    defineTask({
+      name: "order",
+      replay: "strict",
+      async run(_: undefined, ctx) {
+        await ctx.step("check", () => {});
+        if (returns) return;
+        await ctx.step("charge", () => {}, { undo() {} });
+        await ctx.waitFor(packed);
+      },
+    });
+  const first = version(false);
+  await using t = await testApp({ tasks: [first], logger: false });
+  const { id } = await first.delay(undefined);
+  await t.skip("1h");
+  await t.restart({ tasks: [version(true)] });
+  const { groups } = await t.app.tasks.replay();
+  expect(groups).toMatchObject([{ problem: "diverges", recorded: "charge" }]);
+  await t.app.tasks.cancel(id);
+  await expect(t.skip("1m")).rejects.toMatchObject({ code: "REPLAY_DIVERGED" });
 });
 
 test("replay option: derived and implemented tasks keep it, and a wrong value is refused", async () => {

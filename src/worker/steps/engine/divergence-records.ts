@@ -77,6 +77,11 @@ export class Approach {
   }
 }
 
+/** Whether two points are the same, except that a manual retry has repeated the step before. */
+export function isSamePlace([, one, count]: Position, [, other, otherCount]: Position): boolean {
+  return ownKey(one) === ownKey(other) && count === otherCount;
+}
+
 /** Whether a manual retry has forgotten a step, so that it runs again under this key. */
 export function isRepeated({ host: { spec } }: Engine, key: string): boolean {
   return spec.forgot !== undefined && Object.hasOwn(spec.forgot, ownKey(key));
@@ -107,6 +112,21 @@ export class MissingRecords {
     return this.#work.filter(
       ({ record, created }) => generationOf(record) >= generation || created < sameUntil,
     );
+  }
+
+  /**
+   * The missing work that had succeeded directly after a step which a manual retry repeats. The new
+   * result of that step may lead the same code elsewhere, so this work never causes a pause.
+   */
+  keptAfterRepeated(): RecordedWork[] {
+    const flow = this.#flow;
+    if (!flow.host.spec.forgot) return [];
+    const expected = new Set(this.work());
+    return this.#work.filter((work) => {
+      if (expected.has(work) || work.record.handles) return false;
+      const [, predecessor] = work.askedAfter;
+      return isRepeated(flow, predecessor) && hasSucceeded(work, flow.journal.tasks.get(work.key));
+    });
   }
 
   #workAmong(missing: readonly (readonly [string, StoredStep])[]): RecordedWork[] {

@@ -6,7 +6,13 @@
 import { publish } from "../../../base/events/events.ts";
 import { START } from "../../../task/steps/history-position.ts";
 import type { ReplayedWorkflow } from "./divergence.ts";
-import { Approach, isRepeated, isWork, type RecordedWork } from "./divergence-records.ts";
+import {
+  Approach,
+  isRepeated,
+  isSamePlace,
+  isWork,
+  type RecordedWork,
+} from "./divergence-records.ts";
 import type { Step } from "./step.ts";
 
 /** In place of a step's name, if the handler has returned where the history goes on. */
@@ -24,7 +30,8 @@ export function reportPassedBy(flow: ReplayedWorkflow, end: "returned" | "failed
   if (history.records.size === 0 || host.spec.chunk || host.cancel) return;
   const passed = new Map(Object.entries(journal.passed.steps));
   // A failure cuts off the branches that are doing I/O.
-  const missing = flow.missing.work().filter(({ mayBeLate }) => end === "returned" || !mayBeLate);
+  const all = [...flow.missing.work(), ...flow.missing.keptAfterRepeated()];
+  const missing = all.filter(({ mayBeLate }) => end === "returned" || !mayBeLate);
   if (missing.length === 0) return;
   const requested = [...flow.steps.values()]
     .filter(({ key, facts }) => isWork(facts) && !isRepeated(flow, key))
@@ -56,7 +63,9 @@ function inPlaceOf(
   const fences = Array.from(history.records.values(), ({ record }) => record.fence);
   const nextAttempt = Math.min(...fences.filter((fence) => fence > work.created));
   const isNewer = ({ stored }: Step) => !stored || stored.created > nextAttempt;
-  const first = requested.find(({ step, approach }) => isNewer(step) && approach.skips(work));
+  const skips = ({ step, approach }: Requested) =>
+    approach.skips(work) || isSamePlace(step.facts.askedAfter ?? START, work.askedAfter);
+  const first = requested.find((each) => isNewer(each.step) && skips(each));
   if (!first) return undefined;
   const [, predecessor] = work.askedAfter;
   const later = requested.slice(requested.findIndex(({ step }) => step.key === predecessor) + 1);

@@ -60,6 +60,8 @@ export class Loop implements StepLoop {
   /** The handler's own code has run outside of a delivery, and may not be done. */
   #hasHandlerActivity = false;
   #isAsleep = false;
+  /** A divergence is about to pause the workflow. */
+  #isHolding = false;
   #hasCancelledTasks = false;
   #wokeAt = 1;
 
@@ -154,7 +156,7 @@ export class Loop implements StepLoop {
   }
 
   get #isHandlerWaiting(): boolean {
-    return this.#converged !== undefined || waitsForSteps(this.#flow.open);
+    return this.#converged !== undefined || this.#isHolding || waitsForSteps(this.#flow.open);
   }
 
   /** Lets the return of the handler count, or a cancel end it. Returns true if either did. */
@@ -286,10 +288,12 @@ export class Loop implements StepLoop {
     return (facts.late === 0 && facts.askedAfter) || START;
   }
 
-  #hold(ms: number): Promise<unknown> {
+  async #hold(ms: number): Promise<void> {
     const { slot, runtime, giveUp } = this.#flow.host;
     slot.rest();
-    return this.#wakeup.waitFor(ms, runtime.clock, giveUp);
+    this.#isHolding = true;
+    await this.#wakeup.waitFor(ms, runtime.clock, giveUp);
+    this.#isHolding = false;
   }
 
   async #deliver(step: Step, event: StepEvent): Promise<void> {

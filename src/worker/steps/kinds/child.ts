@@ -147,7 +147,9 @@ export function noRoom({ runtime }: StepsHost): StepState {
 
 /** The failure for an id conflict. A plain object: an `Error` costs as much as starting a task. */
 export function idTaken(id: string): TaskFailure {
-  const message = `The id ${id} is already used by another task. Retry once that task is gone.`;
+  const message =
+    `The id ${id} is already used by another task. Retry once that task is gone. Another ` +
+    'name, with "as", would repeat the step in workflows that have finished it.';
   return { name: "StepMisusedError", code: "STEP_MISUSED", message };
 }
 

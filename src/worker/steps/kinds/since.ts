@@ -10,7 +10,14 @@ import {
 import { compare, START } from "../../../task/steps/history-position.ts";
 import { keyOfStep, turnStartOf } from "../../../task/steps/step-names.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
-import { follows, isWork, type MissingRecords, wasLate } from "../engine/divergence-records.ts";
+import {
+  follows,
+  isSamePlace,
+  isWork,
+  type MissingRecords,
+  type RecordedWork,
+  wasLate,
+} from "../engine/divergence-records.ts";
 import { attachedFacts } from "../engine/journal.ts";
 import type { Engine, Step } from "../engine/step.ts";
 
@@ -141,6 +148,9 @@ export class SinceMarkers {
     const isLate = this.#flow.whereNow().late !== 0 && !history.isStarting;
     // A retry that has forgotten the answer has also forgotten all that followed this point.
     const isRepeated = host.spec.forgot?.[own] !== undefined;
+    const isHere = ({ askedAfter }: RecordedWork) => isSamePlace(askedAfter, history.last);
+    // The retry has kept the work of the old path, which the new path would do again.
+    if (!isRepeated && this.#flow.missing.keptAfterRepeated().some(isHere)) return false;
     const counts = (step: string) =>
       !this.#precedesEvent(step) && (isLate ? !steps.has(stepOfRecord(step)) : !isRepeated);
     return !history.hasPassed(counts) && (isLate || !answers.isReplaying);
