@@ -57,3 +57,20 @@ test.each(["testApp", "createApp"])("restart: strict replay as an option of %s",
   await expect(t.skip("3d")).rejects.toMatchObject({ code: "REPLAY_DIVERGED" });
   expect(did).toEqual(["charge"]);
 });
+
+test("restart: a replay does not inherit the branch that has lost a race", async () => {
+  const order = defineTask({
+    name: "order",
+    async run(_: undefined, ctx) {
+      await ctx.race({
+        late: () => ctx.sleep("deadline", "1h"),
+        paid: () => ctx.step("pay", () => {}, { undo() {} }),
+      });
+      await ctx.step("ship", () => {});
+      await ctx.sleep("delivery", "1d");
+      return "delivered";
+    },
+  });
+  await using t = await testApp({ tasks: [order], logger: false });
+  expect(await t.until((await order.delay(undefined)).result())).toBe("delivered");
+});

@@ -38,45 +38,6 @@ export function follows({ askedAfter, receivedAt }: RecordedWork, point: Positio
   return receivedAt !== undefined && compare(receivedAt, point) > 0;
 }
 
-/** A point of the history, and the waits that the handler has gone through since its last work. */
-export class Approach {
-  readonly #point: Position;
-  /** The last one first. */
-  readonly #waits: StoredStep[] = [];
-
-  constructor({ steps, journal }: Engine, point: Position) {
-    this.#point = point;
-    let reached = point;
-    for (const { key, facts } of [...steps.values()].reverse()) {
-      const stored = isWork(facts) ? undefined : journal.get(key);
-      if (!stored?.record.done || wasLate(stored.record)) continue;
-      if (compare(eventPosition(key, stored), reached) !== 0) continue;
-      this.#waits.push(stored);
-      reached = askedAfterOf(stored);
-    }
-  }
-
-  /**
-   * The points at which the handler has left this work out; none if the work lies behind it. A wait
-   * is stored before any work that is requested with it or after it (rule 2). One that a later
-   * attempt has stored comes from other code, so its end takes no handler past the work.
-   */
-  pointsBefore(work: RecordedWork): Position[] {
-    const points = follows(work, this.#point) ? [this.#point] : [];
-    for (const wait of this.#waits) {
-      if (Math.min(wait.created, wait.record.fence) <= work.created) break;
-      const reached = askedAfterOf(wait);
-      if (compare(work.askedAfter, reached) >= 0) points.push(reached);
-    }
-    return points;
-  }
-
-  /** Whether the handler has left this work out on its way. */
-  skips(work: RecordedWork): boolean {
-    return this.pointsBefore(work).length > 0;
-  }
-}
-
 /** Whether two points are the same, except that a manual retry has repeated the step before. */
 export function isSamePlace([, one, count]: Position, [, other, otherCount]: Position): boolean {
   return ownKey(one) === ownKey(other) && count === otherCount;
@@ -159,7 +120,8 @@ export class MissingRecords {
   }
 }
 
-function askedAfterOf(stored: StoredStep): Position {
+/** Where the handler requested a recorded step. */
+export function askedAfterOf(stored: StoredStep): Position {
   return stored.record.askedAfter ?? reachedBy(stored);
 }
 

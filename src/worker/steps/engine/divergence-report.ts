@@ -3,16 +3,12 @@
  * that recorded work is never requested, and the divergence may lie many attempts back. So it is
  * found again in the records.
  */
+
 import { publish } from "../../../base/events/events.ts";
 import { START } from "../../../task/steps/history-position.ts";
 import type { ReplayedWorkflow } from "./divergence.ts";
-import {
-  Approach,
-  isRepeated,
-  isSamePlace,
-  isWork,
-  type RecordedWork,
-} from "./divergence-records.ts";
+import { Approach } from "./divergence-approach.ts";
+import { isRepeated, isSamePlace, isWork, type RecordedWork } from "./divergence-records.ts";
 import type { Step } from "./step.ts";
 
 /** In place of a step's name, if the handler has returned where the history goes on. */

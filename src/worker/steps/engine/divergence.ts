@@ -13,8 +13,8 @@ import { compare, START } from "../../../task/steps/history-position.ts";
 import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
 import { patienceForIo } from "../heuristics/late-branches.ts";
 import type { SinceMarkers } from "../kinds/since.ts";
+import { Approach } from "./divergence-approach.ts";
 import {
-  Approach,
   isRepeated,
   isWork,
   type MissingRecords,

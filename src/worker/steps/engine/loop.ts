@@ -20,6 +20,7 @@ import type { Undos } from "../kinds/undo.ts";
 import { findDivergence, type ReplayedWorkflow } from "./divergence.ts";
 import { type Action, nextAction, type RunStatus, waitsForSteps } from "./next-action.ts";
 import { type PausableWorkflow, pauseFor, pauseWorkflow } from "./pause.ts";
+import { withoutContext } from "./scope.ts";
 import { planSleep, readAgain } from "./sleep.ts";
 import type { Reading, Step, StepLoop } from "./step.ts";
 import type { StepEvent } from "./step-state.ts";
@@ -100,7 +101,7 @@ export class Loop implements StepLoop {
   wake(): void {
     this.#wakeup.wake();
     if (this.#flow.isClosed && (this.rests || this.#waitsForRace)) this.#left.resolve();
-    if (!this.#isLooping && !this.#flow.isClosed) void this.#run();
+    if (!this.#isLooping && !this.#flow.isClosed) void withoutContext(() => this.#run());
   }
 
   /** Goes on replaying after the handler's return. Resolves if that ends the divergence. */

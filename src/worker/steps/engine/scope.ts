@@ -79,7 +79,7 @@ export interface Context {
   readonly call?: RunningTry;
 }
 
-const CONTEXT = new AsyncLocalStorage<Context>();
+const CONTEXT = new AsyncLocalStorage<Context | undefined>();
 let users = 0;
 
 /** Keeps contexts available until the returned function is called, once or more. */
@@ -97,6 +97,11 @@ export function useContexts(): () => void {
 /** Calls `work` in a context. Needs {@link useContexts}. */
 export function runIn<Out>(context: Context, work: () => Out): Out {
   return CONTEXT.run(context, work);
+}
+
+/** Calls `work` in no context, so that what it starts belongs to no branch or step. */
+export function withoutContext<Out>(work: () => Out): Out {
+  return currentContext() ? CONTEXT.run(undefined, work) : work();
 }
 
 /** The context of the running code, if it has one. */
