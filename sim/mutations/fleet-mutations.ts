@@ -16,7 +16,8 @@ export const FLEET_MUTATIONS: readonly Mutation[] = [
         replace: "",
       },
     ],
-    caughtBy: ["A18"],
+    // A12 comes first if the task begins again on the same node.
+    caughtBy: ["A18", "A12"],
     when: "An agent stops while its method ignores the signal, and its process lives on.",
     plan: { seed: 1, scene: "an agent stops" },
   },

@@ -45,9 +45,9 @@ test.each<KnownBug>([
     caughtBy: "D1",
     isStrict: true,
     code: [night, ship],
-    file: `${ENGINE}/divergence-records.ts`,
-    find: "follows(work, point) ? [point] : []",
-    replace: "[point]",
+    file: `${ENGINE}/divergence-approach.ts`,
+    find: "follows(work, this.#point) ? [this.#point] : []",
+    replace: "[this.#point]",
   },
   {
     name: "an early return ends a strict workflow",
