@@ -85,6 +85,15 @@ export class Call {
     })?.[0];
   }
 
+  /** Whether its new work would do again what unrequested work has done. */
+  repeatsEffect(): boolean {
+    const effectOf = ({ statement }: Request) => ("effect" in statement ? [statement.effect] : []);
+    const done = this.unrequested().flatMap(effectOf);
+    return this.unrecorded()
+      .flatMap(effectOf)
+      .some((effect) => done.includes(effect));
+  }
+
   /** Unrequested work that was surely requested at this point or after it. */
   skippedAt(point: Point): string[] {
     const skipped = this.unrequested().filter((work) =>

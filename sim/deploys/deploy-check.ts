@@ -40,6 +40,16 @@ export class DeployCheck {
     return tasks.filter(([, { state }]) => !state || !isFinal(state.state)).map(([id]) => id);
   }
 
+  /**
+   * Whether a lenient workflow has run the work of both versions, and is paused for an undo. Then
+   * neither version may get to all of its undos.
+   */
+  needsBothVersions(id: string): boolean {
+    const order = this.#orders.get(id);
+    if (!order?.hasGoneOn || order.pausedBy === undefined) return false;
+    return undoes(this.history.tasks.get(id)?.state) && order.owedUndos().length > 0;
+  }
+
   /** Whether every task has ended, or was paused by this version. */
   isSettledUnder(version: Version): boolean {
     return this.open().every((id) => this.#orders.get(id)?.pausedBy === version);
@@ -157,6 +167,7 @@ export class DeployCheck {
   #goesOn(call: Call, point: Point, what: string): void {
     const [skipped] = call.skippedAt(point);
     if (skipped === undefined) return;
+    this.#order(call.id).hasGoneOn = true;
     const text = `version ${call.version} ${what}, but has not requested ${skipped}`;
     if (call.type.isStrict) this.fail("D2", call.id, text);
     else if (call.unaskedMarkers().some((marker) => isSame(marker.point, point)))
@@ -213,6 +224,7 @@ export class DeployCheck {
     if (type.isStrict && call.changedKind()) return "a changed kind";
     const lacksUndo = [...undoable].some((name) => succeeded.has(name) && !call.requests.has(name));
     if (isUndoing && lacksUndo && call.unrecorded().length > 0) return "an undo";
+    if (type.isStrict && call.repeatsEffect()) return "new work";
     const moves = [...call.unrecorded().filter(isWork), ...(end ? [end] : [])];
     if (moves.every(({ point }) => call.isBeyondUnrequested(point))) return undefined;
     if (type.isStrict) return end ? "a return" : "new work";

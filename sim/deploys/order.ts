@@ -16,6 +16,8 @@ export class Order {
   call: Call | undefined;
   /** The version that has paused it in its last attempt. */
   pausedBy: Version | undefined;
+  /** It has started new work although it had diverged, as only a lenient workflow may. */
+  hasGoneOn = false;
   isWarned = false;
   isCancelled = false;
 

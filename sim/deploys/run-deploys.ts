@@ -82,7 +82,8 @@ export async function runDeploys(
       await scheduler.run(scheduler.now + 250, hasFailed);
     }
   }
-  if (!hasFailed()) for (const id of check.open()) check.fail("I15", id, "no version ends it");
+  const stuck = check.open().filter((id) => !check.needsBothVersions(id));
+  if (!hasFailed()) for (const id of stuck) check.fail("I15", id, "no version ends it");
   const { findings, takes, ends, played } = check;
   const tasks = types.length * ORDERS_PER_TYPE;
   return { ...measuresOf(scheduler, network, findings), played, tasks, takes, ends };

@@ -23,6 +23,16 @@ test("divergence: new sleeps do not hide that the last recorded step was renamed
   expect(await order.end()).toEqual({ state: "succeeded" });
 });
 
+test("divergence: ctx.since behind a new sleep knows that the old path was taken", async () => {
+  await using order = await deployed(CHARGING, LENIENT);
+  order.deploy(
+    inOrder(sleep("one"), ({ ctx, step }) => step(ctx.since("bank") ? "pay" : "charge")),
+  );
+  await order.wake();
+  expect(await order.end()).toEqual({ state: "succeeded" });
+  expect(order.done).toEqual(["charge"]);
+});
+
 const minute: Code = ({ ctx }) => ctx.sleep("minute", "1m");
 
 test("divergence: a sleep does not hide the step that older code ran in its place", async () => {

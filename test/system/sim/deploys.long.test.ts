@@ -4,11 +4,13 @@ import { runDeploys } from "../../../sim/deploys/run-deploys.ts";
 import { builtWith } from "../../../sim/mutations/run-mutation.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";
 
-const SEEDS = Array.from({ length: 20 }, (_, index) => index + 1);
+/** In these, a sleep of one version stands before the work of the other. */
+const HIDING_SEEDS = [98100434, 98101406, 98102875];
+const SEEDS = [...Array.from({ length: 20 }, (_, index) => index + 1), ...HIDING_SEEDS];
 const ENGINE = "src/worker/steps/engine";
 
 // `npm run sim -- --deploys --seed N` shows all of a failure.
-test("deploys: their rules hold in 20 worlds", async () => {
+test("deploys: their rules hold in random worlds", async () => {
   let pauses = 0;
   for (const seed of SEEDS) {
     const { findings, played } = await runDeploys(seed);

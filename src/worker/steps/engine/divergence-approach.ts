@@ -6,7 +6,14 @@
  */
 import { compare, eventPosition } from "../../../task/steps/history-position.ts";
 import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
-import { askedAfterOf, follows, isWork, type RecordedWork, wasLate } from "./divergence-records.ts";
+import {
+  askedAfterOf,
+  follows,
+  isWork,
+  type MissingRecords,
+  type RecordedWork,
+  wasLate,
+} from "./divergence-records.ts";
 import type { Engine } from "./step.ts";
 
 /** A point of the history, and the waits through which the handler may have got there. */
@@ -51,6 +58,15 @@ export class Approach {
   }
 }
 
+/** Whether the handler stands before recorded work, and only waits of other code lie in between. */
+export function isHiddenByWaits(flow: Engine & { readonly missing: MissingRecords }): boolean {
+  const { last } = flow.history;
+  const behind = flow.missing.work().filter((work) => !work.mayBeLate && !follows(work, last));
+  if (behind.length === 0) return false;
+  const approach = new Approach(flow, last);
+  return behind.some((work) => approach.skips(work));
+}
+
 /** The point before a wait that has ended at `end`, unless the work's own code had requested it. */
 function withoutWait(wait: StoredStep, end: Position, work: RecordedWork): Position | undefined {
   // The random number of a callback is recorded like a function, so maybe after work beside it.
@@ -62,6 +78,7 @@ function withoutWait(wait: StoredStep, end: Position, work: RecordedWork): Posit
   const isSameAttempt = wait.created > work.record.fence;
   if (isSameAttempt || compare(work.askedAfter, end) >= 0) return undefined;
   // In a rolling deploy, code without this wait may have started the work meanwhile.
+  if (compare(askedAfterOf(wait), work.askedAfter) >= 0) return work.askedAfter;
   const [revision, key, count] = end;
   return [revision, key, count - 1];
 }

@@ -2,6 +2,7 @@
  * Rule 13: a replay that throws at a point which an earlier call had passed pauses its workflow.
  * The same code would have thrown there before, so the error comes from a deploy.
  */
+
 import { nextTurn } from "../../../base/time/clock.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
 import { FinalError, failureOf, hintsOf } from "../../../task/failure.ts";
@@ -11,12 +12,15 @@ import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, reachedBy } from "../../../task/steps/history-position.ts";
 import { CODE_FIX, pauseDelayMs, REPLAY_BACKOFF_MS_MAX } from "../../../task/steps/paused.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
+import { isHiddenByWaits } from "./divergence-approach.ts";
+import type { MissingRecords } from "./divergence-records.ts";
 import { changed } from "./misuse.ts";
 import type { Engine } from "./step.ts";
 
 /** The part of a workflow that is needed to pause it. */
 export interface PausableWorkflow extends Engine {
   readonly misuse: Error | undefined;
+  readonly missing: MissingRecords;
   hasReturned: boolean;
   close(continues: boolean): void;
 }
@@ -68,6 +72,7 @@ function comesFromDeploy(flow: PausableWorkflow, error: unknown): boolean {
 
 /** Whether an earlier call got further: it saw a later event, or requested another step here. */
 export function hadPassed(flow: PausableWorkflow): boolean {
+  if (flow.host.isStrict && isHiddenByWaits(flow)) return true;
   return comparableRecords(flow).some(([key, stored]) => {
     const order = compare(reachedBy(stored), flow.history.last);
     const { position, askedAfter } = stored.record;

@@ -1,4 +1,5 @@
 /** `ctx.since` (rule 13). Its answer is recorded as a marker, so every replay gets the same. */
+
 import { RACE_MARK } from "../../../task/keys/step-keys.ts";
 import { generationOf } from "../../../task/records/current.ts";
 import {
@@ -10,6 +11,7 @@ import {
 import { compare, START } from "../../../task/steps/history-position.ts";
 import { keyOfStep, turnStartOf } from "../../../task/steps/step-names.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
+import { isHiddenByWaits } from "../engine/divergence-approach.ts";
 import {
   follows,
   isSamePlace,
@@ -153,7 +155,8 @@ export class SinceMarkers {
     if (!isRepeated && this.#flow.missing.keptAfterRepeated().some(isHere)) return false;
     const counts = (step: string) =>
       !this.#precedesEvent(step) && (isLate ? !steps.has(stepOfRecord(step)) : !isRepeated);
-    return !history.hasPassed(counts) && (isLate || !answers.isReplaying);
+    if (history.hasPassed(counts) || isHiddenByWaits(this.#flow)) return false;
+    return isLate || !answers.isReplaying;
   }
 
   /**
