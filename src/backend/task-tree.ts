@@ -42,7 +42,7 @@ import {
   type StoredStep,
 } from "../task/steps/step-record.ts";
 import { type TryView, tryViews } from "../task/steps/step-tries.ts";
-import { undosIn } from "../task/steps/undo.ts";
+import { hasSkippedUndos, hasUndoBegun, isUndoOwed, undosIn } from "../task/steps/undo.ts";
 
 /** Most tasks that are read; of a larger workflow only the first ones are shown. */
 const TASKS_MAX = 20_000;
@@ -271,7 +271,7 @@ function treeOf(node: Node): TaskTree {
     ...startOf(node, task),
     unread: node.unread,
     ...(races.some(({ continues }) => continues) && { loserContinues: true }),
-    steps: [...views, ...undoViews(stored, marked)].sort((a, b) => a.at.getTime() - b.at.getTime()),
+    steps: [...views, ...undoViews(node)].sort((a, b) => a.at.getTime() - b.at.getTime()),
   };
 }
 
@@ -292,20 +292,38 @@ const CUT_OFF: TaskFailure = {
   message: "The step was stopped without a result. Check manually what it has done.",
 };
 
+const SKIPPED: TaskFailure = {
+  name: "UndoSkipped",
+  message: "The undo did not run, because the task was cancelled without undos.",
+};
+
+const IN_DOUBT: TaskFailure = {
+  name: "UndoInDoubt",
+  message: "The undo had begun when the task was cancelled. Check manually what it has done.",
+};
+
 /** The undos that have something to do, or have had; the next one of them first. */
-function undoViews({ spec }: StoredTask, marked: ReadonlyMap<string, StoredStep>): StepView[] {
-  const undos = [...undosIn(marked).values()];
+function undoViews({ stored: { spec, state }, marked = new Map(), steps }: Node): StepView[] {
+  const isSkipped = hasSkippedUndos(state);
+  const undos = [...undosIn(marked)]
+    .filter(
+      ([key, { record }]) =>
+        !isSkipped || record.done || isUndoOwed(record, steps.get(key)?.record),
+    )
+    .map(([, stored]) => stored);
   const rank = ({ record, revision, created }: StoredStep) =>
     record.done ? revision : Number.MAX_SAFE_INTEGER - created;
   const lastAt = Math.max(spec.ending?.at ?? 0, ...undos.map(({ record }) => record.at));
   return undos
     .filter(({ record }) =>
-      record.done ? record.result !== "needless" : (spec.ending ?? record.until),
+      record.done ? record.result !== "needless" : isSkipped || (spec.ending ?? record.until),
     )
     .sort((one, other) => rank(one) - rank(other))
     .map((stored) => {
       const { name: undoes = "", done, result } = stored.record;
-      const more = done ? result === "cut-off" && { error: CUT_OFF } : { since: lastAt };
+      const error = hasUndoBegun(stored.record) ? IN_DOUBT : SKIPPED;
+      const open = state && isSkipped ? { done: 1, at: state.at, error } : { since: lastAt };
+      const more = done ? result === "cut-off" && { error: CUT_OFF } : open;
       const record = { ...stored.record, name: `undo of ${undoes}`, ...more };
       return { ...stepOf(undoes, { ...stored, record }, []), instead: undefined, undoes };
     });

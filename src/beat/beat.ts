@@ -16,6 +16,7 @@ import { publish } from "../base/events/events.ts";
 import { PackageReplacedError } from "../base/package-folder.ts";
 import { stoppedBySignals } from "../base/process/stop-signals.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
+import { VERSION } from "../base/version.ts";
 import type { Compare } from "../broker/declarations/declaration-check.ts";
 import { inEachEpoch } from "../coordination/each-epoch.ts";
 import { standForElection } from "../coordination/election.ts";
@@ -149,7 +150,8 @@ export class Beat implements AsyncDisposable {
     const value = () => {
       id = random.hex(8);
       const at = clock.now();
-      return encodeRecord({ id, host: hostname(), pid: process.pid, at, layout: LAYOUT_MAX });
+      const release = { version: VERSION, layout: LAYOUT_MAX };
+      return encodeRecord({ id, host: hostname(), pid: process.pid, at, ...release });
     };
     const election = { key: LEADER_KEY, value, ttlMs: this.#options.leaseTtlMs };
     for (let restedAt = Number.NEGATIVE_INFINITY; !signal.aborted; restedAt = clock.monotonic()) {

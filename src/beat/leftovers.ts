@@ -18,6 +18,7 @@ import { pause } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { cancelBelow, cancelSteps } from "../broker/moves/cancel-steps.ts";
 import { endedBy } from "../broker/moves/over.ts";
+import { terminateBelow } from "../broker/moves/terminate.ts";
 import { startDeferred } from "../broker/retry/deferral.ts";
 import type { MissingSince } from "../broker/retry/missing-hooks.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -137,7 +138,11 @@ class Leftovers implements ActingSink {
     if (!ended || mustKeepEntries(ended)) return this.#forget(tree);
     const { task } = ended;
     if (task && isBeingRemoved(task)) return this.#remove(tree, task, store);
+    const record = readOr(entry, decodeOver) ?? { at: 0 };
     if (tree.stateRevision !== ended.stateRevision) {
+      // A retry may have rewritten the key.
+      if (record.marked || entry.version > 1)
+        await terminateBelow(store, clock, ended.id, entry.modRevision);
       Object.assign(tree, {
         stateRevision: ended.stateRevision,
         course: undefined,
@@ -156,7 +161,6 @@ class Leftovers implements ActingSink {
       tree.dueAt = clock.monotonic() + POLL_MS;
       return;
     }
-    const record = readOr(entry, decodeOver) ?? { at: 0 };
     const guards = [keyUnchanged(key, entry.modRevision)];
     await store.commit([{ guards, writes: overDeletes(idOfOverKey(key), record) }]);
     this.#forget(tree);

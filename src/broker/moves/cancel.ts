@@ -1,5 +1,5 @@
 /**
- * Cancels tasks.
+ * Cancels tasks; `terminate.ts` does so without their undos.
  *
  * A waiting task ends at once: its state becomes `cancelled`, and its index entry is deleted. For a
  * running task, a request is written beside its state, in its worker's inbox, and among the
@@ -14,8 +14,9 @@
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
+import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import { durationMs } from "../../base/time/duration.ts";
-import { requireKnownKeys, requireText } from "../../base/values/options.ts";
+import { requireBoolean, requireKnownKeys, requireText } from "../../base/values/options.ts";
 import type { Extras } from "../../store/extras.ts";
 import { keyAbsent, keyPresent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
@@ -28,6 +29,7 @@ import { deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { requireId } from "../../task/keys/names.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
+import { requireNoUndoSupport } from "../../task/processes/older-release.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
@@ -44,6 +46,7 @@ import { undoesFirst } from "./begin-undo.ts";
 import { withPublishedHook } from "./hook.ts";
 import { move } from "./move.ts";
 import { type ParentSeen, readParent } from "./parent-news.ts";
+import { terminateBelow, terminatePart } from "./terminate.ts";
 
 const GRACE_MS_DEFAULT = 10_000;
 const GRACE_MS_MAX = 86_400_000;
@@ -73,14 +76,38 @@ export async function cancelTask(
   isAction = false,
 ): Promise<CancelReceipt> {
   const { graceMs, author } = resolveCancel(options);
+  const skipsUndos = options.undo === false;
+  if (skipsUndos) await requireNoUndoSupport(store);
   const decide = async (task: StoredTask): Promise<Decision<Answer>> => {
     if (!isMeant(task)) throw new TaskNotFoundError(id);
-    return decideCancel(store, task, { ...author, at: clock.now() }, graceMs);
+    const facts = { ...author, at: clock.now() };
+    if (skipsUndos) return decideTerminate(store, task, { ...facts, graceMs });
+    return decideCancel(store, task, facts, graceMs);
   };
   const action = { action: "cancel", at: clock.now(), ...(isAction && author) } as const;
   const act = async (task: StoredTask) => ({ ...(await decide(task)), extras });
   const { answer, revision } = await actOnTask(store, requireId(id), action, act, options);
+  if (skipsUndos) await terminateBelow(store, clock, id, revision).catch(leaveToBeat);
   return { ...answer, revision };
+}
+
+/** The cancel is committed, so its caller gets no error for the rest. */
+function leaveToBeat(error: unknown): void {
+  if (!isEtaskError(error)) throw error;
+}
+
+async function decideTerminate(
+  store: Store,
+  task: StoredTask,
+  cancel: CancelRecord,
+): Promise<Decision<Answer>> {
+  const { id } = task;
+  const { state } = currentState(task.spec, task.state);
+  const answer: Answer = isFinal(state)
+    ? { id, outcome: "ended", state }
+    : { id, outcome: "cancelled", state: "cancelled" };
+  const part = await terminatePart(store, task, cancel);
+  return part ? { part, answer } : { answer };
 }
 
 /** The part that cancels a task as it was read; none if it has ended or is stopping. */
@@ -159,7 +186,13 @@ export function resolveCancel(options: CancelOptions): {
   readonly graceMs: number;
   readonly author: ReturnType<typeof whoAndWhy>;
 } {
-  requireKnownKeys("cancel", options, ["reason", "by", "grace", "ifRevision", "tx"]);
+  requireKnownKeys("cancel", options, ["reason", "by", "grace", "undo", "ifRevision", "tx"]);
+  if (!requireBoolean("undo", options.undo ?? true) && options.tx !== undefined) {
+    throw new InvalidOptionsError(
+      "undo: false ends a task at once, so it cannot wait for a transaction. Remove tx, and cancel " +
+        "after the commit.",
+    );
+  }
   const graceMs = durationMs("grace", options.grace ?? GRACE_MS_DEFAULT, 0, GRACE_MS_MAX);
   return { graceMs, author: whoAndWhy(options) };
 }

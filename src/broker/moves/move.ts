@@ -53,7 +53,7 @@ export function movePart(
 ): Part {
   const { guards, spec = task, also = [], otherwise, parent, stepsEnded, leavesPermits } = facts;
   const { id } = task;
-  if (undoesFirst(wanted, wanted.state) && isWhole(task)) {
+  if (undoesFirst(wanted, wanted.state) && isWhole(task) && wanted.cancel?.undo !== false) {
     const { state, ...undoing } = beginUndo(task, from, wanted, also);
     return movePart(task, from, state, { ...facts, ...undoing });
   }

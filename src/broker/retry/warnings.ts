@@ -5,7 +5,7 @@ import { shellOption } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
 import { hadAtMostOnce } from "../../task/records/current.ts";
 import { racesIn } from "../../task/steps/step-record.ts";
-import { undosIn } from "../../task/steps/undo.ts";
+import { hasSkippedUndos, hasUndoBegun, undosIn } from "../../task/steps/undo.ts";
 import { nameInPlan, type StepsDecision, stepsOfRun } from "./decision.ts";
 import { type EndedRun, endOfStep, hasDoneWork, nameOfStep } from "./ended-run.ts";
 import { hasTimedOut } from "./failure-responses.ts";
@@ -48,6 +48,7 @@ export function retryWarnings(decision: StepsDecision, path: readonly string[]):
     aboutRepeatedWork,
     aboutNewAnswers,
     aboutFixedHandler,
+    aboutInterruptedUndos,
   ];
   return kinds.flatMap((warn) => warn(decision, path));
 }
@@ -235,6 +236,21 @@ function aboutFixedHandler({ run, keeps }: StepsDecision, path: readonly string[
       "still uses the same step names. Check that the fix renames no finished step, and does not " +
       "return again() before one: that step would run a second time.",
   ];
+}
+
+/** A cancel without undos may have interrupted one, and then nothing shows what it has done. */
+function aboutInterruptedUndos({ run, forgets }: StepsDecision, path: readonly string[]): string[] {
+  if (!hasSkippedUndos(run.task.state)) return [];
+  const inDoubt = [...undosIn(run.records)].filter(
+    ([, { record }]) => record.result === undefined && hasUndoBegun(record),
+  );
+  return inDoubt.map(([key]) => {
+    const name = quotedNames(namesInPlan(run, [key], path));
+    const check = forgets.has(key)
+      ? "The retry repeats that step, so check that it was undone."
+      : "The retry keeps that step. If it was undone, retry from it.";
+    return `The undo of ${name} is in doubt: it had begun when the task was cancelled. ${check}`;
+  });
 }
 
 function isMap({ records }: EndedRun, key: string): boolean {

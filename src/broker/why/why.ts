@@ -22,8 +22,13 @@ import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts
 import { isFinal } from "../../task/records/state.ts";
 import { stoppedBy } from "../../task/steps/above.ts";
 import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
-import { readPassed, readRaces, type StepRecord } from "../../task/steps/step-record.ts";
-import { undosIn } from "../../task/steps/undo.ts";
+import {
+  readJournal,
+  readPassed,
+  readRaces,
+  type StepRecord,
+} from "../../task/steps/step-record.ts";
+import { hasSkippedUndos, hasUndoBegun, isUndoOwed, undosIn } from "../../task/steps/undo.ts";
 import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { because, type See, type TaskWhy, template, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
@@ -163,19 +168,30 @@ async function whyUndo(
   store: Store,
   { id, spec, state }: StoredTask,
 ): Promise<readonly WhyReason[]> {
-  if (!spec.ending || !state) return [];
+  const isSkipped = hasSkippedUndos(state) && Boolean(state?.undo);
+  if (!state || !(spec.ending || isSkipped)) return [];
   const undos = undosIn((await readRaces(store, id)).steps);
   takeForgotten(spec, undos);
+  for (const [key, { record }] of isSkipped ? (await readJournal(store, id)).steps : []) {
+    const undo = undos.get(key)?.record;
+    if (undo && !undo.done && !isUndoOwed(undo, record)) undos.delete(key);
+  }
   const list = (label: string, matches: (record: StepRecord) => unknown) => {
     const records = [...undos.values()].map(({ record }) => record).filter(matches);
     const names = records.map(({ name = "" }) => name);
     return names.length > 0 ? [`${label}: ${firstFew(names, 5)}`] : [];
   };
-  const cause = spec.ending.cancel ? "was cancelled" : "has failed";
+  const open = isSkipped
+    ? [
+        ...list("Undos that did not run", (undo) => !undo.done && !hasUndoBegun(undo)),
+        ...list("Undos in doubt, so check manually", (undo) => !undo.done && hasUndoBegun(undo)),
+      ]
+    : list("Not undone yet", ({ done }) => !done);
+  const cause = spec.ending?.cancel ? "was cancelled" : "has failed";
   const text = [
     ...(isFinal(state.state) ? [] : [`It ${cause}, and ends once its steps are undone`]),
     ...list("Undone", ({ result }) => result === "undone"),
-    ...list("Not undone yet", ({ done }) => !done),
+    ...open,
     ...list("Could not be undone", ({ error }) => error),
     ...list("Stopped without a result, so check manually", ({ result }) => result === "cut-off"),
   ].join(". ");

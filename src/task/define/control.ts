@@ -20,6 +20,11 @@ export interface CancelOptions extends IfRevision {
    * 1 day.
    */
   readonly grace?: Duration;
+  /**
+   * With `false`, the task and all tasks below it end at once, and no undo or hook of theirs starts.
+   * It needs no worker. What their steps have done stays in place. Default true.
+   */
+  readonly undo?: boolean;
   /** An open transaction. The task is cancelled after it commits; the outcome is `"requested"`. */
   readonly tx?: object | undefined;
 }
@@ -31,7 +36,7 @@ export interface CancelReceipt {
    * `"cancelled"`: the task was waiting and has ended. `"requested"`: it is running; its worker is
    * told and records the end, unless the handler finishes first. `"already-requested"`: it is
    * running and was cancelled before. `"ended"`: it had ended before, as `state` says. A workflow
-   * that has steps to undo counts as running.
+   * that has steps to undo counts as running. With `undo: false`, it is `"cancelled"` or `"ended"`.
    */
   readonly outcome: "cancelled" | "requested" | "already-requested" | "ended";
   /** The task's state at `revision`. */

@@ -87,6 +87,11 @@ export function raceKey(id: string, key: string): string {
   return `${racesRange(id).start}${key}`;
 }
 
+/** `mail/{id}#/~no-undo/mark`; see `steps/no-undo-mark.ts`. It is removed like {@link raceKey}. */
+export function noUndoKey(id: string): string {
+  return `${inputsRange(id, "~no-undo").start}mark`;
+}
+
 /** The records of all races of a task. */
 export function racesRange(id: string): KeyRange {
   return inputsRange(id, "~race");

@@ -175,6 +175,8 @@ export interface CancelView {
   readonly at: Date;
   /** Whether the handler did not stop in time and was abandoned. */
   readonly forced: boolean;
+  /** Set if the task was ended without its undos. Its tree shows those that did not run. */
+  readonly undo?: false;
 }
 
 /** Who has resolved a task or a step, when and why. */
@@ -320,8 +322,8 @@ function lastOutcome({ state, reason }: StateRecord): AttemptView["outcome"] | u
 
 function cancelView(cancel: CancelFacts | undefined): CancelView | undefined {
   if (!cancel) return undefined;
-  const { reason, by, at, forced = false } = cancel;
-  return { reason, by, at: new Date(at), forced };
+  const { reason, by, at, forced = false, undo } = cancel;
+  return { reason, by, at: new Date(at), forced, ...(undo === false && { undo }) };
 }
 
 function progressView(

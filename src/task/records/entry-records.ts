@@ -53,6 +53,8 @@ export interface CancelFacts extends RecordOf<typeof CANCEL_FACTS> {
   readonly forced?: boolean;
   /** The handler of a child workflow has returned after the cancel; its steps were undone. */
   readonly returned?: boolean;
+  /** The task was ended at once, without its undos. */
+  readonly undo?: false;
 }
 
 const CANCEL = {

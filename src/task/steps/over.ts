@@ -11,6 +11,8 @@ import { COMMON, checked, type RecordOf } from "../records/record-members.ts";
 const OVER = {
   /** When the task ended. */
   at: "whole",
+  /** 1: it was written with the mark of a cancel without undos, so the Beat looks for that. */
+  marked: "number?",
 } as const;
 
 /** `over/{id}` */
@@ -19,8 +21,9 @@ export interface OverRecord extends RecordOf<typeof OVER> {}
 const asOver = checked(COMMON, OVER);
 
 /** Records that a task ended at this time, and that some of its steps may still be active. */
-export function overWrite(id: string, at: number): Write {
-  return put(overKey(id), WITH_STEPS.encode({ at } satisfies OverRecord));
+export function overWrite(id: string, at: number, isMarked = false): Write {
+  const record: OverRecord = isMarked ? { at, marked: 1 } : { at };
+  return put(overKey(id), WITH_STEPS.encode(record));
 }
 
 /**

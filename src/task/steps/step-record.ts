@@ -120,7 +120,7 @@ const STEP = {
   total: "number?",
   /** Number of inputs per task, which gets them as a list. */
   chunk: "number?",
-  /** Number of tasks started so far, from the first one on. */
+  /** Number of tasks started so far, from the first one on. For an undo, 1: it has begun. */
   begun: "number?",
   /** 1: all tasks have been started. */
   all: "number?",

@@ -4,7 +4,7 @@ import { isDeferred, isUndoing } from "../records/current.ts";
 import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 import { isUndoKey, stepOfRecord } from "./forgotten-steps.ts";
-import type { StoredStep } from "./step-record.ts";
+import type { StepRecord, StoredStep } from "./step-record.ts";
 
 /**
  * The result in the record of an undo. `needless`: its step has failed, never began, or has undone
@@ -26,4 +26,19 @@ export function cancelsSteps(state: StateRecord): boolean {
 export function undosIn(records: Iterable<[string, StoredStep]>): Map<string, StoredStep> {
   const all = [...records].filter(([key]) => isUndoKey(key));
   return new Map(all.map(([key, stored]) => [stepOfRecord(key), stored]));
+}
+
+/** Whether the code of an undo that has not succeeded may have run. */
+export function hasUndoBegun({ begun, tries, error }: StepRecord): boolean {
+  return Boolean(begun || tries || error);
+}
+
+/** Whether a task has ended by a cancel without undos. */
+export function hasSkippedUndos(state: StateRecord | undefined): boolean {
+  return state?.state === "cancelled" && state.cancel?.undo === false;
+}
+
+/** Whether an open undo had something to do, given the record of its step. */
+export function isUndoOwed(undo: StepRecord, step: StepRecord | undefined): boolean {
+  return !undo.done && (undo.unsure === 1 || !step?.error);
 }

@@ -7,12 +7,17 @@
  * request is remembered until its signal goes, and a signal for a task that does not run here is
  * deleted only after {@link STRAY_MS}.
  *
+ * After a cancel without undos the task has ended already, and the attempt has no outcome. That
+ * signal is its own request, and is deleted here.
+ *
  * A signal may also ask for this worker's time (`task/processes/time-question.ts`).
  *
  * While the store is away no signals arrive. The request stays in the store, which refuses every
  * part that would let the task wait again, and Beat ends the task when its time is over.
  */
+
 import { pause, type Runtime } from "../../base/async/loop.ts";
+import { fieldsIn } from "../../base/values/json.ts";
 import { clearSignals } from "../../broker/moves/rescue-worker.ts";
 import { follow } from "../../coordination/follower.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
@@ -84,14 +89,16 @@ export class CancelInbox {
   }
 
   #onEntry(entry: Entry, signal: AbortSignal): void {
-    const { key } = entry;
-    const id = idOfSignalKey(key);
+    const id = idOfSignalKey(entry.key);
     if (id === undefined) return;
     // The driver reports final errors of the store; Beat ends the task in time.
-    const handled = isTimeQuestion(key)
-      ? this.#answerTime(entry, signal)
-      : this.#check(id, key, signal);
-    handled.catch(() => {});
+    this.#handle(id, entry, signal).catch(() => {});
+  }
+
+  async #handle(id: string, entry: Entry, signal: AbortSignal): Promise<void> {
+    if (isTimeQuestion(entry.key)) return this.#answerTime(entry, signal);
+    if (fieldsIn(entry.value).kind === "ended") return this.#stopEnded(id, entry, signal);
+    return this.#check(id, entry.key, signal);
   }
 
   async #answerTime(entry: Entry, signal: AbortSignal): Promise<void> {
@@ -109,15 +116,25 @@ export class CancelInbox {
   async #check(id: string, key: string, signal: AbortSignal): Promise<void> {
     const read = () => this.#store.get(taskKey(id, "cancel"));
     const entry = await untilAnswered(read, this.#runtime, signal);
-    const cancel = entry && readOr(entry, decodeCancel);
-    if (cancel) {
-      const cancelRequest = { cancel, revision: entry.modRevision };
-      this.#cancelRequests.set(id, cancelRequest);
-      if (this.#events.cancelWanted(id, cancelRequest)) return;
-    }
+    if (entry && this.#pass(id, entry)) return;
     await pause(this.#runtime, STRAY_MS, signal);
     if (signal.aborted || this.#events.runs(id)) return;
     this.#cancelRequests.delete(id);
     await this.#store.commit([{ guards: [], writes: [del(key)] }]);
+  }
+
+  async #stopEnded(id: string, entry: Entry, signal: AbortSignal): Promise<void> {
+    if (!this.#pass(id, entry)) await pause(this.#runtime, STRAY_MS, signal);
+    const part = { guards: [keyUnchanged(entry.key, entry.modRevision)], writes: [del(entry.key)] };
+    await untilAnswered(() => this.#store.commit([part]), this.#runtime, signal);
+  }
+
+  /** Passes a request to the executor. Returns whether its task runs here. */
+  #pass(id: string, request: Entry): boolean {
+    const cancel = readOr(request, decodeCancel);
+    if (!cancel) return false;
+    const cancelRequest = { cancel, revision: request.modRevision };
+    this.#cancelRequests.set(id, cancelRequest);
+    return this.#events.cancelWanted(id, cancelRequest);
   }
 }

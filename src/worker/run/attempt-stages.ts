@@ -19,6 +19,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import type { IsolatedPlace, Isolation } from "../isolation/isolation.ts";
 import { mayHaveHistory } from "../steps/engine/journal.ts";
 import { readOut } from "../steps/map/map-results.ts";
+import { isTerminated, possibleMarks } from "../steps/no-undo-check.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
 import { pauseLimit } from "../take/limits/pause-limit.ts";
 import type { PermitView } from "../take/limits/permit-view.ts";
@@ -92,6 +93,9 @@ export async function runStages(
     if (run.attempt.state.logged) await run.recallStreams();
 
     // 4. Begin, unless it is too late by now.
+    const isStopped =
+      mayBeMarked(run, spec) && (await isTerminated(deps, run.attempt, spec, run.attempt.fence));
+    if (isStopped) return { kind: "released" };
     const refused = refusedStart(run, spec, deps);
     if (refused) return refused;
     run.attempt.costs?.begin();
@@ -135,6 +139,12 @@ export async function runStages(
 function requireTask({ task }: AttemptRun, { name }: SpecRecord): RegisteredTask {
   if (task) return task;
   throw new RecordMalformedError(`This worker does not know the task type ${name}.`);
+}
+
+/** The store refuses to take any other task below one that has ended. */
+function mayBeMarked({ attempt }: AttemptRun, spec: SpecRecord): boolean {
+  const isUnguarded = spec.hookOf !== undefined || isUndoing(attempt.state);
+  return isUnguarded && possibleMarks(spec).length > 0;
 }
 
 /** Whether the steps of earlier attempts must be read before the handler is called. */

@@ -356,7 +356,7 @@ export class Executor {
     run.endsLate = !run.handlerEnded;
     try {
       landed = await this.#outcomes.record(run, outcome, this.#isStopping);
-      if (!landed) this.#stale(run.attempt, "outcome");
+      if (!landed && run.cancelRequest?.undo !== false) this.#stale(run.attempt, "outcome");
     } catch (error) {
       if (!epoch.isEnd(error)) throw error;
       run.loseLease();

@@ -12,6 +12,7 @@ import { AttemptSlot } from "./attempt-slot.ts";
 import type { StepsHost } from "./engine/host.ts";
 import { Journal } from "./engine/journal.ts";
 import { Workflow } from "./engine/workflow.ts";
+import { isTerminated } from "./no-undo-check.ts";
 import type { ObservedCall } from "./rehearsal.ts";
 import { CallTrace } from "./replay-check.ts";
 import { StepCommits } from "./step-commits.ts";
@@ -220,6 +221,10 @@ export class AttemptSteps implements StepsHost {
 
   forgets(steps: ReadonlyMap<string, unknown>): Promise<void> {
     return this.run.forgetShown((step) => steps.has(step));
+  }
+
+  isTerminated(since: Revision): Promise<boolean> {
+    return isTerminated(this.#deps, this.attempt, this.spec, since);
   }
 
   pauses(error: unknown): void {

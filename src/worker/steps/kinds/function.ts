@@ -321,6 +321,7 @@ export class FunctionWork implements StepWork {
       ...this.#tries.past,
       tries: this.#tries.count,
       until,
+      ...(journal.get(this.step.key)?.record.begun && { begun: 1 }),
       ...(this.#blocked && { refusal: this.#blocked.error }),
     });
     this.step.state = {

@@ -3,6 +3,7 @@
  * function step under that key. Only its code comes from the handler: whether there is something
  * to undo, and the result, come from the records of its step.
  */
+
 import { createDeferred } from "../../../base/async/deferred.ts";
 import { publish } from "../../../base/events/events.ts";
 import { copyJson } from "../../../base/values/json.ts";
@@ -24,10 +25,11 @@ import { idempotencyKeyOf } from "../../../task/steps/idempotency-key.ts";
 import { runAsUndo } from "../../../task/steps/in-undo.ts";
 import { hasSucceeded, keptIn } from "../../../task/steps/manual-retry.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
-import { type UndoResult, undosIn } from "../../../task/steps/undo.ts";
+import { hasUndoBegun, type UndoResult, undosIn } from "../../../task/steps/undo.ts";
 import { attachedFacts } from "../engine/journal.ts";
 import { undoMissing } from "../engine/misuse.ts";
 import type { Engine, Step, StepSeed, StepUndos, StepWork } from "../engine/step.ts";
+import { possibleMarks } from "../no-undo-check.ts";
 import { childId } from "./child.ts";
 import { checkAgainMs, FunctionWork } from "./function.ts";
 import { UndoReplay } from "./undo-replay.ts";
@@ -259,10 +261,26 @@ export class Undos implements StepUndos {
       ? childId(spec.id, key)
       : idempotencyKeyOf(spec, { is: "function", step: key });
     const stepIdempotencyKey = isTask ? await this.#keyOfTask(stepId) : stepId;
+    if (!(await this.#begin(key))) return snooze(0, "the end of its task");
     const undo = () =>
       given.undo.run(copyJson(end.value), { ...context, stepId, stepIdempotencyKey });
     const returned = await runAsUndo(undo);
     return isDirective(returned) ? returned : "undone";
+  }
+
+  /**
+   * Records that an undo begins, so that a cancel without undos can show it as in doubt. Resolves
+   * to false if such a cancel has come first.
+   */
+  async #begin(key: string): Promise<boolean> {
+    const { host, journal } = this.#flow;
+    const { record } = this.#recordOf(key) as StoredStep;
+    const { at: _at, fence: _fence, generation: _old, ...facts } = record;
+    const isFirst = !hasUndoBegun(record);
+    if (isFirst) await journal.write(attachedKey(key, "undo"), { ...facts, begun: 1 });
+    // That write has shown that this attempt holds its task, and there is none above it.
+    if (isFirst && possibleMarks(host.spec).length === 0) return true;
+    return !(await host.isTerminated?.(journal.revision));
   }
 
   /** The idempotency key of a step's task; its id under `runHandler`, which creates no tasks. */

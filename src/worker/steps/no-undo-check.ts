@@ -1,0 +1,40 @@
+/**
+ * Keeps an undo or a hook from starting below a task that was cancelled without undos
+ * (`broker/moves/terminate.ts`). Nothing else stops them, so their workers look for such a mark.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import type { Runtime } from "../../base/async/loop.ts";
+import { terminateBelow } from "../../broker/moves/terminate.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
+import { getSince } from "../../store/read-since.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeState } from "../../task/records/decode.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+
+/** The ids at which a mark may apply to this task. A hook stands where its failed task does. */
+export function possibleMarks({ id, parent, hookOf }: SpecRecord): string[] {
+  const names = (hookOf?.id ?? (parent ? id : "")).split("/");
+  return names.slice(1).map((_, index) => names.slice(0, index + 1).join("/"));
+}
+
+/** Carries out the marks above a task. Resolves to whether this attempt has lost the task. */
+export function isTerminated(
+  { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
+  attempt: Attempt,
+  spec: SpecRecord,
+  since: Revision,
+): Promise<boolean> {
+  const check = async () => {
+    const seen = await inLanes(possibleMarks(spec), (id) =>
+      terminateBelow(store, runtime.clock, id, since),
+    );
+    const entry = await getSince(store, taskKey(spec.id, "state"), Math.max(since, ...seen));
+    const { state, worker, takenAt } = (entry && readOr(entry, decodeState)) ?? {};
+    const own = attempt.state;
+    return state !== "running" || worker !== own.worker || takenAt !== own.takenAt;
+  };
+  return untilAnswered(check, runtime, giveUp);
+}
