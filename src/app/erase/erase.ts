@@ -38,6 +38,7 @@ import { stepTagPrefix, tagPrefix } from "../../task/keys/tag-keys.ts";
 import { listAcceptances } from "../../task/nodes/acceptances.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { readRecords, readTask, type StoredTask } from "../../task/read/task-reader.ts";
+import { hasSteps } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { markErasure } from "../../task/removal/erasures.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
@@ -52,6 +53,7 @@ import {
   type LeftItem,
   type LeftReason,
   leftItem,
+  runningWorkflowAdvice,
 } from "./report.ts";
 import { blankStepResults, type ErasedTree } from "./step-results.ts";
 
@@ -262,7 +264,7 @@ class Erasure {
           requested.delete(task.id);
           const why = this.#whySpared(task) ?? (await whyKept(this.#store, task, calls));
           if (dryRun && (why ?? "running") === "running") this.#report.removed += 1;
-          else this.#leave("task", task.id, why ?? "running", await this.#adviceOnStep(task));
+          else this.#leave("task", task.id, why ?? "running", await this.#adviceOn(task, why));
         }
       }
     }
@@ -272,7 +274,11 @@ class Erasure {
     }
   }
 
-  async #adviceOnStep({ spec }: StoredTask): Promise<LeftAdvice | undefined> {
+  async #adviceOn(
+    { id, spec, state }: StoredTask,
+    why: LeftReason | undefined,
+  ): Promise<LeftAdvice | undefined> {
+    if (why === "running" && hasSteps(state)) return runningWorkflowAdvice(id);
     const [root] = tasksAbove(spec);
     if (root === undefined || this.#report.left.length >= LEFT_MAX) return undefined;
     const advice =

@@ -103,6 +103,16 @@ const ADVICE: Readonly<Record<LeftReason, (id: string) => LeftAdvice>> = {
   unreadable: () => ["It is damaged, or was written by a newer etask. Run:", "etask doctor"],
 };
 
+/** For a workflow that is left as `running`: its undos may never finish. */
+export function runningWorkflowAdvice(id: string): LeftAdvice {
+  return [
+    "It, a step or an undo has not ended. Erase again later. If an undo cannot run, " +
+      `"etask tasks cancel ${id} --no-undo" gives up all its remaining undos, also those of ` +
+      "steps with other tags. First ask:",
+    `etask tasks why ${id}`,
+  ];
+}
+
 /** Describes what is left. */
 export function leftItem(
   kind: LeftItem["kind"],

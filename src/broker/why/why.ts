@@ -38,6 +38,7 @@ import { whyOpenWaits } from "./why-open-waits.ts";
 import { withRetryAdvice } from "./why-retry.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
+import { whyUndoBlocked } from "./why-undo-blocked.ts";
 import { whyUnread } from "./why-unread.ts";
 import { whyWaiting } from "./why-waiting.ts";
 
@@ -84,13 +85,16 @@ export async function whyOf(
     }
     const now = clock.now();
     const main = task ? await reasonsOf(store, now, task, see) : [];
+    const noWorker = task ? await whyNoWorker(store, task) : [];
+    const explain = (step: StoredTask) => reasonsOf(store, now, step, see);
     const reasons = task
       ? [
           ...(await withRetryAdvice(store, now, task, main)),
           ...(await whyOpenWaits(store, now, task, main)),
-          ...(await whyNoWorker(store, task)),
+          ...noWorker,
           ...(await whyUnknown(store, task)),
           ...(await whyUndo(store, task)),
+          ...(await whyUndoBlocked(store, task, [...main, ...noWorker], explain)),
           ...(await whyPassed(store, task)),
           ...(await whyUnread(store, task)),
         ]

@@ -1,0 +1,62 @@
+/** Offers the cancel without undos for a workflow that an ordinary cancel cannot end. */
+import type { Store } from "../../store/store.ts";
+import { leftoverTasks } from "../../task/read/leftover-tasks.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { hasSteps, isUndoing } from "../../task/records/current.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { cancelsSteps } from "../../task/steps/undo.ts";
+import { because, type WhyCode, type WhyReason } from "./reason.ts";
+
+/** Most tasks below the workflow that are read, and most whose reasons are. */
+const READ_MAX = 1_000;
+const EXPLAINED_MAX = 5;
+
+/** The code of the undos is missing or broken, so they could not run after a cancel either. */
+const NO_CODE: readonly WhyCode[] = ["unknown-kind", "replay-failed"];
+/** What holds up undos that are due. */
+const OBSTACLES: readonly WhyCode[] = [
+  ...NO_CODE,
+  "no-worker",
+  "paused",
+  "limit-paused",
+  "key-missing",
+  "retry-later",
+];
+
+/** `reasons` are those of the task, and `explain` finds those of a task below it. */
+export async function whyUndoBlocked(
+  store: Store,
+  task: StoredTask,
+  reasons: readonly WhyReason[],
+  explain: (task: StoredTask) => Promise<readonly WhyReason[]>,
+): Promise<readonly WhyReason[]> {
+  const { id, state } = task;
+  if (isBlocked(task, reasons)) return [offer(id, "Its undos")];
+  if (!state || !hasSteps(state) || !cancelsSteps(state)) return [];
+  let explained = 0;
+  for await (const step of leftoverTasks(store, id, READ_MAX)) {
+    if (!isUndoing(step.state)) continue;
+    // Only the step is cancelled, so that the undos above it still run.
+    if (isBlocked(step, await explain(step))) {
+      return [offer(step.id, `The undos of its step ${step.id}`)];
+    }
+    explained += 1;
+    if (explained === EXPLAINED_MAX) break;
+  }
+  return [];
+}
+
+function isBlocked({ state }: StoredTask, reasons: readonly WhyReason[]): boolean {
+  if (!state?.undo || isFinal(state.state)) return false;
+  const hasAny = (codes: readonly WhyCode[]) => reasons.some(({ code }) => codes.includes(code));
+  if (!isUndoing(state)) return hasAny(NO_CODE);
+  return state.asleep?.failing !== undefined || hasAny(OBSTACLES);
+}
+
+/** Skipped undos leave work in place, so the command only shows the steps. */
+function offer(id: string, subject: string): WhyReason {
+  const text =
+    `${subject} cannot finish at present. If you cannot fix that, check the steps, and end the ` +
+    `task without undoing them: "etask tasks cancel ${id} --no-undo"`;
+  return because("undo", text, `etask tasks tree ${id}`);
+}

@@ -1,0 +1,22 @@
+import type { Store } from "../../store/store.ts";
+import { overKey } from "../keys/step-keys.ts";
+import { isFinal } from "../records/state.ts";
+import { tasksBelow } from "./steps-of.ts";
+import type { StoredTask } from "./task-reader.ts";
+
+/** The open tasks below a workflow that has ended or is being undone, among the first `readMax`. */
+export async function* leftoverTasks(
+  store: Store,
+  id: string,
+  readMax: number = Number.POSITIVE_INFINITY,
+): AsyncGenerator<StoredTask, void> {
+  // The Beat deletes this key when all of them have ended.
+  const over = await store.get(overKey(id));
+  if (!over) return;
+  let read = 0;
+  for await (const { task } of tasksBelow(store, id, { since: over.modRevision })) {
+    if (!task.state || !isFinal(task.state.state)) yield task;
+    read += 1;
+    if (read >= readMax) return;
+  }
+}
