@@ -42,7 +42,7 @@ import {
 import { logCursorOf } from "./log-cursor.ts";
 import type { NodeList, NodeQuery } from "./node-answer.ts";
 import type { FailedCount, NameList, Overview, QueueList } from "./overview-answer.ts";
-import type { TreeAnswer } from "./tree-answer.ts";
+import type { TreeAnswer, UndosAnswer } from "./tree-answer.ts";
 
 export type { QueueLoad } from "../broker/queues/queue-view.ts";
 export type { HeldTasks, LimitWaiter } from "../broker/why/reason.ts";
@@ -65,6 +65,7 @@ export interface DashboardAnswers {
   readonly tasks: readonly [query: TaskQuery, answer: TaskList];
   readonly task: readonly [query: AtQuery & { readonly id: string }, answer: TaskAnswer];
   readonly tree: readonly [query: AtQuery & { readonly id: string }, answer: TreeAnswer];
+  readonly undos: readonly [query: { readonly id: string }, answer: UndosAnswer];
   readonly log: readonly [
     query: { readonly id: string; readonly after?: number; readonly afterAt?: string },
     answer: LogAnswer,

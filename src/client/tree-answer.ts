@@ -1,4 +1,4 @@
-/** The answer of `GET api/tree`. */
+/** The answers of `GET api/tree` and `GET api/undos`. */
 import type { StepView } from "../backend/task-tree.ts";
 import type { Arrived } from "../base/async/arrived.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
@@ -63,4 +63,12 @@ export interface TreeAnswer extends ShownMoment, TreeBranch {
   readonly partial: boolean;
   /** The explanation of its state, of the same revision. */
   readonly why: Arrived<TaskWhy>;
+}
+
+/** The undos that a cancel with `undo: false` would skip, in a task and in the tasks below it. */
+export interface UndosAnswer extends ShownMoment {
+  /** At most 100, each with the id of its workflow and the name of the step that it undoes. */
+  readonly undos: readonly { readonly task: string; readonly step: string }[];
+  /** There may be more. */
+  readonly partial: boolean;
 }

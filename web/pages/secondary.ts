@@ -3,6 +3,7 @@ export { Log } from "../parts/log.tsx";
 export { Work } from "../parts/work.tsx";
 export { Workflow } from "../parts/workflow.tsx";
 export { ActionList } from "./action-log.tsx";
+export { CancelWithoutUndos } from "./cancel-without-undos.tsx";
 export { ErrorPage, ErrorsPage } from "./errors.tsx";
 export { HealthPage } from "./health.tsx";
 export { KindPage, KindsPage } from "./kinds.tsx";

@@ -118,7 +118,7 @@ function mayResolve({ state, atMostOnce, attempt, parent, lateResult }: Task): b
   return state === "failed" || (state === "cancelled" && !!mayBeDone && !parent);
 }
 
-/** The forms that signal, retry or resolve a task. */
+/** The forms that signal, end, retry or resolve a task. */
 function Forms({
   of: task,
   hasSteps,
@@ -129,10 +129,11 @@ function Forms({
   readonly steps: TreeAnswer["steps"] | undefined;
 }) {
   if (typeof secondary.value !== "object") return null;
-  const { SendSignal, RetryFrom, Resolve } = secondary.value;
+  const { SendSignal, CancelWithoutUndos, RetryFrom, Resolve } = secondary.value;
   return (
     <>
       {hasSteps && <SendSignal to={task} steps={steps} />}
+      {hasSteps && <CancelWithoutUndos of={task} />}
       {hasSteps && <RetryFrom of={task} steps={steps} />}
       {mayResolve(task) && !task.encrypted && <Resolve of={task} steps={steps} />}
     </>

@@ -20,6 +20,7 @@ import { KINDS, STATS } from "./stats.ts";
 import { LOG, PAYLOAD, STEP_RESULT, STREAM_NAMES, TASK } from "./task.ts";
 import { TASKS } from "./tasks.ts";
 import { TASK_TREE } from "./tree.ts";
+import { UNDOS } from "./undos.ts";
 import { momentOf, type View } from "./view.ts";
 import { WORKERS } from "./workers.ts";
 
@@ -118,6 +119,7 @@ export const VIEWS: Readonly<Record<string, View>> = {
   tasks: TASKS,
   task: TASK,
   tree: TASK_TREE,
+  undos: UNDOS,
   payload: PAYLOAD,
   step: STEP_RESULT,
   log: LOG,

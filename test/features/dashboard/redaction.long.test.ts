@@ -86,6 +86,7 @@ const QUERIES: Readonly<Record<string, readonly string[]>> = {
   ...{ overview: [""], queues: [""], limits: [""], workers: [""], kinds: [""], stats: [""] },
   ...{ health: [""], errors: ["", "?text=secret-message"], limit: ["?name=none"] },
   ...{ task: byId, tree: byId, step: byId, log: byId, streams: byId, history: byId },
+  undos: byId,
   payload: byId.flatMap((id) => [`${id}&part=input`, `${id}&part=result`]),
   ...{ names: [""], failed: [""], node: ["?name=none"], nodes: [""] },
   tasks: [
