@@ -17,6 +17,7 @@ import { Limits } from "../broker/limits.ts";
 import { Producer } from "../broker/producer.ts";
 import { Queues } from "../broker/queues.ts";
 import type { RequestDeps } from "../broker/requests/carry-out.ts";
+import { carryOutMatching } from "../broker/requests/matching-requests.ts";
 import { RequestOrder, requireNoCodec } from "../broker/requests/request-order.ts";
 import { serveRequests } from "../broker/requests/serve-requests.ts";
 import { inEachEpoch } from "../coordination/each-epoch.ts";
@@ -178,7 +179,9 @@ export class App implements AsyncDisposable {
     this.#layout = layout;
     this.#declared = declared;
     const decoded = withCodec(store, plan);
-    this.queues = new Queues(store, this.#runtime);
+    this.queues = new Queues(store, this.#runtime, (queue, signal) =>
+      carryOutMatching(this.services, { queue }, signal),
+    );
     this.limits = new Limits(store, this.#runtime);
     const alerter = alerterFor(store, plan, () => this.#workforce.isWorking);
     this.#alerter = alerter;

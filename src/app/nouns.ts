@@ -32,6 +32,7 @@ import {
   listWorkers,
   type WorkerView,
 } from "../broker/queues/worker-view.ts";
+import { carryOutMatching } from "../broker/requests/matching-requests.ts";
 import { removeRequests } from "../broker/requests/remove-requests.ts";
 import { type ResolveOptions, type ResolveReceipt, resolveTask } from "../broker/retry/resolve.ts";
 import {
@@ -64,7 +65,6 @@ import type { StreamOptions, StreamReader, TaskStream } from "../task/define/str
 import type { AnyTask, ArgumentsOf, HandleOf } from "../task/define/typed-by-name.ts";
 import { requireId, requireTaskName } from "../task/keys/names.ts";
 import {
-  actOnMany,
   type ManyOptions,
   type ManyReport,
   type ManyWork,
@@ -75,7 +75,6 @@ import {
   type ListOptions,
   prefixOf,
   type RootFilter,
-  requireFilter,
   rootTestOf,
   selectionOf,
   type TaskFilter,
@@ -88,12 +87,14 @@ import type { Page } from "../task/read/page.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
-import { isFinal, TASK_STATES, type TaskState } from "../task/records/state.ts";
+import { isFinal, TASK_STATES } from "../task/records/state.ts";
 import { removeTask, TooLargeForFullEtcdError } from "../task/removal/remove-task.ts";
+import { type BulkChange, changeMany } from "./change-many.ts";
 import { REPLAY } from "./replay/on-demand.ts";
 import type { ReplayedApp } from "./replay/replay.ts";
 import type { ReplayCheckOptions, ReplayReport } from "./replay/report.ts";
 import type { TaskServices } from "./task-services.ts";
+import { terminateMany } from "./terminate-many.ts";
 
 /** One page of tasks. With `partial`, older ones may be missing; see {@link Tasks.list}. */
 export interface TaskItems extends Page<TaskView> {
@@ -123,15 +124,12 @@ type SignalValue<Value, Options> =
   [value: NoInfer<Value>, options?: Options | undefined] | (undefined extends Value ? [] : never);
 
 /** The tasks that a bulk operation applies to. */
-interface Doable {
-  /** The states to select, unless the filter names others. */
-  readonly state: readonly TaskState[];
-  readonly can: (task: TaskView) => boolean;
-}
+type Doable = Omit<BulkChange, "act">;
 
 const OPEN: Doable = {
   state: ["scheduled", "pending", "running"],
   can: ({ state }) => !isFinal(state),
+  deletesRequests: true,
 };
 const WAITING: Doable = {
   state: ["scheduled", "pending"],
@@ -398,7 +396,7 @@ export class Tasks {
     const { input } = resolveEdit("retryMany change", options?.change ?? {}, clock.now());
     if (input) inputOf(input.value, payloadBytesMax);
     return retryMany(
-      { store, clock },
+      { store, clock, beforeListing: (filter) => carryOutMatching(this.#services, filter) },
       (id, change, view) => editor.through(view).retry(id, change),
       options,
     );
@@ -415,13 +413,18 @@ export class Tasks {
     return replayAll(this.#app.replayed, filter, options);
   }
 
-  /** Cancels all matching tasks that have not ended. */
+  /**
+   * Cancels all matching tasks that have not ended. With `undo: false`, it also ends the open tasks
+   * below matching workflows that have.
+   */
   async cancelMany(
     filter: TaskFilter,
     options: ManyOptions & Omit<CancelOptions, "ifRevision" | "tx"> = {},
   ): Promise<ManyReport> {
-    const { many, own } = splitManyOptions("cancelMany", options, ["reason", "by", "grace"]);
+    const names = ["reason", "by", "grace", "undo"];
+    const { many, own } = splitManyOptions("cancelMany", options, names);
     resolveCancel(own);
+    if (own.undo === false) return terminateMany(this.#services, filter, own, many);
     return this.#many(filter, OPEN, many, async (id, seen) => {
       return (await this.cancel(id, { ...own, ...seen })).outcome !== "ended";
     });
@@ -436,7 +439,7 @@ export class Tasks {
   async removeMany(filter: TaskFilter, options: ManyOptions = {}): Promise<ManyReport> {
     const { many } = splitManyOptions("removeMany", options, []);
     const can = ({ state, parent }: TaskView) => state !== "running" && parent === undefined;
-    const removable = { state: TASK_STATES, can };
+    const removable = { state: TASK_STATES, can, deletesRequests: true };
     let refusal: TooLargeForFullEtcdError | undefined;
     const report = await this.#many(filter, removable, many, (id, seen, view) =>
       removeTask(view(this.#services.writer), id, seen, "keep").catch((error: unknown) => {
@@ -474,13 +477,11 @@ export class Tasks {
 
   #many(
     filter: TaskFilter,
-    { state, can }: Doable,
+    doable: Doable,
     options: ManyOptions,
     act: ManyWork["act"],
   ): Promise<ManyReport> {
-    const { store, clock } = this.#services;
-    const selection = selectionOf({ state, ...requireFilter(filter) }, clock.now());
-    return actOnMany({ store, clock, order: "id", ...selection, can, act }, options);
+    return changeMany(this.#services, filter, { ...doable, act }, options);
   }
 
   /** Removes a task that waits or has ended, or else its request. Returns whether it existed. */

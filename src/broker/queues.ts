@@ -67,15 +67,20 @@ export interface QueueChange {
   readonly changed: boolean;
 }
 
+/** Carries out the committed requests for the tasks of a queue. */
+type CarryOutRequests = (queue: string, signal: AbortSignal | undefined) => Promise<unknown>;
+
 /** Lists, pauses, drains and purges queues, and changes their settings. */
 export class Queues {
   readonly #store: Store;
   readonly #runtime: Runtime;
+  readonly #carryOutRequests: CarryOutRequests | undefined;
 
   /** @internal Use `app.queues`. */
-  constructor(store: Store, runtime: Runtime) {
+  constructor(store: Store, runtime: Runtime, carryOutRequests?: CarryOutRequests) {
     this.#store = store;
     this.#runtime = runtime;
+    this.#carryOutRequests = carryOutRequests;
   }
 
   /**
@@ -171,6 +176,7 @@ export class Queues {
       );
     }
     const includeScheduled = options.includeScheduled === true;
+    await this.#carryOutRequests?.(queue, signal);
     return purgeQueue(this.#store, queue, {
       includeScheduled,
       onProgress,

@@ -60,6 +60,13 @@ export function addFlags(
       };
       return [{ name, read }];
     }
+    if (field.negation) {
+      const negated = new Option(flag.replace("--", "--no-"), field.negation);
+      command.addOption(negated);
+      const read = (given: GivenFlags, _cli: Cli): unknown =>
+        given[negated.attributeName()] === false ? false : undefined;
+      return [{ name, read }];
+    }
     const option = optionOf(flag, field);
     command.addOption(name === "at" && "in" in fields ? option.conflicts("in") : option);
     const convert = field.read ?? TYPES[field.type][1];

@@ -17,6 +17,8 @@ export interface Field {
   readonly help: string;
   /** What the command's help calls its value. */
   readonly label?: string;
+  /** For a boolean that is true by default: the help of its flag, which is `--no-…`. */
+  readonly negation?: string;
   readonly choices?: readonly string[];
   /** It takes one value or several. */
   readonly list?: boolean;

@@ -92,6 +92,9 @@ const ENQUEUE = { input: payloadField("task input (default: none)"), ...taskFiel
 const CANCEL = {
   ...NOTED,
   grace: field("duration", "how long a running handler has to stop (default: 10s)"),
+  undo: field("boolean", "false ends the task at once, without running its undos or hooks", {
+    negation: "end the task at once, without running its undos or hooks; needs no worker",
+  }),
 };
 const POLL = { timeout: field("duration", "how long to wait, at most 5m (default: 30s)") };
 const SIGNAL = { ...TASK, signal: textField("signal", "signal name") };

@@ -71,6 +71,13 @@ export interface RetryEndedOptions extends RetryManyOptions {
   readonly state?: FinalState | readonly FinalState[];
 }
 
+interface RetryManyDeps {
+  readonly store: Store;
+  readonly clock: Clock;
+  /** Gets the filter once it is checked. Tasks that end before it resolves are retried too. */
+  readonly beforeListing?: (filter: DeadLetterFilter) => Promise<unknown>;
+}
+
 const OPTIONS = [...FILTER_OPTIONS, "state", "limit", "cursor", "dryRun", "skipWarnings", "change"];
 const WARNED_MAX = 1_000;
 
@@ -80,7 +87,7 @@ const WARNED_MAX = 1_000;
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
  */
 export async function retryMany(
-  { store, clock }: { readonly store: Store; readonly clock: Clock },
+  { store, clock, beforeListing }: RetryManyDeps,
   retry: (id: string, change: EditOptions, view: ItemView) => Promise<unknown>,
   options: RetryEndedOptions,
 ): Promise<RetryManyReport> {
@@ -99,13 +106,14 @@ export async function retryMany(
   const state = statesOf(filter);
   const isFailed = state.every((each) => each === "failed");
   const place = isFailed ? placeIn(from) : undefined;
-  const begin = place?.ms ?? (await currentRevision(store));
   // Steps are retried with the task that they belong to, unless their undo has failed.
   const hadEnded: Selection["fits"] = (task, { parent }) =>
     task.stateRevision <= begin &&
     (!parent || isUndoing(task.state)) &&
     (task.state?.at ?? 0) <= selection.untilMs;
   const selection = selectionOf({ ...filter, state }, clock.now(), hadEnded);
+  if (!place) await beforeListing?.(filter);
+  const begin = place?.ms ?? (await currentRevision(store));
   const ids: string[] = [];
   const onProgress = (progress: ManyProgress) => ids.push(...progress.ids);
   const start = place ? place.id : from;

@@ -1,6 +1,11 @@
 /** The commands that change tasks, by their ids or by a filter. */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import type { CancelReceipt, ManualRetryReceipt, ResolveReceipt } from "../../index.ts";
+import type {
+  CancelOptions,
+  CancelReceipt,
+  ManualRetryReceipt,
+  ResolveReceipt,
+} from "../../index.ts";
 import { requireQueue } from "../../task/keys/names.ts";
 import { changeCommand, retryMatching } from "../many-tasks.ts";
 import type { Presentations } from "../operation-commands.ts";
@@ -10,6 +15,10 @@ const CANCEL_NOTES = `
 A waiting task is cancelled immediately. For a running task, the request is stored and its worker
 signals the handler; after the grace period the task is cancelled regardless. If the handler
 finishes first, its outcome stands. Cancelling a cancelled or finished task is not an error.
+
+A cancelled workflow first undoes its finished steps. --no-undo ends it at once instead, with all
+tasks and hooks below it, even if it is paused or already being undone. What its steps have done
+stays in place; "etask tasks tree ID" shows the undos that did not run.
 `;
 
 const EDIT_NOTES = `
@@ -49,9 +58,10 @@ export const CHANGE_COMMANDS: Presentations = {
     examples: [
       "ticket-81 --reason 'disk was replaced' --by anna --grace 30s",
       "--queue mail --name newsletter --dry-run",
+      "order-7 --no-undo --reason 'refunded by hand'",
     ],
-    render: ({ output }, receipt: CancelReceipt) =>
-      output.line(`${receipt.id} ${outcomeText(receipt)}`),
+    render: ({ output }, receipt: CancelReceipt, options: CancelOptions) =>
+      output.line(`${receipt.id} ${outcomeText(receipt, options)}`),
   }),
   edit: changeCommand("tasks.edit", {
     done: "changed",
@@ -115,9 +125,10 @@ export const CHANGE_COMMANDS: Presentations = {
   }),
 };
 
-function outcomeText({ outcome, state }: CancelReceipt): string {
+function outcomeText({ outcome, state }: CancelReceipt, { undo }: CancelOptions): string {
   switch (outcome) {
     case "cancelled":
+      if (undo === false) return "cancelled without undos";
       return state === "failed" ? "has failed without running its undos" : "cancelled";
     case "requested":
       return state === "running"
@@ -126,6 +137,7 @@ function outcomeText({ outcome, state }: CancelReceipt): string {
     case "already-requested":
       return `is ${state}; cancellation was already requested, nothing changed`;
     case "ended":
+      if (undo === false) return `has already finished (${state}); any open steps were cancelled`;
       return `has already finished (${state}); nothing changed`;
   }
 }

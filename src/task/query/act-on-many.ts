@@ -8,6 +8,7 @@
  * match or get the same change again.
  */
 
+import { groupBy } from "../../base/collections/group-by.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import {
   requireBoolean,
@@ -15,7 +16,8 @@ import {
   requireKnownKeys,
   shown,
 } from "../../base/values/options.ts";
-import { type ItemView, readBoundedThrough } from "../../store/bounded-reads.ts";
+import { type ItemView, readBounded, readBoundedThrough } from "../../store/bounded-reads.ts";
+import type { Store } from "../../store/store.ts";
 import type { IfRevision } from "../changes/if-revision.ts";
 import { requireId } from "../keys/names.ts";
 import { currentRevision } from "../read/current-revision.ts";
@@ -25,7 +27,8 @@ import { matchOf, type Query, queryTasks } from "./query.ts";
 const PAGE = 500;
 /** Tries before a task that keeps changing is skipped. */
 const TRIES_MAX = 10;
-const IDS_KEPT = 1_000;
+/** Most ids in a report. */
+export const IDS_KEPT = 1_000;
 /** Concurrent changes. They share commits, and a task to be cancelled goes on until its turn. */
 const ACTS_AT_ONCE = 64;
 
@@ -70,6 +73,10 @@ export interface ManyReport {
 
 /** Which tasks to change, and how. */
 export interface ManyWork extends Omit<Query, "limit" | "cursor"> {
+  /** A condition that needs further reads. A task that fails it does not count as skipped. */
+  readonly concerns?: (task: TaskView, store: Store) => Promise<boolean>;
+  /** Changes a workflow before its steps, so that it cannot react to their change. */
+  readonly parentsFirst?: boolean;
   /** Whether the task can be changed in its present state; dry runs use it, too. */
   can(task: TaskView): boolean;
   /**
@@ -124,15 +131,31 @@ export async function actOnMany(given: ManyWork, options: ManyOptions): Promise<
     const page = await queryTasks({ ...work, cursor, limit: most });
     const act = (task: TaskView, view: ItemView) =>
       dryRun ? work.can(task) : actOn(work, task, view);
-    const acted = await readBoundedThrough(page.items, act, ACTS_AT_ONCE);
-    const finished = page.items.flatMap(({ id }, index) => (acted[index] ? [id] : []));
+    const tasks = await concerned(work, page.items);
+    const finished: string[] = [];
+    for (const group of work.parentsFirst ? byDepth(tasks) : [tasks]) {
+      const acted = await readBoundedThrough(group, act, ACTS_AT_ONCE);
+      finished.push(...group.flatMap(({ id }, index) => (acted[index] ? [id] : [])));
+    }
     done += finished.length;
-    skipped += page.items.length - finished.length;
+    skipped += tasks.length - finished.length;
     ids.push(...finished.slice(0, IDS_KEPT - ids.length));
     cursor = page.cursor;
     onProgress?.({ ids: finished, done, skipped, cursor });
   } while (cursor !== undefined && done < limit);
   return { done, skipped, ids, cursor };
+}
+
+async function concerned({ store, concerns }: ManyWork, tasks: readonly TaskView[]) {
+  if (!concerns) return tasks;
+  const verdicts = await readBounded(store, tasks, concerns);
+  return tasks.filter((_, index) => verdicts[index]);
+}
+
+/** Top-level tasks, then their steps, and so on. Pages by id have that order already. */
+function byDepth(tasks: readonly TaskView[]): TaskView[][] {
+  const groups = groupBy(tasks, ({ parent }) => parent?.split("/").length ?? 0);
+  return [...groups].sort(([one], [other]) => one - other).map(([, group]) => group);
 }
 
 /** Changes one task; returns whether it could. */

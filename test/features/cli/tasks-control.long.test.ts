@@ -180,3 +180,15 @@ test("tasks retry: --state chooses like that of tasks list, within a limit, and 
   expect(reason.code).toBe(2);
   expect(reason.stderr).toMatch(/reason only applies to failed tasks; got state expired/);
 });
+
+test("tasks cancel --no-undo: applies to ids and to filters, and only if it is given", async () => {
+  await using place = await makePlace();
+  for (const id of ["a", "b", "c"]) await place.etask("enqueue", "mail", "--id", id);
+  const cancel = async (...args: string[]) =>
+    (await place.etask("tasks", "cancel", ...args)).stdout;
+  expect(await cancel("a")).toBe("a cancelled");
+  expect(await cancel("b", "--no-undo")).toBe("b cancelled without undos");
+  expect(await cancel("--all", "--no-undo")).toBe("c");
+  const tasks = jsonLines((await place.etask("tasks", "list", "--json")).stdout);
+  expect(tasks.map((task) => Object(task.cancel).undo)).toEqual([undefined, false, false]);
+});

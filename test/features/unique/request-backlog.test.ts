@@ -14,7 +14,7 @@ const debounced = (key: string) => ({ debounce: { key, wait: "1h" } }) as const;
 async function open() {
   const world = createWorld();
   const database = new Database(world.storage, { intake: 16, found: 4, large: 50 });
-  const hooks = { beforeRequest: () => {} };
+  const hooks = { beforeRequest: (_parts: readonly Part[]) => {} };
   const requests: StoreInbox["requests"] = {
     isUsed: true,
     isWaiting: async () => database.waiting().length > 0,
@@ -31,7 +31,7 @@ async function open() {
       const consumes = ({ writes }: Part) =>
         writes.some(({ key }) => key.startsWith(REQUEST_PREFIX));
       if (!parts.some(consumes)) return this.below.commit(parts);
-      hooks.beforeRequest();
+      hooks.beforeRequest(parts);
       await world.clock.sleep(500);
       return this.below.commit(parts);
     }
@@ -109,4 +109,41 @@ test("an earlier request of the same transaction brings no later ones of its key
   shop.backlog("other");
   await shop.world.drive(shop.sync.delay("direct", debounced("own")));
   expect(shop.left()).toBe(20);
+});
+
+test("a bulk operation carries out only the requests that match, and no later ones", async () => {
+  await using shop = await open();
+  const { world, app } = shop;
+  shop.commit("own");
+  shop.commit("other");
+  for (const filter of [{ name: "mail" }, { queue: "mail" }, { tag: "a" }, { prefix: "x" }]) {
+    expect((await world.drive(app.tasks.cancelMany(filter))).done).toBe(0);
+  }
+  expect(shop.left()).toBe(2);
+  expect((await world.drive(app.tasks.cancelMany({ prefix: "r1" }))).ids).toEqual(["r1"]);
+  expect(shop.left()).toBe(1);
+  shop.hooks.beforeRequest = () => shop.commit("later");
+  expect((await world.drive(app.tasks.cancelMany({ name: "sync" }))).ids).toEqual(["r2"]);
+});
+
+test("a bulk operation reports a stuck request, and deletes it only if it surely matches", async () => {
+  await using shop = await open();
+  const { drive } = shop.world;
+  const { tasks } = shop.app;
+  shop.commit("own");
+  shop.hooks.beforeRequest = (parts) => {
+    const createsTask = parts.some(({ writes }) => writes.some(({ key }) => key.endsWith("#spec")));
+    if (createsTask) throw new StoreUnavailableError("No answer.", "no");
+  };
+  const filter = { name: "sync" };
+  const skipped = { done: 0, skipped: 1 };
+  expect(await drive(tasks.editMany(filter, { priority: 9 }))).toMatchObject(skipped);
+  expect(await drive(tasks.cancelMany({ ...filter, state: "pending" }))).toMatchObject(skipped);
+  expect(await drive(tasks.removeMany({ ...filter, state: "failed" }))).toMatchObject({
+    skipped: 0,
+  });
+  expect(await drive(tasks.cancelMany(filter, { dryRun: true }))).toMatchObject({ done: 1 });
+  expect(shop.left()).toBe(1);
+  expect(await drive(tasks.cancelMany(filter))).toMatchObject({ done: 1, skipped: 0, ids: ["r1"] });
+  expect(shop.left()).toBe(0);
 });

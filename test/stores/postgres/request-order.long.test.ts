@@ -232,3 +232,26 @@ test("requests and calls pass a large transaction, unless they concern its tasks
   expect(await shop.app.tasks.handle("shared").result(SOON)).toBe("of the import");
   expect(await countIn(shop.app.store, prefixRange("ready/bulk/"))).toBeLessThan(COUNT / 2);
 }, 120_000);
+
+test("bulk operations find committed requests while no worker runs", async () => {
+  await using shop = await open();
+  const { tasks, queues } = shop.app;
+  /** Leaves one request from SQL and one from TypeScript. */
+  const request = async (key: string) => {
+    const options = { tags: [key], queue: key };
+    await shop.sql("begin");
+    await shop.enqueue(1, options);
+    await shop.sync.delay(2, { ...options, unique: key, tx: shop.client });
+    await shop.sql("commit");
+  };
+  for (const key of ["a", "b", "c", "d", "e", "other"]) await request(key);
+  expect((await tasks.cancelMany({ name: "sync", tag: "a" })).done).toBe(2);
+  expect((await tasks.cancelMany({ tag: "b" }, { undo: false })).done).toBe(2);
+  expect((await tasks.removeMany({ queue: "c" })).done).toBe(2);
+  expect(await queues.purge("d", { confirm: "d" })).toBe(2);
+  const { ids } = await tasks.editMany({ tag: "e" }, { priority: 9 });
+  expect(ids).toHaveLength(2);
+  await shop.sql("select etask.cancel($1)", ids[0]);
+  expect((await tasks.retryMany({ tag: "e", state: "cancelled" })).ids).toEqual([ids[0]]);
+  expect(await countIn(shop.app.store, prefixRange("request/"))).toBe(2);
+});

@@ -1,0 +1,152 @@
+/**
+ * Puts an operation on a filter after the committed requests for the tasks that it may select.
+ *
+ * No index leads from a filter to requests, so all that wait are read. Only those that match are
+ * carried out: the backlog or the lost key of another tenant does not hold up the caller.
+ */
+import { readBounded } from "../../store/bounded-reads.ts";
+import { PageReader } from "../../store/page-reader.ts";
+import { pagesOf } from "../../store/range.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { DEFAULT_QUEUE, isId } from "../../task/keys/names.ts";
+import { REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
+import type { TaskFilter } from "../../task/query/filter.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
+import { readOutline } from "../../task/read/outline.ts";
+import { joinedId } from "../../task/read/requested-task.ts";
+import { positionOf } from "../../task/records/position.ts";
+import type { RequestOrder } from "./request-order.ts";
+import { type RequestRecord, requestIn, tagsOfRequest } from "./request-record.ts";
+import { type Subjects, subjectsOfRequest } from "./subjects.ts";
+
+const PAGE = 500;
+const NO_VALUE = new Uint8Array();
+/** The conditions that can be tested before a task exists. */
+const TESTED = ["prefix", "name", "queue", "tag", "roots"] as const;
+
+type RequestConditions = Pick<TaskFilter, (typeof TESTED)[number]>;
+
+/** A matching request that would create a task, but could not be carried out. */
+export interface StuckRequest {
+  readonly id: string;
+  /** Its entry, without the value. */
+  readonly entry: Entry;
+}
+
+interface Match extends StuckRequest {
+  readonly creates: boolean;
+  readonly subjects: Subjects;
+}
+
+/** Whether a request alone shows that its task would meet all conditions of the filter. */
+export function isDecidedByRequest(filter: TaskFilter): boolean {
+  return Object.keys(filter).every((name) => TESTED.some((tested) => tested === name));
+}
+
+/** Carries out the requests that match a valid filter. Returns those that made no progress. */
+export async function carryOutMatching(
+  { store, order }: { readonly store: Store; readonly order: RequestOrder },
+  filter: RequestConditions,
+  signal?: AbortSignal,
+): Promise<StuckRequest[]> {
+  const stuck: StuckRequest[] = [];
+  /** After a whole page has stayed, the others are not tried: each would take 5 s. */
+  let isUnable = false;
+  for await (const page of matchingPages(store, filter, signal)) {
+    const left: readonly Match[] = isUnable ? page : await carryOut(store, order, page, signal);
+    isUnable ||= left.length >= PAGE;
+    stuck.push(...left.filter(({ creates }) => creates));
+  }
+  return stuck;
+}
+
+/** Returns the requests that are left. */
+async function carryOut(
+  store: Store,
+  order: RequestOrder,
+  page: readonly Match[],
+  signal: AbortSignal | undefined,
+): Promise<readonly Match[]> {
+  const all = page.map(({ subjects }) => subjects);
+  const subjects = {
+    ids: all.flatMap(({ ids }) => ids),
+    claims: all.flatMap(({ claims }) => claims),
+    changed: all.flatMap(({ changed }) => changed),
+  };
+  let hasStalled = false;
+  const beforeGoingAhead = () => {
+    hasStalled = true;
+  };
+  await order.run(store, { subjects, beforeGoingAhead, signal }, async () => {});
+  signal?.throwIfAborted();
+  if (!hasStalled) return [];
+  const waits = async ({ entry }: Match, store: Store) => Boolean(await store.get(entry.key));
+  const waiting = await readBounded(store, page, waits);
+  return page.filter((_, index) => waiting[index]);
+}
+
+/** The matching requests that were committed before the call, in order. */
+async function* matchingPages(
+  store: Store,
+  filter: RequestConditions,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Match[], void> {
+  const requests = store.inbox?.requests;
+  if (!requests || !(await requests.isWaiting())) return;
+  await requests.takeIn();
+  const begin = await currentRevision(store);
+  const found: Match[] = [];
+  for await (const { entries } of pagesOf(new PageReader(store), REQUESTS_RANGE)) {
+    signal?.throwIfAborted();
+    const earlier = entries.filter(({ createRevision }) => createRevision <= begin);
+    const read = await readBounded(store, earlier, (entry, store) => matchOf(store, entry, filter));
+    found.push(...read.filter((match) => match !== undefined));
+    while (found.length >= PAGE) yield found.splice(0, PAGE);
+    if (earlier.length < entries.length) break;
+  }
+  if (found.length > 0) yield found;
+}
+
+/** A signal or a cancel matches if its task does. Until that exists, it follows the enqueue. */
+async function matchOf(
+  store: Store,
+  entry: Entry,
+  filter: RequestConditions,
+): Promise<Match | undefined> {
+  const request = requestIn(entry.value);
+  const { id, op } = request;
+  if (!isId(id)) return undefined;
+  const creates = op !== "signal" && op !== "cancel";
+  const task = creates ? requestedTask(id, request) : await existingTask(store, id);
+  if (!task || !matches(filter, task)) return undefined;
+  return { id, entry: { ...entry, value: NO_VALUE }, creates, subjects: subjectsOfRequest(entry) };
+}
+
+/** What the conditions test. The fields of a request from SQL are not checked yet. */
+interface TestedTask {
+  readonly id: string;
+  readonly name: unknown;
+  readonly queue: unknown;
+  readonly tags?: readonly unknown[] | undefined;
+}
+
+function requestedTask(id: string, request: Partial<RequestRecord>): TestedTask {
+  const { queue } = Object(request.task?.options?.settings ?? request.options);
+  return { id, name: request.name, queue: queue ?? DEFAULT_QUEUE, tags: tagsOfRequest(request) };
+}
+
+async function existingTask(store: Store, id: string): Promise<TestedTask | undefined> {
+  const task = await readOutline(store, await joinedId(store, id));
+  return task && { ...task.spec, queue: positionOf(task.spec, task.state).queue };
+}
+
+function matches({ prefix = "", name, queue, tag }: RequestConditions, task: TestedTask): boolean {
+  const allows = (wanted: unknown, own: unknown) =>
+    wanted === undefined || [wanted].flat().includes(own);
+  return (
+    task.id.startsWith(prefix) &&
+    allows(name, task.name) &&
+    allows(queue, task.queue) &&
+    (tag === undefined || task.tags?.includes(tag) === true)
+  );
+}
