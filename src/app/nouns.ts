@@ -366,7 +366,10 @@ export class Tasks {
     return this.#services.editor.cancel(id, options);
   }
 
-  /** Retries a task that has ended, as a new generation with the same id, or plans that. */
+  /**
+   * Retries a task that has ended, as a new generation with the same id, or plans that. In a
+   * workflow that has not ended, the steps that wait in a backoff are tried now.
+   */
   retry(id: string, options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;
   retry(id: string, options?: ManualRetryOptions & { dryRun?: false }): Promise<ManualRetryReceipt>;
   retry(id: string, options?: RetryPlanOptions): Promise<ManualRetryReceipt | RetryPlan>;
@@ -377,8 +380,9 @@ export class Tasks {
   /**
    * Makes a failed task succeed with a result, and records who did it. With `step`, or with the id
    * of a child task, that step succeeds, its undo is armed, and the workflow resumes as in a retry.
+   * A task or step that waits in a paused queue can be resolved too, and then never runs.
    *
-   * @throws TaskNotFoundError, TaskNotEndedError or TaskEndedError unless the task has failed.
+   * @throws TaskNotFoundError, TaskNotEndedError or TaskEndedError for any other task.
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) if the step did not end the workflow, or was
    *   undone.
    */

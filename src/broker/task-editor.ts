@@ -27,7 +27,7 @@ import { currentRevision } from "../task/read/current-revision.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { generationOf, hasSteps } from "../task/records/current.ts";
-import { isPaused } from "../task/steps/paused.ts";
+import { isFinal } from "../task/records/state.ts";
 import { inboxFor } from "./enqueue/enqueue-in-transaction.ts";
 import { holdingPermits } from "./limits/held-permits.ts";
 import { cancelTask, resolveCancel } from "./moves/cancel.ts";
@@ -37,6 +37,7 @@ import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
 import { requestChange } from "./requests/leave-request.ts";
 import { removeRequests } from "./requests/remove-requests.ts";
 import type { RequestOrder } from "./requests/request-order.ts";
+import { endBackoffs, withStepsDue } from "./retry/backoffs.ts";
 import { readEndedRun } from "./retry/ended-run.ts";
 import { planAndRetry, resolveManualRetry } from "./retry/retry.ts";
 
@@ -168,12 +169,13 @@ export class TaskEditor implements TaskControl {
       return { ...part, answer: { task, plan } };
     };
     const { answer, revision } = await this.#act("retry", id, given, decide);
-    const { reruns, keeps, warnings, lateResults } = answer.plan;
+    const { reruns, keeps, warnings, lateResults, others = [] } = answer.plan;
     if (given.dryRun) return { reruns, keeps, warnings, ...(lateResults && { lateResults }) };
+    await endBackoffs(this.#store, others, clock.now());
     const { spec, state } = answer.task;
     for (const warning of warnings)
       publish("etask:task:retry-warning", { id, name: spec.name, warning });
-    const generation = generationOf(state) + (isPaused(state) ? 0 : 1);
+    const generation = generationOf(state) + (state && isFinal(state.state) ? 1 : 0);
     return { id, revision, generation, warnings };
   }
 
@@ -183,7 +185,10 @@ export class TaskEditor implements TaskControl {
       requireWaiting(task);
       const hasRun = edit.input !== undefined && (await hasRunSteps(this.#store, task));
       const changed = await this.#withNewInput(task, edit, "edit");
-      const part = editPart(task, changed, this.#runtime.clock.now(), hasRun);
+      const now = this.#runtime.clock.now();
+      const edited = editPart(task, changed, now, hasRun);
+      const endsBackoff = task.state?.asleep?.failing && (edit.dueAt ?? Infinity) <= now;
+      const part = endsBackoff ? await withStepsDue(this.#store, task, edited, now) : edited;
       return { part: await holdingPermits(this.#store, task, part), answer: undefined };
     };
     const { revision } = await this.#act("edit", id, edit, decide);

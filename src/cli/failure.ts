@@ -34,7 +34,7 @@ const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   TASK_RUNNING: failed("Wait for the task to finish. Run etask tasks watch to follow it."),
   CHANGED_SINCE: failed("Review the current state, then repeat the command with the new revision."),
   TASK_ENDED: failed("To see how to run it again: etask tasks why ID"),
-  TASK_NOT_ENDED: failed("Only finished tasks can be retried."),
+  TASK_NOT_ENDED: failed("To see what it waits for: etask tasks why ID"),
   TASK_NOT_UNIQUE: failed(
     "Wait for the task that holds the unique key, then try again. Cancelling it also frees the " +
       "key, but gives up its work and runs its undos.",

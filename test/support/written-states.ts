@@ -70,6 +70,6 @@ function mayHave(state: StateRecord, field: string, before: StateRecord | undefi
 function mayMove(from: StateRecord, to: StateRecord): boolean {
   // An attempt notes something in its state, or is adopted.
   if (from.state === "running" && to.state === "running") return from.attempt === to.attempt;
-  if (isEnded(from) && to.resolved) return to.state === "succeeded";
+  if (from.state !== "running" && to.resolved) return to.state === "succeeded";
   return mayFollow(from.state, to.state);
 }

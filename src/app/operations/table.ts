@@ -362,7 +362,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     run: ({ tasks }, { filter, ...options }) => tasks.retryMany({ ...Object(filter), ...options }),
   }),
   "tasks.resolve": operation({
-    help: "Makes a failed task, or the step that has failed it, succeed with a given result.",
+    help: "Gives a result to a task or step that has failed, or waits in a paused queue.",
     right: "retry",
     // It writes a result, even if that is empty.
     args: { id: { ...TASK.id, right: "edit" } },

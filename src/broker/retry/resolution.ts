@@ -127,7 +127,11 @@ export function siblingWarnings({ name, tasks }: FailedStep, child: StoredTask):
   return [`Only ${child.id} is resolved. These tasks of ${name} run again: ${firstFew(ids, 5)}.`];
 }
 
-function resolvedRecord({ key, name, stored }: FailedStep, given: GivenResult): StepRecord {
+/** The record of an ended function, wait or undo, with the given result. */
+export function resolvedRecord(
+  { key, name, stored }: Omit<FailedStep, "tasks">,
+  given: GivenResult,
+): StepRecord {
   const { error: _error, large, ...record } = stored.record;
   const { resolved, bytesMax } = given;
   const result = givenResultOf(`step ${name}`, given.result, large ? enlarged(bytesMax) : bytesMax);
@@ -160,7 +164,7 @@ function reopenedRaces({ task, records }: FailedWorkflow, step: FailedStep): Wri
 }
 
 /** A method may continue after its task has failed, and then fail or return another result. */
-async function runningCallWarnings(store: Store, task: StoredTask): Promise<string[]> {
+export async function runningCallWarnings(store: Store, task: StoredTask): Promise<string[]> {
   const isOwn = (id: string) =>
     id === task.id || (hasSteps(task.state) && id.startsWith(`${task.id}/`));
   const calls = await listAcceptances(store, { since: task.stateRevision });
@@ -182,6 +186,7 @@ async function undoneWarnings(store: Store, task: StoredTask): Promise<string[]>
   return [`Task ${task.id} succeeds although these steps stay undone: ${firstFew(undone, 5)}.`];
 }
 
-function recordWrite(id: string, key: string, record: StepRecord): Write {
+/** Replaces the record of a step, an undo or a race. */
+export function recordWrite(id: string, key: string, record: StepRecord): Write {
   return put(recordKey(id, key), WITH_STEPS.encode(record));
 }

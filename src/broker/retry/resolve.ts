@@ -4,6 +4,8 @@
  * It is one commit, guarded by every task that it depends on. For a step, that commit also retries
  * the topmost workflow, which in turn retries the failed workflows below it. The retry is planned
  * on the history in which the step has succeeded already.
+ *
+ * Work that has not ended needs no retry; see `resolve-waiting.ts`.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -38,14 +40,15 @@ import {
   stepResolution,
   taskResolution,
 } from "./resolution.ts";
+import { resolveWaiting } from "./resolve-waiting.ts";
 import { planAndRetry, resolveManualRetry } from "./retry.ts";
 import { awaitHooks } from "./stop-hooks.ts";
 
 /** The options of `app.tasks.resolve`. */
 export interface ResolveOptions extends IfRevision {
-  /** The name of the step whose failure ended the workflow. Default: the task itself. */
+  /** The step that has failed the workflow, or waits in a paused queue. Default: the task. */
   readonly step?: string;
-  /** What the task or the step would have returned. Required, except for a failed undo. */
+  /** What the task or the step would have returned. Required, except for an undo. */
   readonly result?: unknown;
   /** As for a retry: further steps that run again when the workflow resumes. */
   readonly rerun?: readonly string[];
@@ -61,7 +64,7 @@ export interface ResolveOptions extends IfRevision {
 export interface ResolveReceipt extends RetryPlan {
   readonly id: string;
   readonly revision: Revision;
-  /** The id of the workflow that resumes, if a step was resolved. */
+  /** The id of the workflow that resumes, if its failed step was resolved. */
   readonly resumed?: string;
 }
 
@@ -148,6 +151,16 @@ async function planResolve(
   name: string | undefined,
   given: GivenResult,
 ): Promise<Planned> {
+  const waiting = await resolveWaiting(store, task, name, given);
+  if (waiting) {
+    if (facts.edit.rerun) {
+      throw new InvalidOptionsError(
+        "rerun applies only to a workflow that has failed. Omit it; nothing was changed.",
+      );
+    }
+    const { part, warnings, stopping = [] } = waiting;
+    return { part, stopping, plan: { reruns: [], keeps: [], warnings: [...warnings] } };
+  }
   if (name === undefined && task.spec.parent) {
     const { workflow, step } = await readStepOf(store, task, task.spec.parent.id);
     const resolution = await stepResolution(store, workflow, step, given, task);
@@ -223,8 +236,8 @@ function requireFailed(task: StoredTask, subject = `Task ${task.id}`): void {
   const { state } = currentState(task.spec, task.state);
   if (state === "failed") return;
   const rule =
-    "only a failed task can be resolved, or a cancelled one that has a late result, or has " +
-    "atMostOnce and had begun. Nothing was changed.";
+    "only a failed task can be resolved, one that waits in a paused queue, or a cancelled one " +
+    "that has a late result, or has atMostOnce and had begun. Nothing was changed.";
   if (isFinal(state)) throw new TaskEndedError(`${subject} has ended as ${state}; ${rule}`);
   throw new TaskNotEndedError(`${subject} is ${state}; ${rule}`);
 }

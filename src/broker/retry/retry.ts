@@ -8,6 +8,8 @@
  *
  * A resolve (`resolve.ts`) adds its result to the same part, and a workflow retries its failed
  * children with it. `again` and the restart for a signal share the last two steps.
+ *
+ * A workflow that has not ended gets no new run; see `backoffs.ts`.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -19,12 +21,13 @@ import type { Decision } from "../../task/changes/change.ts";
 import type { RetryPlanOptions } from "../../task/define/control.ts";
 import { TaskHasParentError, TaskNotEndedError } from "../../task/failure.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
-import { currentState, isUndoing } from "../../task/records/current.ts";
+import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { EDIT_OPTIONS, type Edit, editPart, resolveEdit } from "../moves/edit.ts";
 import type { Amendment } from "./amendment.ts";
+import { type BackoffPlan, retryBackoffs } from "./backoffs.ts";
 import { type BeginFacts, beginRun } from "./begin-run.ts";
 import { decideRetry } from "./decision.ts";
 import { readEndedRun } from "./ended-run.ts";
@@ -68,8 +71,12 @@ export async function planAndRetry(
   task: StoredTask,
   edit: Edit,
   facts: RetryFacts,
-): Promise<Decision<PlanAndAdvice>> {
+): Promise<Decision<PlanAndAdvice & BackoffPlan>> {
   const { dryRun } = edit;
+  if (hasSteps(task.state) && !isFinal(task.state.state) && !isPaused(task.state)) {
+    const tries = await retryBackoffs(store, task, edit, facts.clock.now());
+    if (tries) return tries;
+  }
   const part = isPaused(task.state)
     ? replayPausedPart(task, edit, facts.clock.now())
     : await retryPart(store, task, edit, { ...facts, dryRun, byHook: hookHere() });
@@ -97,7 +104,8 @@ export async function retryPart(
   const { state } = currentState(spec, task.state);
   if (!isFinal(state)) {
     throw new TaskNotEndedError(
-      `Task ${id} is ${state}; only a task that has ended can be retried. Nothing was changed.`,
+      `Task ${id} is ${state}; only a task that has ended can be retried, or a workflow whose ` +
+        "step waits in a backoff. Nothing was changed.",
     );
   }
   const isAnew = beginsAnew(task, edit);

@@ -8,7 +8,7 @@ import { lostByRetry } from "../../task/indexes/refused.ts";
 import { removingKey } from "../../task/keys/step-keys.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
-import { isPaused } from "../../task/steps/paused.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { requireFree } from "../moves/claim-holder.ts";
 import { readEndedRun } from "../retry/ended-run.ts";
 import { planRetry } from "../retry/plan.ts";
@@ -33,8 +33,8 @@ export function withRetryAdvice(
 
 async function adviceFor(store: Store, now: number, task: StoredTask, retry: string) {
   const { spec, state } = task;
-  // A retry only replays a paused workflow, also if it is a step.
-  if (isPaused(state)) return undefined;
+  // A retry only ends the pause or the backoffs of an open workflow, also if it is a step.
+  if (state && !isFinal(state.state)) return undefined;
   if (isUndoing(state)) return undoAdvice(store, task);
   const lost = lostByRetry(task);
   if (lost) {

@@ -10,7 +10,7 @@ import { currentState, hasYielded, isDeferred } from "../../task/records/current
 import { isFinal } from "../../task/records/state.ts";
 import { isCallbackSignal } from "../../task/steps/callback-token.ts";
 import { isPaused, OTHER_RELEASE } from "../../task/steps/paused.ts";
-import { because, template, type WhyReason } from "./reason.ts";
+import { because, template, type WhyReason, withRemedy } from "./reason.ts";
 import { GRACE_MS } from "./rules.ts";
 import { leftText } from "./time-left.ts";
 import { whyCalled } from "./why-called.ts";
@@ -36,8 +36,10 @@ export async function whyScheduled(
     const itself = await whySteps(store, now, task.id, summary, whyStep);
     const what = asleep.failing?.blocked ? BLOCKED : "Its last try failed";
     const failed = asleep.failing && seen.error && `. ${what}: ${failureText(seen.error)}`;
+    const reason = { ...itself, text: `${itself.text}${failed ?? ""}` };
+    const isInBackoff = asleep.failing && !asleep.failing.blocked && (asleep.until ?? 0) > now;
     return [
-      { ...itself, text: `${itself.text}${failed ?? ""}` },
+      isInBackoff ? withRetryNow(reason, task.id) : reason,
       ...(summary.until === undefined ? [] : untimed),
     ];
   }
@@ -54,6 +56,11 @@ export async function whyScheduled(
   if (leftMs > 0) return [laterReason(task, seen, leftText(leftMs)), ...untimed];
   if (untimed.length > 0) return untimed;
   return [because("due", `It was due ${ageText(-leftMs)} ago, and the Beat has not queued it yet`)];
+}
+
+function withRetryNow(reason: WhyReason, id: string): WhyReason {
+  const text = `${reason.text.replace(/\.$/, "")}. Once the cause is fixed, a retry tries it now`;
+  return withRemedy({ ...reason, text }, `etask tasks retry ${id}`);
 }
 
 /** Whether a paused task waits for its key. */

@@ -165,7 +165,9 @@ async function review({ output }: Cli, store: Store, { all }: RestoreOptions): P
   addRows(COLUMNS, rows);
   if (kinds.size === 0) output.note(`No ${all ? "" : "atMostOnce "}task was unfinished and due.`);
   if (kinds.has("task")) {
-    output.note("Check what each has done. If one must not run again: etask tasks cancel ID");
+    output.note(
+      "Check what each has done. If its work is done: etask tasks resolve ID --result JSON",
+    );
   }
   if (kinds.has("schedule")) {
     output.note("If a schedule must not repeat its runs: etask schedules pause NAME");

@@ -32,7 +32,8 @@ const RETRY_NOTES = `
 With ids, retries those tasks, whatever their final state. Without ids, retries the failed tasks
 that match all filters, or every failed task with --all; --state selects other final states. Steps
 are retried with their parent task. A retry is a new generation of the same task: its attempts and
-timeouts are reset, and its history is kept.
+timeouts are reset, and its history is kept. With the id of a workflow that has not ended, its steps
+that wait in a backoff are tried now.
 
 With ids, the plan is printed first: the steps that run again, those that are kept, and warnings.
 --dry-run prints only the plan. A terminal asks about a warning, or with filters skips that task.
@@ -44,6 +45,8 @@ const RESOLVE_NOTES = `
 Use it when you have checked that the work was done, or to continue without it. With --step, or
 with the id of a child task, the workflow resumes as after a retry. Only the failure that ended it
 can be resolved, and only if that step was not undone.
+
+A task or step that waits in a paused queue can be resolved too, and then never runs.
 `;
 
 /** `etask tasks cancel`, `edit`, `retry` and `remove`, each with its `…Many`, and `resolve`. */

@@ -125,8 +125,9 @@ export interface TaskHandle<Out = unknown, Progress = unknown> {
    * Runs the task again after it has ended, in whatever state, as a new generation with the same id
    * and with fresh attempts and time limits. Resolves to a handle of that generation, which this
    * handle follows, too, with the `warnings` of its plan. With `dryRun`, only returns the plan.
+   * In a workflow that has not ended, the steps that wait in a backoff are tried now.
    *
-   * @throws TaskNotEndedError (`TASK_NOT_ENDED`) when it waits or runs; nothing was changed.
+   * @throws TaskNotEndedError (`TASK_NOT_ENDED`) for any other open task; nothing was changed.
    * @throws TaskNotUniqueError (`TASK_NOT_UNIQUE`) when another task has its `unique` key.
    */
   retry(options: RetryPlanOptions & { dryRun: true }): Promise<RetryPlan>;

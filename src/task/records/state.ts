@@ -35,7 +35,7 @@ export const FINAL_STATES: readonly FinalState[] = ["succeeded", "failed", "canc
 /**
  * The states that may follow each state. The code makes no other transitions. A task that has ended
  * runs again only if it is retried by hand, as a new generation. The one exception is a person's
- * `resolve`, which replaces an end with a success.
+ * `resolve`, which replaces an end, or a wait in a paused queue, with a success.
  */
 export const TRANSITIONS: Readonly<Record<TaskState, readonly TaskState[]>> = {
   scheduled: ["scheduled", "pending", "running", "cancelled", "expired", "failed"],
