@@ -142,7 +142,7 @@ async function existingTask(store: Store, id: string): Promise<TestedTask | unde
 
 function matches({ prefix = "", name, queue, tag }: RequestConditions, task: TestedTask): boolean {
   const allows = (wanted: unknown, own: unknown) =>
-    wanted === undefined || [wanted].flat().includes(own);
+    wanted === undefined || [wanted].flat().some((each) => each === own);
   return (
     task.id.startsWith(prefix) &&
     allows(name, task.name) &&

@@ -8,7 +8,6 @@
  * match or get the same change again.
  */
 
-import { groupBy } from "../../base/collections/group-by.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import {
   requireBoolean,
@@ -154,8 +153,9 @@ async function concerned({ store, concerns }: ManyWork, tasks: readonly TaskView
 
 /** Top-level tasks, then their steps, and so on. Pages by id have that order already. */
 function byDepth(tasks: readonly TaskView[]): TaskView[][] {
-  const groups = groupBy(tasks, ({ parent }) => parent?.split("/").length ?? 0);
-  return [...groups].sort(([one], [other]) => one - other).map(([, group]) => group);
+  const depthOf = ({ parent }: TaskView) => parent?.split("/").length ?? 0;
+  const depths = [...new Set(tasks.map(depthOf))].sort((one, other) => one - other);
+  return depths.map((depth) => tasks.filter((task) => depthOf(task) === depth));
 }
 
 /** Changes one task; returns whether it could. */
