@@ -1,6 +1,7 @@
 /** Builds the message of a turn from its transcript, and passes it to `save`. */
 
 import { hidden, isReasoning, isTransient } from "../client/chat-parts.ts";
+import { storedSteps, withLateResults } from "./late-results.ts";
 import { uiMessageOf } from "./message.ts";
 import type { ai } from "./sdk.ts";
 import type { Turn } from "./turn.ts";
@@ -35,7 +36,9 @@ export class SavedMessage {
     if (!turn.options.save) return;
     const undo = async () => {
       if (this.#whole && this.#added === 0) return;
-      const message = await this.#messageOf(await turn.transcript.partial(this.#own));
+      if (await this.#wouldShorten()) return;
+      const stored = await turn.transcript.partial(this.#own);
+      const message = await this.#messageOf(await withLateResults(turn, stored, this.#own));
       const hasContent = message.parts.some(({ type }) => !["step-start", "custom"].includes(type));
       if (hasContent) await turn.options.save?.(message);
     };
@@ -74,6 +77,14 @@ export class SavedMessage {
       whole.push(chunk);
       return this.#saveStep(this.turn.name("save", this.#added), () => this.#messageOf(whole));
     };
+  }
+
+  /** Without a stream, a replay that has ended early knows less than a message that was saved. */
+  async #wouldShorten(): Promise<boolean> {
+    const { turn } = this;
+    if (this.#whole || turn.stream !== false) return false;
+    const steps = await storedSteps(turn.ctx);
+    return steps.some(({ name, state }) => name === turn.name("save") && state === "done");
   }
 
   #saveStep(name: string, messageOf: () => Promise<ai.UIMessage>): Promise<void> {

@@ -42,16 +42,15 @@ export async function validated(
 }
 
 /**
- * A copy as the SDK would send it, with bytes in base64. A BigInt becomes its digits. `onInstance`
- * gets each instance of a class that is converted to its fields.
+ * A copy as the SDK would send it, with bytes in base64. A BigInt becomes its digits. `convert`
+ * gets each instance of a class, and returns the object whose fields are copied.
  */
-export function jsonCopy<Value>(value: Value, onInstance?: (instance: object) => void): Value {
+export function jsonCopy<Value>(value: Value, convert?: (instance: object) => object): Value {
   const json = JSON.stringify(value, function (this: Record<string, unknown>, key, each) {
     const given = this[key];
     if (typeof given === "bigint") return String(given);
     if (given instanceof Uint8Array) return Buffer.from(given).toString("base64");
-    if (onInstance && isInstance(each)) onInstance(each);
-    return each;
+    return convert && isInstance(each) ? convert(each) : each;
   });
   return json === undefined ? (undefined as Value) : JSON.parse(json);
 }

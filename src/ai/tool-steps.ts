@@ -1,5 +1,6 @@
 /** Makes each call of a tool a step, or a child task. */
 
+import { types } from "node:util";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { checkGetters } from "../base/events/lost-getters.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
@@ -90,7 +91,11 @@ export function durableTools(turn: Turn): ai.ToolSet {
 /** The `execute` of a tool, which a deploy may have removed since the call. */
 export function durableExecute(turn: Turn, name: string): Execute {
   return (input, execution) => {
-    const run = () => forModel(turn, () => runTool(turn, name, input, execution));
+    const run = async () => {
+      const output = await forModel(turn, () => runTool(turn, name, input, execution));
+      turn.outputs.set(execution.toolCallId, output);
+      return output;
+    };
     return turn.browserCalls.limited(execution.toolCallId, run);
   };
 }
@@ -149,11 +154,23 @@ async function toolStep(turn: Turn, name: string, work: (step: StepContext) => P
 /** The step only gets the plain copy, so it cannot warn of lost getters itself. */
 function storedOutput(output: unknown, step: string, task: string): unknown {
   const byClass = new Map<object, object>();
-  const copy = jsonCopy(output, (each) => byClass.set(Object.getPrototypeOf(each), each));
+  const copy = jsonCopy(output, (instance) => {
+    const content = contentOf(instance);
+    if (content === instance) byClass.set(Object.getPrototypeOf(instance), instance);
+    return content;
+  });
   for (const instance of byClass.values()) {
     checkGetters(instance, { what: "result", of: `step ${step} of ${task}`, task });
   }
   return copy;
+}
+
+/** JSON would show the model a `Map` or a `Set` as empty, and a refusal would fail finished work. */
+function contentOf(instance: object): object {
+  if (types.isSet(instance)) return [...instance];
+  if (!types.isMap(instance)) return instance;
+  const hasTextKeys = [...instance.keys()].every((key) => typeof key === "string");
+  return hasTextKeys ? Object.fromEntries(instance) : [...instance];
 }
 
 async function runTool(
@@ -230,7 +247,7 @@ async function previewed(turn: Turn, toolCallId: string, values: AsyncIterable<u
     skipped += 1;
     if (skipped < 2 ** Math.floor(written / PREVIEW_CHARACTERS)) continue;
     const chunk = { type: "tool-output-available", toolCallId, preliminary: true };
-    const copy = jsonCopy({ ...chunk, output: output ?? null });
+    const copy = jsonCopy({ ...chunk, output: output ?? null }, contentOf);
     await turn.write(copy);
     written += JSON.stringify(copy).length;
     skipped = 0;

@@ -35,6 +35,8 @@ export class Turn {
   readonly callbacks: TurnCallbacks;
   /** By id: the tool calls of the recorded responses. */
   readonly toolCalls: Map<string, ToolCallFacts> = new Map();
+  /** By id: the outputs of tool calls, which the SDK may not have passed on yet. */
+  readonly outputs: Map<string, unknown> = new Map();
   readonly browserCalls: BrowserCalls;
   readonly #failure = createDeferred<never>();
   #hasFailed = false;
