@@ -3,6 +3,7 @@
  * approval, so each answer begins another call, which continues where the last one stopped.
  */
 
+import { FinalError } from "../task/failure.ts";
 import {
   type ApprovalRequest,
   answerTo,
@@ -24,11 +25,7 @@ type StepRequest = Parameters<NonNullable<SdkCall["prepareStep"]>>[0];
 /** Ends a call once its approved tools have run, because `stopWhen` allows no further step. */
 const STOP = new Error("The stop condition is met.");
 
-/**
- * Stands for a history that an edit has deleted. The SDK refuses an empty one, and a turn that
- * cannot be replayed cannot be cancelled either. No model gets this message.
- */
-const DELETED = { role: "user", content: "Deleted" } as const;
+const NO_MESSAGES = "runAgent got no messages. Store the user's message before its turn starts.";
 
 /** Settings that the steps apply. The SDK would count replays and waits, or do the work again. */
 const TAKEN_OVER = {
@@ -64,11 +61,12 @@ export class AgentLoop {
     this.#models = new ModelSteps(turn, this.#tools);
     this.#ui = new UiChunks(turn);
     const { messages = [] } = turn.call;
-    this.#carried = { messages: messages.length > 0 ? messages : [DELETED] };
+    this.#carried = { messages };
   }
 
   async run(): Promise<Omit<AgentResult<unknown>, "message">> {
     const turn = this.#turn;
+    if (this.#carried.messages.length === 0) throw new FinalError(NO_MESSAGES);
     const settings = {
       ...turn.call,
       ...TAKEN_OVER,

@@ -10,8 +10,6 @@ import type { Turn } from "./turn.ts";
 
 type Finish = Extract<ModelPart, { type: "finish" }>;
 
-const NO_MESSAGES = "runAgent got no messages. Store the user's message before its turn starts.";
-
 /** The model call that a step makes. */
 export interface ModelCall {
   readonly model: Model;
@@ -40,7 +38,6 @@ export async function tryModel(
   let failure: { error: unknown } | undefined;
   try {
     abortSignal.throwIfAborted();
-    if (turn.call.messages?.length === 0) throw new FinalError(NO_MESSAGES);
     const prompt = await turn.downloads.prompt(params, abortSignal);
     state = "sent";
     const { stream } = await turn.downloads.send(model, { ...params, prompt, abortSignal });

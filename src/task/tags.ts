@@ -137,3 +137,8 @@ export function mayJoin(call: Tagged, task: Tagged): boolean {
     definedTags.every((tag) => tags?.includes(tag));
   return !task.tags || (covers(call, task) && covers(task, call));
 }
+
+/** Whether a tag has the form of those that the chat handler gives to the turns of a chat. */
+export function isChatTag(tag: string): boolean {
+  return /^chat:[\da-f]{32}$/.test(tag);
+}

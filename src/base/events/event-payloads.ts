@@ -247,6 +247,8 @@ export interface Events {
   "etask:task:undo": { id: string; name: string; step: string; result: "undone" | "cut-off" };
   /** The undo of a step has failed for good. */
   "etask:task:undo-failed": { id: string; name: string; step: string; failure: Failure };
+  /** A stopped turn ends without its partial answer, because its handler could not be replayed. */
+  "etask:task:answer-not-saved": { id: string; name: string; failure: Failure };
   /** A task was retried manually although its plan has this warning. */
   "etask:task:retry-warning": { id: string; name: string; warning: string };
   /** An option of a definition does not apply to a step or a new input. Once for each type. */

@@ -200,6 +200,10 @@ export const LOG_LINES: {
     "error",
     `the step ${step} could not be undone; fix the cause, then run: etask tasks retry ${id}`,
   ],
+  "etask:task:answer-not-saved": [
+    "warn",
+    "the partial answer of a turn was not saved, because its replay did not get to runAgent",
+  ],
   "etask:task:option-ignored": ({ warning }) => ["warn", warning],
   "etask:task:retry-warning": ["warn", "task retried or resolved despite a warning"],
   "etask:task:paused": ({ routine }) =>

@@ -2,12 +2,13 @@
 
 import type { App } from "../../app/app.ts";
 import { bearerOf } from "../../base/security/bearer.ts";
+import { isChatTag } from "../../task/tags.ts";
 import { answerApproval } from "../feed/approval.ts";
 import { grantIn } from "../feed/grant.ts";
 import { FeedRefusal } from "../feed/refusal.ts";
 import { requireChatId } from "./message.ts";
 import { answerCall } from "./outputs.ts";
-import { type ChatKey, isChatTag, tagOf } from "./turns.ts";
+import { type ChatKey, tagOf } from "./turns.ts";
 
 /**
  * Passes `{ turn, approval }`, or `{ turn, result }` for a browser tool, to that turn. It is safe

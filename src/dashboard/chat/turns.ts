@@ -40,11 +40,6 @@ export function tagOf({ owner, id }: ChatKey): string {
   return `chat:${digestOf([owner, id])}`;
 }
 
-/** Whether {@link tagOf} may have made this tag. */
-export function isChatTag(tag: string): boolean {
-  return /^chat:[\da-f]{32}$/.test(tag);
-}
-
 /**
  * The same arguments always give the same task, so a repeated send starts nothing. `again` tells
  * the later turns of a message apart.

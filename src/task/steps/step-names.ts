@@ -39,13 +39,10 @@ export function keyOfStep(name: unknown, kind: StepKind): string {
   return `${readable.slice(0, READABLE_MAX) || "step"}-${digestOf(name).slice(0, HASH_LENGTH)}`;
 }
 
-const SHOWN_SUFFIX = ":shown";
-
 /**
- * For the name of the step that stores the stream of `runAgent`: that of the call's first step.
- * compat(data): only their names identify these steps in a history.
+ * For the name of the step of `runAgent` that stores its stream, or whose undo saves its partial
+ * answer: that of the call's first step. compat(data): only their names identify these steps.
  */
-export function turnStartOf(name: string): string | undefined {
-  if (!name.endsWith(SHOWN_SUFFIX)) return undefined;
-  return `${name.slice(0, -SHOWN_SUFFIX.length)}:start`;
+export function turnStartOf(name: string, step: "shown" | "partial" = "shown"): string | undefined {
+  return name.endsWith(`:${step}`) ? `${name.slice(0, -step.length)}start` : undefined;
 }

@@ -18,6 +18,7 @@ import { isUndoing } from "../../task/records/current.ts";
 import { AttemptContext, type ContextRun } from "../run/attempt-context.ts";
 import { checkedInput } from "../run/call-handler.ts";
 import { hadPassed, pauseAfter } from "../steps/engine/pause.ts";
+import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
 import { createStreamWriter } from "../streams/stream-writer.ts";
 import type { DryHost } from "./dry-host.ts";
 
@@ -61,7 +62,7 @@ async function replayForUndos({ workflow }: DryHost, running: Promise<unknown>):
     await workflow.undos.replayed(running);
     if (workflow.undos.replay?.hasSettled) workflow.returnedAt = workflow.history.last;
   } catch (error) {
-    await pauseAfter(workflow, error);
+    if (!endsWithoutPause(workflow)) await pauseAfter(workflow, error);
   }
   workflow.loop.wake();
   // The engine ends the replay when it has delivered all that it can.

@@ -86,9 +86,11 @@ export async function runStages(
     const held = spec.replace && (await heldByReplaced(run.attempt, spec, deps));
     if (held) return held;
 
-    // 3. Load what the handler needs. A runner checks the input itself.
+    // 3. Load what the handler needs. A runner checks the input itself, and so does an undo.
     using runner = isolation.isolates(task) ? await isolation.enter(task, run) : undefined;
-    const input = runner ? undefined : await checkedInput(task, spec, copyJson(spec.input));
+    const undoes = isUndoing(run.attempt.state);
+    const input =
+      runner || undoes ? undefined : await checkedInput(task, spec, copyJson(spec.input));
     if (needsHistory(run, runner)) await run.recall();
     if (run.attempt.state.logged) await run.recallStreams();
 
@@ -104,7 +106,7 @@ export async function runStages(
     const context = middlewareContext ?? new AttemptContext(run, spec, deps);
 
     // 5. Call the handler.
-    if (isUndoing(run.attempt.state)) return await undoSteps(run, input, context, deps);
+    if (undoes) return await undoSteps(run, spec, context, deps);
     let result = await (runner
       ? runner.run(spec, context, bytesMaxOf(spec, deps.resultBytesMax))
       : callHandler(run, input, context, deps.rehearsal));
@@ -175,11 +177,14 @@ function needsBeginMark(run: AttemptRun, task: RegisteredTask, runner: Runner): 
 /** Replays the handler of a workflow that has failed or was cancelled, and runs its undos. */
 function undoSteps(
   run: AttemptRun,
-  input: unknown,
+  spec: SpecRecord,
   context: AttemptContext,
   deps: StagesDeps,
 ): Promise<Outcome> {
-  const call = async () => callHandler(run, input, context, undefined);
+  const call = async () => {
+    const input = await checkedInput(requireTask(run, spec), spec, copyJson(spec.input));
+    return callHandler(run, input, context, undefined);
+  };
   const judge = (error: unknown) => unfinishedOutcome(run, deps, error);
   return undoAttempt(AttemptContext.workflowOf(context), call, judge);
 }

@@ -14,6 +14,8 @@ import type { Journal } from "../steps/engine/journal.ts";
 import { pauseAfter } from "../steps/engine/pause.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { checkAgainMs } from "../steps/kinds/function.ts";
+import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
+import { replayTurn } from "./turn-replay.ts";
 
 /** Whether the functions that still run should record their results before this outcome. */
 export function needsResults(state: StateRecord, outcome: Outcome): boolean {
@@ -39,15 +41,9 @@ export async function undoAttempt(
     const delayMs = checkAgainMs(runtime.clock.now() - at);
     return { kind: "snoozed", delayMs, waitsFor: "its cancelled steps to stop" };
   }
-  try {
-    if (!undos.areGiven) await undos.replayed(call());
-    if (undos.replay?.hasSettled) flow.returnedAt = flow.history.last;
-  } catch (thrown) {
-    const paused = await pauseAfter(flow, thrown);
-    if (paused) return paused;
-    const outcome = judge(thrown);
-    if (!undos.areGiven && outcome.kind !== "failed") return outcome;
-  }
+  const replay = endsWithoutPause(flow) ? replayTurn : replayOrPause;
+  const interrupted = await replay(flow, call, judge);
+  if (interrupted) return interrupted;
   try {
     await undos.all();
   } catch (failed) {
@@ -60,6 +56,25 @@ export async function undoAttempt(
     return { kind: "failed", error: current, reason, undone: true };
   }
   return { kind: "cancelled", cancel: cancel ?? { at }, undone: true };
+}
+
+/** Replays the handler. Returns the attempt's outcome, unless the undos may run now. */
+async function replayOrPause(
+  flow: Workflow,
+  call: () => Promise<unknown>,
+  judge: (error: unknown) => Outcome,
+): Promise<Outcome | undefined> {
+  const { undos } = flow;
+  try {
+    if (!undos.areGiven) await undos.replayed(call());
+    if (undos.replay?.hasSettled) flow.returnedAt = flow.history.last;
+  } catch (thrown) {
+    const paused = await pauseAfter(flow, thrown);
+    if (paused) return paused;
+    const outcome = judge(thrown);
+    if (!undos.areGiven && outcome.kind !== "failed") return outcome;
+  }
+  return undefined;
 }
 
 /** Replaces an error which says that an undo of this task or a child has failed: none has now. */

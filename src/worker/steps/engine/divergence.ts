@@ -13,6 +13,7 @@ import { compare, START } from "../../../task/steps/history-position.ts";
 import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
 import { patienceForIo } from "../heuristics/late-branches.ts";
 import type { SinceMarkers } from "../kinds/since.ts";
+import { endsWithoutPause } from "../kinds/turn-undos.ts";
 import { Approach } from "./divergence-approach.ts";
 import {
   isRepeated,
@@ -56,6 +57,7 @@ interface Departure {
 export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
   const { host, history, undos, markers } = flow;
   if (history.records.size === 0 || host.spec.chunk || undos.phase === "undo") return undefined;
+  if (undos.phase && endsWithoutPause(flow)) return undefined;
   const changedKind = flow.changedKind ?? undoOfChangedKind(flow);
   if (changedKind) return { error: changedKind, patienceMs: 0 };
   if (!host.isStrict && !undos.phase && !markers.hasUnasked) return undefined;

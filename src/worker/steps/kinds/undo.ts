@@ -169,12 +169,15 @@ export class Undos implements StepUndos {
     this.#replayed.resolve();
   }
 
+  /** Resolves when the other branches of a handler that has settled have got all their events. */
+  finishReplay(): Promise<void> {
+    this.#flow.loop.wake();
+    return this.#replayed.promise;
+  }
+
   /** Undoes all steps. @throws UndoFailedError (`UNDO_FAILED`) after the last one. */
   async all(): Promise<void> {
-    if (this.replay) {
-      this.#flow.loop.wake();
-      await this.#replayed.promise;
-    }
+    if (this.replay) await this.finishReplay();
     this.endReplay();
     const open = this.#unfinished();
     const known = [...this.#given.keys()].filter((key) => open.includes(key));
