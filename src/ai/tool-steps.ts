@@ -165,7 +165,7 @@ function storedOutput(output: unknown, step: string, task: string): unknown {
   return copy;
 }
 
-/** JSON would show the model a `Map` or a `Set` as empty, and a refusal would fail finished work. */
+/** JSON would show the model a `Map` or a `Set` as empty. A refusal would fail finished work. */
 function contentOf(instance: object): object {
   if (types.isSet(instance)) return [...instance];
   if (!types.isMap(instance)) return instance;

@@ -1,7 +1,7 @@
 /**
- * The replay for the undos of a turn, which never pauses (`steps/kinds/turn-undos.ts`). If it misses
- * an undo, it is repeated for a short time. Then the saving of a partial answer is given up with a
- * warning. Any other undo stays open, and fails the turn with `UNDO_FAILED`.
+ * The replay for the undos of a turn, which never pauses (`steps/kinds/turn-undos.ts`). If it
+ * misses an undo, it is repeated for a short time. Then the saving of a partial answer is given up
+ * with a warning. Any other undo stays open, and fails the turn with `UNDO_FAILED`.
  */
 
 import { within } from "../../base/async/within.ts";
