@@ -194,7 +194,8 @@ async function whyUndo(
   const cause = spec.ending?.cancel ? "was cancelled" : "has failed";
   const text = [
     ...(isFinal(state.state) ? [] : [`It ${cause}, and ends once its steps are undone`]),
-    ...list("Undone", ({ result }) => result === "undone"),
+    ...list("Undone", ({ result, failure }) => result === "undone" && !failure),
+    ...list("Partial answers not saved", ({ result, failure }) => result === "undone" && failure),
     ...open,
     ...list("Could not be undone", ({ error }) => error),
     ...list("Stopped without a result, so check manually", ({ result }) => result === "cut-off"),

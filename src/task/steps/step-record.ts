@@ -98,7 +98,7 @@ const STEP = {
   firstAt: "number?",
   /** How many of its tries before the last manual retry had followed a failed one. */
   retried: "number?",
-  /** Why its last try failed, while it waits for the next one. */
+  /** Why its last try failed, while it waits for the next one; or why an undo was given up. */
   failure: "failure?",
   /** When a sleep ends, the wait for a signal times out, or a function is tried again. */
   until: "number?",

@@ -9,7 +9,7 @@ import { publish } from "../../base/events/events.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { failureOf, hintsOf, type TaskFailure } from "../../task/failure.ts";
 import { attachedKey } from "../../task/steps/forgotten-steps.ts";
-import { attachedFacts, type StepFacts } from "../steps/engine/journal.ts";
+import { attachedFacts } from "../steps/engine/journal.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { checkAgainMs } from "../steps/kinds/function.ts";
 import { type OpenUndo, openUndos } from "../steps/kinds/turn-undos.ts";
@@ -63,9 +63,11 @@ async function replayLater(
   const undo = missing.find(({ record }) => !record.done);
   if (!undo) return undefined;
   const now = flow.host.runtime.clock.now();
-  const { firstAt = now } = undo.record;
+  const { firstAt = now, at: _at, fence: _fence, generation: _old, ...facts } = undo.record;
   if (now - firstAt >= patienceMs) return undefined;
-  if (undo.record.firstAt === undefined) await write(flow, undo, { firstAt });
+  if (undo.record.firstAt === undefined) {
+    await flow.journal.write(attachedKey(undo.key, "undo"), { ...facts, firstAt });
+  }
   const delayMs = Math.max(DELAY_MS_MIN, checkAgainMs(now - firstAt));
   return { kind: "snoozed", delayMs, waitsFor: "a replay that gets to its undos" };
 }
@@ -73,12 +75,14 @@ async function replayLater(
 async function giveUp(flow: Workflow, undo: OpenUndo, failure: TaskFailure): Promise<void> {
   const { id, name } = flow.host.spec;
   // Its step is empty. As an undone step, it runs again in a manual retry, and has its undo again.
-  await write(flow, undo, { done: 1, afterEnd: 1, result: "undone", failure });
+  await flow.journal.write(attachedKey(undo.key, "undo"), {
+    ...attachedFacts(undo.record),
+    name: undo.record.name ?? undo.key,
+    unsure: 1,
+    done: 1,
+    afterEnd: 1,
+    result: "undone",
+    failure,
+  });
   publish("etask:task:answer-not-saved", { id, name, failure });
-}
-
-function write({ journal }: Workflow, { key, record }: OpenUndo, changes: Partial<StepFacts>) {
-  const { name = key, unsure } = record;
-  const facts = { ...attachedFacts(record), name, ...(unsure && { unsure }), ...changes };
-  return journal.write(attachedKey(key, "undo"), facts);
 }

@@ -84,6 +84,7 @@ describe("a turn whose only undo saves its answer", () => {
     expect((await turn.after("cancel"))?.state).toBe("cancelled");
     expect(turn.warned).toHaveBeenCalledOnce();
     expect(turn.saved).toEqual([]);
+    expect(JSON.stringify(await turn.t.app.tasks.why("turn"))).toContain("answers not saved");
   });
 
   test("ends if its schema refuses the input, and saves again after a retry", async () => {
