@@ -70,7 +70,7 @@ export type Invariant =
 export type SagaInvariant = "W14" | "W15" | `R${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12}`;
 
 /** The same in `sim/replace`. */
-export type ReplaceInvariant = `U${1 | 2 | 3 | 4 | 5 | 6}`;
+export type ReplaceInvariant = `U${1 | 2 | 3 | 4 | 5 | 6 | 7}`;
 
 /** The same in `sim/requests`. */
 export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;

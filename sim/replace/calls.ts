@@ -1,16 +1,20 @@
 /** What users do in the worlds of this folder. */
 import type { App } from "../../src/app/app.ts";
+import { UPLOAD_KEY } from "./work-check.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Scheduler } from "../engine/scheduler.ts";
 import type { Actor } from "../world/actor.ts";
-import { NOTE, type Post, STAGES, WORKS } from "./tasks.ts";
+import { NOTE, type Post, STAGES, UPLOADS, WORKS } from "./tasks.ts";
 
 /** For how long users make calls. */
 export const CALLS_MS = 4_000;
 const POSTS = 9;
 /** Calls come in bursts, so that they compete. */
 const BURST_MS = 500;
+/** Longer than any world lasts. */
+const FOREVER_MS = 3_600_000;
+const BRIEF: Post = { n: 0, ms: 20, work: "obeys" };
 
 /** Makes a call after `ms`, in one of the producers. */
 type Later = (ms: number, call: (app: App) => Promise<unknown>) => void;
@@ -46,6 +50,31 @@ export function planCalls(seed: number, scheduler: Scheduler, producers: readonl
   }
   later(chance.between(0, CALLS_MS), changeOf(chance, "inbox"));
   if (chance.happens(0.4)) planTimer(chance, later);
+  if (chance.happens(0.5)) planUploads(chance, later);
+  if (chance.happens(0.4)) planUnkept(chance, later);
+}
+
+/** Replaces work that outlasts the grace of its cancel, or never ends. */
+function planUploads(chance: Chance, later: Later): void {
+  const unique = { key: UPLOAD_KEY, replace: chance.pick([true, "always", "always"] as const) };
+  const options = { unique, retention: chance.pick([0, 3_600_000]) };
+  const ms = chance.pick([14_000, 18_000, FOREVER_MS]);
+  const upload: Post = chance.happens(0.2)
+    ? { n: 0, ms, work: "ignores a cancel" }
+    : { n: 0, ms, stages: [chance.pick(UPLOADS)] };
+  later(0, (app) => app.tasks.enqueue("post", upload, options));
+  for (let count = 1 + chance.below(2); count > 0; count -= 1) {
+    const at = chance.between(300, CALLS_MS);
+    later(at, (app) => app.tasks.enqueue("post", BRIEF, options));
+  }
+}
+
+/** Replaces a workflow that is removed as soon as its child with `atMostOnce` has succeeded. */
+function planUnkept(chance: Chance, later: Later): void {
+  const options = { unique: { key: "unkept", replace: true }, retention: 0 };
+  const input: Post = { n: 0, ms: 1_000, stages: [chance.pick(["sends", "nests"] as const)] };
+  later(0, (app) => app.tasks.enqueue("post", input, options));
+  later(chance.between(300, 2_000), (app) => app.tasks.enqueue("post", BRIEF, options));
 }
 
 /** Resets a timer while its task runs, and then several times before the next one is due. */

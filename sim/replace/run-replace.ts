@@ -4,6 +4,7 @@
  * stop, and every task must end.
  */
 import { chanceFor } from "../engine/chance.ts";
+import { WorkCheck } from "./work-check.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
@@ -26,6 +27,8 @@ import { postTasks } from "./tasks.ts";
 /** By then the workers have published their definitions. */
 const READY_MS = 1_000;
 const WAIT_MS_MAX = 600_000;
+/** When the operator steps in: during the grace of the cancel, after it, or after all slow work. */
+const RELEASES_MS = [8_000, 16_000, 22_000, 22_000];
 const ACCIDENTS = ["kill", "restart", "pause", "mute", "deafen", "outage", "compact"] as const;
 const WORKER: Role = {
   kind: "worker",
@@ -41,12 +44,12 @@ export async function runReplace(
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, chanceFor(seed, "network"));
   const ledger = new Ledger();
-  const { oracle, hooks, replacing, hasFailed } = checksOf(network, ledger);
+  const { oracle, hooks, replacing, works, hasFailed } = checksOf(network, ledger);
   const findings: Finding[] = oracle.findings;
   const fail = (invariant: Invariant, subject: string, what: string) =>
     void findings.push({ invariant, revision: 0, subject, what });
   using _errors = noteErrors({ fail });
-  const program = (life: SimLife) => ({ tasks: postTasks(life, ledger), opened: () => {} });
+  const program = (life: SimLife) => ({ tasks: postTasks(life, ledger, works), opened: () => {} });
   const actor = (name: string, role: Role) =>
     new Actor({ seed, network, ledger, program }, name, role);
   const producers = ["p1", "p2"].map((name) => actor(name, { kind: "producer" }));
@@ -65,14 +68,27 @@ export async function runReplace(
   network.rates = NO_FAULTS;
   await network.restores?.expectRescued(hasFailed);
   const open = () => [...oracle.open(), ...awaitingRestart(network.storage, oracle.history.tasks)];
+  const releaseAt = chanceFor(seed, "operator").pick(RELEASES_MS);
   while (!hasFailed() && open().length > 0 && scheduler.now < WAIT_MS_MAX) {
+    if (scheduler.now >= releaseAt) release(works, producers);
     await scheduler.run(scheduler.now + 500, hasFailed);
   }
   if (!hasFailed()) for (const id of open()) fail("I15", id, "it does not end");
   if (!hasFailed()) oracle.finish();
   const played = new Map([...replacing.played, ["hook", hooks.hooks.size]]);
+  played.set("released", works.released.size);
   const counts = { tasks: ledger.runsOf.size, takes: oracle.attempts.takes, ends: oracle.ends };
   return { ...measuresOf(scheduler, network, findings), played, ...counts };
+}
+
+/** The operator cancels each task whose work goes on, once, also if it has ended or is gone. */
+function release(works: WorkCheck, producers: readonly Actor[]): void {
+  const app = producers.find((each) => each.app)?.app;
+  for (const id of works.working()) {
+    if (!app || works.released.has(id)) continue;
+    works.released.add(id);
+    app.tasks.cancel(id, { undo: false }).catch(() => works.released.delete(id));
+  }
 }
 
 /** Connects all checks to a world. `hasFailed` collects their findings in those of the oracle. */
@@ -80,24 +96,28 @@ function checksOf(network: Network, ledger: Ledger) {
   const oracle = new Oracle(ledger, { ordered: false });
   const hooks = new HookCheck();
   const replacing = new ReplaceCheck(oracle.history);
+  const works = new WorkCheck(oracle.history);
   network.listen((batch) => {
     const at = network.scheduler.now;
     const steps = oracle.step(batch, { at, late: network.writer?.late === true }, 0);
     hooks.step(batch);
+    works.step(steps);
     replacing.step(batch, steps, EPOCH_MS + at);
   });
   ledger.onRun = (run) => {
     oracle.attempts.started(run);
     oracle.limits.started(run);
-    if (ledger.isKept(run.id, run.fence)) replacing.started(run.id);
+    if (!ledger.isKept(run.id, run.fence)) return;
+    replacing.started(run.id);
+    works.started(run);
   };
   const hasFailed = () => {
-    for (const { findings } of [hooks, replacing]) {
+    for (const { findings } of [hooks, replacing, works]) {
       if (findings.length > 0) oracle.findings.push(...findings.splice(0));
     }
     return oracle.findings.length > 0;
   };
-  return { oracle, hooks, replacing, hasFailed };
+  return { oracle, hooks, replacing, works, hasFailed };
 }
 
 function planFaults(seed: number, network: Network, actors: readonly Actor[]): void {

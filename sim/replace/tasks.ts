@@ -1,5 +1,6 @@
 /** The tasks of the worlds in this folder. All of them have a hook. */
 import type { TaskContext } from "../../src/task/define/context.ts";
+import type { WorkCheck } from "./work-check.ts";
 import { again } from "../../src/task/define/outcome.ts";
 import { defineSignal, type Signal } from "../../src/task/define/signal.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
@@ -29,6 +30,11 @@ export const STAGES = [
   "nests",
 ] as const;
 
+/** Where a workflow does work that ignores its signal for longer than a cancel's grace. */
+export const UPLOADS = ["in a step", "in a child", "in a grandchild", "with a timeout"] as const;
+
+type Stage = (typeof STAGES)[number] | (typeof UPLOADS)[number];
+
 /** The input of every task. */
 export interface Post {
   /** 0: the oracle's ledger has no order for it. */
@@ -36,7 +42,7 @@ export interface Post {
   readonly ms: number;
   readonly work?: (typeof WORKS)[number];
   /** A task with stages is a workflow. */
-  readonly stages?: readonly (typeof STAGES)[number][];
+  readonly stages?: readonly Stage[];
   /** How often the workflow returns `again`. */
   readonly laps?: number;
   /** The `unique` key of its call. */
@@ -46,7 +52,7 @@ export interface Post {
 }
 
 /** The tasks of one life of a process: `post`, which users enqueue, and its children. */
-export function postTasks(life: SimLife, ledger: Ledger): BaseTask[] {
+export function postTasks(life: SimLife, ledger: Ledger, works: WorkCheck): BaseTask[] {
   const { clock, random, process } = life;
   const around = aroundFor(process.name, clock, ledger);
   const pause = (ms: number) => new Promise<void>((resolve) => clock.after(ms, resolve));
@@ -61,12 +67,12 @@ export function postTasks(life: SimLife, ledger: Ledger): BaseTask[] {
       const next: Post = { n: 0, ms, work: "obeys", by: ctx.id };
       await post.delay(next, { unique: { key, replace: "always" } }).catch(() => {});
     }
-    await pause(ms);
+    await works.during(ctx, pause(ms));
     if (work === "obeys") ctx.signal.throwIfAborted();
     if (work === "fails") throw new FinalError("It fails.");
   };
 
-  const stage = (what: (typeof STAGES)[number], as: string, ms: number, ctx: TaskContext) => {
+  const stage = (what: Stage, as: string, ms: number, ctx: TaskContext) => {
     const undo = async () => {
       await pause(ms);
       if (what === "reserves for good") throw new FinalError("The slot is gone.");
@@ -83,6 +89,10 @@ export function postTasks(life: SimLife, ledger: Ledger): BaseTask[] {
       "survives a child": () => ctx.run(child, failing, { as }).catch(() => {}),
       "has a failing child": () => ctx.run(child, failing, { as }),
       nests: () => ctx.run(child, { n: 0, ms, stages: ["survives a child", "sends"] }, { as }),
+      "in a step": () => ctx.step(as, () => work(deaf, ctx)),
+      "in a child": () => ctx.run(child, deaf, { as }),
+      "in a grandchild": () => ctx.run(child, { n: 0, ms, stages: ["in a child"] }, { as }),
+      "with a timeout": () => ctx.run(child, deaf, { as, timeout: { soft: 200, hard: 400 } }),
     };
     return steps[what]();
   };
