@@ -1,11 +1,11 @@
 /** What users do in the worlds of this folder. */
 import type { App } from "../../src/app/app.ts";
-import { UPLOAD_KEY } from "./work-check.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import type { Scheduler } from "../engine/scheduler.ts";
 import type { Actor } from "../world/actor.ts";
 import { NOTE, type Post, STAGES, UPLOADS, WORKS } from "./tasks.ts";
+import { UPLOAD_KEY } from "./work-check.ts";
 
 /** For how long users make calls. */
 export const CALLS_MS = 4_000;

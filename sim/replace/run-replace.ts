@@ -4,7 +4,6 @@
  * stop, and every task must end.
  */
 import { chanceFor } from "../engine/chance.ts";
-import { WorkCheck } from "./work-check.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
@@ -23,6 +22,7 @@ import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { CALLS_MS, planCalls } from "./calls.ts";
 import { ReplaceCheck } from "./replace-check.ts";
 import { postTasks } from "./tasks.ts";
+import { WorkCheck } from "./work-check.ts";
 
 /** By then the workers have published their definitions. */
 const READY_MS = 1_000;

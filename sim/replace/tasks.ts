@@ -1,6 +1,5 @@
 /** The tasks of the worlds in this folder. All of them have a hook. */
 import type { TaskContext } from "../../src/task/define/context.ts";
-import type { WorkCheck } from "./work-check.ts";
 import { again } from "../../src/task/define/outcome.ts";
 import { defineSignal, type Signal } from "../../src/task/define/signal.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
@@ -8,6 +7,7 @@ import { FinalError } from "../../src/task/failure.ts";
 import type { SimLife } from "../world/actor.ts";
 import { aroundFor } from "../world/handlers.ts";
 import type { Ledger } from "../world/ledger.ts";
+import type { WorkCheck } from "./work-check.ts";
 
 /** The signal of `signalOrStart`. */
 export const NOTE: Signal<string> = defineSignal<string>("note");

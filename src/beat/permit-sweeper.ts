@@ -1,7 +1,7 @@
 /**
  * Removes rate limit (`starts`) permits whose period has passed. They are harmless, because whoever
  * needs a permit reuses them. But if each customer has a limit of its own, nobody may ever need
- * them again. The same goes for the records of budgets.
+ * them again. The same goes for the records of budgets, and for zombie marks left behind.
  *
  * A process whose clock was ahead writes permits with a start time in the future, which would block
  * their limit until then. The Beat's own clock could be the wrong one instead, so the wall clock
@@ -12,10 +12,12 @@
 import { pause } from "../base/async/loop.ts";
 import { isFromAhead } from "../base/time/clock.ts";
 import { readLimit, type StoredLimit } from "../broker/limits/limit-settings.ts";
+import { zombieOf } from "../broker/moves/zombie-marks.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
 import { del, keyUnchanged, type Part, put } from "../store/part.ts";
 import { pagesOf } from "../store/range.ts";
 import type { Entry } from "../store/store.ts";
+import { ZOMBIE_MARKS } from "../task/keys/claim-keys.ts";
 import { budgetPool, PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeBudget } from "../task/records/budget-record.ts";
@@ -87,6 +89,8 @@ async function sweepPermits(
     for (const entry of page.entries) {
       const budget = budgetPool(entry.key);
       if (budget) parts.push(...sweepBudget(entry, await periodOf(budget), ageMs));
+      const isStale = entry.key.startsWith(ZOMBIE_MARKS) && !(await zombieOf(store, entry));
+      if (isStale) parts.push({ guards: [], writes: [del(entry.key)] });
       const { pool } = parsePermitKey(entry.key) ?? {};
       const { at, perMs = 0 } = (pool && readOr(entry, decodePermit)) || {};
       if (pool === undefined || at === undefined) continue;

@@ -69,11 +69,13 @@ async function advanced(
   if (task && refuses(doubt, task.spec) && awaitsFirstStart(task)) {
     const why = "a task that it replaces may have done the work";
     const facts = tooLate(id, doubt.inDoubt);
-    await endOverdue(store, task, { to: "failed", why, facts }, now, find);
-    return { ...next, checkAt: earlyCheck(now) };
+    const hasFailed = await endOverdue(store, task, { to: "failed", why, facts }, now, find);
+    // Retention may remove the refused task long before it would have been due.
+    const first = hasFailed && { doubtUntil: task.spec.dueAt ?? 0 };
+    return { ...first, ...next, checkAt: earlyCheck(now) };
   }
   const doubtUntil = (doubt && endOfDoubt(doubt, task)) ?? now;
-  if (doubtUntil > now) return { ...next, checkAt: nextCheck(now, doubtUntil) };
+  if (doubtUntil > now) return { ...next, doubtUntil, checkAt: nextCheck(now, doubtUntil) };
   if (!(await holderOf(store, found, now))) return undefined;
   return { ...next, checkAt: nextCheck(now, task && currentState(task.spec, task.state).dueAt) };
 }

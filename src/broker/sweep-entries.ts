@@ -15,6 +15,7 @@ import { isFinal } from "../task/records/state.ts";
 import { readBelongings, withBelongings } from "../task/removal/belongings.ts";
 import { DELETIONS_MAX, hidingWrites, removeTree } from "../task/removal/remove-tree.ts";
 import { readStartSignals, startsAgain } from "../task/steps/unread-signals.ts";
+import { keepDoubt } from "./moves/earlier-holders.ts";
 import { sweepParts } from "./moves/sweep.ts";
 
 /**
@@ -118,6 +119,8 @@ async function wholeRemoval(store: Store, entry: Entry): Promise<Removal | null>
   if (!isId(id) || !own) return null;
   const belongings = await readBelongings(store, id, modRevision, PART_OPS_MAX);
   if (!belongings?.ended) return null;
+  const keep = () => keepDoubt(store, id, modRevision).catch(stayIfFull);
+  if (belongings.hasClaim && !(await keep())) return null;
   const hasStartSignals = belongings.keys.includes(startKey(id));
   if (hasStartSignals && (await awaitsRestart(store, id, modRevision))) return null;
   const guards = [...own.guards, keyUnchanged(taskKey(id, "state"), modRevision)];
@@ -149,6 +152,7 @@ async function removeBelongings(store: Store, entry: Entry): Promise<Removal | n
   const task = await readTask(store, id);
   const intent = task && task.stateRevision === found?.modRevision ? hidingWrites(task) : [];
   const since = Math.max(modRevision, task?.readRevision ?? 0);
+  if (task?.spec.replace && !(await keepDoubt(store, id, since))) return null;
   if (!(await removeTree(store, { id, since, guards, intent })).isEmpty) return null;
   return { entry, parts: sweepParts(entry).map((part) => ({ ...part, guards })) };
 }

@@ -43,6 +43,28 @@ export class StoreSince extends PassingStore {
   }
 }
 
+/** Like {@link StoreSince}, and no read is older than one that had ended when it began. */
+export class MonotonicStore extends PassingStore {
+  #newest: Revision;
+
+  constructor(below: Store, since: Revision) {
+    super(below);
+    this.#newest = since;
+  }
+
+  override get(key: string): Promise<Entry | undefined> {
+    return getSince(this, key, 0);
+  }
+
+  override async range(range: KeyRange, options?: RangeOptions): Promise<RangePage> {
+    const since = this.#newest;
+    const page = await this.below.range(range, options);
+    if (options?.revision === undefined) requireSince(since, page.revision);
+    this.#newest = Math.max(this.#newest, page.revision);
+    return page;
+  }
+}
+
 /** @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`. */
 export function requireSince(since: Revision, readAt: Revision): void {
   if (readAt >= since) return;

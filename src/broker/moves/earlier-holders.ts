@@ -4,14 +4,15 @@
  * The key's entry lists those that had not stopped when its task was created, and each of them has
  * a mark under `replaced/`. The commit that ends one without effect deletes its mark. So a mark
  * whose task has ended or is gone says that the work may have been done, whatever its retention.
+ * If only its children show that, the mark is written again before retention removes them.
  * A task with plain `unique` knows no marks, so its end decides for as long as that is kept.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { del, type Write } from "../../store/part.ts";
+import { del, keyUnchanged, put, type Write } from "../../store/part.ts";
 import { prefixRange } from "../../store/range.ts";
-import { getSince, requireSince } from "../../store/read-since.ts";
+import { getSince, MonotonicStore } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { claimOf } from "../../task/define/claim.ts";
@@ -36,13 +37,14 @@ import {
   mayHaveWorked,
 } from "../../task/records/current.ts";
 import { decodeClaim } from "../../task/records/decode.ts";
-import type { ClaimRecord, SpecRecord } from "../../task/records/records.ts";
+import { type ClaimRecord, encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { attachedKey } from "../../task/steps/forgotten-steps.ts";
 import { decodeStep } from "../../task/steps/step-record.ts";
 import type { Outcome } from "./attempt-outcome.ts";
 import { restoredClaim } from "./claim-holder.ts";
 import { deferredOutcome, untilStopped } from "./defer.ts";
+import { awaitedZombie, type Zombie } from "./zombie-marks.ts";
 
 /** Most marks that one commit deletes. A key has one or two. */
 const MARKS_MAX = 16;
@@ -67,10 +69,11 @@ export async function standingsOf(
   const settled: string[] = [];
   let doubt: Doubt | undefined;
   let refused: StoredTask | undefined;
+  // A read that finds the children removed must be followed by one that finds their mark.
+  const inOrder = new MonotonicStore(store, modRevision);
   for (const id of ids) {
-    const read = await readRecords(store, id);
-    requireSince(modRevision, read.readRevision);
-    const standing = await standingOf(store, key, read);
+    const read = await readRecords(inOrder, id);
+    const standing = await standingOf(inOrder, key, read);
     if (read.task && isRefused(read.task)) refused ??= read.task;
     (standing === "active" ? earlier : settled).push(id);
     if (standing === "in-doubt" && id !== recorded.inDoubt) doubt ??= { inDoubt: id };
@@ -125,6 +128,29 @@ async function standingOf(
   return hasDoubt || mark ? "in-doubt" : "stopped";
 }
 
+/**
+ * Writes the mark of an ended workflow if its children say that the work may have been done, and a
+ * successor may ask. Returns whether retention may remove them now.
+ */
+export async function keepDoubt(store: Store, id: string, since: Revision): Promise<boolean> {
+  const inOrder = new MonotonicStore(store, since);
+  const read = await readRecords(inOrder, id);
+  if (!read.task?.spec.replace) return true;
+  const claim = claimOf(read.task.spec) as string;
+  const entry = (await inOrder.get(claimCopyKey(claim))) ?? (await inOrder.get(claim));
+  const record = entry && readOr(entry, decodeClaim);
+  const named = [record?.id, record?.inDoubt, ...(record?.earlier ?? [])];
+  if (!entry || !named.includes(id)) return true;
+  const standing = await standingOf(inOrder, claim, read);
+  if (standing !== "in-doubt") return standing === "stopped";
+  const key = replacedKey(claim, id);
+  if (await inOrder.get(key)) return true;
+  // The Beat deletes the marks with the entry, so none may be written after that.
+  const guards = [keyUnchanged(entry.key, entry.modRevision)];
+  const [result] = await store.commit([{ guards, writes: [put(key, encodeRecord({}))] }]);
+  return result?.applied === true;
+}
+
 async function hasOpenChild(store: Store, { id, readRevision }: StoredTask): Promise<boolean> {
   for await (const { task } of tasksBelow(store, id, { since: readRevision })) {
     if (!isFinal(currentState(task.spec, task.state).state)) return true;
@@ -171,11 +197,30 @@ async function checkEarlier(store: Store, spec: SpecRecord, fence: Revision, now
     return request && ({ kind: "snoozed", delayMs: 0 } as const);
   }
   const seen = { key: claim, modRevision: Math.max(fence, entry?.modRevision ?? 0) };
-  const { earlier, doubt } = await standingsOf(store, seen, record.earlier ?? [], record);
+  const { awaited, doubt } = await obstaclesOf(store, spec, seen, record);
   // Usually the task was deferred until they had stopped; see `wait-for-replaced.ts`.
-  if (earlier[0] !== undefined) return deferredOutcome(untilStopped(earlier[0]));
+  if (awaited) return deferredOutcome(untilStopped(awaited.id));
   if (!refuses(doubt, spec)) return undefined;
   return { kind: "failed", ...tooLate(spec.id, doubt.inDoubt) } as const;
+}
+
+/** What a task with `replace` waits for: an earlier holder that is active, or a zombie. */
+export type OldWork =
+  { readonly is: "replaced"; readonly id: string } | ({ readonly is: "zombie" } & Zombie);
+
+/** What keeps the task that `record` names from starting. One that must fail awaits no zombie. */
+export async function obstaclesOf(
+  store: Store,
+  spec: SpecRecord,
+  seen: Pick<Entry, "key" | "modRevision">,
+  record: ClaimRecord,
+): Promise<{ awaited: OldWork | undefined; doubt: Doubt | undefined }> {
+  // The commit that ends a task writes the mark of its zombie, so the marks are read last.
+  const inOrder = new MonotonicStore(store, seen.modRevision);
+  const { earlier, doubt } = await standingsOf(inOrder, seen, record.earlier ?? [], record);
+  if (earlier[0] !== undefined) return { awaited: { is: "replaced", id: earlier[0] }, doubt };
+  const zombie = refuses(doubt, spec) ? undefined : await awaitedZombie(inOrder, spec);
+  return { awaited: zombie && { is: "zombie", ...zombie }, doubt };
 }
 
 /** Whether a task must fail with {@link tooLate}. With `replace: "always"`, none does. */

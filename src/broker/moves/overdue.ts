@@ -28,6 +28,7 @@ import { acknowledgeWrites } from "./finish.ts";
 import { withPublishedHook } from "./hook.ts";
 import { type MoveFacts, move } from "./move.ts";
 import { readParent } from "./parent-news.ts";
+import { zombieWrites } from "./zombie-marks.ts";
 
 /** How long after a missed deadline the worker has to end a running task itself. */
 export const FORCE_MS = 5_000;
@@ -128,6 +129,6 @@ function overduePart(
   const answers = acknowledgeWrites(task.spec.id, current.worker);
   const guards = [stateAsRead(task)];
   // The handler did not obey, and may still run.
-  const writes = [...answers, ...also];
+  const writes = [...answers, ...zombieWrites(task.spec, current), ...also];
   return move(task, final, { guards, also: writes, parent, seeds, leavesPermits: true });
 }

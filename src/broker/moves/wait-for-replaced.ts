@@ -16,7 +16,7 @@ import { toScheduled } from "../../task/records/next-state.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { deferredFor, untilStopped } from "./defer.ts";
-import { standingsOf } from "./earlier-holders.ts";
+import { type OldWork, obstaclesOf } from "./earlier-holders.ts";
 import { moveWrites } from "./move-writes.ts";
 
 /**
@@ -36,18 +36,18 @@ export async function deferredAtBirth(
   return [...moveWrites(spec, unmoved, state), overWrite(spec.id, at)];
 }
 
-/** The ids of the replaced tasks that a deferred task still waits for. */
-export async function activeReplaced(store: Store, task: StoredTask): Promise<readonly string[]> {
+/** The replaced work that a deferred task still waits for. */
+export async function activeReplaced(store: Store, task: StoredTask): Promise<OldWork | undefined> {
   const { id, spec, state, stateRevision } = task;
   // A task that has steps has passed this wait.
-  if (!spec.replace || hasSteps(state)) return [];
+  if (!spec.replace || hasSteps(state)) return undefined;
   const key = claimOf(spec) as string;
   // The end of a holder with plain `unique` deletes the entry; see `restoredClaim`.
   const entry =
     (await getSince(store, key, stateRevision)) ??
     (await getSince(store, claimCopyKey(key), stateRevision));
   const record = entry && readOr(entry, decodeClaim);
-  if (!entry || record?.id !== id) return [];
+  if (!entry || record?.id !== id) return undefined;
   const seen = { key, modRevision: Math.max(stateRevision, entry.modRevision) };
-  return (await standingsOf(store, seen, record.earlier ?? [], record)).earlier;
+  return (await obstaclesOf(store, spec, seen, record)).awaited;
 }

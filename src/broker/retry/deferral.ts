@@ -4,7 +4,7 @@
  * - the tasks of its earlier runs, at any depth;
  * - the hooks of its own earlier failures (`stop-hooks.ts`), and those of its forgotten steps
  *   (`forgotten-hooks.ts`);
- * - the tasks that it replaces (`moves/wait-for-replaced.ts`).
+ * - the tasks that it replaces, and their zombies (`moves/wait-for-replaced.ts`).
  *
  * The commit that begins the run makes it `deferred` and writes `over/{id}`. Together they are a
  * recorded intent, like the end of a workflow: no task below can be taken, and whoever follows the
@@ -43,6 +43,7 @@ import type { StateRecord } from "../../task/records/state-record.ts";
 import { stepEnded } from "../../task/removal/belongings.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { changedSpec } from "../moves/change-spec.ts";
+import type { OldWork } from "../moves/earlier-holders.ts";
 import { move } from "../moves/move.ts";
 import { activeReplaced } from "../moves/wait-for-replaced.ts";
 import { type ForgottenFailure, forgottenFailures } from "./forgotten-hooks.ts";
@@ -74,7 +75,7 @@ export type Awaited =
       readonly own: readonly StoredTask[];
       readonly forgotten: readonly ForgottenFailure[];
     }
-  | { readonly is: "replaced"; readonly ids: readonly string[] }
+  | OldWork
   | { readonly is: "nothing" };
 
 /** Reads what a deferred run waits for first. */
@@ -88,8 +89,7 @@ export async function readAwaited(store: Store, task: StoredTask): Promise<Await
     ? []
     : await forgottenFailures(store, spec, stateRevision, OPEN_MAX);
   if (own.length + forgotten.length > 0) return { is: "hooks", own, forgotten };
-  const ids = await activeReplaced(store, task);
-  return ids.length > 0 ? { is: "replaced", ids } : { is: "nothing" };
+  return (await activeReplaced(store, task)) ?? { is: "nothing" };
 }
 
 /** Why a deferred run has not started. */
@@ -123,7 +123,9 @@ export async function startDeferred(
       return { steps: [], next: await openAtOrBelow(store, hooks[0]?.id, task) };
     }
     case "replaced":
-      return { steps: [], next: await openAtOrBelow(store, awaited.ids[0], task) };
+      return { steps: [], next: await openAtOrBelow(store, awaited.id, task) };
+    case "zombie":
+      return { steps: [], next: undefined };
     case "nothing": {
       const [result] = await store.commit([startPart(task, clock.now())]);
       return result?.applied ? "started" : { steps: [], next: undefined };

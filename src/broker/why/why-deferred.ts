@@ -6,6 +6,7 @@ import { isUndoing } from "../../task/records/current.ts";
 import { untilStopped } from "../moves/defer.ts";
 import { type Awaited, OPEN_MAX, readAwaited } from "../retry/deferral.ts";
 import { because, type WhyReason } from "./reason.ts";
+import { whyZombie } from "./why-zombie.ts";
 
 /** Why a step is where it is. */
 export type WhyStep = (step: StoredTask) => Promise<WhyReason | undefined>;
@@ -25,10 +26,12 @@ export async function whyDeferred(
     case "hooks":
       return whyHooks(awaited);
     case "replaced": {
-      const id = awaited.ids[0] as string;
+      const { id } = awaited;
       const text = `It waits for ${untilStopped(id)}, and starts then${due}`;
       return because("earlier-steps", text, `etask tasks why ${id}`);
     }
+    case "zombie":
+      return whyZombie(store, awaited);
     case "nothing": {
       const text = "The tasks that it waited for have ended, and the Beat has not queued it yet";
       return because("earlier-steps", text);

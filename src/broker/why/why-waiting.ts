@@ -28,6 +28,7 @@ import { because, stalled, template, type WhyReason } from "./reason.ts";
 import { RESTART_HITS, STALL_MS } from "./rules.ts";
 import { behind } from "./too-long.ts";
 import { whyLimited } from "./why-limited.ts";
+import { whyZombie, zombieWithPermit } from "./why-zombie.ts";
 
 /** Most lines in which the tasks before a task are counted. */
 const LINES_MAX = 128;
@@ -81,7 +82,7 @@ export async function obstaclesTo(
   const others = limits.filter((limit) => limit !== like);
   const waits = { id: spec.id, limits: others, before: before.inLine, running };
   const limited = [
-    ...(like ? await whyOnceMore(store, now, spec.id, like) : []),
+    ...(like ? await whyOnceMore(store, now, spec, like) : []),
     ...(await whyLimited(store, now, waits)),
   ];
   const { able, missing } = workersFor(workers, { spec, state });
@@ -229,11 +230,13 @@ async function tasksBefore(store: Store, now: number, key: string, queue: string
 async function whyOnceMore(
   store: Store,
   now: number,
-  id: string,
+  { id, replace }: StoredTask["spec"],
   limit: LimitRecord,
 ): Promise<readonly WhyReason[]> {
   const reasons = await whyLimited(store, now, { id, limits: [limit], before: 0, running: [] });
   if (reasons.every(({ code }) => code !== "limit")) return reasons;
+  const zombie = replace && (await zombieWithPermit(store, limit));
+  if (zombie) return [await whyZombie(store, zombie)];
   const first = (await holdersOf(store, limit))[0]?.id;
   const whose = first === undefined ? "the current run" : first;
   const text =

@@ -53,3 +53,11 @@ export function parseClaimDeadlineKey(key: string): { at: number; claim: string 
   if (!parsed || claim === undefined || !parseClaimKey(claim)) return undefined;
   return { at: parsed.at, claim };
 }
+
+/** The prefix of all zombie marks. No limit has the name `!`. */
+export const ZOMBIE_MARKS: string = `${PREFIX.permit}!/`;
+
+/** `permit/!/{name}/{key}#~`: the prefix of the zombie marks of a claim. */
+export function zombiesPrefix(claim: string): string {
+  return `${ZOMBIE_MARKS}${claim.slice(PREFIX.unique.length)}#~`;
+}

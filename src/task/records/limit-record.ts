@@ -84,6 +84,8 @@ export interface LimitPause extends RecordOf<typeof LIMIT_PAUSE> {
 
 /** The checked fields of {@link PermitRecord}. */
 export const PERMIT = {
+  /** In the zombie mark of a step: the topmost task above it. */
+  root: "id?",
   /** The task that holds it; absent: the worker keeps it for any of its tasks. */
   id: "id?",
   /** The worker that took the task; empty if the permit has a {@link HoldRecord}. */

@@ -288,6 +288,8 @@ export const PARENT = {
   keyed: "number?",
   /** 1: it was started with `largeResult`. */
   large: "number?",
+  /** The claim of the topmost task, if that has `unique.replace`; see `zombie-marks.ts`. */
+  claim: "text?",
 } as const;
 
 /**

@@ -26,6 +26,8 @@ const MARKS = familiesRemovedBy("mark");
 export interface Belongings {
   /** Whether all tasks below it have ended. */
   readonly ended: boolean;
+  /** Whether they are below a task with `unique.replace`, whose successor may ask for them. */
+  readonly hasClaim: boolean;
   readonly keys: readonly string[];
   /** Hold while no task below it that {@link mayBeRetried} was retried. */
   readonly guards: readonly Guard[];
@@ -63,7 +65,12 @@ export async function readBelongings(
     ...[...owners].slice(1).flatMap(marksOf),
   ];
   if (keys.length > most) return undefined;
-  return { ended: tasks.every(stepEnded), keys, guards: tasks.filter(mayBeRetried).map(unretried) };
+  return {
+    ended: tasks.every(stepEnded),
+    hasClaim: tasks.some(({ task }) => task.spec.parent?.claim),
+    keys,
+    guards: tasks.filter(mayBeRetried).map(unretried),
+  };
 }
 
 /** The guard that holds until a step is retried. */

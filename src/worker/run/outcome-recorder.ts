@@ -27,10 +27,11 @@ import {
   unstartedParts,
 } from "../../broker/moves/permits.ts";
 import { givesBack } from "../../broker/moves/take.ts";
+import { zombieKey, zombieWrites } from "../../broker/moves/zombie-marks.ts";
 import { sweepUnkept } from "../../broker/sweep-entries.ts";
 import { commitHeld } from "../../coordination/commit-until-known.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
-import { type Part, put, type Write } from "../../store/part.ts";
+import { del, type Part, put, type Write } from "../../store/part.ts";
 import { InvalidCommitError, isUnavailable, StoreBusyError } from "../../store/store-errors.ts";
 import {
   type Attempt,
@@ -222,7 +223,8 @@ export class OutcomeRecorder {
     if (ended && run.spec?.hookOf) this.#noteHooked(run.spec.hookOf.id);
     if (ended?.parent) this.#noteParent(run, outcome, ended.parent);
     const left = facts.leavesPermits || !ended ? permitsIn(attempt.state) : [];
-    if (left.length > 0) this.#freeLater(run, left);
+    const mayHaveMark = (facts.leavesPermits || !ended) && markOf(run) !== undefined;
+    if (left.length > 0 || mayHaveMark) this.#freeLater(run, left);
     else
       this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, ended !== undefined));
     if (attempt.lent) this.#takeBack(run, attempt.lent);
@@ -304,7 +306,7 @@ export class OutcomeRecorder {
   }
 
   /**
-   * Frees permits that a handler still needs after the attempt, once it has ended.
+   * Frees the permits and the zombie mark of a handler that outlasts its attempt, once it ends.
    * Until then its batch stays under `hand/`, so that a rescuer finds them if this worker dies.
    */
   async #freeLater(run: AttemptRun, left: readonly string[]): Promise<void> {
@@ -317,6 +319,11 @@ export class OutcomeRecorder {
         await untilAnswered(() => endPreemption(store, its, left), runtime, giveUp);
       }
       await handlerDone;
+      const mark = markOf(run);
+      if (mark !== undefined) {
+        const part = { guards: [], writes: [del(mark)] };
+        await untilAnswered(() => store.commit([part]), runtime, giveUp);
+      }
       await untilAnswered(() => freePermits(store, its, left), runtime, giveUp, mayPass);
       this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, false));
       if (mayHoldPermits(run)) await releaseAfterCalls(run, this.#deps, attempt.fence);
@@ -339,7 +346,8 @@ export class OutcomeRecorder {
 
   #facts(run: AttemptRun, also: readonly Write[]): FinishFacts {
     const { spec, task, specBytes, cancelRequest, attempt } = run;
-    const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length > 0;
+    const mark = run.handlerEnded ? [] : zombieWrites(spec ?? attempt.ready, attempt.state);
+    const leavesPermits = !run.handlerEnded && permitsIn(attempt.state).length + mark.length > 0;
     const hand = leavesPermits ? [] : this.#deps.takenBatches.ending(attempt.state.hand as number);
     return {
       at: this.#deps.runtime.clock.now(),
@@ -353,7 +361,7 @@ export class OutcomeRecorder {
       stepsEnded: run.stepsEnded,
       leavesPermits,
       acknowledge: cancelRequest !== undefined,
-      also: also.length === 0 ? hand : [...also, ...hand],
+      also: also.length + mark.length === 0 ? hand : [...also, ...mark, ...hand],
     };
   }
 
@@ -465,4 +473,8 @@ async function handOver(
 /** Whether an outcome stores a result, or the input of `again`. */
 function hasPayload(outcome: Outcome): boolean {
   return outcome.kind === "succeeded" || (outcome.kind === "snoozed" && !!outcome.again);
+}
+
+function markOf({ spec, attempt }: AttemptRun): string | undefined {
+  return zombieKey(spec ?? attempt.ready, attempt.state);
 }

@@ -76,6 +76,20 @@ test.each([
     replace: "false",
     caughtBy: "U6",
   },
+  {
+    name: "the forced cancel of a child counts as its stop",
+    file: "src/broker/moves/zombie-marks.ts",
+    find: "return parent.claim;",
+    replace: "return undefined;",
+    caughtBy: "U7",
+  },
+  {
+    name: "retention removes the children that a successor must know",
+    file: "src/broker/sweep-entries.ts",
+    find: "belongings.hasClaim &&",
+    replace: "false &&",
+    caughtBy: "U2",
+  },
 ])(
   "replace: the simulation finds that $name",
   async ({ name, caughtBy, ...edit }) => {

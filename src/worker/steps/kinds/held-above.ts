@@ -12,6 +12,7 @@ import { InvalidOptionsError } from "../../../base/errors.ts";
 import { isBudget } from "../../../broker/limits/budget-book.ts";
 import { BudgetCheck } from "../../../broker/limits/budget-check.ts";
 import { PermitBook } from "../../../broker/limits/permit-book.ts";
+import { awaitingClaim } from "../../../broker/moves/zombie-marks.ts";
 import { CircleSearch } from "../../../broker/why/why-circle.ts";
 import type { EnqueueRequest } from "../../../task/define/enqueuer.ts";
 import { StepMisusedError } from "../../../task/define/steps.ts";
@@ -35,11 +36,13 @@ export function parentRecord(host: StepsHost, repeated?: ParentRecord): ParentRe
   const generation = generationOf(state);
   const own = (state.kept ?? []).map((key) => [key, id]);
   const held = { ...parent?.held, ...Object.fromEntries(own) };
+  const claim = awaitingClaim(spec);
   return {
     id,
     generation,
     ...(parent && { root: parent.root ?? parent.id }),
     ...(atMostOnce && { atMostOnce }),
+    ...(claim && { claim }),
     ...(isKeyed && { keyed: 1 }),
     ...(Object.keys(held).length > 0 && { held }),
   };

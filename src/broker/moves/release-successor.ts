@@ -1,0 +1,78 @@
+/**
+ * Lets a task with `unique.replace` start beside old work that does not stop, after a cancel with
+ * `undo: false`. This deletes the zombie marks at and below the cancelled task, and its permit of
+ * the limit `{name}.again`. The permits of other limits stay until their handlers have ended.
+ */
+import { commitEach } from "../../coordination/commit-bulk.ts";
+import { del, keyUnchanged, type Part } from "../../store/part.ts";
+import { type KeyRange, pagesOf, prefixRange } from "../../store/range.ts";
+import { getSince, StoreSince } from "../../store/read-since.ts";
+import type { Entry, Revision, Store } from "../../store/store.ts";
+import { limitOnceMore, onceMoreName } from "../../task/define/limit-options.ts";
+import { claimKey, ZOMBIE_MARKS, zombiesPrefix } from "../../task/keys/claim-keys.ts";
+import { taskKey } from "../../task/keys/keyspace.ts";
+import { heldKey, PERMITS_RANGE, parsePermitKey, permitRange } from "../../task/keys/limit-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeState } from "../../task/records/decode.ts";
+import { decodePermit } from "../../task/records/decode-limit.ts";
+import type { SpecRecord } from "../../task/records/records.ts";
+import { isEnded } from "../../task/records/state-record.ts";
+import { awaitingClaim } from "./zombie-marks.ts";
+
+/** Releases the successor of a task that had ended at `since`. */
+export async function releaseSuccessor(
+  store: Store,
+  spec: SpecRecord,
+  since: Revision,
+): Promise<void> {
+  const current = new StoreSince(store, since);
+  const limit = spec.replace && limitOnceMore(spec);
+  if (limit) await releaseIn(current, spec.id, permitRange(limit));
+  const claim = awaitingClaim(spec);
+  if (claim) await releaseIn(current, spec.id, prefixRange(zombiesPrefix(claim)));
+}
+
+/** The same for a task that is gone, whose key is unknown. Returns whether it had left anything. */
+export function releaseSuccessorOfGone(store: Store, id: string): Promise<boolean> {
+  return releaseIn(store, id, PERMITS_RANGE);
+}
+
+async function releaseIn(store: Store, id: string, range: KeyRange): Promise<boolean> {
+  let hasFound = false;
+  for await (const { entries } of pagesOf(store, range)) {
+    const parts: Part[] = [];
+    for (const entry of entries) {
+      const isMark = entry.key.startsWith(ZOMBIE_MARKS);
+      const part = isMark ? markPart(entry, id) : await permitPart(store, entry, id);
+      if (part) parts.push(part);
+    }
+    await commitEach(store, parts);
+    hasFound ||= parts.length > 0;
+  }
+  return hasFound;
+}
+
+function markPart(mark: Entry, id: string): Part | undefined {
+  const { id: zombie = "", root = zombie } = readOr(mark, decodePermit) ?? {};
+  // The id of a top-level task may begin with that of another.
+  const isAtOrBelow = `${zombie}/`.startsWith(`${id}/`) && id.length >= root.length;
+  return isAtOrBelow ? { guards: [], writes: [del(mark.key)] } : undefined;
+}
+
+/** Frees a permit of `{name}.again` that the task has left behind, also one held for a node. */
+async function permitPart(store: Store, entry: Entry, id: string): Promise<Part | undefined> {
+  const { key: permit, modRevision } = entry;
+  const { name: limit = "", key = "" } = parsePermitKey(permit) ?? {};
+  const name = limit.slice(0, limit.lastIndexOf("."));
+  if (limit !== onceMoreName(name) || readOr(entry, decodePermit)?.id !== id) return undefined;
+  // Tasks with `unique.again` have this limit too, but another claim.
+  if (!(await getSince(store, claimKey("unique", name, key), modRevision))) return undefined;
+  const stateKey = taskKey(id, "state");
+  const found = await getSince(store, stateKey, modRevision);
+  const state = found && readOr(found, decodeState);
+  if (found && !(state && isEnded(state))) return undefined;
+  return {
+    guards: [keyUnchanged(permit, modRevision), keyUnchanged(stateKey, found?.modRevision ?? 0)],
+    writes: [del(permit), del(heldKey({ id, permit }))],
+  };
+}

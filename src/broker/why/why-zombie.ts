@@ -1,0 +1,42 @@
+import type { Store } from "../../store/store.ts";
+import { permitRange } from "../../task/keys/limit-keys.ts";
+import { placeText } from "../../task/keys/worker-name.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
+import { readOr, readTask } from "../../task/read/task-reader.ts";
+import { decodePermit } from "../../task/records/decode-limit.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
+import { isFinal } from "../../task/records/state.ts";
+import type { Zombie } from "../moves/zombie-marks.ts";
+import { because, stalled, type WhyReason } from "./reason.ts";
+
+/** Why a task with `replace` waits although the tasks before it have ended. */
+export async function whyZombie(store: Store, { id, root, worker }: Zombie): Promise<WhyReason> {
+  const live = (await readWorkers(store)).find((each) => each.id === worker);
+  const place = live ? `the worker on ${placeText(live)}` : `worker ${worker}`;
+  const text =
+    `It waits for the work that it replaces: the handler of task ${id} has ignored its signal, ` +
+    `and is still running in ${place}`;
+  const advice = "To start beside that handler, which may then write last, cancel with --no-undo";
+  // One cancel covers all zombies below the root, but it must not hit a new run of that.
+  const target = (await hasEnded(store, root)) ? root : id;
+  const remedy = (await hasEnded(store, target))
+    ? `etask tasks cancel ${target} --no-undo`
+    : undefined;
+  const reason = because("earlier-steps", text, remedy);
+  return remedy ? stalled(reason, advice) : reason;
+}
+
+/** The zombie of an ended task that keeps the only permit of a limit. */
+export async function zombieWithPermit(
+  store: Store,
+  limit: LimitRecord,
+): Promise<Zombie | undefined> {
+  const [entry] = (await store.range(permitRange(limit), { limit: 1 })).entries;
+  const { id, worker } = (entry && readOr(entry, decodePermit)) ?? {};
+  return id && worker && (await hasEnded(store, id)) ? { id, root: id, worker } : undefined;
+}
+
+async function hasEnded(store: Store, id: string): Promise<boolean> {
+  const task = await readTask(store, id);
+  return !task || (task.state !== undefined && isFinal(task.state.state));
+}
