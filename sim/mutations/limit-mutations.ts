@@ -118,7 +118,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/run/outcome-recorder.ts",
-        find: "if (left.length > 0) this.#freeLater(run, left);",
+        find: "if (left.length > 0 || mayHaveMark) this.#freeLater(run, left);",
         replace: "if (left.length > 99) this.#freeLater(run, left);",
       },
     ],

@@ -216,6 +216,7 @@ export class LimitCheck {
     }
     if (type === "put")
       this.#find("W8", modRevision, key, `it was given away although ${id} had it`);
+    if (this.#ledger.released.has(id) && key.includes(".again/")) return;
     const running = this.#runOf(id, key);
     if (running) {
       const what = `it was given back while the handler of ${id} ran (attempt ${running.attempt})`;

@@ -96,7 +96,7 @@ function checksOf(network: Network, ledger: Ledger) {
   const oracle = new Oracle(ledger, { ordered: false });
   const hooks = new HookCheck();
   const replacing = new ReplaceCheck(oracle.history);
-  const works = new WorkCheck(oracle.history);
+  const works = new WorkCheck(oracle.history, ledger);
   network.listen((batch) => {
     const at = network.scheduler.now;
     const steps = oracle.step(batch, { at, late: network.writer?.late === true }, 0);

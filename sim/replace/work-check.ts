@@ -3,7 +3,7 @@ import type { TaskContext } from "../../src/task/define/context.ts";
 import type { Finding } from "../oracle/finding.ts";
 import type { HistoryCheck } from "../oracle/history-check.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
-import type { Run } from "../world/ledger.ts";
+import type { Ledger, Run } from "../world/ledger.ts";
 
 /** The key of the tasks whose work outlasts a cancel. Nobody retries or restarts them. */
 export const UPLOAD_KEY = "upload";
@@ -18,14 +18,15 @@ interface Take {
 export class WorkCheck {
   readonly findings: Finding[] = [];
   /** The tasks that the operator has cancelled with `undo: false`. */
-  readonly released: Set<string> = new Set();
+  readonly released: Set<string>;
   readonly #history: HistoryCheck;
   /** By task id and fence. */
   readonly #takes = new Map<string, Take>();
   readonly #working = new Set<Take>();
   readonly #begun = new Set<string>();
 
-  constructor(history: HistoryCheck) {
+  constructor(history: HistoryCheck, ledger: Ledger) {
+    this.released = ledger.released;
     this.#history = history;
   }
 

@@ -67,6 +67,8 @@ export class Ledger {
   readonly sightings: Sighting[] = [];
   /** Tasks that a client asked to remove. */
   readonly removed = new Set<string>();
+  /** Replaced tasks whose successors a client asked to release. */
+  readonly released = new Set<string>();
   /** Queues that a client asked to purge. */
   readonly purged = new Set<string>();
   /** Tasks that a client asked to move. */

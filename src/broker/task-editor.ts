@@ -33,6 +33,7 @@ import { holdingPermits } from "./limits/held-permits.ts";
 import { cancelTask, resolveCancel } from "./moves/cancel.ts";
 import { type Edit, editPart, editText, resolveEdit, resolveReschedule } from "./moves/edit.ts";
 import { resolveNewInput } from "./moves/new-input.ts";
+import { releaseSuccessorOfGone } from "./moves/release-successor.ts";
 import { keyOfSent, sendSignal, signalOf } from "./moves/signal.ts";
 import { requestChange } from "./requests/leave-request.ts";
 import { removeRequests } from "./requests/remove-requests.ts";
@@ -121,9 +122,12 @@ export class TaskEditor implements TaskControl {
     try {
       return await this.#order.change(this.#store, id, cancel, deleteRequests);
     } catch (error) {
-      if (!hasDeleted || !(error instanceof TaskNotFoundError)) throw error;
+      if (!(error instanceof TaskNotFoundError)) throw error;
+      const mayRelease = own.undo === false && !isMeant;
+      const hasReleased = mayRelease && (await releaseSuccessorOfGone(this.#store, id));
+      if (!hasDeleted && !hasReleased) throw error;
       const revision = await currentRevision(this.#store);
-      return { id, outcome: "cancelled", state: "cancelled", revision };
+      return { id, outcome: hasDeleted ? "cancelled" : "ended", state: "cancelled", revision };
     }
   }
 

@@ -46,6 +46,7 @@ import { undoesFirst } from "./begin-undo.ts";
 import { withPublishedHook } from "./hook.ts";
 import { move } from "./move.ts";
 import { type ParentSeen, readParent } from "./parent-news.ts";
+import { releaseSuccessor } from "./release-successor.ts";
 import { terminateBelow, terminatePart } from "./terminate.ts";
 
 const GRACE_MS_DEFAULT = 10_000;
@@ -78,8 +79,10 @@ export async function cancelTask(
   const { graceMs, author } = resolveCancel(options);
   const skipsUndos = options.undo === false;
   if (skipsUndos) await requireNoUndoSupport(store);
+  let found: StoredTask | undefined;
   const decide = async (task: StoredTask): Promise<Decision<Answer>> => {
     if (!isMeant(task)) throw new TaskNotFoundError(id);
+    found = task;
     const facts = { ...author, at: clock.now() };
     if (skipsUndos) return decideTerminate(store, task, { ...facts, graceMs });
     return decideCancel(store, task, facts, graceMs);
@@ -88,6 +91,11 @@ export async function cancelTask(
   const act = async (task: StoredTask) => ({ ...(await decide(task)), extras });
   const { answer, revision } = await actOnTask(store, requireId(id), action, act, options);
   if (skipsUndos) await terminateBelow(store, clock, id, revision).catch(leaveToBeat);
+  if (skipsUndos && found) {
+    const released = releaseSuccessor(store, found.spec, revision);
+    // For a task that had ended, the release is what the caller has asked for.
+    await (answer.outcome === "ended" ? released : released.catch(leaveToBeat));
+  }
   return { ...answer, revision };
 }
 

@@ -89,7 +89,8 @@ export async function readAwaited(store: Store, task: StoredTask): Promise<Await
     ? []
     : await forgottenFailures(store, spec, stateRevision, OPEN_MAX);
   if (own.length + forgotten.length > 0) return { is: "hooks", own, forgotten };
-  return (await activeReplaced(store, task)) ?? { is: "nothing" };
+  const oldWork = await activeReplaced(store, task);
+  return oldWork ?? { is: "nothing" };
 }
 
 /** Why a deferred run has not started. */

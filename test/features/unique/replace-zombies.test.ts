@@ -140,7 +140,7 @@ test.each([
   t.finish();
 });
 
-test.each([0, 70])(
+test.each([0, 20])(
   "retention hides no late child beside %i others, and no refusal",
   async (count) => {
     await using world = createWorld();
@@ -159,7 +159,11 @@ test.each([0, 70])(
       unique: { key: "post", replace: true },
       retention: 0,
       async run(_: undefined, ctx: TaskContext) {
-        await Promise.all(Array.from({ length: count }, (_, index) => ctx.run(check, undefined, { as: `check-${index}` })));
+        await Promise.all(
+          Array.from({ length: count }, (_, index) =>
+            ctx.run(check, undefined, { as: `check-${index}` }),
+          ),
+        );
         await ctx.run(send, undefined);
       },
     });

@@ -57,7 +57,7 @@ test.each([
     caughtBy: "H5",
     file: "src/broker/retry/deferral.ts",
     find: "await activeReplaced(store, task);",
-    replace: "[];",
+    replace: "undefined;",
   },
 ])(
   "hooks: the simulation finds that $name",
