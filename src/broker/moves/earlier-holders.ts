@@ -197,7 +197,7 @@ async function checkEarlier(store: Store, spec: SpecRecord, fence: Revision, now
     return request && ({ kind: "snoozed", delayMs: 0 } as const);
   }
   const seen = { key: claim, modRevision: Math.max(fence, entry?.modRevision ?? 0) };
-  const { awaited, doubt } = await obstaclesOf(store, spec, seen, record);
+  const { awaited, doubt } = await readOldWork(store, spec, seen, record);
   // Usually the task was deferred until they had stopped; see `wait-for-replaced.ts`.
   if (awaited) return deferredOutcome(untilStopped(awaited.id));
   if (!refuses(doubt, spec)) return undefined;
@@ -209,7 +209,7 @@ export type OldWork =
   { readonly is: "replaced"; readonly id: string } | ({ readonly is: "zombie" } & Zombie);
 
 /** What keeps the task that `record` names from starting. One that must fail awaits no zombie. */
-export async function obstaclesOf(
+export async function readOldWork(
   store: Store,
   spec: SpecRecord,
   seen: Pick<Entry, "key" | "modRevision">,

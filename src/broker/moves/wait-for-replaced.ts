@@ -16,7 +16,7 @@ import { toScheduled } from "../../task/records/next-state.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
 import { overWrite } from "../../task/steps/over.ts";
 import { deferredFor, untilStopped } from "./defer.ts";
-import { type OldWork, obstaclesOf } from "./earlier-holders.ts";
+import { type OldWork, readOldWork } from "./earlier-holders.ts";
 import { moveWrites } from "./move-writes.ts";
 
 /**
@@ -49,5 +49,5 @@ export async function activeReplaced(store: Store, task: StoredTask): Promise<Ol
   const record = entry && readOr(entry, decodeClaim);
   if (!entry || record?.id !== id) return undefined;
   const seen = { key, modRevision: Math.max(stateRevision, entry.modRevision) };
-  return (await obstaclesOf(store, spec, seen, record)).awaited;
+  return (await readOldWork(store, spec, seen, record)).awaited;
 }
