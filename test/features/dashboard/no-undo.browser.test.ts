@@ -38,7 +38,6 @@ test("the page lists the undos that would be skipped, and asks first", async () 
   await goTo(page, "task/o1");
   await click("End without undos");
   await expect.poll(listed).toEqual(["charge", "reserve", "van in o1/ship"]);
-  await page.screenshot({ path: "/tmp/w/surf.png", fullPage: true });
   await page.evaluate(axe.source);
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
   await click("Don’t end");

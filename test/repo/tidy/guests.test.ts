@@ -118,7 +118,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "why/why-limit",
     "why/why-queue",
   ],
-  backend: ["task-tree", "deposited", "stream-reader", "task-history"],
+  backend: ["task-tree", "open-undos", "deposited", "stream-reader", "task-history"],
   host: ["room/idle-room"],
   schedule: ["resolve-schedule", "schedule-view"],
   worker: [
