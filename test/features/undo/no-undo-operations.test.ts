@@ -125,6 +125,8 @@ test.for(["undo", "replay"] as const)("why offers it while the %s keeps failing"
     expect([await t.offered("a"), await t.offered("a/ship")]).toEqual(["a/ship", "a/ship"]);
     await t.app.tasks.cancel("a/ship", NO_UNDO);
     expect(await t.offered("a/ship")).toBeUndefined();
+    await t.app.tasks.cancel("a", NO_UNDO);
+    expect(await t.app.erase({ tag: "a" })).toMatchObject({ complete: true, left: [] });
   });
 });
 
