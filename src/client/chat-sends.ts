@@ -12,6 +12,9 @@ export interface PageAnswer {
   readonly fields?: { readonly approval: object } | { readonly result: object } | undefined;
 }
 
+/** Why an edit of a history that is outdated is refused. */
+export const CHAT_CHANGED = "The chat has changed meanwhile. Try again.";
+
 const NOT_ASKED = "The assistant does not wait for this tool's output. Define it with browserTool.";
 const NO_ANSWER = "There is nothing to answer; send a user's message.";
 

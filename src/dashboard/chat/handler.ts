@@ -19,7 +19,6 @@ import { requireChatId } from "./message.ts";
 import { type ChatAction, type ChatHandlerOptions, checkChatOptions } from "./options.ts";
 import { guarded } from "./refusal.ts";
 import { type ChatScene, requireSent, send } from "./send.ts";
-import { SendOrder } from "./send-order.ts";
 import { cancelTurns, readChat, shownTurn, tagOf } from "./turns.ts";
 import { versionOf } from "./version.ts";
 
@@ -62,7 +61,6 @@ export function createChatHandler<Own = OwnRequest>(
   checkChatOptions(given);
   const options = given as ChatHandlerOptions<unknown>;
   const { secret, clock = systemClock } = options;
-  const order = new SendOrder(clock);
   const { feed, answer: answerFeed } = openTaskFeed(app, { secret, clock });
   const answer = async (request: Request, own: unknown, isWatched: boolean) => {
     const query = new URL(request.url).searchParams;
@@ -78,7 +76,7 @@ export function createChatHandler<Own = OwnRequest>(
       const chat = { owner, id };
       const token = feed.token({ tag: tagOf(chat) }, RIGHTS);
       const scene = { app: await guarded(appOf), chat, options };
-      return json(200, { token, ...(await act(action, request, scene, order)) });
+      return json(200, { token, ...(await act(action, request, scene)) });
     } catch (error) {
       const refusal = feedRefusalOf(error);
       if (!refusal) publish("etask:loop:failed", { loop: "chat handler", error });
@@ -115,12 +113,11 @@ function ownerIn(owner: unknown): string | undefined {
   throw new TypeError(`authorize must return the owner as a text, or false; got ${shown(owner)}.`);
 }
 
-async function act(action: ChatAction, request: Request, scene: ChatScene, order: SendOrder) {
+async function act(action: ChatAction, request: Request, scene: ChatScene) {
   const { app, chat, options } = scene;
   if (action === "send" || action === "edit") {
     const sent = requireSent(action, await readPageBody(request));
-    const deletes = sent.regeneration !== undefined;
-    return { id: await order.run(tagOf(chat), deletes, () => send(scene, sent)) };
+    return { id: await send(scene, sent) };
   }
   if (action === "answer") await answerTurn(app, chat, await readPageBody(request));
   if (action === "stop") await cancelTurns(app, chat);

@@ -2,11 +2,21 @@
 
 import type { App } from "../../app/app.ts";
 import { requireBoolean } from "../../base/values/options.ts";
+import { CHAT_CHANGED } from "../../client/chat-sends.ts";
 import { FeedRefusal } from "../feed/refusal.ts";
+import { type ChatLock, withChatLock } from "./lock.ts";
 import { requireChatId, requireUserMessage, type UserMessage } from "./message.ts";
 import type { ChatHandlerOptions } from "./options.ts";
 import { guarded } from "./refusal.ts";
-import { type ChatKey, isTurnOf, readChat, type Stored, turnOptions } from "./turns.ts";
+import {
+  type ChatKey,
+  isTurnOf,
+  readChat,
+  type Stored,
+  type TurnOptions,
+  tagOf,
+  turnOptions,
+} from "./turns.ts";
 import { isUpToDate, isVersion } from "./version.ts";
 
 /** The chat that a request has been admitted to. */
@@ -50,9 +60,15 @@ export function requireSent(action: "send" | "edit", given: unknown): Sent {
 /** Returns the id of the message's turn. It is safe to repeat. @throws FeedRefusal */
 export async function send(scene: ChatScene, sent: Sent): Promise<string> {
   const { app, chat, options: given } = scene;
-  const { messageId, regeneration, isEdit, body } = sent;
+  const { messageId, regeneration, isEdit } = sent;
   if (isEdit && !given.allowEdits) throw new FeedRefusal(409, sent.isEdited ? NO_EDIT : ONLY_LAST);
   const options = turnOptions(chat, messageId, regeneration && [regeneration, sent.message]);
+  return withChatLock(app, tagOf(chat), (lock) => startTurn(scene, sent, options, lock));
+}
+
+async function startTurn(scene: ChatScene, sent: Sent, options: TurnOptions, lock: ChatLock) {
+  const { app, chat, options: given } = scene;
+  const { messageId, regeneration, isEdit, body } = sent;
   if (await app.tasks.get(options.id)) return options.id;
   const state = await readChat(app, chat, () => guarded(() => given.history(chat)));
   const at = state.messages.findIndex(({ id }) => id === messageId);
@@ -68,12 +84,13 @@ export async function send(scene: ChatScene, sent: Sent): Promise<string> {
     if (newest && isTurnOf(chat, messageId, newest)) return newest;
   } else if (isEdit || isVersion(regeneration)) {
     if (!(await isUpToDate(app, state, regeneration, stored))) {
-      throw new FeedRefusal(409, "The chat has changed meanwhile. Try again.");
+      throw new FeedRefusal(409, CHAT_CHANGED);
     }
   }
   if (!isEdit && later.some(({ role }) => role === "user")) throw new FeedRefusal(409, ONLY_LAST);
   const regenerate = stored !== undefined && regeneration !== undefined;
   const message = await messageOf(scene, sent, regenerate ? stored : undefined);
+  await lock.confirm();
   // Only the enqueue stops the turn before this one, because `start` may refuse.
   await guarded(() => given.start({ chat, message, options, body, regenerate }));
   return options.id;

@@ -1,6 +1,6 @@
 /**
  * The version of a chat: its newest turn and the ids of its messages. A request that deletes
- * messages names the version that its page has just read, so one that arrives late deletes nothing.
+ * messages names the version that its page has checked, so one that arrives late deletes nothing.
  */
 
 import type { App } from "../../app/app.ts";

@@ -130,6 +130,7 @@ const TABLE = {
   joined: { userData: "none", removedBy: "cleanup" },
   refused: { userData: [{ fields: "SPEC" }], removedBy: "beat" },
   erased: { userData: "none", removedBy: "lease", isSingle: true },
+  chat: { userData: "none", removedBy: "lease" },
   probe: { userData: "none", removedBy: "lease" },
   selftest: { userData: "none", removedBy: "handler" },
 } as const;

@@ -8,6 +8,8 @@ import { systemClock } from "../../../src/base/time/clock.ts";
 import { TURN_FAILED } from "../../../src/client/chat-turn.ts";
 import { type ChatHandlerOptions, createTaskFeed } from "../../../src/dashboard/index.ts";
 import { FinalError, type TaskContext } from "../../../src/index.ts";
+import { del } from "../../../src/store/part.ts";
+import { prefixRange } from "../../../src/store/range.ts";
 import { agent, modelOf, textChunks } from "./mock-model.ts";
 import { type Answer, SECRET, serveChat } from "./served-chat.ts";
 import { withProviders } from "./support.ts";
@@ -296,6 +298,10 @@ describe("chat", { timeout: 60_000 }, () => {
     const [slow, fast] = [served.open({ follows: false }), served.open({ follows: false })];
     const sent = slow.sendMessage({ text: "One" });
     await stored.promise;
+    // Only a send that has lost its lock can be overtaken.
+    const { store } = served.app.services;
+    const { entries } = await store.range(prefixRange("chat/"));
+    await store.commit([{ guards: [], writes: entries.map(({ key }) => del(key)) }]);
     await Promise.all([sent, fast.sendMessage({ text: "Two" })]);
     expect([slow.screen(), slow.errors]).toEqual([["One", "Hi"], []]);
   });

@@ -1,0 +1,76 @@
+/**
+ * The lock of a chat, for all instances of the server. Without it, one `start` could delete the
+ * message whose turn another is about to enqueue.
+ *
+ * Each request puts a leased key, and holds the lock once all keys that were there before it are
+ * gone. So requests run in the order of their arrival, and the key of a dead process expires.
+ * The application's table is not fenced: a `start` that has begun may outlast its lock.
+ */
+
+import type { App } from "../../app/app.ts";
+import { systemRandom } from "../../base/values/random.ts";
+import { openSession, type Session } from "../../coordination/session.ts";
+import { untilGone } from "../../coordination/until-keys.ts";
+import { chatLockKey, chatLockRange } from "../../task/keys/chat-keys.ts";
+import { FeedRefusal } from "../feed/refusal.ts";
+
+const TTL_MS = 10_000;
+/** Longer than the lease, so that one request outlasts a dead holder. */
+const WAIT_MS_MAX = 15_000;
+/** A `start` that hangs must not block its chat for ever. */
+const HOLD_MS_MAX = 60_000;
+const POLL_MS = 2_000;
+const REQUESTS_MAX = 100;
+const EMPTY = new Uint8Array();
+const BUSY = "The chat is busy with another message. Try again later.";
+
+/** A lock that has been acquired. */
+export interface ChatLock {
+  /** Asks the store whether the lock is still held. @throws FeedRefusal if it is not. */
+  confirm(): Promise<void>;
+}
+
+/** Runs `work` under the lock of the chat with this tag. @throws FeedRefusal if it stays busy. */
+export async function withChatLock<Result>(
+  app: App,
+  tag: string,
+  work: (lock: ChatLock) => Promise<Result>,
+): Promise<Result> {
+  const { store, clock } = app.services;
+  const key = chatLockKey(tag, systemRandom.hex(8));
+  const options = { key, value: EMPTY, ttlMs: TTL_MS, here: true };
+  const session = await openSession(store, { clock, random: systemRandom }, options);
+  const cancelTimer = clock.after(HOLD_MS_MAX, () => void session.close());
+  try {
+    await untilFirst(app, tag, session);
+    return await work({
+      async confirm() {
+        if (!(await session.put(EMPTY))) throw new FeedRefusal(503, BUSY);
+      },
+    });
+  } finally {
+    cancelTimer();
+    await session.close();
+  }
+}
+
+async function untilFirst(app: App, tag: string, session: Session): Promise<void> {
+  const { store, clock } = app.services;
+  const read = { revision: session.createRevision, limit: REQUESTS_MAX };
+  const { entries, more } = await store.range(chatLockRange(tag), read);
+  if (more) throw new FeedRefusal(503, BUSY);
+  // Group commit may give several keys one revision.
+  const earlier = entries.filter(
+    ({ key, createRevision }) => createRevision < session.createRevision || key < session.key,
+  );
+  const timeout = new AbortController();
+  const cancelTimer = clock.after(WAIT_MS_MAX, () => timeout.abort());
+  try {
+    for (const { key } of earlier) {
+      await untilGone(store, clock, { key, pollMs: POLL_MS }, timeout.signal);
+    }
+  } finally {
+    cancelTimer();
+  }
+  if (timeout.signal.aborted) throw new FeedRefusal(503, BUSY);
+}
