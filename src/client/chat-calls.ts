@@ -16,9 +16,14 @@ export interface AddedOutput {
 /** The calls of one reading of a turn that have no result in its stream. */
 export class OpenCalls {
   readonly #calls = new Map<unknown, { readonly input: ChatChunk; id?: string }>();
+  /** By tool call: the id of its approval. */
+  readonly #approvals = new Map<unknown, unknown>();
+  /** The denied calls of the last step. */
+  readonly #denied = new Set<unknown>();
 
   /** Notes a chunk of the stream, and returns those that the page gets for it. */
   add(chunk: ChatChunk): ChatChunk[] {
+    this.#noteDenial(chunk);
     if (isResult(chunk)) this.#calls.delete(chunk.toolCallId);
     for (const { id, toolCallId } of browserCallsIn(chunk)) {
       Object.assign(this.#calls.get(toolCallId) ?? {}, { id });
@@ -38,6 +43,32 @@ export class OpenCalls {
   /** The chunk that lets the page run a call, unless that has a result. */
   request(toolCallId: unknown): ChatChunk | undefined {
     return this.#calls.get(toolCallId)?.input;
+  }
+
+  /**
+   * Chunks that mark the denied calls as not the page's to run. Otherwise the SDK's
+   * `lastAssistantMessageIsCompleteWithToolCalls` waits for their outputs, and nothing is sent.
+   */
+  denials(): ChatChunk[] {
+    return [...this.#denied].flatMap((toolCallId) => {
+      const approvalId = this.#approvals.get(toolCallId);
+      if (approvalId === undefined) return [];
+      return [
+        { type: "tool-approval-response", approvalId, approved: false, providerExecuted: true },
+        { type: "tool-output-denied", toolCallId },
+      ];
+    });
+  }
+
+  #noteDenial({ type, toolCallId, approvalId }: ChatChunk): void {
+    if (type === "start-step" || type === "reset-step") this.#denied.clear();
+    if (type === "tool-approval-request") this.#approvals.set(toolCallId, approvalId);
+    if (type === "tool-output-denied") this.#denied.add(toolCallId);
+  }
+
+  /** Whether one of the calls is among a message's parts. */
+  isAnyIn(parts: readonly object[]): boolean {
+    return parts.some((part) => this.#calls.has(Object(part).toolCallId));
   }
 
   /** The outputs in a message's parts that did not come from the stream. */

@@ -8,6 +8,7 @@ import type { ListedTask } from "./feed-answers.ts";
 export interface FollowedChat {
   readonly id: string;
   messages: readonly unknown[];
+  /** If each render creates a transport, it must also take an updater, as in `useChat`. */
   setMessages?(messages: never[]): void;
   resumeStream(): Promise<void>;
   clearError?(): void;
@@ -27,6 +28,10 @@ export interface ChatSource {
   isBusy(): boolean;
   /** Changes whenever the page sends something. */
   sends(): number;
+  /** The page's messages are replaced by these. */
+  onShown(opened: OpenedChat): void;
+  /** Whether the page's error must outlast this load, because it is the reason for it. */
+  keepsError(opened: OpenedChat): boolean;
 }
 
 const RETRY_MS = 5_000;
@@ -40,6 +45,7 @@ export class ChatFollower {
   #known: { readonly id: string; readonly ended: boolean } | undefined;
   #isOutdated = true;
   #isLoading = false;
+  #isResuming = false;
   #opened: OpenedChat | undefined;
   /** The id of the last message that was loaded. */
   #lastId: string | undefined;
@@ -64,6 +70,23 @@ export class ChatFollower {
     return this.#known?.ended === false ? this.#known.id : undefined;
   }
 
+  /** Whether it has called `resumeStream`, and the SDK has yet to call a transport. */
+  get isResuming(): boolean {
+    return this.#isResuming;
+  }
+
+  /** Whether this very object is among the chat's messages. */
+  shows(message: object): boolean {
+    let { messages } = this.#chat;
+    // The `messages` of `useChat` are those of one render. Only an updater gets the current ones.
+    const read = (current: readonly unknown[]) => {
+      messages = current;
+      return current;
+    };
+    this.#chat.setMessages?.(read as never);
+    return messages.includes(message);
+  }
+
   stop(): void {
     this.#stop.abort();
   }
@@ -77,11 +100,14 @@ export class ChatFollower {
   takeOpened(): OpenedChat | undefined {
     const opened = this.#opened;
     this.#opened = undefined;
+    this.#isResuming = false;
     return opened;
   }
 
-  show({ messages, turn }: OpenedChat): void {
+  show(opened: OpenedChat): void {
     if (this.signal.aborted) return;
+    const { messages, turn } = opened;
+    this.#source.onShown(opened);
     this.#known = turn;
     this.#lastId = messages.at(-1)?.id;
     if (this.#chat.setMessages) this.#chat.setMessages([...messages] as never[]);
@@ -108,11 +134,13 @@ export class ChatFollower {
     const hasMovedOn = turn
       ? turn.id !== this.#known?.id
       : opened?.messages.at(-1)?.id !== this.#lastId;
-    if (opened && this.#known && hasMovedOn) this.#chat.clearError?.();
+    const keepsError = !opened || this.#source.keepsError(opened);
+    if (!keepsError && this.#known && hasMovedOn) this.#chat.clearError?.();
     const isTold = this.#known?.ended && this.#known.id === turn?.id;
     if (opened && (!turn || (turn.ended && (!turn.failed || isTold)))) this.show(opened);
     else {
       this.#opened = opened;
+      this.#isResuming = true;
       void this.#chat.resumeStream();
     }
     return this.update();

@@ -1,5 +1,13 @@
 /** Connects the AI SDK's `useChat` with `createChatHandler`. It needs nothing of the SDK. */
 
+import {
+  type Activity,
+  activitiesOf,
+  createActivity,
+  type DurableChatOptions,
+  senderOf,
+  shareActivity,
+} from "./chat-activity.ts";
 import { ChatFollower, type FollowChatOptions, type FollowedChat } from "./chat-follower.ts";
 import {
   askChat,
@@ -8,7 +16,7 @@ import {
   type OpenedChat,
   type StartedTurn,
 } from "./chat-requests.ts";
-import { answersIn, hasOutput, type PageAnswer, rewriteOf } from "./chat-sends.ts";
+import { answersIn, CHAT_CHANGED, hasOutput, type PageAnswer, rewriteOf } from "./chat-sends.ts";
 import { CHAT_STREAM, type ChatChunk } from "./chat-stream.ts";
 import { TURN_FAILED, TurnView } from "./chat-turn.ts";
 import { checkClientOptions } from "./events.ts";
@@ -16,15 +24,7 @@ import { FollowError, followTasks } from "./follow-task.ts";
 import { readerOfFrames } from "./followed-stream.ts";
 import { subscribe } from "./subscription.ts";
 
-export type { ChatHeaders, FollowChatOptions, FollowedChat };
-
-/** Options of {@link DurableChatTransport}. */
-export interface DurableChatOptions {
-  /** The address of the server's chat handler, on the page's own origin. */
-  readonly api: string;
-  /** Headers for the handler's `authorize`, if cookies are not enough. */
-  readonly headers?: ChatHeaders | (() => ChatHeaders | Promise<ChatHeaders>);
-}
+export type { ChatHeaders, DurableChatOptions, FollowChatOptions, FollowedChat };
 
 /** What `useChat` passes with each call. */
 export interface ChatCall {
@@ -44,25 +44,12 @@ export interface SendCall extends ChatCall {
 /** Has the SDK's `UIMessageChunk`s, whose type is in an optional package. `never` fits it. */
 type ChunkStream = ReadableStream<never>;
 
-/** What is going on in one chat. */
-interface Activity {
-  /** Its requests and views that are in progress. */
-  readonly busy: Set<object>;
-  sends: number;
-  lastSend?: Promise<unknown>;
-  /** The last view. It still reads while it waits for the page's answers. */
-  lastView?: TurnView;
-  /** The answers that the last view knew the server to have. */
-  answered?: readonly ChatChunk[];
-  /** Why the last request failed, if a turn was in progress. Showing that turn clears the error. */
-  refusal?: { readonly turn: string; readonly errorText: string } | undefined;
-  follower?: ChatFollower | undefined;
-}
-
 const TOO_LATE = "The assistant no longer waits for this answer.";
+const NOT_SHOWN =
+  "The chat has messages that this page may not have shown. Load them with transport.follow(chat).";
 
 /**
- * A transport for `useChat`, whose turns are workflows. Create it once, outside of components.
+ * A transport for `useChat`, whose turns are workflows. It may be created in each render.
  *
  * ```ts
  * const chat = useChat({ id, transport });
@@ -90,14 +77,22 @@ export class DurableChatTransport {
   follow(chat: FollowedChat, options: FollowChatOptions = {}): () => void {
     checkClientOptions("follow", options, ["onTurn"]);
     const chatId = chat.id;
-    const activity = this.#activity(chatId);
+    const activity = this.#adopt(chatId);
     activity.follower?.stop();
+    if (Array.isArray(chat.messages)) activity.shown.addMessages(chat.messages);
     const source = {
       open: (abortSignal: AbortSignal) => this.#open({ chatId, abortSignal }),
       turns: (signal: AbortSignal) =>
         followTasks(this.#options.api, this.#tokens({ chatId }, signal), { limit: 3, signal }),
       isBusy: () => activity.busy.size > 0,
       sends: () => activity.sends,
+      onShown: (opened: OpenedChat) => activity.shown.load(opened),
+      keepsError: ({ turn }: OpenedChat) => {
+        const errorText = activity.editError;
+        activity.editError = undefined;
+        if (errorText && turn?.ended === false) activity.refusal = { turn: turn.id, errorText };
+        return errorText !== undefined;
+      },
     };
     const follower = new ChatFollower(chat, source, options);
     activity.follower = follower;
@@ -109,19 +104,23 @@ export class DurableChatTransport {
 
   /** Cancels the chat's turn, which keeps its text. The `stop` of `useChat` only disconnects. */
   async stop(chatId: string): Promise<void> {
-    await this.#activity(chatId).lastSend?.catch(() => {});
+    const own = this.#chats.get(chatId);
+    await Promise.allSettled((own ? [own] : activitiesOf(chatId)).map(({ lastSend }) => lastSend));
     await this.#ask({ chatId }, "stop", { body: {} });
   }
 
   /** For the SDK: sends the last message, or the answers to approvals and browser tools. */
   async sendMessages(call: SendCall): Promise<ChunkStream> {
-    const activity = this.#activity(call.chatId);
-    const { messages, messageId } = call;
+    const { chatId, messages, messageId } = call;
+    const activity = this.#adopt(chatId, senderOf(chatId, messages, this.#chats.get(chatId)));
     const message = messages.find(({ id }) => id === messageId) ?? messages.at(-1);
     const { lastView, answered } = activity;
     const answers = message?.role === "assistant" && answersIn(message, lastView?.calls, answered);
     activity.sends += 1;
     activity.refusal = undefined;
+    activity.editError = undefined;
+    activity.shown.addMessages(messages);
+    if (message) activity.sent.add(message);
     // If an output is refused, the last view must still notice that of another tab.
     if (!answers || !hasOutput(answers)) this.#leaveClosedView(activity);
     const sent = this.#whileBusy(activity, () =>
@@ -133,7 +132,8 @@ export class DurableChatTransport {
 
   /** For the SDK: the turn that is in progress, from its beginning. */
   reconnectToStream(call: ChatCall): Promise<ChunkStream | null> {
-    const activity = this.#activity(call.chatId);
+    const resuming = activitiesOf(call.chatId).find(({ follower }) => follower?.isResuming);
+    const activity = this.#adopt(call.chatId, resuming);
     const { sends, follower } = activity;
     this.#leaveClosedView(activity);
     return this.#whileBusy(activity, async () => {
@@ -147,20 +147,32 @@ export class DurableChatTransport {
   }
 
   async #send(call: SendCall, message: { id: string } | undefined): Promise<ChunkStream> {
+    const activity = this.#activity(call.chatId);
     const regenerates = call.trigger === "regenerate-message";
     const rewrites = regenerates || call.messageId !== undefined;
     // The SDK has taken the later messages off the screen. A running answer would come back.
-    if (rewrites) this.#activity(call.chatId).lastView?.disconnect();
+    if (rewrites) activity.lastView?.disconnect();
     try {
       const { action, ...rewrite } = rewrites
-        ? rewriteOf(await this.#open(call), message?.id, regenerates)
+        ? rewriteOf(await this.#openShown(call, message), message?.id, regenerates)
         : { action: "send" };
       const body = { message, body: call.body, ...rewrite };
-      return this.#view(call, await this.#ask<StartedTurn>(call, action, { body }), []);
+      const turn = await this.#ask<StartedTurn>(call, action, { body });
+      if (message) activity.shown.addQuestion(message.id);
+      return this.#view(call, turn, []);
     } catch (error) {
+      if (rewrites && error instanceof FollowError) activity.editError = error.message;
       this.#recover(call, error, rewrites);
       throw error;
     }
+  }
+
+  /** @throws FollowError unless the page has shown the chat from `message` on. */
+  async #openShown(call: SendCall, message: { id: string } | undefined): Promise<OpenedChat> {
+    const { shown, follower } = this.#activity(call.chatId);
+    const opened = await this.#open(call);
+    if (!message || shown.covers(opened, message.id)) return opened;
+    throw new FollowError(409, follower ? CHAT_CHANGED : NOT_SHOWN);
   }
 
   async #answer(call: SendCall, answers: readonly PageAnswer[]): Promise<ChunkStream> {
@@ -207,6 +219,7 @@ export class DurableChatTransport {
       end?.addEventListener("abort", disconnect, { signal });
     }
     activity.busy.add(reading);
+    activity.shown.addTurn(id);
     activity.answered = [...own, ...answered];
     activity.follower?.know(id, false);
     const tokens = this.#tokens(call, signal, token);
@@ -252,8 +265,15 @@ export class DurableChatTransport {
   }
 
   #activity(chatId: string): Activity {
-    const activity = this.#chats.get(chatId) ?? { busy: new Set(), sends: 0 };
+    return this.#chats.get(chatId) ?? this.#adopt(chatId);
+  }
+
+  /** Makes this the chat's transport. `found` may be the activity of an earlier render's. */
+  #adopt(chatId: string, found = this.#chats.get(chatId)): Activity {
+    const activity = found ?? createActivity(chatId, this.#options);
+    activity.options = this.#options;
     this.#chats.set(chatId, activity);
+    shareActivity(activity);
     return activity;
   }
 
@@ -269,7 +289,7 @@ export class DurableChatTransport {
   }
 
   async #ask<Answer>(call: ChatCall, action: string, request: Partial<ChatRequest>) {
-    const { api, headers } = this.#options;
+    const { api, headers } = this.#chats.get(call.chatId)?.options ?? this.#options;
     const own = typeof headers === "function" ? await headers() : headers;
     const query = { chat: call.chatId, action };
     return askChat<Answer>(api, { ...request, query, headers: [own, call.headers] });

@@ -143,9 +143,10 @@ export class TurnView {
   #pause(toolCallIds: readonly string[]): void {
     const known = [...this.#open].flatMap((id) => this.#answered.get(id) ?? []);
     if (known.length === this.#open.size) return;
-    this.#close([...known, ...toolCallIds.flatMap((id) => this.calls.request(id) ?? [])]);
-    // Loading the chat would drop the outputs that are not sent yet, and run their calls again.
     const hasCalls = [...this.#open].some((id) => this.calls.request(id));
+    const requests = toolCallIds.flatMap((id) => this.calls.request(id) ?? []);
+    this.#close([...known, ...(hasCalls ? this.calls.denials() : []), ...requests]);
+    // Loading the chat would drop the outputs that are not sent yet, and run their calls again.
     if (!hasCalls) this.#reading.onClosed();
   }
 

@@ -27,6 +27,8 @@ export type Answer = (
 interface Setup {
   /** By default, a tab is the chat of `@ai-sdk/react`. */
   readonly createChat?: CreateChat;
+  readonly Transport?: typeof DurableChatTransport;
+  readonly createHandler?: typeof createChatHandler;
   readonly store?: Store;
   readonly handler?: Partial<ChatHandlerOptions>;
   readonly parser?: express.RequestHandler | undefined;
@@ -60,7 +62,13 @@ export function createPlainChat(init: ai.ChatInit<ai.UIMessage>): ai.AbstractCha
   return Reflect.construct(ai.AbstractChat, [{ ...init, state }]);
 }
 
-function tabOf(createChat: CreateChat, transport: DurableChatTransport, init: Init) {
+function tabOf(createChat: CreateChat, newest: () => DurableChatTransport, init: Init) {
+  // As `useChat` does.
+  const transport: ai.ChatTransport<ai.UIMessage> = {
+    resumeStreamIsReplay: newest().resumeStreamIsReplay,
+    sendMessages: (call) => newest().sendMessages(call),
+    reconnectToStream: (call) => newest().reconnectToStream(call),
+  };
   const errors: string[] = [];
   const sendAutomaticallyWhen = ai.lastAssistantMessageIsCompleteWithApprovalResponses;
   const onError = ({ message }: Error) => void errors.push(message);
@@ -69,7 +77,7 @@ function tabOf(createChat: CreateChat, transport: DurableChatTransport, init: In
     errors,
     /** What `onTurn` has got. */
     turnsSeen: [] as (ListedTask | undefined)[],
-    cancel: () => transport.stop(chat.id),
+    cancel: () => newest().stop(chat.id),
     /** One text for each message. A step's start is "|". */
     screen: () => chat.messages.map(({ parts }) => parts.map(textOf).join("")),
     approvals: () =>
@@ -77,6 +85,16 @@ function tabOf(createChat: CreateChat, transport: DurableChatTransport, init: In
         ai.isToolUIPart(part) && part.state === "approval-requested" ? part.approval.id : [],
       ),
   });
+}
+
+/** What `useChat` returns in its first render. */
+function firstRenderOf(chat: Chat) {
+  type Messages = ai.UIMessage[];
+  const { id, resumeStream, clearError } = chat;
+  const setMessages = (next: Messages | ((now: Messages) => Messages)) => {
+    chat.messages = [...(typeof next === "function" ? next(chat.messages) : next)];
+  };
+  return { id, messages: [], setMessages, resumeStream, clearError };
 }
 
 function textOf(part: ai.UIMessage["parts"][number]): string {
@@ -105,6 +123,7 @@ function store(rows: Row[], { chat: { owner }, message, options, regenerate }: N
 /** Serves chats whose owner is the header `x-user`. */
 export async function serveChat(answer: Answer, setup: Setup = {}) {
   const { handler, parser, around = (delay) => delay() } = setup;
+  const { Transport = DurableChatTransport, createHandler = createChatHandler } = setup;
   const rows: Row[] = [];
   const messagesOf = (owner: string, before = rows.length) =>
     rows
@@ -123,7 +142,7 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
   const app = await createApp({ store: setup.store ?? "memory:", tasks: [turn] });
   let worker = app.createWorker({ drain: 0 });
   await worker.start();
-  const chats = createChatHandler(app, {
+  const chats = createHandler(app, {
     secret: SECRET,
     authorize: (request) => request.headers.get("x-user") ?? false,
     history: async ({ owner }) => messagesOf(owner),
@@ -149,13 +168,16 @@ export async function serveChat(answer: Answer, setup: Setup = {}) {
       await worker.start();
     },
     turns: async () => (await app.tasks.list({ name: "turn" })).items,
-    open({ user = "ada", follows = true, init = {} as Init } = {}) {
-      const transport = new DurableChatTransport({ api, headers: { "x-user": user } });
-      const tab = tabOf(createChat, transport, init);
+    /** With `inline`, each call goes to a new transport. */
+    open({ user = "ada", follows = true, inline = false, init = {} as Init } = {}) {
+      const create = () => new Transport({ api, headers: { "x-user": user } });
+      const transport = create();
+      const tab = tabOf(createChat, inline ? create : () => transport, init);
+      const followed = inline ? firstRenderOf(tab) : tab;
       // As React's StrictMode does.
-      if (follows) transport.follow(tab)();
+      if (follows) transport.follow(followed)();
       const onTurn = (each?: ListedTask) => void tab.turnsSeen.push(each);
-      ends.push(follows ? transport.follow(tab, { onTurn }) : () => {}, tab.stop);
+      ends.push(follows ? transport.follow(followed, { onTurn }) : () => {}, tab.stop);
       return tab;
     },
     async [Symbol.asyncDispose]() {
