@@ -19,7 +19,7 @@ export interface DurableChatOptions {
 }
 
 /** What is going on in one chat. */
-export interface Activity {
+export interface ChatActivity {
   readonly chatId: string;
   /** Those of the transport that the SDK has called last. */
   options: DurableChatOptions;
@@ -44,16 +44,16 @@ export interface Activity {
 const UNFOLLOWED_MAX = 100;
 
 /** In the order of their last use. */
-const recent = new Set<Activity>();
+const recent = new Set<ChatActivity>();
 
 /** The state of a chat in which nothing has happened. */
-export function createActivity(chatId: string, options: DurableChatOptions): Activity {
+export function createActivity(chatId: string, options: DurableChatOptions): ChatActivity {
   const shown = new ShownHistory();
   return { chatId, options, shown, sent: new WeakSet(), busy: new Set(), sends: 0 };
 }
 
 /** Lets later transports find the activity. */
-export function shareActivity(activity: Activity): void {
+export function shareActivity(activity: ChatActivity): void {
   recent.delete(activity);
   recent.add(activity);
   const unfollowed = [...recent].filter(({ follower }) => !follower);
@@ -61,7 +61,7 @@ export function shareActivity(activity: Activity): void {
 }
 
 /** The activities of all chats with this id, the last used first. */
-export function activitiesOf(chatId: string): Activity[] {
+export function activitiesOf(chatId: string): ChatActivity[] {
   return [...recent].filter((activity) => activity.chatId === chatId).reverse();
 }
 
@@ -69,8 +69,8 @@ export function activitiesOf(chatId: string): Activity[] {
 export function senderOf(
   chatId: string,
   messages: readonly { readonly parts: readonly object[] }[],
-  own: Activity | undefined,
-): Activity | undefined {
+  own: ChatActivity | undefined,
+): ChatActivity | undefined {
   const last = messages.at(-1);
   if (own?.follower || !last) return own;
   const all = activitiesOf(chatId);

@@ -1,8 +1,8 @@
 /** Connects the AI SDK's `useChat` with `createChatHandler`. It needs nothing of the SDK. */
 
 import {
-  type Activity,
   activitiesOf,
+  type ChatActivity,
   createActivity,
   type DurableChatOptions,
   senderOf,
@@ -60,7 +60,7 @@ export class DurableChatTransport {
   /** For the SDK: a resumed turn starts from its beginning. */
   readonly resumeStreamIsReplay = true;
   readonly #options: DurableChatOptions;
-  readonly #chats = new Map<string, Activity>();
+  readonly #chats = new Map<string, ChatActivity>();
 
   constructor(options: DurableChatOptions) {
     if (typeof options?.api !== "string") {
@@ -246,11 +246,11 @@ export class DurableChatTransport {
     return activity.lastView.stream as ChunkStream;
   }
 
-  #leaveClosedView({ lastView }: Activity): void {
+  #leaveClosedView({ lastView }: ChatActivity): void {
     if (lastView?.isClosed) lastView.disconnect();
   }
 
-  async #whileBusy<Result>(activity: Activity, work: () => Promise<Result>): Promise<Result> {
+  async #whileBusy<Result>(activity: ChatActivity, work: () => Promise<Result>): Promise<Result> {
     const mark = {};
     activity.busy.add(mark);
     try {
@@ -260,16 +260,16 @@ export class DurableChatTransport {
     }
   }
 
-  #release(activity: Activity, mark: object): void {
+  #release(activity: ChatActivity, mark: object): void {
     if (activity.busy.delete(mark)) void activity.follower?.update();
   }
 
-  #activity(chatId: string): Activity {
+  #activity(chatId: string): ChatActivity {
     return this.#chats.get(chatId) ?? this.#adopt(chatId);
   }
 
   /** Makes this the chat's transport. `found` may be the activity of an earlier render's. */
-  #adopt(chatId: string, found = this.#chats.get(chatId)): Activity {
+  #adopt(chatId: string, found = this.#chats.get(chatId)): ChatActivity {
     const activity = found ?? createActivity(chatId, this.#options);
     activity.options = this.#options;
     this.#chats.set(chatId, activity);

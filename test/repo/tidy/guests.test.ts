@@ -57,6 +57,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "failure",
     "failure-facts",
     "keys/call-keys",
+    "keys/chat-keys",
     "keys/claim-keys",
     "keys/diagnosis-keys",
     "keys/keyspace",
