@@ -21,8 +21,8 @@ export interface CancelOptions extends IfRevision {
    */
   readonly grace?: Duration;
   /**
-   * With `false`, the task and all tasks below it end at once, and no undo or hook of theirs starts.
-   * It needs no worker. What their steps have done stays in place. Default true.
+   * With `false`, the task and all tasks below it end at once, and none of their undos or hooks
+   * starts. It needs no worker. What their steps have done stays in place. Default true.
    */
   readonly undo?: boolean;
   /** An open transaction. The task is cancelled after it commits; the outcome is `"requested"`. */

@@ -1,4 +1,4 @@
-/** Refuses an operation that a live process of the previous release would spoil. */
+/** compat(live, 0.6): refuses an operation that a process of that release would spoil. */
 import { isOlderVersion } from "../../base/version.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Store } from "../../store/store.ts";
@@ -18,7 +18,7 @@ export async function requireNoUndoSupport(store: Store): Promise<void> {
     store.get(LEADER_KEY),
   ]);
   for (const entry of leader ? [...entries, leader] : entries) {
-    // The Beat of 0.6.0 stores no version.
+    // compat(live, 0.6): its Beat stores no version.
     const { version = "0.6.0", host = "an unknown host" } = readOr(entry, decodeObject) ?? {};
     if (!isOlderVersion(String(version), "0.7.0")) continue;
     const who = entry === leader ? "The leading Beat" : `Worker ${nameOfKey(entry.key)}`;

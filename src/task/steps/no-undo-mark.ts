@@ -31,7 +31,7 @@ export function noUndoWrites(id: string, { at, graceMs }: CancelRecord): Write[]
   return [put(noUndoKey(id), encodeRecord({ at, graceMs })), overWrite(id, at, true)];
 }
 
-/** The mark of a task as of `since` or later; or else a revision at which it had none that counts. */
+/** The mark of a task as of `since` or later, or else a revision at which none counted. */
 export async function readNoUndoMark(
   store: Store,
   id: string,
