@@ -14,8 +14,9 @@ import { TaskNotFoundError } from "../../task/failure.ts";
 import { deadlineWrites } from "../../task/indexes/deadline-entries.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { heldKey, parsePermitKey, poolOf } from "../../task/keys/limit-keys.ts";
-import { removingKey } from "../../task/keys/step-keys.ts";
+import { noUndoKey, removingKey } from "../../task/keys/step-keys.ts";
 import { listHolds, type PermitHold } from "../../task/nodes/node-permits.ts";
+import { tasksBelow } from "../../task/read/steps-of.ts";
 import { isBeingRemoved, type StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, editionOf, hasSteps, isUndoing } from "../../task/records/current.ts";
 import type { AttemptOutcome } from "../../task/records/entry-records.ts";
@@ -23,6 +24,7 @@ import { formOf } from "../../task/records/form.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { encodeRecord, type SpecRecord } from "../../task/records/records.ts";
 import type { StateRecord } from "../../task/records/state-record.ts";
+import { stepEnded } from "../../task/removal/belongings.ts";
 import { tasksAbove } from "../../task/steps/above.ts";
 import { discardedSignals } from "../../task/steps/discarded-signals.ts";
 import { isOtherInput } from "../moves/change-spec.ts";
@@ -31,8 +33,8 @@ import { claimAddition } from "../moves/claim-part.ts";
 import { failedAhead } from "../moves/earlier-holders.ts";
 import type { Edit } from "../moves/edit.ts";
 import { move } from "../moves/move.ts";
+import { terminateBelow } from "../moves/terminate.ts";
 import { attemptWrite } from "../moves/wait-again.ts";
-import { openSteps } from "./deferral.ts";
 import { nextRunAfterHooks } from "./forgotten-hooks.ts";
 import { lateCallsPart } from "./late-calls.ts";
 import { type NextRun, nextRun, nextRunWrites, type Way } from "./next-run.ts";
@@ -74,7 +76,10 @@ export async function beginRun(
   const claimant = (way.is === "restart" && way.call) || task.spec;
   const free = await requireFree(store, claimant, clock.now());
   const discards = isOther && (await discardedSignals(store, id, since, since)).entries.length > 0;
-  const hasOpenSteps = isWorkflow && !dryRun && (await openSteps(store, id, since, 1)).length > 0;
+  const { hasOpenSteps, ...unmarked } =
+    isWorkflow && !dryRun
+      ? await leftBelow(store, clock, task)
+      : { ...NOTHING, hasOpenSteps: false };
   const { hookOf } = task.spec;
   const current = hookOf ? await stillFailed(store, task, hookOf.id) : NOTHING;
   const stopped = await stopHooks(store, task, clock.now(), byHook);
@@ -89,7 +94,7 @@ export async function beginRun(
     way.is === "retry"
       ? await inheritance(store, task, { ...run, spec: own }, way.edit, !isOther)
       : { spec: own, ...NOTHING };
-  const parts = [kept, atNodes, current, stopped, await runAgain(store, spec)];
+  const parts = [kept, unmarked, atNodes, current, stopped, await runAgain(store, spec)];
   return move(task, run.state, {
     spec,
     guards: [...taskAsRead(task), ...free, ...parts.flatMap(({ guards }) => guards)],
@@ -102,6 +107,25 @@ export async function beginRun(
       ...parts.flatMap(({ writes }) => writes),
     ],
   });
+}
+
+/**
+ * Whether tasks below a workflow are open. If none is, the new run lifts the mark of a cancel
+ * without undos at once, so the hooks below such a mark are ended first.
+ */
+async function leftBelow(
+  store: Store,
+  clock: BeginFacts["clock"],
+  { id, stateRevision: since }: StoredTask,
+): Promise<Part & { readonly hasOpenSteps: boolean }> {
+  let hasHooks = false;
+  for await (const below of tasksBelow(store, id, { since })) {
+    if (!stepEnded(below)) return { ...NOTHING, hasOpenSteps: true };
+    hasHooks ||= below.task.state?.hooks !== undefined;
+  }
+  if (!hasHooks) return { ...NOTHING, hasOpenSteps: false };
+  await terminateBelow(store, clock, id, since);
+  return { guards: [keyAbsent(noUndoKey(id))], writes: [], hasOpenSteps: false };
 }
 
 /** A task that has failed before it was due keeps its time, unless the retry gives another. */

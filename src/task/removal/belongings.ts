@@ -4,18 +4,26 @@
  * can remove it; `remove-tree.ts` handles larger ones.
  */
 import { PART_OPS_MAX } from "../../store/limits.ts";
-import { del, type Guard, keyUnchanged, type Part } from "../../store/part.ts";
+import { del, type Guard, keyAbsent, keyUnchanged, type Part } from "../../store/part.ts";
 import { requireSince } from "../../store/read-since.ts";
 import type { RangePage, Revision, Store } from "../../store/store.ts";
 import { familiesRemovedBy, PREFIX, type RemovedBy } from "../keys/families.ts";
 import { taskKey, tasksRange } from "../keys/keyspace.ts";
 import { logKeys } from "../keys/log-keys.ts";
-import { bellKey, mailBelowRange, ownerInKey, stepsBelowRange } from "../keys/step-keys.ts";
+import {
+  bellKey,
+  mailBelowRange,
+  noUndoKey,
+  ownerInKey,
+  stepsBelowRange,
+} from "../keys/step-keys.ts";
 import { groupsOf } from "../read/read-tasks.ts";
 import { amongThese, type TaskBelow } from "../read/steps-of.ts";
 import { currentState, isUndoing } from "../records/current.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { isFinal } from "../records/state.ts";
+import { tasksBetween } from "../steps/above.ts";
+import { readNoUndoMark } from "../steps/no-undo-mark.ts";
 
 /** Most mail entries to read: they may hold inputs of a `ctx.map`, 150 kB each. */
 const MAIL_MAX = 20;
@@ -24,12 +32,12 @@ const MARKS = familiesRemovedBy("mark");
 
 /** Everything that belongs to a task besides its own records. */
 export interface Belongings {
-  /** Whether all tasks below it have ended. */
+  /** Whether all tasks below it have ended, and no mark has yet to end their hooks. */
   readonly ended: boolean;
   /** Whether they are below a task with `unique.replace`, whose successor may ask for them. */
   readonly hasClaim: boolean;
   readonly keys: readonly string[];
-  /** Hold while no task below it that {@link mayBeRetried} was retried. */
+  /** Hold until a step that {@link mayBeRetried} is retried, or the task gets such a mark. */
   readonly guards: readonly Guard[];
 }
 
@@ -65,12 +73,35 @@ export async function readBelongings(
     ...[...owners].slice(1).flatMap(marksOf),
   ];
   if (keys.length > most) return undefined;
-  return {
-    ended: tasks.every(stepEnded),
-    hasClaim: tasks.some(({ task }) => task.spec.parent?.claim),
-    keys,
-    guards: tasks.filter(mayBeRetried).map(unretried),
-  };
+  const marks = pages
+    .flatMap(({ entries }) => entries)
+    .filter(({ key }) => key === noUndoKey(ownerInKey(key)));
+  const hooked = new Set(tasks.flatMap((task) => aboveHooks(id, task)));
+  const marked = marks.map(({ key }) => ownerInKey(key)).filter((owner) => hooked.has(owner));
+  const ended = tasks.every(stepEnded) && !(await isAnyMarked(store, marked, since));
+  const guards = tasks.filter(mayBeRetried).map(unretried);
+  if (hooked.has(id) && !marked.includes(id)) guards.push(keyAbsent(noUndoKey(id)));
+  const hasClaim = tasks.some(({ task }) => task.spec.parent?.claim);
+  return { ended, hasClaim, keys, guards };
+}
+
+/** If a step has hooks, the tasks above it from `top` on. */
+export function aboveHooks(top: string, { task: { spec, state } }: TaskBelow): string[] {
+  return state?.hooks && spec.parent ? [top, ...tasksBetween(top, spec.parent.id)] : [];
+}
+
+/**
+ * Whether a cancel without undos is under way below one of these tasks. Hooks outlive their tasks,
+ * so they would start if a removal deleted its mark.
+ */
+export async function isAnyMarked(
+  store: Store,
+  ids: Iterable<string>,
+  since: Revision,
+): Promise<boolean> {
+  for (const id of ids)
+    if (typeof (await readNoUndoMark(store, id, since)) === "object") return true;
+  return false;
 }
 
 /** The guard that holds until a step is retried. */

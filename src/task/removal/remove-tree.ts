@@ -36,7 +36,9 @@ import { WITH_STEPS } from "../records/form.ts";
 import { failedEntry } from "../records/index-entries.ts";
 import { overWrite } from "../steps/over.ts";
 import {
+  aboveHooks,
   type Belongings,
+  isAnyMarked,
   keysOf,
   marksOf,
   mayBeRetried,
@@ -171,11 +173,14 @@ async function beginRemoval(
   first: readonly Write[],
 ): Promise<boolean> {
   const undos: Guard[] = [];
+  const hooked = new Set<string>();
   for await (const below of tasksBelow(store, id, { since })) {
     if (!stepEnded(below)) return false;
+    for (const above of aboveHooks(id, below)) hooked.add(above);
     if (!mayBeRetried(below) || undos.length > UNDO_GUARDS_MAX) continue;
     undos.push(unretried(below));
   }
+  if (await isAnyMarked(store, hooked, since)) return false;
   const [result] = await store.commit([{ guards: [...guards, ...undos], writes: first }]);
   if (!result?.applied) return false;
   if (undos.length <= UNDO_GUARDS_MAX) return true;

@@ -4,8 +4,9 @@
  *
  * A mark counts only as long as the key `over/{id}` with which it was written. The start of a new
  * run deletes that key in every release, so a mark that is left behind stops no later undo.
+ * Whoever reads such a mark deletes it.
  */
-import { type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
+import { del, type Guard, keyUnchanged, put, type Write } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -45,7 +46,11 @@ export async function readNoUndoMark(
     limit: 1,
   });
   const [over] = overs.entries;
-  if (!over || over.createRevision > revision) return overs.revision;
+  if (!over || over.createRevision > revision) {
+    // A removal that had read the task before its mark would leave that for good.
+    await store.commit([{ guards: [keyUnchanged(mark.key, revision)], writes: [del(mark.key)] }]);
+    return overs.revision;
+  }
   const sameOver = { key: over.key, is: "created", createRevision: over.createRevision } as const;
   const { graceMs = 0 } = readOr(mark, decodeCancel) ?? {};
   return { id, revision, graceMs, guards: [keyUnchanged(mark.key, revision), sameOver] };

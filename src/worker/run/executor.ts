@@ -240,7 +240,7 @@ export class Executor {
     for (const run of this.#running.items) {
       if (run.attempt.id !== id || revision < run.attempt.fence) continue;
       found = true;
-      if (!run.cancelRequest) this.#cancel(run, cancel);
+      if (!run.cancelRequest || cancel.undo === false) this.#cancel(run, cancel);
     }
     return found;
   }
@@ -292,6 +292,8 @@ export class Executor {
     const { runtime } = this.#deps;
     run.cancelRequest = cancelRequest;
     run.abort("cancelled");
+    // The attempt's signal aborts only once, and an earlier cancel has let the undos go on.
+    if (cancelRequest.undo === false) run.workflow?.abort("cancelled");
     run.after(runtime, cancelRequest.at + cancelRequest.graceMs - runtime.clock.now(), () => {
       run.end({ kind: "cancelled", cancel: { ...cancelFacts(cancelRequest), forced: true } });
     });

@@ -119,6 +119,10 @@ export class AttemptSteps implements StepsHost {
     return this.run.isCalling;
   }
 
+  get skipsUndos(): boolean {
+    return this.run.cancelRequest?.undo === false;
+  }
+
   get cancel(): StepsHost["cancel"] {
     if (this.run.cancelRequest) return "own";
     return this.commits.foundCancel ? "found" : undefined;

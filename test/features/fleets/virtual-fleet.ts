@@ -65,6 +65,7 @@ export function createFleet(world: World) {
   const dial = dialOf(servers);
   const agents: Agent[] = [];
   const works: Work[] = [];
+  const streams: CallStream[] = [];
 
   const startAgent = async (name: string, store: Store, more: Partial<AgentOptions> = {}) => {
     const work = (input: unknown, call: AgentCall) => {
@@ -78,7 +79,11 @@ export function createFleet(world: World) {
     agents.push(agent);
     const address = `${name}:4600`;
     const listen = async (handlers: AgentHandlers) => {
-      servers.set(address, handlers);
+      const call = (stream: CallStream) => {
+        streams.push(stream);
+        handlers.call(stream);
+      };
+      servers.set(address, { ...handlers, call });
       return { address, close: async () => void servers.delete(address) };
     };
     return world.drive(agent.start(listen));
@@ -97,6 +102,12 @@ export function createFleet(world: World) {
     servers,
     startAgent,
     startWorker,
+    /** The agents lose the connections of their calls, as when the workers die. */
+    dropCalls: () => {
+      for (const stream of streams.splice(0)) {
+        Object.assign(stream, { cancelled: true }).emit("cancelled");
+      }
+    },
     /** The call with this number, once it has begun. */
     begun: async (count: number) => {
       await world.until(() => works.length >= count);

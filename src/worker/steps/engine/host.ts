@@ -174,6 +174,8 @@ export interface StepsHost extends StepsDeps {
   readonly isBeforeIo?: boolean;
   /** `own`: the worker got a cancel request. `found`: a write met one, maybe of an ancestor. */
   readonly cancel: "own" | "found" | undefined;
+  /** The worker was told that a cancel without undos has ended the task. */
+  readonly skipsUndos?: boolean;
   /** The worker is stopping. */
   readonly isStopping: boolean;
   /** The worker has lost its lease, so not even tasks start. */

@@ -98,7 +98,8 @@ export class Tries {
 
   /** Tells the running try to stop. A cancel stops an undo only by ending the attempt (rule 11). */
   abort(reason: AbortReason): void {
-    if (this.#try?.isUndo && reason === "cancelled" && !this.#step.engine.isClosed) return;
+    const { host, isClosed } = this.#step.engine;
+    if (this.#try?.isUndo && reason === "cancelled" && !isClosed && !host.skipsUndos) return;
     this.#try?.abort(reason);
   }
 
