@@ -14,6 +14,8 @@
  *
  * With `--restores`, the store of any of these worlds returns to an earlier state (`restores/`).
  *
+ * `--operator` ends tasks in every state without their undos (`operator/`).
+ *
  * `--cluster` runs up to 24 workers (`cluster/`). With one seed, `--timeline MS` prints the commits
  * and handlers of the last MS milliseconds, and `--worker w2` adds that worker's reads and watches.
  *
@@ -30,6 +32,7 @@ import { storyOf } from "./deploys/deploy-check.ts";
 import { versionsText } from "./deploys/run-deploys.ts";
 import { MUTATIONS } from "./mutations/mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
+import { STORY as OPERATOR_STORY } from "./operator/scene.ts";
 import { findingText } from "./oracle/finding.ts";
 import {
   addCounts,
@@ -63,6 +66,7 @@ const { values, number } = readOptions(import.meta.url, {
   hooks: { type: "boolean", default: false },
   replace: { type: "boolean", default: false },
   deploys: { type: "boolean", default: false },
+  operator: { type: "boolean", default: false },
   cluster: { type: "boolean", default: false },
   timeline: { type: "string" },
   worker: { type: "string" },
@@ -78,6 +82,7 @@ const MODES = [
   "cluster",
   "replace",
   "deploys",
+  "operator",
   "fleet",
   "hooks",
   "requests",
@@ -155,8 +160,15 @@ function tell({ findings, trace }: Omit<Report, "plan">): void {
   if (!first) return;
   say(findingText(first));
   if (values.cluster && values.timeline !== undefined) return;
-  const subject = values.deploys ? storyOf(first.subject) : first.subject;
+  const subject = textAbout(first.subject);
   for (const line of trace.last(LINES, subject, "incident:", "peace")) say(`  ${line}`);
+}
+
+/** What the lines of the trace contain that explain a finding. */
+function textAbout(subject: string): string {
+  const [order] = (values.operator && /^o\d/.exec(subject)) || [];
+  if (order) return `${OPERATOR_STORY} ${order}`;
+  return values.deploys ? storyOf(subject) : subject;
 }
 
 function tellCluster(seed: number, report: Omit<Report, "plan">): void {

@@ -4,6 +4,7 @@ import { runCluster } from "./cluster/run-cluster.ts";
 import { runDeploys } from "./deploys/run-deploys.ts";
 import { runFleet } from "./fleet/run-fleet.ts";
 import { runHooks } from "./hooks/run-hooks.ts";
+import { runOperator } from "./operator/run-operator.ts";
 import { findingText } from "./oracle/finding.ts";
 import { runReplace } from "./replace/run-replace.ts";
 import { runRequests } from "./requests/run-requests.ts";
@@ -31,6 +32,8 @@ export interface SeedsTask extends WorldOptions {
   readonly replace?: boolean;
   /** Run workflows whose code changes instead. */
   readonly deploys?: boolean;
+  /** Run an operator who ends tasks without their undos instead. */
+  readonly operator?: boolean;
   /** Run clusters of many workers instead. */
   readonly cluster?: boolean;
   /** Give all processes of the usual plans a codec. */
@@ -48,6 +51,7 @@ export function otherWorld(
   if (modes.cluster) return runCluster;
   if (modes.replace) return runReplace;
   if (modes.deploys) return runDeploys;
+  if (modes.operator) return runOperator;
   if (modes.fleet) return runFleet;
   if (modes.hooks) return runHooks;
   return modes.requests ? runRequests : undefined;

@@ -8,6 +8,7 @@ import type {
   ReplaceInvariant,
   RequestInvariant,
   SagaInvariant,
+  TerminateInvariant,
 } from "../../sim/oracle/finding.ts";
 import { Oracle } from "../../sim/oracle/oracle.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
@@ -181,6 +182,7 @@ type CommonInvariant = Exclude<
   | OperatorInvariant
   | SagaInvariant
   | DeployInvariant
+  | TerminateInvariant
   | RequestInvariant
   | ClusterInvariant
   | ReplaceInvariant

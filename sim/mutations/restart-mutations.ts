@@ -99,9 +99,9 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: BEGIN_RUN,
-        find: "  const hasOpenSteps =",
-        replace: `  for (let n = 0; n < 20 && (await openSteps(store, id, since, 1))[0]; n += 1) await clock.sleep(100);
-  const hasOpenSteps =`,
+        find: "  const { hasOpenSteps,",
+        replace: `  for (let n = 0; n < 20 && (await leftBelow(store, clock, task)).hasOpenSteps; n += 1) await clock.sleep(100);
+  const { hasOpenSteps,`,
       },
     ],
     caughtBy: ["R2"],

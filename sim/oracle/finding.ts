@@ -60,6 +60,7 @@ export type Invariant =
   | RequestInvariant
   | HookInvariant
   | DeployInvariant
+  | TerminateInvariant
   | ReplaceInvariant
   | ClusterInvariant
   | RestoreInvariant
@@ -86,6 +87,9 @@ export type HookInvariant = `H${1 | 2 | 3 | 4 | 5}`;
 
 /** The same in `sim/deploys`. */
 export type DeployInvariant = `D${1 | 2 | 3 | 4 | 5 | 6}`;
+
+/** The same in `sim/operator`. */
+export type TerminateInvariant = `O${1 | 2 | 3 | 4 | 5 | 6 | 7}`;
 
 /** A violation of an invariant. */
 export interface Finding {

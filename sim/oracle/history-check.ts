@@ -269,7 +269,9 @@ export class HistoryCheck {
     const hasFailed = task.spec?.parent
       ? isFinal(from) && from !== "succeeded"
       : from === "failed" || isInterrupted;
-    const isResolved = hasFailed && next.state === "succeeded" && !!next.resolved;
+    const queue = before?.queue ?? task.spec?.queue ?? "";
+    const waitsPaused = (from === "pending" || from === "scheduled") && this.#paused.has(queue);
+    const isResolved = (hasFailed || waitsPaused) && next.state === "succeeded" && !!next.resolved;
     // Only a task that waits for a step can be taken together with the end of that step.
     const isEarly = from === "scheduled" && next.state === "running" && !before?.asleep;
     if (isEarly || !(isResolved || mayFollow(from, next.state))) {

@@ -16,7 +16,7 @@ test("no undo: a running undo is told to stop, also after a cancel that let it g
   };
   const order = defineTask({
     name: "order",
-    run: (_, ctx) =>
+    run: (_: null, ctx) =>
       ctx.race({
         slow: () => ctx.step("book", () => {}, { undo }).then(() => ctx.sleep("long", "1h")),
         fast: () => ctx.sleep("short", "1s"),
@@ -48,7 +48,7 @@ async function markedAboveHook(world: World, steps: number) {
   });
   const top = defineTask({
     name: "top",
-    async run(_, ctx) {
+    async run(_: null, ctx) {
       for (let step = 0; step < steps; step += 1) await ctx.step(`s${step}`, () => {});
       await ctx.run(failing).catch(() => {});
       await ctx.sleep("night", "1h");
