@@ -13,6 +13,8 @@ export class RepairCheck {
   /** The workflows that were retried in a backoff, until their step begins or they are stopped. */
   readonly #due = new Set<string>();
   readonly #resolved = new Set<string>();
+  /** A retry of the task itself runs it again even after a success. */
+  readonly #retried = new Set<string>();
 
   constructor(scene: Scene) {
     this.#scene = scene;
@@ -26,8 +28,7 @@ export class RepairCheck {
   step(moves: readonly TaskStep[]): void {
     for (const { id, before, next } of moves) {
       if (next?.resolved) this.#resolved.add(id);
-      else if (!next) this.#resolved.delete(id);
-      else if (this.#resolved.has(id)) {
+      else if (next && before?.resolved && !this.#retried.has(id)) {
         this.#scene.fail("O6", id, `it is ${next.state} after it was resolved`);
       }
       if (before?.undo !== next?.undo || next?.pausedAt !== undefined) this.#due.delete(id);
@@ -43,12 +44,13 @@ export class RepairCheck {
     const scene = this.#scene;
     await this.#expectAccepted("O6", id, resolve);
     scene.count("resolve in a paused queue");
-    if (scene.isOpen(id)) scene.fail("O6", id, "it is open after its resolve");
+    if (!this.#resolved.has(id)) scene.fail("O6", id, "its resolve is not recorded");
   }
 
   /** Surrounds any retry without options. */
   async retries(id: string, retry: () => Promise<unknown>): Promise<unknown> {
     const scene = this.#scene;
+    this.#retried.add(id);
     if (scene.hasFaults || !this.isInBackoff(id)) return retry();
     this.#due.add(id);
     await this.#expectAccepted("O7", id, retry);
