@@ -1,10 +1,13 @@
 /** `cancelMany` with `undo: false`. */
+
+import { holdsSuccessor } from "../broker/moves/release-successor.ts";
 import type { Store } from "../store/store.ts";
 import type { CancelOptions } from "../task/define/control.ts";
 import { requireNoUndoSupport } from "../task/processes/older-release.ts";
 import type { ManyOptions, ManyReport } from "../task/query/act-on-many.ts";
 import { requireFilter, selectionOf, type TaskFilter } from "../task/query/filter.ts";
-import { leftoverTasks } from "../task/read/leftover-tasks.ts";
+import { readOutline } from "../task/read/outline.ts";
+import { tasksBelow } from "../task/read/steps-of.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
 import { hasSteps } from "../task/records/current.ts";
@@ -51,11 +54,22 @@ export async function terminateMany(
 }
 
 function mayRunCode(task: StoredTask, { state }: TaskView): boolean {
-  return !isFinal(state) || hasSteps(task.state);
+  return !isFinal(state) || hasSteps(task.state) || task.spec.replace !== undefined;
 }
 
 async function hasOpenWork({ id, state }: TaskView, store: Store): Promise<boolean> {
   if (!isFinal(state)) return true;
-  for await (const _ of leftoverTasks(store, id)) return true;
+  const ended = await readOutline(store, id);
+  if (!ended) return false;
+  if (await holdsSuccessor(store, ended.spec)) return true;
+  for await (const { task } of tasksBelow(store, id, { since: ended.stateRevision })) {
+    if (isOpen(task)) return true;
+    for (const hook of task.state?.hooks ?? [])
+      if (isOpen(await readOutline(store, hook))) return true;
+  }
   return false;
+}
+
+function isOpen(task: StoredTask | undefined): boolean {
+  return task !== undefined && !(task.state && isFinal(task.state.state));
 }

@@ -191,7 +191,8 @@ export class TaskEditor implements TaskControl {
       const changed = await this.#withNewInput(task, edit, "edit");
       const now = this.#runtime.clock.now();
       const edited = editPart(task, changed, now, hasRun);
-      const endsBackoff = task.state?.asleep?.failing && (edit.dueAt ?? Infinity) <= now;
+      const hasBackoff = task.state?.asleep?.failing || task.spec.chunk;
+      const endsBackoff = hasBackoff && (edit.dueAt ?? Infinity) <= now;
       const part = endsBackoff ? await withStepsDue(this.#store, task, edited, now) : edited;
       return { part: await holdingPermits(this.#store, task, part), answer: undefined };
     };

@@ -68,12 +68,13 @@ export function activitiesOf(chatId: string): ChatActivity[] {
 /** The activity of the `Chat` that sends these messages. `own` is the one that a transport has. */
 export function senderOf(
   chatId: string,
+  { api }: DurableChatOptions,
   messages: readonly { readonly parts: readonly object[] }[],
   own: ChatActivity | undefined,
 ): ChatActivity | undefined {
   const last = messages.at(-1);
   if (own?.follower || !last) return own;
-  const all = activitiesOf(chatId);
+  const all = activitiesOf(chatId).filter(({ options }) => pathOf(options.api) === pathOf(api));
   const unfollowed = all.filter(({ follower }) => !follower);
   return (
     all.find(({ follower }) => follower?.shows(last)) ??
@@ -82,4 +83,9 @@ export function senderOf(
     // A chat that has only resumed its turn has sent nothing yet.
     unfollowed.find(({ lastView }) => lastView?.calls.isAnyIn(last.parts))
   );
+}
+
+/** A component may put its state into the query. */
+function pathOf(api: string): string | undefined {
+  return api.split("?")[0];
 }

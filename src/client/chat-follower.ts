@@ -84,6 +84,8 @@ export class ChatFollower {
       return current;
     };
     this.#chat.setMessages?.(read as never);
+    // A page's own `setMessages` may take only lists.
+    if ((this.#chat.messages as unknown) === read) this.#chat.setMessages?.(messages as never);
     return messages.includes(message);
   }
 

@@ -26,10 +26,24 @@ export async function releaseSuccessor(
   since: Revision,
 ): Promise<void> {
   const current = new StoreSince(store, since);
+  for (const range of rangesOf(spec)) await releaseIn(current, spec.id, range);
+}
+
+/** Whether {@link releaseSuccessor} has something to do for a task that has ended. */
+export async function holdsSuccessor(store: Store, spec: SpecRecord): Promise<boolean> {
+  for (const range of rangesOf(spec)) {
+    for await (const parts of releasesIn(store, spec.id, range)) if (parts.length > 0) return true;
+  }
+  return false;
+}
+
+function rangesOf(spec: SpecRecord): KeyRange[] {
   const limit = spec.replace && limitOnceMore(spec);
-  if (limit) await releaseIn(current, spec.id, permitRange(limit));
   const claim = awaitingClaim(spec);
-  if (claim) await releaseIn(current, spec.id, prefixRange(zombiesPrefix(claim)));
+  return [
+    ...(limit ? [permitRange(limit)] : []),
+    ...(claim ? [prefixRange(zombiesPrefix(claim))] : []),
+  ];
 }
 
 /** The same for a task that is gone, whose key is unknown. Returns whether it had left anything. */
@@ -39,6 +53,18 @@ export function releaseSuccessorOfGone(store: Store, id: string): Promise<boolea
 
 async function releaseIn(store: Store, id: string, range: KeyRange): Promise<boolean> {
   let hasFound = false;
+  for await (const parts of releasesIn(store, id, range)) {
+    await commitEach(store, parts);
+    hasFound ||= parts.length > 0;
+  }
+  return hasFound;
+}
+
+async function* releasesIn(
+  store: Store,
+  id: string,
+  range: KeyRange,
+): AsyncGenerator<Part[], void> {
   for await (const { entries } of pagesOf(store, range)) {
     const parts: Part[] = [];
     for (const entry of entries) {
@@ -46,10 +72,8 @@ async function releaseIn(store: Store, id: string, range: KeyRange): Promise<boo
       const part = isMark ? markPart(entry, id) : await permitPart(store, entry, id);
       if (part) parts.push(part);
     }
-    await commitEach(store, parts);
-    hasFound ||= parts.length > 0;
+    yield parts;
   }
-  return hasFound;
 }
 
 function markPart(mark: Entry, id: string): Part | undefined {

@@ -18,6 +18,7 @@ import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, generationOf, isUndoing, waitOf } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { ownKey } from "../../task/steps/forgotten-steps.ts";
+import { chunkKey } from "../../task/steps/step-record.ts";
 import { cancelsSteps } from "../../task/steps/undo.ts";
 import { holdingPermits } from "../limits/held-permits.ts";
 import { type Edit, editPart, editText } from "../moves/edit.ts";
@@ -100,6 +101,12 @@ export async function withStepsDue(
   now: number,
 ): Promise<Part> {
   const steps = await stepsInBackoff(store, task, now);
+  // The backoffs of a chunk's inputs are in its record's result, which may be encrypted. Its worker
+  // ends them when it finds `until` beside that.
+  if (task.spec.chunk && isInBackoff(task, now)) {
+    const all = await readNamedSteps(store, task);
+    steps.push(...all.filter(({ key }) => key === chunkKey(task.spec)));
+  }
   const due = steps.map(({ key, record }) => recordWrite(task.id, key, { ...record, until: now }));
   while (due.length > RECORDS_MAX) {
     await store.commit([{ guards: taskAsRead(task), writes: due.splice(0, RECORDS_MAX) }]);

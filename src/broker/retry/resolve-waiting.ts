@@ -209,8 +209,8 @@ function requireNoChunk({ id, spec }: StoredTask): void {
   );
 }
 
-function stepError({ id }: StoredTask, name: string, why: string): InvalidOptionsError {
-  return new InvalidOptionsError(
+function stepError({ id }: StoredTask, name: string, why: string): TaskNotEndedError {
+  return new TaskNotEndedError(
     `step: The step ${shown(name)} of task ${id} ${why}, so nothing was changed. To see the ` +
       `steps: etask tasks tree ${id}`,
   );

@@ -18,6 +18,8 @@ import { type OpenUndo, openUndos } from "../steps/kinds/turn-undos.ts";
 const ANSWER_PATIENCE_MS = 3_000;
 /** Longer, because the failure of the app's own undo needs a person. */
 const UNDO_PATIENCE_MS = 30_000;
+/** A replay that takes longer is abandoned. It may wait a minute for a branch's I/O. */
+const HANG_MS = 90_000;
 const DELAY_MS_MIN = 1_000;
 
 const NOT_REACHED: TaskFailure = {
@@ -35,10 +37,13 @@ export async function replayTurn(
   if (undos.areGiven) return undefined;
   const missing = () => openUndos(flow).filter(({ key }) => undos.awaits(key));
   const needsOwnUndo = () => missing().some(({ savesAnswer }) => !savesAnswer);
-  const thrown = await undos.replayed(call()).then(
-    () => undefined,
-    (error: unknown) => ({ error }),
+  const replayed = undos.replayed(call()).then(
+    () => ({ thrown: undefined }),
+    (error: unknown) => ({ thrown: { error } }),
   );
+  const end = await within(replayed, { ms: HANG_MS, clock: host.runtime.clock });
+  if (!end) undos.endReplay();
+  const thrown = end?.thrown;
   if (thrown && host.aborted) return judge(thrown.error);
   // Other branches may go on, but the replay would wait up to a minute for one that has ended.
   const bound = { ms: ANSWER_PATIENCE_MS, clock: host.runtime.clock };
@@ -47,11 +52,20 @@ export async function replayTurn(
   undos.endReplay();
   const mayRecover = thrown ? !hintsOf(thrown.error).final : needsOwnUndo();
   const patienceMs = needsOwnUndo() ? UNDO_PATIENCE_MS : ANSWER_PATIENCE_MS;
-  const later = mayRecover && (await replayLater(flow, missing(), patienceMs));
+  const later = end && mayRecover && (await replayLater(flow, missing(), patienceMs));
   if (later) return later;
   const failure = thrown ? failureOf(thrown.error) : NOT_REACHED;
   for (const undo of missing()) if (undo.savesAnswer) await giveUp(flow, undo, failure);
   return undefined;
+}
+
+/** Gives up the failed undos of a stopped turn if all only save answers. True if it did. */
+export async function giveUpFailedSaves(flow: Workflow): Promise<boolean> {
+  const failed = openUndos(flow);
+  const areSaves = failed.length > 0 && failed.every(({ savesAnswer }) => savesAnswer);
+  if (!areSaves || !flow.host.spec.ending?.cancel) return false;
+  for (const undo of failed) await giveUp(flow, undo, undo.record.error ?? NOT_REACHED);
+  return true;
 }
 
 /** The snooze before another replay. The first missed undo records when the replays began. */

@@ -15,7 +15,7 @@ import { pauseAfter } from "../steps/engine/pause.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import { checkAgainMs } from "../steps/kinds/function.ts";
 import { endsWithoutPause } from "../steps/kinds/turn-undos.ts";
-import { replayTurn } from "./turn-replay.ts";
+import { giveUpFailedSaves, replayTurn } from "./turn-replay.ts";
 
 /** Whether the functions that still run should record their results before this outcome. */
 export function needsResults(state: StateRecord, outcome: Outcome): boolean {
@@ -47,7 +47,8 @@ export async function undoAttempt(
   try {
     await undos.all();
   } catch (failed) {
-    return { kind: "failed", error: failureOf(failed), reason: "error" };
+    const isGivenUp = await giveUpFailedSaves(flow);
+    if (!isGivenUp) return { kind: "failed", error: failureOf(failed), reason: "error" };
   }
   const below = await failedBelow(journal, attempt.fence);
   if (below) return { kind: "failed", error: below, reason: "error" };

@@ -87,6 +87,21 @@ describe("a turn whose only undo saves its answer", () => {
     expect(JSON.stringify(await turn.t.app.tasks.why("turn"))).toContain("answers not saved");
   });
 
+  test("ends with a warning if its save keeps throwing", async () => {
+    await using turn = await startTurn({ options: { save: gone } });
+    expect((await turn.after("cancel", 600_000))?.state).toBe("cancelled");
+    expect(turn.warned).toHaveBeenCalledOnce();
+  });
+
+  test("ends with a warning if its replay hangs", async () => {
+    await using turn = await startTurn();
+    turn.code.handler = () => new Promise(() => {});
+    await turn.t.app.tasks.cancel("turn");
+    await turn.t.clock.advance("2m");
+    expect((await turn.t.app.tasks.get("turn"))?.state).toBe("cancelled");
+    expect(turn.warned).toHaveBeenCalledOnce();
+  });
+
   test("ends if its schema refuses the input, and saves again after a retry", async () => {
     await using turn = await startTurn({ options: { as: "résumé" } });
     turn.code.acceptsInput = false;

@@ -209,3 +209,22 @@ test("retry: it names the backoff that a running handler holds", async () => {
   await expect(tasks.retry("w")).rejects.toThrow('The backoff of "send" cannot be ended');
   finish();
 });
+
+test("retry: the inputs of a chunk leave their backoff, too", async () => {
+  await using world = createWorld();
+  let isDown = true;
+  const run = (n: number) => (isDown ? Promise.reject(new Error("down")) : n);
+  const pick = defineTask({ name: "pick", retry, run });
+  const order = defineTask({
+    name: "order",
+    run: (_: undefined, ctx) => ctx.map(pick, [1, 2, 3], { chunk: 2 }),
+  });
+  const app = await world.app([pick, order]);
+  await world.drive(app.createWorker().start());
+  const handle = await order.delay(undefined);
+  await world.clock.advance("20s");
+  isDown = false;
+  await world.drive(handle.retry());
+  await world.clock.advance("5s");
+  expect(await handle.state()).toMatchObject({ state: "succeeded", result: [1, 2, 3] });
+});

@@ -172,3 +172,30 @@ test("beside a Beat of 0.6.0, cancelMany and its dry run are refused, and nothin
   }
   expect(await t.unfinished()).toEqual(["a", "a/ship"]);
 });
+
+test("cancelMany: it ends the hook and the successor's wait below an ended workflow", async () => {
+  await using world = createWorld();
+  const ran: unknown[] = [];
+  const upload = defineTask({
+    name: "upload",
+    timeout: "1s",
+    run: (version: number) => (version === 1 ? world.clock.sleep(60_000) : ran.push(version)),
+    async onFailed(_, ctx) {
+      await ctx.sleep("later", "30s");
+      ran.push("hook");
+    },
+  });
+  const deploy = defineTask({
+    name: "deploy",
+    unique: { key: "main", replace: "always" },
+    run: (version: number, ctx) => ctx.run(upload, version),
+  });
+  const app = await world.app([upload, deploy]);
+  await world.drive(app.createWorker().start());
+  await deploy.delay(1, { id: "old" });
+  await world.clock.advance("20s");
+  await world.drive(deploy.delay(2));
+  await world.drive(app.tasks.cancelMany({ name: "deploy", prefix: "old" }, NO_UNDO));
+  await world.clock.advance("30s");
+  expect(ran).toEqual([2]);
+});

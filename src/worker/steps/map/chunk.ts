@@ -214,7 +214,9 @@ class ChunkMemory {
     if (isOld || !before) return;
     if (before.tries > 0) this.#later.set(this.#next, { tries: before.tries, until: 0 });
     for (const [index, later] of Object.entries(before.later ?? {})) {
-      this.#later.set(Number(index), later);
+      // A manual retry ends the backoffs with this field (`broker/retry/backoffs.ts`).
+      const isDue = record.until !== undefined && later.tries > 0;
+      this.#later.set(Number(index), isDue ? { ...later, until: 0 } : later);
     }
   }
 
