@@ -59,6 +59,13 @@ export class Call {
     this.end = { by, point: this.#point };
   }
 
+  /** Whether one of its branches waits in a sleep. */
+  isSleeping(): boolean {
+    return [...this.requests].some(
+      ([name, { statement }]) => statement.is === "sleep" && !this.#point.has(name),
+    );
+  }
+
   /** The recorded work that it has not requested. */
   unrequested(): Recorded[] {
     return this.#ignored().filter(({ statement }) => "effect" in statement);

@@ -41,11 +41,12 @@ export class DeployCheck {
   }
 
   /**
-   * Whether a lenient workflow has run the work of both versions, and is paused for an undo. Then
-   * neither version may get to all of its undos.
+   * Whether a workflow has run work of both versions, so that neither fits. A lenient one does so
+   * by going on, and then lacks undos. A strict one may, while a branch waits in an added sleep.
    */
   needsBothVersions(id: string): boolean {
     const order = this.#orders.get(id);
+    if (order?.lackingWork.size === 2 && order.hasWorkedBesideSleep) return true;
     if (!order?.hasGoneOn || order.pausedBy === undefined) return false;
     return undoes(this.history.tasks.get(id)?.state) && order.owedUndos().length > 0;
   }
@@ -71,6 +72,7 @@ export class DeployCheck {
     if (order.call !== call) return;
     if (order.succeeded.has(name)) this.fail("D4", call.id, `${name} runs after its success`);
     if (call.history.has(name)) return;
+    order.hasWorkedBesideSleep ||= call.isSleeping() && call.unrequested().length > 0;
     this.#goesOn(call, (call.requests.get(name) as Request).point, `starts ${name}`);
   }
 
@@ -213,6 +215,8 @@ export class DeployCheck {
   #paused(call: Call, hasDiverged: boolean, isUndoing: boolean): void {
     const reason = hasDiverged ? this.#reasonToDiverge(call, isUndoing) : "a throw";
     const isOwn = [...call.history.values()].every(({ version }) => version === call.version);
+    const lacksWork = call.unrequested().some(({ version }) => version !== call.version);
+    if (hasDiverged && lacksWork) this.#order(call.id).lackingWork.add(call.version);
     if (isOwn) this.fail("D1", call.id, `version ${call.version} pauses on its own history`);
     else if (reason) this.#count(`pause for ${reason}`);
     else this.fail("D1", call.id, `version ${call.version} pauses without a reason`);

@@ -18,6 +18,10 @@ export class Order {
   pausedBy: Version | undefined;
   /** It has started new work although it had diverged, as only a lenient workflow may. */
   hasGoneOn = false;
+  /** It has started work while a branch slept, and recorded work was unrequested. */
+  hasWorkedBesideSleep = false;
+  /** The versions that have paused it, and lack work of the other one. */
+  readonly lackingWork: Set<Version> = new Set();
   isWarned = false;
   isCancelled = false;
 
