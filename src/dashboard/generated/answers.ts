@@ -356,7 +356,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "reason": {"type":"string"},
       "by": {"type":"string"},
       "at": {"type":"string","format":"date-time"},
-      "forced": {"type":"boolean"}
+      "forced": {"type":"boolean"},
+      "undo": {"type":"boolean"}
     },
     "required": ["at","forced"]
   },
