@@ -42,7 +42,7 @@ import {
   type StoredStep,
 } from "../task/steps/step-record.ts";
 import { type TryView, tryViews } from "../task/steps/step-tries.ts";
-import { hasSkippedUndos, hasUndoBegun, isUndoOwed, undosIn } from "../task/steps/undo.ts";
+import { hasSkippedUndos, isUndoInDoubt, isUndoOwed, undosIn } from "../task/steps/undo.ts";
 
 /** Most tasks that are read; of a larger workflow only the first ones are shown. */
 const TASKS_MAX = 20_000;
@@ -321,9 +321,10 @@ function undoViews({ stored: { spec, state }, marked = new Map(), steps }: Node)
     .sort((one, other) => rank(one) - rank(other))
     .map((stored) => {
       const { name: undoes = "", done, result } = stored.record;
-      const error = hasUndoBegun(stored.record) ? IN_DOUBT : SKIPPED;
+      const isInDoubt = isUndoInDoubt(stored.record, state);
+      const error = isInDoubt ? IN_DOUBT : SKIPPED;
       const open = state && isSkipped ? { done: 1, at: state.at, error } : { since: lastAt };
-      const more = done ? result === "cut-off" && { error: CUT_OFF } : open;
+      const more = done && !isInDoubt ? result === "cut-off" && { error: CUT_OFF } : open;
       const record = { ...stored.record, name: `undo of ${undoes}`, ...more };
       return { ...stepOf(undoes, { ...stored, record }, []), instead: undefined, undoes };
     });

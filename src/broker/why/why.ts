@@ -28,7 +28,13 @@ import {
   readRaces,
   type StepRecord,
 } from "../../task/steps/step-record.ts";
-import { hasSkippedUndos, hasUndoBegun, isUndoOwed, undosIn } from "../../task/steps/undo.ts";
+import {
+  hasSkippedUndos,
+  hasUndoBegun,
+  isUndoInDoubt,
+  isUndoOwed,
+  undosIn,
+} from "../../task/steps/undo.ts";
 import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { because, type See, type TaskWhy, template, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
@@ -188,7 +194,7 @@ async function whyUndo(
   const open = isSkipped
     ? [
         ...list("Undos that did not run", (undo) => !undo.done && !hasUndoBegun(undo)),
-        ...list("Undos in doubt, so check manually", (undo) => !undo.done && hasUndoBegun(undo)),
+        ...list("Undos in doubt, so check manually", (undo) => isUndoInDoubt(undo, state)),
       ]
     : list("Not undone yet", ({ done }) => !done);
   const cause = spec.ending?.cancel ? "was cancelled" : "has failed";
@@ -197,7 +203,7 @@ async function whyUndo(
     ...list("Undone", ({ result, failure }) => result === "undone" && !failure),
     ...list("Partial answers not saved", ({ result, failure }) => result === "undone" && failure),
     ...open,
-    ...list("Could not be undone", ({ error }) => error),
+    ...list("Could not be undone", (undo) => undo.error && !isUndoInDoubt(undo, state)),
     ...list("Stopped without a result, so check manually", ({ result }) => result === "cut-off"),
   ].join(". ");
   return text === "" ? [] : [because("undo", text, `etask tasks tree ${id}`)];

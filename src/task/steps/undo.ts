@@ -1,6 +1,6 @@
 /** What a task stores about the undo of its steps (rule 11). */
 
-import { isDeferred, isUndoing } from "../records/current.ts";
+import { generationOf, isDeferred, isUndoing } from "../records/current.ts";
 import { isFinal } from "../records/state.ts";
 import type { StateRecord } from "../records/state-record.ts";
 import { isUndoKey, stepOfRecord } from "./forgotten-steps.ts";
@@ -36,6 +36,15 @@ export function hasUndoBegun({ begun, tries, error }: StepRecord): boolean {
 /** Whether a task has ended by a cancel without undos. */
 export function hasSkippedUndos(state: StateRecord | undefined): boolean {
   return state?.state === "cancelled" && state.cancel?.undo === false;
+}
+
+/**
+ * Whether a cancel without undos may have interrupted this one. A failed undo keeps its record
+ * while a manual retry runs it again.
+ */
+export function isUndoInDoubt(undo: StepRecord, state: StateRecord | undefined): boolean {
+  const isRetried = undo.error !== undefined && generationOf(undo) < generationOf(state);
+  return hasSkippedUndos(state) && (undo.done ? isRetried : hasUndoBegun(undo));
 }
 
 /** Whether an open undo had something to do, given the record of its step. */

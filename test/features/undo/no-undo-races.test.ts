@@ -34,6 +34,34 @@ test("no undo: a running undo is told to stop, also after a cancel that let it g
   expect(signals.map(({ aborted }) => aborted)).toEqual([true, true]);
 });
 
+test("no undo: a failed undo that is interrupted in its retry is in doubt", async () => {
+  await using world = createWorld();
+  let calls = 0;
+  const undo = async () => {
+    calls += 1;
+    if (calls === 1) throw new FinalError("The bank refuses.");
+    await world.clock.sleep(5_000);
+  };
+  const order = defineTask({
+    name: "order",
+    async run(_: null, ctx) {
+      await ctx.step("charge", () => {}, { undo });
+      throw new FinalError("Sold out.");
+    },
+  });
+  const app = await world.app([order]);
+  await world.drive(app.createWorker().start());
+  const handle = await order.delay(null);
+  await world.drive(handle.settle());
+  await world.drive(handle.retry());
+  await world.until(() => calls === 2);
+  await world.drive(handle.cancel({ undo: false }));
+  const tree = await app.tasks.tree(handle.id);
+  expect(tree?.steps.find(({ undoes }) => undoes)?.error?.name).toBe("UndoInDoubt");
+  const { reasons } = await world.drive(app.tasks.why(handle.id));
+  expect(reasons.map(({ text }) => text)).toContain("Undos in doubt, so check manually: charge");
+});
+
 /** The caller has died after marking `top`. The hook of a child waits in a paused queue. */
 async function markedAboveHook(world: World, steps: number) {
   const ran: string[] = [];
