@@ -70,7 +70,7 @@ const ADVICE: Readonly<Record<LeftReason, (id: string) => LeftAdvice>> = {
   ],
   "key-missing": (id) => [
     "Its undos wait for a key. Restore the key. Or give up all its remaining undos, also those " +
-      "of steps with other tags:",
+      "of steps with other tags. With --no-undo it ends as cancelled; to let it fail instead:",
     `etask tasks cancel ${id} --grace 0`,
   ],
   caller: () => [

@@ -246,9 +246,10 @@ function aboutInterruptedUndos({ run, forgets }: StepsDecision, path: readonly s
   );
   return inDoubt.map(([key]) => {
     const name = quotedNames(namesInPlan(run, [key], path));
+    const from = shellOption("--from", path[0] ?? nameInPlan(run, key));
     const check = forgets.has(key)
       ? "The retry repeats that step, so check that it was undone."
-      : "The retry keeps that step. If it was undone, retry from it.";
+      : `The retry keeps that step. If it was undone, check the plan of a retry with ${from}.`;
     return `The undo of ${name} is in doubt: it had begun when the task was cancelled. ${check}`;
   });
 }

@@ -21,20 +21,7 @@ import { viewOf } from "../../task/read/view.ts";
 import { currentState, hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { stoppedBy } from "../../task/steps/above.ts";
-import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
-import {
-  readJournal,
-  readPassed,
-  readRaces,
-  type StepRecord,
-} from "../../task/steps/step-record.ts";
-import {
-  hasSkippedUndos,
-  hasUndoBegun,
-  isUndoInDoubt,
-  isUndoOwed,
-  undosIn,
-} from "../../task/steps/undo.ts";
+import { readPassed } from "../../task/steps/step-record.ts";
 import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { because, type See, type TaskWhy, template, type WhyReason } from "./reason.ts";
 import { whyAtNode } from "./why-at-node.ts";
@@ -44,6 +31,7 @@ import { whyOpenWaits } from "./why-open-waits.ts";
 import { withRetryAdvice } from "./why-retry.ts";
 import { whyRunning } from "./why-running.ts";
 import { whyScheduled } from "./why-scheduled.ts";
+import { whyUndo } from "./why-undo.ts";
 import { whyUndoBlocked } from "./why-undo-blocked.ts";
 import { whyUnread } from "./why-unread.ts";
 import { whyWaiting } from "./why-waiting.ts";
@@ -171,42 +159,6 @@ async function whyPassed(store: Store, { id, state }: StoredTask): Promise<reado
     `Its handler no longer requests these recorded steps: ${firstFew(renamed, 5)}. A ` +
     "renamed step runs twice";
   return [because("steps-passed-by", text, `etask tasks tree ${id}`)];
-}
-
-/** What has been undone of a workflow that is ending, or has ended, and what has not. */
-async function whyUndo(
-  store: Store,
-  { id, spec, state }: StoredTask,
-): Promise<readonly WhyReason[]> {
-  const isSkipped = hasSkippedUndos(state) && Boolean(state?.undo);
-  if (!state || !(spec.ending || isSkipped)) return [];
-  const undos = undosIn((await readRaces(store, id)).steps);
-  takeForgotten(spec, undos);
-  for (const [key, { record }] of isSkipped ? (await readJournal(store, id)).steps : []) {
-    const undo = undos.get(key)?.record;
-    if (undo && !undo.done && !isUndoOwed(undo, record)) undos.delete(key);
-  }
-  const list = (label: string, matches: (record: StepRecord) => unknown) => {
-    const records = [...undos.values()].map(({ record }) => record).filter(matches);
-    const names = records.map(({ name = "" }) => name);
-    return names.length > 0 ? [`${label}: ${firstFew(names, 5)}`] : [];
-  };
-  const open = isSkipped
-    ? [
-        ...list("Undos that did not run", (undo) => !undo.done && !hasUndoBegun(undo)),
-        ...list("Undos in doubt, so check manually", (undo) => isUndoInDoubt(undo, state)),
-      ]
-    : list("Not undone yet", ({ done }) => !done);
-  const cause = spec.ending?.cancel ? "was cancelled" : "has failed";
-  const text = [
-    ...(isFinal(state.state) ? [] : [`It ${cause}, and ends once its steps are undone`]),
-    ...list("Undone", ({ result, failure }) => result === "undone" && !failure),
-    ...list("Partial answers not saved", ({ result, failure }) => result === "undone" && failure),
-    ...open,
-    ...list("Could not be undone", (undo) => undo.error && !isUndoInDoubt(undo, state)),
-    ...list("Stopped without a result, so check manually", ({ result }) => result === "cut-off"),
-  ].join(". ");
-  return text === "" ? [] : [because("undo", text, `etask tasks tree ${id}`)];
 }
 
 /** How to record the result of interrupted work, if that has failed the task. */

@@ -119,6 +119,8 @@ test("no undo: nothing starts below the task, and its parent sees a cancelled st
   expect(await tree.states()).toEqual(["failed", "cancelled", "cancelled"]);
   expect((await tree.app.tasks.get("top"))?.error?.cause?.code).toBe("TASK_CANCELLED");
   expect(tree.ran).toEqual(["undo 1"]);
+  const why = await tree.world.drive(tree.app.tasks.why("top/level"));
+  expect(JSON.stringify(why)).toContain("Child workflows that were not undone: top/level/level");
 });
 
 test.each(["the Beat", "a worker"])("no undo: %s goes on for a caller that died", async (who) => {

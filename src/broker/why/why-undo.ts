@@ -1,0 +1,68 @@
+/** Explains which steps of a workflow were undone, and which were not. */
+import { firstFew } from "../../base/text/first-few.ts";
+import type { Store } from "../../store/store.ts";
+import { tasksBelow } from "../../task/read/steps-of.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { hasSteps } from "../../task/records/current.ts";
+import { isFinal } from "../../task/records/state.ts";
+import { takeForgotten } from "../../task/steps/forgotten-steps.ts";
+import { readJournal, readRaces, type StepRecord } from "../../task/steps/step-record.ts";
+import {
+  hasSkippedUndos,
+  hasUndoBegun,
+  isUndoInDoubt,
+  isUndoOwed,
+  undosIn,
+} from "../../task/steps/undo.ts";
+import { because, type WhyReason } from "./reason.ts";
+
+/** Most tasks below a workflow that are searched for skipped undos. */
+const BELOW_MAX = 1_000;
+
+/** What has been undone of a workflow that is ending, or has ended, and what has not. */
+export async function whyUndo(
+  store: Store,
+  { id, spec, state }: StoredTask,
+): Promise<readonly WhyReason[]> {
+  const isSkipped = hasSkippedUndos(state) && hasSteps(state);
+  if (!state || !(spec.ending || isSkipped)) return [];
+  const undos = undosIn((await readRaces(store, id)).steps);
+  takeForgotten(spec, undos);
+  for (const [key, { record }] of isSkipped ? (await readJournal(store, id)).steps : []) {
+    const undo = undos.get(key)?.record;
+    if (undo && !undo.done && !isUndoOwed(undo, record)) undos.delete(key);
+  }
+  const list = (label: string, matches: (record: StepRecord) => unknown) => {
+    const records = [...undos.values()].map(({ record }) => record).filter(matches);
+    const names = records.map(({ name = "" }) => name);
+    return names.length > 0 ? [`${label}: ${firstFew(names, 5)}`] : [];
+  };
+  const open = isSkipped
+    ? [
+        ...list("Undos that did not run", (undo) => !undo.done && !hasUndoBegun(undo)),
+        ...list("Undos in doubt, so check manually", (undo) => isUndoInDoubt(undo, state)),
+      ]
+    : list("Not undone yet", ({ done }) => !done);
+  const cause = spec.ending?.cancel ? "was cancelled" : "has failed";
+  const text = [
+    ...(isFinal(state.state) ? [] : [`It ${cause}, and ends once its steps are undone`]),
+    ...list("Undone", ({ result, failure }) => result === "undone" && !failure),
+    ...list("Partial answers not saved", ({ result, failure }) => result === "undone" && failure),
+    ...open,
+    ...(isSkipped ? await skippedBelow(store, id) : []),
+    ...list("Could not be undone", (undo) => undo.error && !isUndoInDoubt(undo, state)),
+    ...list("Stopped without a result, so check manually", ({ result }) => result === "cut-off"),
+  ].join(". ");
+  return text === "" ? [] : [because("undo", text, `etask tasks tree ${id}`)];
+}
+
+async function skippedBelow(store: Store, id: string): Promise<string[]> {
+  const ids: string[] = [];
+  let read = 0;
+  for await (const { task } of tasksBelow(store, id, {})) {
+    if (hasSkippedUndos(task.state) && task.state?.undo) ids.push(task.id);
+    read += 1;
+    if (read === BELOW_MAX) break;
+  }
+  return ids.length > 0 ? [`Child workflows that were not undone: ${firstFew(ids, 5)}`] : [];
+}
