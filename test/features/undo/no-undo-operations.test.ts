@@ -179,7 +179,8 @@ test("cancelMany: it ends the hook and the successor's wait below an ended workf
   const upload = defineTask({
     name: "upload",
     timeout: "1s",
-    run: (version: number) => (version === 1 ? world.clock.sleep(60_000) : ran.push(version)),
+    run: (version: number): unknown =>
+      version === 1 ? world.clock.sleep(60_000) : ran.push(version),
     async onFailed(_, ctx) {
       await ctx.sleep("later", "30s");
       ran.push("hook");
