@@ -88,7 +88,9 @@ export class Call {
   changedKind(): string | undefined {
     return [...this.requests].find(([name, { statement }]) => {
       const recorded = this.history.get(name);
-      return recorded && !recorded.isOnlyBegun && recorded.statement.is !== statement.is;
+      // A map has no undo.
+      const isKnown = !recorded?.isOnlyBegun || statement.is === "map";
+      return recorded && isKnown && recorded.statement.is !== statement.is;
     })?.[0];
   }
 

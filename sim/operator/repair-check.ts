@@ -11,7 +11,7 @@ const TRIED_MS_MAX = 300;
 export class RepairCheck {
   readonly #scene: Scene;
   /** The workflows that were retried in a backoff, until their step begins or they are stopped. */
-  readonly #due = new Set<string>();
+  readonly #due = new Map<string, object>();
   readonly #resolved = new Set<string>();
   /** A retry of the task itself runs it again even after a success. */
   readonly #retried = new Set<string>();
@@ -52,9 +52,12 @@ export class RepairCheck {
     const scene = this.#scene;
     this.#retried.add(id);
     if (scene.hasFaults || !this.isInBackoff(id)) return retry();
-    this.#due.add(id);
+    const call = {};
+    this.#due.set(id, call);
     await this.#expectAccepted("O7", id, retry);
     return scene.network.scheduler.after(TRIED_MS_MAX, () => {
+      // A later retry has its own time.
+      if (this.#due.get(id) !== call) return;
       if (!this.#due.delete(id) || !this.isInBackoff(id)) return;
       scene.fail("O7", id, "it sleeps again after its retry, and has not tried its step");
     });

@@ -120,7 +120,9 @@ async function finish(scene: Scene, user: Actor, workers: readonly Actor[]): Pro
   for (const id of await settle(scene, () => scene.open(), resume)) {
     scene.fail("I15", scene.ownerOf(id), `${id} does not end`);
   }
-  const remove = () => {
+  const remove = async () => {
+    // A late request may have enqueued or retried a task since.
+    if (scene.open().length > 0) await resume();
     const roots = scene.ids().filter((id) => !scene.history.tasks.get(id)?.spec?.parent);
     // A worker whose watch has fallen silent deletes its signals when it stops.
     const hasOnlySignals = keysOfTasks(scene).every((key) => key.startsWith("signal/"));

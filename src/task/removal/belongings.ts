@@ -80,7 +80,7 @@ export async function readBelongings(
   const marked = marks.map(({ key }) => ownerInKey(key)).filter((owner) => hooked.has(owner));
   const ended = tasks.every(stepEnded) && !(await isAnyMarked(store, marked, since));
   const guards = tasks.filter(mayBeRetried).map(unretried);
-  if (hooked.has(id) && !marked.includes(id)) guards.push(keyAbsent(noUndoKey(id)));
+  if (!keys.includes(noUndoKey(id))) guards.push(keyAbsent(noUndoKey(id)));
   const hasClaim = tasks.some(({ task }) => task.spec.parent?.claim);
   return { ended, hasClaim, keys, guards };
 }

@@ -15,11 +15,11 @@ test("all queues: empty ones make room for new ones, and are found again", async
     const task = await where.delay(undefined, options);
     expect(await t.until(task.result(), "1s")).toBe(options.queue);
   }
-}, 60_000);
+});
 
 test("all queues: a thousand with tasks that nobody can run do not block another", async () => {
   await using t = await testApp({ tasks: [where], worker: { queues: "*" } });
   await t.app.tasks.enqueueMany("unknown", THOUSAND);
   const task = await where.delay(undefined, { queue: "z" });
   expect(await t.until(task.result(), "6s")).toBe("z");
-}, 60_000);
+});

@@ -358,7 +358,11 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     rule: 13,
     bug: "since is true wherever the old code has been",
     edits: [
-      edit("src/worker/steps/kinds/since.ts", "!history.hasPassed(", "true || history.hasPassed("),
+      edit(
+        "src/worker/steps/kinds/since.ts",
+        "if (history.hasPassed(",
+        "return true; if (history.hasPassed(",
+      ),
     ],
     shownBy: { mode: "deploy", seeds: [4, 6] },
   },

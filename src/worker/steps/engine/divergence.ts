@@ -97,6 +97,22 @@ export function kindDiverged(
   return new ReplayDivergedError(message, name, name);
 }
 
+/** An interrupted step has only the record of its undo, which no map or wait can have. */
+export function begunAsOtherKind({
+  engine,
+  name,
+  key,
+  facts,
+}: Step): ReplayDivergedError | undefined {
+  const { kind, of = key } = facts;
+  if (kind === "function" || kind === "task") return undefined;
+  const undo = engine.history.records.get(attachedKey(key, "undo"));
+  if (!undo || undo.record.done) return undefined;
+  const is = STEP_KIND_TEXTS[kind](of);
+  const message = `The step ${name} has begun with an undo but is now ${is}. ${FIX}`;
+  return new ReplayDivergedError(message, name, name);
+}
+
 /** Whether no record shows that a step has begun, and no manual retry explains that. */
 function isUnrecorded({ engine, key, kind }: Step): boolean {
   const { journal } = engine;

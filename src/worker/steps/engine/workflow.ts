@@ -22,7 +22,7 @@ import { SignalAnswers } from "../kinds/answers.ts";
 import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { SinceMarkers } from "../kinds/since.ts";
 import { Undos } from "../kinds/undo.ts";
-import { findDivergence, kindDiverged } from "./divergence.ts";
+import { begunAsOtherKind, findDivergence, kindDiverged } from "./divergence.ts";
 import { MissingRecords } from "./divergence-records.ts";
 import { reportPassedBy } from "./divergence-report.ts";
 import { History } from "./history.ts";
@@ -160,6 +160,7 @@ export class Workflow implements Engine {
     const step = new Step(seed, mismatch ? () => ({ kind }) : create);
     if (mismatch && this.#isStrict) this.changedKind ??= kindDiverged(step, stored);
     else if (mismatch) step.refuse(mismatch);
+    else if (!stored && this.#isStrict) this.changedKind ??= begunAsOtherKind(step);
     this.steps.set(key, step);
     if (this.#isComplete) reportDropped(this, [step]);
     return this.#add(step);
