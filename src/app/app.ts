@@ -20,6 +20,7 @@ import type { RequestDeps } from "../broker/requests/carry-out.ts";
 import { carryOutMatching } from "../broker/requests/matching-requests.ts";
 import { RequestOrder, requireNoCodec } from "../broker/requests/request-order.ts";
 import { serveRequests } from "../broker/requests/serve-requests.ts";
+import { WHY } from "../broker/why/on-demand.ts";
 import { inEachEpoch } from "../coordination/each-epoch.ts";
 import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
 import { declareSchedules, NAMELESS } from "../schedule/declare-schedules.ts";
@@ -319,7 +320,7 @@ export class App implements AsyncDisposable {
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
       starting: async () => {
         if (this.#plan.isDry) throw new InvalidOptionsError(NO_WORKER_IN_REPLAY);
-        const loading = this.#plan.beat && loadAll([LEADER, DIAGNOSIS]);
+        const loading = loadAll(this.#plan.beat ? [LEADER, DIAGNOSIS, WHY] : [WHY]);
         if (loading) await loading;
         if (this.#alerter) await this.#alerter.prepare();
         const types = await publishDefinitions(this.store, registry.tasks, this.#plan);

@@ -40,8 +40,8 @@ import {
   type RetryManyReport,
   retryMany,
 } from "../broker/retry/retry-many.ts";
+import { WHY } from "../broker/why/on-demand.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
-import { findWhy } from "../broker/why/why.ts";
 import type { Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import { type LogLine, type LogOptions, type LogPage, readLog } from "../task/attempts/log.ts";
@@ -245,6 +245,7 @@ export class Tasks {
    */
   async why(id: string, ...extra: []): Promise<TaskWhy> {
     requireNoOptions("why", extra);
+    const { findWhy } = WHY.loaded ?? (await WHY.load());
     return findWhy(this.#services, id);
   }
 

@@ -1,5 +1,7 @@
 import * as leader from "../beat/leader.ts";
 import { LEADER } from "../beat/on-demand.ts";
+import { WHY } from "../broker/why/on-demand.ts";
+import * as why from "../broker/why/why.ts";
 import * as diagnosis from "../diagnosis/diagnose.ts";
 import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
 import * as life from "../worker/life.ts";
@@ -10,6 +12,7 @@ import * as replay from "./replay/replay.ts";
 /** Provides the modules that are otherwise loaded on demand: virtual time waits for no file. */
 export function preloadModules(): void {
   REPLAY.loaded = replay;
+  WHY.loaded = why;
   LIFE.loaded = life;
   LEADER.loaded = leader;
   DIAGNOSIS.loaded = diagnosis;

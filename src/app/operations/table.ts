@@ -13,7 +13,7 @@ import { type ChangePage, pollChanges } from "../../backend/watch-tasks.ts";
 import { InvalidOptionsError, WaitTimeoutError } from "../../base/errors.ts";
 import { type Duration, durationMs } from "../../base/time/duration.ts";
 import { shown } from "../../base/values/options.ts";
-import { findWhy } from "../../broker/why/why.ts";
+import { WHY } from "../../broker/why/on-demand.ts";
 import { OVERLAPS } from "../../schedule/resolve-schedule.ts";
 import { ScheduleNotFoundError } from "../../schedule/schedule-errors.ts";
 import { redactedSchedule, type ScheduleView } from "../../schedule/schedule-view.ts";
@@ -195,6 +195,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     args: TASK,
     returns: "{ reasons }, each with a code, a text, a remedy and maybe a command.",
     run: async ({ services: { store } }, { id }, { clock, redact }) => {
+      const { findWhy } = WHY.loaded ?? (await WHY.load());
       const why = await findWhy({ store, clock }, id, redact);
       return why.reasons[0].code === "unknown" ? noTask(id) : why;
     },
