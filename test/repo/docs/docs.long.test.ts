@@ -142,7 +142,8 @@ test(
     // What a project has installed is not compiled once more for its tests.
     const config = `export default { test: { server: { deps: { external: [/\\/dist\\//] } } } }`;
     await writeFile(join(project.folder, "vitest.config.mjs"), config);
-    const { code, said } = await run(["vitest", "run", "--no-color"]);
+    // On a busy machine, the default of 5 s is too short.
+    const { code, said } = await run(["vitest", "run", "--no-color", "--testTimeout=60000"]);
     expect(code, said).toBe(0);
     const tests = project.programs.filter(({ text }) => / from "vitest";/.test(text));
     expect(said).toMatch(new RegExp(`Test Files +${tests.length} passed`));
