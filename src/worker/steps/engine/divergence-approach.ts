@@ -78,6 +78,8 @@ function withoutWait(wait: StoredStep, end: Position, work: RecordedWork): Posit
   const isSameAttempt = wait.created > work.record.fence;
   if (isSameAttempt || compare(work.askedAfter, end) >= 0) return undefined;
   // The work's own code has requested the wait again, after that work.
+  const [eventRevision] = askedAfterOf(wait);
+  if (eventRevision > work.created) return undefined;
   if (work.receivedAt && compare(askedAfterOf(wait), work.receivedAt) >= 0) return undefined;
   // In a rolling deploy, code without this wait may have started the work meanwhile.
   if (compare(askedAfterOf(wait), work.askedAfter) >= 0) return work.askedAfter;
