@@ -85,7 +85,7 @@ export class PageReader implements RangeSource {
 
   async #read(
     { start, end }: KeyRange,
-    { limit = RANGE_LIMIT_MAX, revision }: Omit<RangeOptions, "count">,
+    { limit = RANGE_LIMIT_MAX, revision, keysOnly }: Omit<RangeOptions, "count">,
   ): Promise<RangePage> {
     const entries: Entry[] = [];
     const known = this.#firstPages.get(start);
@@ -98,7 +98,8 @@ export class PageReader implements RangeSource {
       // At least one, because finding out whether there is more takes an entry.
       const wanted = Math.max(1, limit - entries.length);
       const few = Math.min(wanted, this.#entriesMax);
-      const read = await this.#store.range({ start: next, end: to }, { limit: few, ...at });
+      const options = { limit: few, ...at, ...(keysOnly && { keysOnly }) };
+      const read = await this.#store.range({ start: next, end: to }, options);
       entries.push(...read.entries);
       bytes += this.#weigh(read.entries);
       at = { revision: read.revision };

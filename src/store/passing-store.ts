@@ -55,6 +55,11 @@ export class PassingStore implements Store {
     return this.below.epochs;
   }
 
+  /** @internal */
+  get hasLosslessWatches(): boolean | undefined {
+    return this.below.hasLosslessWatches;
+  }
+
   get(key: string): Promise<Entry | undefined> {
     return this.below.get(key);
   }

@@ -58,6 +58,12 @@ export interface Store extends AsyncDisposable {
   /** @internal Absent if the store cannot go back in time while it is open. */
   readonly epochs?: Epochs | undefined;
 
+  /**
+   * @internal Whether watches keep their contract even if a server or a connection misbehaves. If
+   * not, as on etcd, followers check their watches with reads, and the Beat writes heartbeats.
+   */
+  readonly hasLosslessWatches?: boolean | undefined;
+
   /** The current entry at `key`, or `undefined`, also for text that cannot be a key. */
   get(key: string): Promise<Entry | undefined>;
 
@@ -162,6 +168,12 @@ export interface RangeOptions {
    * @internal
    */
   readonly bytesMax?: number;
+  /**
+   * Allows the store to return entries with empty values. A store may ignore this.
+   *
+   * @internal
+   */
+  readonly keysOnly?: boolean;
 }
 
 /** One page of a range. */

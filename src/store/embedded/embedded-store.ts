@@ -107,6 +107,7 @@ interface EmbeddedStoreDeps {
 export class EmbeddedStore implements Store {
   readonly url: string;
   readonly limits: AllLimits = LARGE_LIMITS;
+  readonly hasLosslessWatches: boolean = true;
   readonly #tables: Tables;
   readonly #tail: Tail;
   readonly #writer: StoreWriter;

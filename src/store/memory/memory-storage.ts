@@ -36,6 +36,7 @@ import { LeaseBook } from "./lease-book.ts";
 
 /** The time to live of a lease that a restore brings back. */
 const ENDED_LEASE_MS = 15_000;
+const NO_VALUE = new Uint8Array();
 
 /** Called synchronously with each new revision, before anything else runs. */
 export type ChangeListener = (batch: WatchBatch) => void;
@@ -112,7 +113,8 @@ export class MemoryStorage {
     const entries: Entry[] = [];
     let count = 0;
     let bytes = 0;
-    for (const entry of this.#history.entries(range, revision)) {
+    for (const stored of this.#history.entries(range, revision)) {
+      const entry = options.keysOnly ? { ...stored, value: NO_VALUE } : stored;
       count += 1;
       if (count <= limit && bytes < PAGE_BYTES) entries.push(entry);
       else if (options.count !== true) break;
@@ -199,6 +201,7 @@ export function openMemoryStore(options: MemoryStorageOptions = {}): Store {
 /** A client of a {@link MemoryStorage}, which wraps its synchronous operations in promises. */
 export class MemoryStore implements Store {
   readonly url: undefined;
+  readonly hasLosslessWatches: boolean = true;
   readonly limits: AllLimits;
   readonly #storage: MemoryStorage;
   readonly #waiting = new Set<() => void>();

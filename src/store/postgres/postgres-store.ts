@@ -98,6 +98,7 @@ export class PostgresStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
   readonly limits: AllLimits;
   readonly inbox: TickingInbox;
+  readonly hasLosslessWatches: boolean = true;
   readonly #database: Database;
   readonly #schema: string;
   readonly #runtime: Runtime;
