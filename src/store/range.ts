@@ -5,6 +5,8 @@ export type { KeyRange };
 /** Sorts after every valid key. */
 const LAST = "\x7f";
 
+const NO_VALUE = new Uint8Array();
+
 /** All keys that begin with `prefix`; with an empty prefix, all keys. */
 export function prefixRange(prefix: string): KeyRange {
   return { start: prefix, end: prefixEnd(prefix) };
@@ -45,6 +47,11 @@ export function sizeOf(entries: readonly Entry[]): number {
   return entries.reduce((sum, { value }) => sum + value.byteLength, 0);
 }
 
+/** An entry as a read with `keysOnly` returns it. */
+export function withoutValue(entry: Entry): Entry {
+  return { ...entry, value: NO_VALUE };
+}
+
 /** The page, without its entries if they exceed `bytesMax` of the options. */
 export function unlessTooLarge(page: RangePage, options: RangeOptions | undefined): RangePage {
   const fits = options?.bytesMax === undefined || sizeOf(page.entries) <= options.bytesMax;
@@ -53,7 +60,7 @@ export function unlessTooLarge(page: RangePage, options: RangeOptions | undefine
 
 /** How many keys a range has. Visits each of them. */
 export async function countIn(store: Store, range: KeyRange): Promise<number> {
-  return (await store.range(range, { limit: 1, count: true })).count ?? 0;
+  return (await store.range(range, { limit: 1, count: true, keysOnly: true })).count ?? 0;
 }
 
 /** All pages of a range, each read with `options` when it is asked for. The first may be empty. */

@@ -169,7 +169,7 @@ export interface RangeOptions {
    */
   readonly bytesMax?: number;
   /**
-   * Allows the store to return entries with empty values. A store may ignore this.
+   * Allows the store to return entries without their values and leases. A store may ignore this.
    *
    * @internal
    */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { RANGE_LIMIT_MAX } from "../limits.ts";
 import { del, keyPresent } from "../part.ts";
-import { afterKey, keyRange, prefixRange } from "../range.ts";
+import { afterKey, keyRange, prefixRange, withoutValue } from "../range.ts";
 import type { Entry, RangeOptions, RangePage } from "../store.ts";
 import { alone, type StoreCases } from "./harness.ts";
 import {
@@ -16,6 +16,11 @@ import {
 } from "./support.ts";
 
 const keysOf = ({ entries }: RangePage): string[] => entries.map(({ key }) => key);
+
+/** What a page says apart from its values. Other users of the store may change its revision. */
+function factsOf({ entries, more, count }: RangePage) {
+  return { entries: entries.map((entry) => plain(withoutValue(entry))), more, count };
+}
 
 /** Reading the present. */
 export const rangeCases: StoreCases = {
@@ -123,6 +128,20 @@ export const rangeCases: StoreCases = {
     await commitPart(store, missed);
     assert.equal((await store.range(prefixRange("a"))).revision, newest);
   }),
+  "range: a read of keys alone may omit values and leases, and nothing else": async ({ store }) => {
+    await write(store, putValue("a", "1"), putValue("b", "x".repeat(5_000)), putValue("c", "1"));
+    const revision = await write(store, putValue("a", "2"));
+    await write(store, putValue("a", "3"), del("b"), putValue("d", "1"));
+    for (const options of [{}, { limit: 1 }, { limit: 2, count: true }, { revision }]) {
+      const [before, keys, after] = await Promise.all([
+        store.range(prefixRange(""), options),
+        store.range(prefixRange(""), { ...options, keysOnly: true }),
+        store.range(prefixRange(""), options),
+      ]);
+      assert.deepEqual(factsOf(keys), factsOf(before));
+      assert.ok([...before.entries, ...after.entries].every(({ value }) => value.byteLength > 0));
+    }
+  },
   "range: a page of large values arrives completely": async ({ store }) => {
     const large = "x".repeat(1_000_000);
     for (const key of numbered("k", 6)) await write(store, putValue(key, large));

@@ -1,6 +1,6 @@
 import { requireInteger } from "../../base/values/options.ts";
 import { KEY_BYTES_MAX, PAGE_BYTES, RANGE_LIMIT_MAX } from "../limits.ts";
-import { type KeyRange, keyRange } from "../range.ts";
+import { type KeyRange, keyRange, withoutValue } from "../range.ts";
 import type { Entry, RangeOptions, RangePage, Revision } from "../store.ts";
 import { HistoryLostError, StoreUnavailableError } from "../store-errors.ts";
 import { storedRevision } from "./change.ts";
@@ -35,14 +35,15 @@ export interface RangeQuery {
   readonly limit: number;
   readonly revision: Revision | undefined;
   readonly count: boolean;
+  readonly keysOnly?: boolean;
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is out of bounds. */
 export function rangeQuery(range: KeyRange, options: RangeOptions): RangeQuery {
-  const { limit = RANGE_LIMIT_MAX, revision, count = false } = options;
+  const { limit = RANGE_LIMIT_MAX, revision, count = false, keysOnly = false } = options;
   requireInteger("limit", limit, 1, RANGE_LIMIT_MAX);
   if (revision !== undefined) requireInteger("revision", revision, 1, Number.MAX_SAFE_INTEGER);
-  return { range, limit, revision, count };
+  return { range, limit, revision, count, keysOnly };
 }
 
 /** A read of a past revision since which so much has changed that others would have to wait. */
@@ -88,7 +89,7 @@ function isUnchanged(tables: Tables, { start, end }: KeyRange, revision: Revisio
 
 function readPage(
   tables: Tables,
-  { range, limit, count }: RangeQuery,
+  { range, limit, count, keysOnly }: RangeQuery,
   undone: Undone | undefined,
 ): Pick<RangePage, "entries" | "more" | "count"> {
   const entries: Entry[] = [];
@@ -99,7 +100,8 @@ function readPage(
     : newestRecords(tables, range)) {
     more = entries.length === limit || bytes >= PAGE_BYTES;
     if (more) break;
-    const entry = decodeEntry(key, record);
+    const stored = decodeEntry(key, record);
+    const entry = keysOnly ? withoutValue(stored) : stored;
     entries.push(entry);
     bytes += entry.value.byteLength;
   }

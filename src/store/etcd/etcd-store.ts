@@ -145,8 +145,9 @@ export class EtcdStore implements Store, StoreUpkeep {
     for (;;) {
       try {
         const epoch = this.epochs.current;
-        const page = await this.#reader.read(rangeRequest(range, limit, revision), options);
-        this.#proofs.witnessIn(epoch)?.read(page);
+        const request = { ...rangeRequest(range, limit, revision), keysOnly: options.keysOnly };
+        const page = await this.#reader.read(request, options);
+        this.#proofs.witnessIn(epoch)?.read(page, options);
         return page;
       } catch (error) {
         // Entries are large or the link is slow; a shorter page reports that there is more.

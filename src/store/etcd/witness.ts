@@ -18,7 +18,7 @@
  */
 import type { ProofVerdict } from "../epochs.ts";
 import type { Part } from "../part.ts";
-import type { Entry, PartResult, RangePage, Revision, WatchEvent } from "../store.ts";
+import type { Entry, PartResult, RangeOptions, RangePage, Revision, WatchEvent } from "../store.ts";
 
 /** Most deletions after the newest put that are looked up. */
 const DELETIONS_MAX = 4;
@@ -35,7 +35,8 @@ export interface WitnessProof {
   readonly revision: Revision;
 }
 
-type Put = Pick<Entry, "key" | "value" | "modRevision">;
+/** The value is absent if only the key was read. */
+type Put = Pick<Entry, "key" | "modRevision"> & { readonly value?: Uint8Array };
 type Deletion = Pick<Entry, "key" | "modRevision">;
 
 /** The newest changes that a process has seen in one epoch. */
@@ -56,9 +57,11 @@ export class HistoryWitness {
     return this.#revision;
   }
 
-  read({ entries, revision }: RangePage): void {
+  read({ entries, revision }: RangePage, { keysOnly }: RangeOptions = {}): void {
     this.#revision = Math.max(this.#revision, revision);
-    for (const entry of entries) this.#notePut(entry);
+    for (const entry of entries) {
+      this.#notePut(keysOnly ? { key: entry.key, modRevision: entry.modRevision } : entry);
+    }
   }
 
   /** Notes the events of a watch, which are in order. */
@@ -76,7 +79,7 @@ export class HistoryWitness {
       this.#revision = Math.max(this.#revision, modRevision);
       for (const entry of reads) if (entry) this.#notePut(entry);
       // All parts share the revision, so one put stands for them.
-      if (!applied || this.#put?.modRevision === modRevision) continue;
+      if (!applied || (this.#put?.value && this.#put.modRevision === modRevision)) continue;
       for (const write of (parts[index] as Part).writes) {
         if (write.op === "put") this.#notePut({ key: write.key, value: write.value, modRevision });
         else this.#noteDeletion({ key: write.key, modRevision });
@@ -100,7 +103,8 @@ export class HistoryWitness {
   }
 
   #notePut(put: Put): void {
-    if (put.modRevision <= (this.#put?.modRevision ?? 0)) return;
+    const known = this.#put?.modRevision ?? 0;
+    if (put.modRevision < known || (put.modRevision === known && this.#put?.value)) return;
     this.#put = put;
     if (this.#deletions.length === 0) return;
     this.#deletions = this.#deletions.filter(({ modRevision }) => modRevision > put.modRevision);
@@ -132,6 +136,6 @@ function isReplacedIn({ entries: [entry] }: RangePage, put: Put): boolean {
 }
 
 function compared({ entries: [entry] }: RangePage, put: Put): ProofVerdict {
-  const isSame = entry?.modRevision === put.modRevision && !Buffer.compare(entry.value, put.value);
-  return isSame ? "kept" : "lost";
+  if (entry?.modRevision !== put.modRevision) return "lost";
+  return put.value && Buffer.compare(entry.value, put.value) !== 0 ? "lost" : "kept";
 }

@@ -16,7 +16,7 @@ import {
 } from "../limits.ts";
 import { guardHolds, type Part, type Write } from "../part.ts";
 import type { KeyRange } from "../range.ts";
-import { inRange, prefixRange } from "../range.ts";
+import { inRange, prefixRange, withoutValue } from "../range.ts";
 import type {
   Entry,
   Lease,
@@ -36,7 +36,6 @@ import { LeaseBook } from "./lease-book.ts";
 
 /** The time to live of a lease that a restore brings back. */
 const ENDED_LEASE_MS = 15_000;
-const NO_VALUE = new Uint8Array();
 
 /** Called synchronously with each new revision, before anything else runs. */
 export type ChangeListener = (batch: WatchBatch) => void;
@@ -114,7 +113,7 @@ export class MemoryStorage {
     let count = 0;
     let bytes = 0;
     for (const stored of this.#history.entries(range, revision)) {
-      const entry = options.keysOnly ? { ...stored, value: NO_VALUE } : stored;
+      const entry = options.keysOnly ? withoutValue(stored) : stored;
       count += 1;
       if (count <= limit && bytes < PAGE_BYTES) entries.push(entry);
       else if (options.count !== true) break;

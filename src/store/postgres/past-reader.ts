@@ -4,9 +4,9 @@ import { HistoryLostError } from "../store-errors.ts";
 import type { Database } from "./database.ts";
 import { sqlStateOf } from "./failure.ts";
 import { LogIndex } from "./log-index.ts";
-import type { PageSource, Wanted } from "./reader.ts";
+import { type PageSource, startsOfPages, type Wanted } from "./reader.ts";
 import { packed, RAISED } from "./sql/common.ts";
-import { resolvedColumns } from "./sql/large-values.ts";
+import { columnsWith, resolvedColumns } from "./sql/large-values.ts";
 import { bigints, boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 
 /** Reads with a higher limit do not use the index. The records of one task are fewer. */
@@ -80,16 +80,17 @@ export class PastReader {
   }
 
   /** `undefined` if the index lacks the revision, or the range does not fit into one page. */
-  async #readIndexed({ range, limit }: Wanted, revision: Revision): Promise<RangePage | undefined> {
+  async #readIndexed(wanted: Wanted, revision: Revision): Promise<RangePage | undefined> {
+    const { range, limit, keysOnly = false } = wanted;
     const index = this.#index;
     if (!index || revision < index.from) return undefined;
     await index.extend(this.#database.seen - RECENT_REVISIONS);
     const versions = index.find(range, revision, limit + 1);
     if (!index.covers(revision) || versions.length > limit) return undefined;
     const [row] = await this.#database.read({
-      text: indexedSql(this.#database.s),
+      text: indexedSql(this.#database.s, keysOnly),
       values: [
-        byteArrays([range.start]),
+        startsOfPages([wanted]),
         byteArrays([range.end]),
         ints([limit]),
         boundsOf([range]),
@@ -120,13 +121,14 @@ export class PastReader {
 }
 
 /** "materialized" unpacks a row of the log once, and not for each field of the entry. */
-function indexedSql(s: string): string {
+function indexedSql(s: string, keysOnly: boolean): string {
+  const columns = keysOnly ? columnsWith("''::bytea", "(entry)") : resolvedColumns(s, "(entry)");
   return `with replaced as materialized (
       select (select l.replaced[v.n] from ${s}.log l where l.revision = v.revision) as entry
       from unnest($6::bigint[], $7::int[]) v(revision, n)
     )
     select ${s}.readable($8), more, page,
       (select encode(string_agg(${packed("e")}, ''), 'hex')
-        from (select ${resolvedColumns(s, "(entry)")} from replaced offset 0) e)
+        from (select ${columns} from replaced offset 0) e)
     from ${s}.pages($1, $2, $3, $4, $5, false)`;
 }

@@ -144,10 +144,10 @@ export class PostgresStore implements Store, StoreUpkeep {
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
     this.#use();
-    const { revision, count = false } = options;
+    const { revision, count = false, bytesMax, keysOnly } = options;
     const limit = requireInteger("limit", options.limit ?? RANGE_LIMIT_MAX, 1, RANGE_LIMIT_MAX);
     if (revision !== undefined) requireInteger("revision", revision, 1, Number.MAX_SAFE_INTEGER);
-    return this.#pages.read({ range, limit, revision, count, bytesMax: options.bytesMax });
+    return this.#pages.read({ range, limit, revision, count, bytesMax, keysOnly });
   }
 
   async commit(parts: readonly Part[]): Promise<PartResult[]> {

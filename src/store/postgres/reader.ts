@@ -24,6 +24,7 @@ export interface Wanted {
   readonly revision: Revision | undefined;
   readonly count: boolean;
   readonly bytesMax?: number | undefined;
+  readonly keysOnly?: boolean | undefined;
 }
 
 interface Waiting {
@@ -70,10 +71,11 @@ export class PageSource {
     const entries = [...page.entries];
     let bytes = sizeOf(entries);
     let more = true;
+    const further = { revision: page.revision, count: false, keysOnly: wanted.keysOnly };
     while (more && entries.length < wanted.limit && bytes < PAGE_BYTES) {
       const range = { ...wanted.range, start: afterKey((entries.at(-1) as Entry).key) };
       const limit = Math.min(most, wanted.limit - entries.length);
-      const rest = await this.#readOnce({ range, limit, revision: page.revision, count: false });
+      const rest = await this.#readOnce({ ...further, range, limit });
       more = rest.more;
       for (const entry of rest.entries) {
         if (bytes < PAGE_BYTES) entries.push(entry);
@@ -129,7 +131,10 @@ export class PageSource {
 
   /** Settles all of them. */
   async #send(all: readonly Waiting[]): Promise<void> {
-    const groups = [all];
+    // The statement takes the pages without values first.
+    const groups: (readonly Waiting[])[] = [
+      all.toSorted((a, b) => Number(!a.wanted.keysOnly) - Number(!b.wanted.keysOnly)),
+    ];
     try {
       for (let group = groups.shift(); group; group = groups.shift()) {
         const left = await this.#answer(group);
@@ -179,7 +184,7 @@ export class PageSource {
       text,
       prepared: text,
       values: [
-        byteArrays(ranges.map(({ start }) => start)),
+        startsOfPages(pages),
         byteArrays(ranges.map(({ end }) => end)),
         ints(limits, Number.isFinite(bytesMax) ? bytesMax : 1),
         boundsOf(ranges),
@@ -194,6 +199,12 @@ export class PageSource {
     if (rows[0]?.[5] === "t") this.#database.hasHadRequests = true;
     return rows;
   }
+}
+
+/** The parameter `starts` of the SQL function `pages`. Those with `keysOnly` must come first. */
+export function startsOfPages(pages: readonly Wanted[]): Buffer {
+  const starts = pages.map(({ range }) => range.start);
+  return byteArrays(starts, 1 - pages.filter(({ keysOnly }) => keysOnly).length);
 }
 
 function isDeposited([, deposited]: Row): boolean {

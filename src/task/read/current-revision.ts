@@ -8,5 +8,5 @@ import { META_KEY } from "../keys/keyspace.ts";
  */
 export async function currentRevision(store: Store): Promise<Revision> {
   const range = store.inbox ? prefixRange("") : keyRange(META_KEY);
-  return (await store.range(range, { limit: 1 })).revision;
+  return (await store.range(range, { limit: 1, keysOnly: true })).revision;
 }

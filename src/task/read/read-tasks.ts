@@ -46,6 +46,18 @@ export async function readTasks(
   return { ...read, rest: { start, end: range.end } };
 }
 
+/** Like {@link readTasks}, but the entries may have no values. */
+export function readTaskKeys(
+  source: RangeSource,
+  range: KeyRange,
+  limit?: number,
+): Promise<TasksRead> {
+  const keys: RangeSource = {
+    range: (range, options) => source.range(range, { ...options, keysOnly: true }),
+  };
+  return readTasks(keys, range, limit);
+}
+
 /** The cost of a read, in keys of the usual size. */
 export function costOf({ groups, keys }: TasksRead): number {
   const bytes = groups.reduce((sum, { entries }) => sum + sizeOf(entries), 0);

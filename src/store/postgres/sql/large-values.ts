@@ -20,10 +20,17 @@ export function referenceTo(s: string, e: string): string {
 
 /** The columns of the entry `e` of the log, with its value even if `e` is a reference. */
 export function resolvedColumns(s: string, e: string): string {
-  return `${e}.key, case when ${e}.version >= 0 then ${e}.value else (
+  const value = `case when ${e}.version >= 0 then ${e}.value else (
       select v.value from ${s}.entries v
       where v.key = any(array[${e}.key, ${archivedKey(e)}]) and v.modified = ${e}.modified
-    ) end as value, ${e}.created, ${e}.modified, abs(${e}.version) as version, ${e}.lease`;
+    ) end`;
+  return columnsWith(value, e);
+}
+
+/** The columns of the entry or reference `e`, with the expression `value` as its value. */
+export function columnsWith(value: string, e: string): string {
+  return `${e}.key, ${value} as value, ${e}.created, ${e}.modified,
+    abs(${e}.version) as version, ${e}.lease`;
 }
 
 /** Archives the rows at `keys`. The negated revision goes into `lease`, which has an index. */

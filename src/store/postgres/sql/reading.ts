@@ -79,10 +79,13 @@ end $$;
 }
 
 function pagesSql(s: string): string {
+  const columns = `key, case when r.has_values then value else '' end as value,
+          created, modified, version, lease`;
   return `
 -- A page of each range. "deposited": the inbox has rows for the range that are not taken in yet.
 -- If "limits" has a first subscript other than 1, a page with more bytes than that is withheld: it
--- is null, with "more". That is no parameter, because functions are replaced in place.
+-- is null, with "more". A page whose subscript in "starts" is below 1 has empty values.
+-- These are no parameters, because functions are replaced in place.
 create or replace function ${s}.pages(
   starts bytea[], stops bytea[], limits int[], bounds bytea[], wanted bigint, counted boolean
 ) returns table (as_of bigint, deposited boolean, more boolean, total bigint, page text)
@@ -106,8 +109,9 @@ begin
       + (select count(*) from gone where key >= r.start and key < r.stop) end,
     case when p.is_withheld is not true then encode(p.bytes, 'hex') end
   from (
-    select start, least(stop, ${KEYS_END}) as stop, most
-    from unnest(starts, stops, limits) given(start, stop, most)
+    select start, least(stop, ${KEYS_END}) as stop, most,
+      n + array_lower(starts, 1) > 1 as has_values
+    from unnest(starts, stops, limits) with ordinality given(start, stop, most, n)
   ) r, lateral (
     select bool_or(not e.fits) as is_cut, bool_or(e.fits and e.exceeds) as is_withheld,
       string_agg(${packed("e")}, '') filter (where e.fits and e.exceeds is not true) as bytes
@@ -116,10 +120,11 @@ begin
         and sum(length(value)) over sorted - length(value) < ${PAGE_BYTES} as fits,
         sum(length(value)) over sorted > bytes_max as exceeds
       from (
-        (select * from ${s}.entries where key >= r.start and key < r.stop and modified <= at
+        (select ${columns} from ${s}.entries
+          where key >= r.start and key < r.stop and modified <= at
           order by key limit r.most + 1)
         union all
-        select * from gone where key >= r.start and key < r.stop
+        select ${columns} from gone where key >= r.start and key < r.stop
       ) known window sorted as (order by key rows unbounded preceding)
     ) e
   ) p;

@@ -39,6 +39,7 @@ export interface RangeRequest {
   readonly rangeEnd?: string | undefined;
   readonly limit?: number | undefined;
   readonly revision?: number | undefined;
+  readonly keysOnly?: boolean | undefined;
 }
 
 function writeRangeRequest(writer: wire.Writer, message: RangeRequest): wire.Writer {
@@ -57,6 +58,10 @@ function writeRangeRequest(writer: wire.Writer, message: RangeRequest): wire.Wri
   if (message.revision !== undefined && message.revision !== 0) {
     writer.uint32(32);
     wire.writeSafeInteger(writer, message.revision);
+  }
+  if (message.keysOnly !== undefined && message.keysOnly !== false) {
+    writer.uint32(64);
+    writer.bool(message.keysOnly);
   }
   return writer;
 }
