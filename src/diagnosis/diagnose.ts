@@ -15,6 +15,7 @@ import type { Store } from "../store/store.ts";
 import { checkAbandonedCalls } from "./abandoned-calls.ts";
 import { whileAvailable } from "./availability.ts";
 import { checkBeat } from "./beat.ts";
+import { ReadCache } from "./cache/read-cache.ts";
 import { withCauses } from "./causes.ts";
 import { clockFindings } from "./clocks.ts";
 import { checkClusters } from "./clusters.ts";
@@ -38,6 +39,7 @@ import { checkBlockedWorkers, checkLostWorkers, forgottenPause, workerFinding } 
 const LOG_EVERY_MS = 15_000;
 
 export { readFailingNodes } from "./clusters.ts";
+export { ReadCache };
 
 /** Options of {@link diagnose}. */
 export interface DiagnoseOptions {
@@ -47,6 +49,8 @@ export interface DiagnoseOptions {
   readonly work?: HeldWork;
   /** Unless this process leads, find only what a leader cannot report: no Beat, or no store. */
   readonly isLeaderOnly?: boolean;
+  /** A view of the same store, if the caller repeats the diagnosis. */
+  readonly cache?: ReadCache;
 }
 
 /**
@@ -79,8 +83,10 @@ export async function findProblems(
       const beat = (await checkBeat(store, now)).filter(({ level }) => level !== "ok");
       return beat.length === 0 ? [] : [...(await checkServers(store, clock)), ...beat];
     }
-    const work = await checkWork(store, now, options);
-    return [...(await checkServers(store, clock)), ...work, ...(await checkSpace(store, now()))];
+    await options.cache?.beginRound();
+    const view = options.cache ?? store;
+    const work = await checkWork(view, now, options);
+    return [...(await checkServers(store, clock)), ...work, ...(await checkSpace(view, now()))];
   };
   return problemsIn(await whileAvailable(store, clock, checks()));
 }
@@ -173,9 +179,10 @@ export async function checkWork(
 /** Publishes each finding when it appears and when it is gone, until `signal` aborts. */
 export async function logFindings(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   let known = new Map<string | undefined, Finding>();
+  await using cache = new ReadCache(beat.store, beat.clock);
   for (await pause(beat, LOG_EVERY_MS, signal); !signal.aborted; ) {
     if (hasListeners("etask:beat:finding")) {
-      const findings = await diagnose(beat.store, beat.clock);
+      const findings = await diagnose(beat.store, beat.clock, { cache });
       const found = new Map(findings.map((finding) => [finding.key, finding]));
       // An outage is logged by the store's driver, and says nothing about the other findings.
       if (!found.has("store")) {

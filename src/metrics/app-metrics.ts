@@ -42,5 +42,6 @@ export class AppMetrics implements Disposable {
   /** Stops counting. */
   [Symbol.dispose](): void {
     this.#own[Symbol.dispose]();
+    this.#gauges[Symbol.dispose]();
   }
 }

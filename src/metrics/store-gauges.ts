@@ -11,7 +11,7 @@ import type { Clock } from "../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { leadsHere } from "../beat/beat-view.ts";
 import { listQueues, type QueueLoad } from "../broker/queues/queue-view.ts";
-import { diagnose } from "../diagnosis/diagnose.ts";
+import { diagnose, ReadCache } from "../diagnosis/diagnose.ts";
 import type { LimitView, WorkerView } from "../index.ts";
 import { countIn } from "../store/range.ts";
 import {
@@ -36,11 +36,17 @@ const LIMITS_MAX = 1_000;
 export class StoreGauges {
   readonly #app: App;
   readonly #clock: Clock;
+  /** One for each reader, because their rounds are independent. */
+  readonly #caches: Readonly<Record<"counts" | "findings", ReadCache>>;
   readonly #readers: readonly SparingReader<readonly Measured[]>[];
 
   constructor(app: App, clock: Clock) {
     this.#app = app;
     this.#clock = clock;
+    this.#caches = {
+      counts: new ReadCache(app.store, clock),
+      findings: new ReadCache(app.store, clock),
+    };
     this.#readers = [() => this.#read(), () => this.#findings()].map(
       (read) => new SparingReader(() => read().catch(() => []), clock),
     );
@@ -52,8 +58,13 @@ export class StoreGauges {
     return parts.flatMap((part) => part ?? []);
   }
 
+  [Symbol.dispose](): void {
+    for (const cache of Object.values(this.#caches)) void cache.close();
+  }
+
   async #findings(): Promise<readonly Measured[]> {
-    const findings = await diagnose(this.#app.store, this.#clock, { isLeaderOnly: true });
+    const options = { isLeaderOnly: true, cache: this.#caches.findings };
+    const findings = await diagnose(this.#app.store, this.#clock, options);
     const labels = findings.map(({ check, code = check, level, queue = "" }) => [
       code,
       level,
@@ -65,10 +76,12 @@ export class StoreGauges {
   }
 
   async #read(): Promise<readonly Measured[]> {
-    const { store, workers, limits } = this.#app;
-    const leads = await leadsHere(store);
+    const { workers, limits } = this.#app;
+    const leads = await leadsHere(this.#app.store);
     const leading = single("etask_beat_leading", leads ? 1 : 0);
     if (!leads) return [leading];
+    const store = this.#caches.counts;
+    await store.beginRound();
     const views = await listQueues(store, this.#clock.now());
     const live = (await workers.list()).items;
     const now = this.#clock.now();

@@ -2,6 +2,7 @@ import type { Runtime } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { fieldsIn } from "../../base/values/json.ts";
 import { keyAbsent, keyUnchanged, put } from "../../store/part.ts";
+import { keyRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 import { encodeRecord } from "../../task/records/records.ts";
@@ -25,6 +26,8 @@ export class AlertRole {
   readonly #id: string;
   #revision = 0;
   #changedAt = 0;
+  /** When another process was last seen to hold it. */
+  #takenAt = Number.NEGATIVE_INFINITY;
 
   constructor(store: Store, key: string, runtime: Runtime) {
     this.#store = store;
@@ -33,8 +36,30 @@ export class AlertRole {
     this.#id = runtime.random.hex(8);
   }
 
-  /** Reads the record, and says whether this process may write it. */
+  /** Whether this process may write the record. Reads the ledger only if the holder may change. */
   async isAvailable(): Promise<boolean> {
+    const { clock } = this.#runtime;
+    const wasTaken = clock.monotonic() - this.#takenAt < VACANT_MS;
+    const revision = this.isHeld || wasTaken ? await this.#readRevision() : 0;
+    if (this.isHeld && revision === this.#revision) return true;
+    if (wasTaken && revision > this.#revision) {
+      this.#revision = revision;
+      this.#changedAt = clock.monotonic();
+    } else if (await this.#readRecord()) {
+      this.#takenAt = Number.NEGATIVE_INFINITY;
+      return true;
+    }
+    this.#takenAt = clock.monotonic();
+    return false;
+  }
+
+  async #readRevision(): Promise<number> {
+    const reading = this.#store.range(keyRange(this.#key), { limit: 1, keysOnly: true });
+    return (await this.#soon(reading)).entries[0]?.modRevision ?? 0;
+  }
+
+  /** Returns whether the record is this process's, or vacant. */
+  async #readRecord(): Promise<boolean> {
     const { clock } = this.#runtime;
     const entry = await this.#soon(this.#store.get(this.#key));
     const { by, at, ledger } = fieldsIn(entry?.value);

@@ -30,7 +30,10 @@ export async function sampleScheduled(
 ): Promise<ScheduledSample> {
   const first = await store.range(dueRange(INSTANT_MS_MAX - 1), { limit });
   const later = await inLanes(first.more ? MINUTES_AHEAD : [], (minutes) =>
-    store.range(laterDueRange(now + minutes * 60_000, INSTANT_MS_MAX - 1), { limit }),
+    store.range(
+      laterDueRange(roughly(now + minutes * 60_000, minutes * 60_000), INSTANT_MS_MAX - 1),
+      { limit },
+    ),
   );
   const entries = [first, ...later].flatMap((page) => page.entries);
   return { due: inTurns(recordsIn(entries)), more: first.more };
@@ -59,7 +62,8 @@ export async function widenSample(
       if (!page.more || at === undefined) return [];
       // Near periods are halved sooner than far ones, because most tasks are due soon.
       const ahead = Math.sqrt(Math.max(1_000, at - now) * Math.max(1_000, until - now));
-      const half = Math.min(until, Math.max(at, Math.floor(now + ahead)));
+      const middle = Math.min(until, Math.max(at, Math.floor(now + ahead)));
+      const half = roughly(middle, middle - at);
       const halves = [
         { start: afterAlike(key), until: half },
         { start: dueRange(half).end, until },
@@ -69,6 +73,12 @@ export async function widenSample(
     periods.push(...rests.flat());
   }
   return inTurns(found);
+}
+
+/** Rounds a time down by up to 1/16 of `spanMs`, so that repeated samples read the same ranges. */
+function roughly(at: number, spanMs: number): number {
+  const stepMs = 2 ** Math.floor(Math.log2(Math.max(1, spanMs / 16)));
+  return at - (at % stepMs);
 }
 
 /** Skips the tasks of the same instant whose ids differ only in their generated end. */
