@@ -226,6 +226,7 @@ export class Consumer {
       key,
       value,
       ttlMs: SESSION_TTL_MS,
+      pollsKey: true,
       ends: this.#store.epochs?.current.ended,
     });
     return { session, worker };

@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { del, put } from "../store/part.ts";
 import type { Store } from "../store/store.ts";
@@ -116,6 +116,24 @@ test("session: an earlier value of its key is replaced by the last one", async (
   await clock.advance(TTL_MS * 5);
   expect(key()).toEqual(repaired);
   await session.close();
+});
+
+test("session: with lossless watches, its key is read only after a change", async () => {
+  const { clock, storage, key } = setup();
+  const store = storage.open();
+  const options = { key: "worker/w", value: Buffer.from("w"), ttlMs: TTL_MS };
+  const session = await openSession(store, { clock, random: createSeededRandom(1) }, options);
+  using reads = vi.spyOn(store, "range");
+  await clock.advance(TTL_MS * 20);
+  expect(reads).toHaveBeenCalledTimes(1);
+
+  storage.commit([{ guards: [], writes: [put("worker/w", Buffer.from("x"), session.lease.id)] }]);
+  await clock.advance(TTL_MS);
+  expect(key()?.value).toEqual(Buffer.from("w"));
+  await clock.advance(TTL_MS * 20);
+  storage.commit([{ guards: [], writes: [del("worker/w")] }]);
+  await clock.advance(TTL_MS);
+  expect(session.lost.aborted).toBe(true);
 });
 
 test("session: a value whose write has failed is written within the lease's time", async () => {

@@ -9,7 +9,8 @@
  * `lost` aborts when the store reports that the lease is gone, when the key is gone although its
  * lease lives (as after somebody emptied the store), and when no renewal succeeded for 0.9 of the
  * lease's time. From then on others may rightly have taken over, and a process that is cut off
- * should stop its work instead of doing it twice. The key is read about once in that time.
+ * should stop its work instead of doing it twice. The key is read about once in that time, unless
+ * a lossless watch shows that it has not changed since the last read.
  *
  * **The key keeps the last value that was put.** Its process writes only changes, and a write may
  * fail or be lost. The last value is put again {@link REPEAT_MS} after a failure, and whenever the
@@ -58,6 +59,8 @@ export interface SessionOptions {
   readonly here?: boolean;
   /** A key that exists while the event loop is blocked; see `blocked-loop.ts`. */
   readonly blockedKey?: string;
+  /** Never watch the key, because the process may have no other watch, and the first is costly. */
+  readonly pollsKey?: boolean;
   /** The session is also lost when this aborts, as at the end of an epoch. */
   readonly ends?: AbortSignal | undefined;
 }
@@ -74,8 +77,12 @@ export class Session implements AsyncDisposable {
   readonly #runtime: Runtime;
   readonly #keeper: LeaseKeeper;
   readonly #lost = sharedAbort();
+  readonly #closing = new AbortController();
+  readonly #mayWatch: boolean;
   /** The last value that was put, even if its write has failed. */
   #value: Uint8Array;
+  /** Whether the key was right at the last read, and is being watched since. */
+  #isUnchanged = false;
   #cancelCheck: CancelTimer = () => {};
   #cancelRepeat: CancelTimer = () => {};
   readonly #forgetEnds: (() => void) | undefined;
@@ -86,7 +93,7 @@ export class Session implements AsyncDisposable {
     runtime: Runtime,
     key: string,
     held: { lease: Lease; createRevision: Revision; keeper: LeaseKeeper; value: Uint8Array },
-    ends?: AbortSignal,
+    { ends, pollsKey }: Pick<SessionOptions, "ends" | "pollsKey"> = {},
   ) {
     this.#store = store;
     this.#runtime = runtime;
@@ -95,6 +102,7 @@ export class Session implements AsyncDisposable {
     this.createRevision = held.createRevision;
     this.#keeper = held.keeper;
     this.#value = held.value;
+    this.#mayWatch = store.hasLosslessWatches === true && !pollsKey;
     held.keeper.gone.then(() => this.#lose());
     this.#check();
     this.#forgetEnds = ends && onAbort(ends, () => this.#lose());
@@ -167,6 +175,7 @@ export class Session implements AsyncDisposable {
   async #end(): Promise<void> {
     this.#cancelCheck();
     this.#cancelRepeat();
+    this.#closing.abort();
     this.#forgetEnds?.();
     await this.#keeper.stop();
     if (this.revokesLease) await this.#store.revoke(this.lease.id).catch(() => {});
@@ -180,14 +189,11 @@ export class Session implements AsyncDisposable {
     else {
       this.#cancelCheck = this.#runtime.clock.after(leftMs + 1, () => {
         this.#check();
-        this.#checkKey();
+        if (!this.#isUnchanged) this.#checkKey();
       });
     }
   }
 
-  /**
-   * Read instead of watched, because a watch may fall silent, and a single key has no heartbeat.
-   */
   async #checkKey(): Promise<void> {
     const value = this.#value;
     const page = await this.#store.range(keyRange(this.key), { limit: 1 }).catch(() => undefined);
@@ -196,9 +202,25 @@ export class Session implements AsyncDisposable {
     const [entry] = page.entries;
     if (entry?.createRevision !== this.createRevision) return this.#lose();
     // A put during the read may have come after it.
-    if (this.#closed || value !== this.#value || Buffer.compare(entry.value, value) === 0) return;
+    if (this.#closed || value !== this.#value) return;
+    if (Buffer.compare(entry.value, value) === 0) return this.#watchKey(page.revision);
     // The guard refuses this if the read was stale. After a failure, the next check tries again.
     await this.#write(keyUnchanged(this.key, entry.modRevision)).catch(() => {});
+  }
+
+  /** Suspends the reads of the key until it changes. */
+  async #watchKey(after: Revision): Promise<void> {
+    if (!this.#mayWatch || this.#isUnchanged) return;
+    this.#isUnchanged = true;
+    const options = { after, signal: this.#closing.signal, background: true };
+    try {
+      for await (const { events } of this.#store.watch(keyRange(this.key), options)) {
+        if (events.length > 0) break;
+      }
+    } catch {
+      // The next read shows what has happened.
+    }
+    this.#isUnchanged = false;
   }
 
   #lose(): void {
@@ -217,8 +239,9 @@ export class Session implements AsyncDisposable {
 export async function openSession(
   store: Store,
   runtime: Runtime,
-  { key, value, ttlMs, here, blockedKey, ends }: SessionOptions,
+  options: SessionOptions,
 ): Promise<Session> {
+  const { key, value, ttlMs, here, blockedKey } = options;
   const keeper = await startLeaseKeeper(store, runtime, here);
   try {
     const askedAt = runtime.clock.monotonic();
@@ -229,7 +252,7 @@ export async function openSession(
     ]);
     if (!result?.applied) throw new StoreRefusedError(`The session key ${key} already exists.`);
     const held = { lease, createRevision: result.revision, keeper, value };
-    return new Session(store, runtime, key, held, ends);
+    return new Session(store, runtime, key, held, options);
   } catch (error) {
     await keeper.stop();
     throw error;

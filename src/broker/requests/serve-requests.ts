@@ -10,7 +10,7 @@
 
 import { pause, runLoop } from "../../base/async/loop.ts";
 import { standForElection } from "../../coordination/election.ts";
-import { untilKeys } from "../../coordination/until-keys.ts";
+import { type KeyWait, untilKeys } from "../../coordination/until-keys.ts";
 import type { Revision } from "../../store/store.ts";
 import { REQUEST_LEADER_KEY, REQUESTS_RANGE } from "../../task/keys/request-keys.ts";
 import { encodeRecord } from "../../task/records/records.ts";
@@ -21,7 +21,7 @@ import { progressNotes } from "./progress.ts";
 const LEASE_MS = 10_000;
 const POLL_MS = { busy: 10, quiet: 250 };
 const BUSY_MS = 60_000;
-/** In case a watch has fallen silent, the requests are read again after this long. */
+/** Requests are read again after this long: some may be left, or a watch may have lost them. */
 const REREAD_MS = 60_000;
 /** Each look for such transactions scans all waiting requests. */
 const PASS_MS = 300;
@@ -31,10 +31,12 @@ export function serveRequests(deps: RequestDeps, signal: AbortSignal): Promise<v
   const { stored } = deps;
   const value = () => encodeRecord({ id: deps.random.hex(8) });
   const election = { key: REQUEST_LEADER_KEY, value, ttlMs: LEASE_MS };
+  const limit = stored.hasLosslessWatches ? {} : rereadLimit(deps);
   return runLoop("requests", deps, signal, async () => {
     while (!signal.aborted) {
       const { entries, revision } = await stored.range(REQUESTS_RANGE, { limit: 1 });
-      if (entries.length > 0 || (await untilRequest(deps, revision, signal))) break;
+      const wait = { after: revision, signal, ...limit };
+      if (entries.length > 0 || (await untilRequest(deps, wait))) break;
     }
     await standForElection(stored, deps, election, signal, (_, ends) => lead(deps, ends));
   });
@@ -57,7 +59,7 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   const carryOut = async () => {
     while (!signal.aborted) {
       const revision = await work(() => carryOutRequests(inLine, signal));
-      if (await untilRequest(deps, revision as Revision, signal)) {
+      if (await untilRequest(deps, { after: revision as Revision, signal, ...rereadLimit(deps) })) {
         busyUntil = deps.clock.monotonic() + BUSY_MS;
       }
     }
@@ -79,9 +81,12 @@ async function lead(deps: RequestDeps, signal: AbortSignal): Promise<void> {
   await Promise.all([carryOut, poll, pass].map((loop) => runLoop("requests", deps, signal, loop)));
 }
 
-/** Returns `undefined` if no request has come within {@link REREAD_MS}. */
-function untilRequest({ stored, clock }: RequestDeps, after: Revision, signal: AbortSignal) {
-  const wait = { after, signal, limit: { clock, ms: REREAD_MS } };
+function rereadLimit({ clock }: RequestDeps): Pick<KeyWait, "limit"> {
+  return { limit: { clock, ms: REREAD_MS } };
+}
+
+/** Returns `undefined` if the wait ends without a request. */
+function untilRequest({ stored }: RequestDeps, wait: KeyWait) {
   return untilKeys(stored, [REQUESTS_RANGE], wait, ({ events }) =>
     events.find(({ type }) => type === "put"),
   );
