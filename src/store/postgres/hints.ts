@@ -1,7 +1,7 @@
 /**
  * # Hints in notifications
  *
- * The notification of a small commit is `{revision} {signature} {hint}`; any other is `{revision}`.
+ * A small commit notifies with `{revision} {signature} {hint}`, and any other with `{revision}`.
  * The hint lists the keys that the commit may have changed. Any role can receive and send
  * notifications, so hints depend on a secret that only readers of the table `entries` know:
  *
@@ -33,6 +33,7 @@ const DELETED = "\t";
 const IV_BYTES = 16;
 const NONCE_BYTES = 14;
 const BLOCK_BYTES = 16;
+const TICK_SIGNATURE_LENGTH = 32;
 
 /** What a writer sends with its commit. */
 export interface SealedHint {
@@ -51,6 +52,7 @@ export interface HintedKey {
 export interface Announcement {
   /** Infinite if the notification names none. */
   readonly revision: Revision;
+  /** That of the hint. Without a hint, the stamp of a tick (`shared-ticks.ts`), or empty. */
   readonly signature: string;
   /** Empty if there is none. */
   readonly hint: string;
@@ -120,6 +122,11 @@ export class HintCipher {
         ? { key: line.slice(1), isDeleted: isWhole }
         : { key: line, isDeleted: false },
     );
+  }
+
+  /** The signature of a tick's number. It reveals no seal, because no hint has a space. */
+  signTick(number: number): string {
+    return this.#sealOf(`tick ${number}`).slice(0, TICK_SIGNATURE_LENGTH);
   }
 
   /** Encrypts or decrypts, in place, the whole blocks that follow the IV. */

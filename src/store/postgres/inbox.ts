@@ -15,9 +15,12 @@ import { OVERDUE_MS } from "./connection.ts";
 import type { Database } from "./database.ts";
 import { Deposits } from "./deposits.ts";
 import { RequestIntake } from "./request-intake.ts";
+import { TickStamps } from "./shared-ticks.ts";
+import { TICK_MS } from "./sql/writing.ts";
 import { transactionOf } from "./transaction.ts";
 
-const TICK_MS = 2_000;
+/** A process that ticks for others is a little early, so that they hear of it in time. */
+const SHARED_TICK_MS = TICK_MS - 100;
 /** Longest pause while a transaction with deposits is open, or after a failure. */
 const ALERT_MS = 500;
 /** The first tick after a deposit; the pauses double while its transaction stays open. */
@@ -38,6 +41,13 @@ interface Open {
   readonly ended: Deferred<void>;
 }
 
+/** What the tick needs to know of its store. */
+export interface TickOwner {
+  /** While false, it ticks only for its own deposits. */
+  isTending(): boolean;
+  isListening(): boolean;
+}
+
 /**
  * The inbox, and the tick that empties it.
  *
@@ -46,13 +56,16 @@ interface Open {
  * transaction notifies nobody, because that would make all commits of the application wait for each
  * other. Instead the process that made a deposit ticks more often until the transaction has ended.
  * If it dies, the tick of any other process takes the deposit in.
+ *
+ * Of the processes that listen, only one makes the regular tick; see `shared-ticks.ts`.
  */
 export class TickingInbox implements StoreInbox {
   readonly requests: RequestIntake;
   readonly #database: Database;
   readonly #deposits: Deposits;
   readonly #clock: Clock;
-  readonly #isTending: () => boolean;
+  readonly #owner: TickOwner;
+  readonly #stamps: TickStamps;
   /** By the id of the transaction. */
   readonly #open = new Map<string, Open>();
   #pauseMs = TICK_MS;
@@ -61,13 +74,13 @@ export class TickingInbox implements StoreInbox {
   #hasMore = false;
   #isClosed = false;
 
-  /** While `isTending` is false, it ticks only for its own deposits. */
-  constructor(database: Database, address: string, clock: Clock, isTending: () => boolean) {
+  constructor(database: Database, address: string, clock: Clock, owner: TickOwner) {
     this.#database = database;
     this.#deposits = new Deposits(database, address);
     this.requests = new RequestIntake(database);
     this.#clock = clock;
-    this.#isTending = isTending;
+    this.#owner = owner;
+    this.#stamps = new TickStamps(database.secret, clock);
     this.#tickAfter(ALERT_MS);
   }
 
@@ -119,6 +132,15 @@ export class TickingInbox implements StoreInbox {
     return undefined;
   }
 
+  /** Puts the regular tick off, if the stamp shows that another process has just made it. */
+  heardTick(stamp: string): void {
+    if (!this.#stamps.accept(stamp) || !this.#cancelTick || this.#isClosed) return;
+    if (this.#open.size > 0 || this.#hasMore || !this.#owner.isTending()) return;
+    // Otherwise the next task would have to wait for a login.
+    this.#database.statements.keepConnected();
+    this.#tickAfter(TICK_MS);
+  }
+
   /** Takes in what was committed just before, so that it does not wait for another process. */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -134,18 +156,29 @@ export class TickingInbox implements StoreInbox {
     this.#cancelTick?.();
     this.#cancelTick = this.#clock.after(ms, async () => {
       this.#cancelTick = undefined;
-      const isNeeded = this.#open.size > 0 || this.#hasMore || this.#isTending();
-      const nextMs = isNeeded ? await this.#tend(true).catch(() => ALERT_MS) : TICK_MS;
+      const nextMs = await this.#tickIfNeeded().catch(() => ALERT_MS);
       this.#pauseMs = this.#open.size > 0 ? Math.min(ALERT_MS, 2 * this.#pauseMs) : TICK_MS;
       if (!this.#isClosed) this.#tickAfter(Math.min(nextMs, this.#pauseMs));
     });
   }
 
+  /** Returns the longest pause that may follow. */
+  async #tickIfNeeded(): Promise<number> {
+    this.#stamps.advance();
+    if (this.#open.size > 0 || this.#hasMore) return this.#tend(true);
+    if (!this.#owner.isTending()) return TICK_MS;
+    if (!this.#owner.isListening()) return this.#tend(true);
+    const nextAt = this.#clock.monotonic() + SHARED_TICK_MS;
+    const dueMs = await this.#tend(true, this.#stamps.current());
+    return Math.min(dueMs, Math.max(ALERT_MS, nextAt - this.#clock.monotonic()));
+  }
+
   /** Ticks once; returns the time until there is more to do. */
-  async #tend(isOnce: boolean): Promise<number> {
+  async #tend(isOnce: boolean, stamp = ""): Promise<number> {
     const asked = [...this.#open];
     const ids = asked.map(([id]) => id);
-    const { more, open, server, expiryMs } = await this.#database.tend(EVERYTHING, ids, { isOnce });
+    const range = { ...EVERYTHING, end: EVERYTHING.end + stamp };
+    const { more, open, server, expiryMs } = await this.#database.tend(range, ids, { isOnce });
     this.#hasMore = more;
     const still = new Set(open);
     for (const [id, transaction] of asked) {

@@ -93,6 +93,12 @@ export class Pool {
     this.#dispatch();
   }
 
+  /** Restarts the idle time of the connection that was used last. */
+  keepLast(): void {
+    const last = this.#idle.pop();
+    if (last) this.#addIdle(last.connection);
+  }
+
   /** Closes the connections that have been idle for `ms`, except for the last `kept`. */
   closeIdle(ms: number, kept = 0): void {
     const now = this.#clock.monotonic();

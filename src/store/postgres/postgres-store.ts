@@ -98,7 +98,8 @@ export class PostgresStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
   readonly limits: AllLimits;
   readonly inbox: TickingInbox;
-  readonly hasLosslessWatches: boolean = true;
+  /** Only ticks make up for a lost notification. */
+  readonly hasLosslessWatches: boolean;
   readonly #database: Database;
   readonly #schema: string;
   readonly #runtime: Runtime;
@@ -114,19 +115,19 @@ export class PostgresStore implements Store, StoreUpkeep {
     { url, tend }: { readonly url: string | undefined; readonly tend: boolean },
   ) {
     this.url = url;
+    this.hasLosslessWatches = tend;
     this.limits = database.limits;
     const isInUse = () => this.#watches.count > 0 || runtime.clock.monotonic() < this.#inUseUntil;
-    this.inbox = new TickingInbox(
-      database,
-      location.address,
-      runtime.clock,
-      () => tend && isInUse(),
-    );
+    this.inbox = new TickingInbox(database, location.address, runtime.clock, {
+      isTending: () => tend && isInUse(),
+      isListening: () => this.#watches.isListening,
+    });
     this.#database = database;
     this.#schema = location.schema;
     this.#runtime = runtime;
     this.#pages = new PastReader(database, new PageSource(database, runtime.clock), runtime.clock);
     this.#watches = new Watches(database, location, runtime.clock);
+    this.#watches.onTick = (stamp) => this.inbox.heardTick(stamp);
   }
 
   /** @internal */

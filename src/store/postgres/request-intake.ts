@@ -17,6 +17,8 @@ export class RequestIntake implements StoreRequests {
   readonly #search: RequestSearch;
   /** All requests that this snapshot shows on this server were taken in. */
   #done = { server: "", snapshot: BEGINNING };
+  /** Whether the last look found nothing, in a schema that has had requests. */
+  #isQuiet = false;
 
   constructor(database: Database) {
     this.#database = database;
@@ -28,7 +30,7 @@ export class RequestIntake implements StoreRequests {
   }
 
   readonly takeIn: () => Promise<void> = shared(async () => {
-    const found = await this.#look();
+    const found = await (this.#isQuiet ? this.#lookForRows() : this.#look());
     let more = found?.hasRows === true;
     for (let round = 0; more && round < INTAKES_MAX; round += 1) {
       ({ more } = await this.#database.tend(prefixRange("")));
@@ -65,19 +67,40 @@ export class RequestIntake implements StoreRequests {
     await statements.row({ text, columns: [], purpose: "write" });
   }
 
+  /** The poll of an idle store. It names no table, so it is safe to prepare. */
+  async #lookForRows() {
+    const { s, statements } = this.#database;
+    const text = `select ${hasRowsSql(s)}, ${s}.server(), pg_current_snapshot()::text`;
+    const [hasRows, server, snapshot] = await statements.row({
+      text,
+      prepared: text,
+      values: [this.#done.server, this.#done.snapshot],
+      columns: ["boolean", "text", "text"],
+    });
+    if (hasRows === "t") this.#isQuiet = false;
+    return { hasRows: hasRows === "t", at: { server: String(server), snapshot: String(snapshot) } };
+  }
+
   async #look() {
     const { s, statements, hasRequests } = this.#database;
     if (!hasRequests) return undefined;
     const [hasRows, hasEntries, isUsed, server, snapshot] = await statements.row({
-      text: `select ${s}.has_requests(case when ${s}.server() = $1::text then $2::text
-        else '${BEGINNING}' end::pg_snapshot), ${hasEntriesSql(s)}, ${isUsedSql(s)},
+      text: `select ${hasRowsSql(s)}, ${hasEntriesSql(s)}, ${isUsedSql(s)},
         ${s}.server(), pg_current_snapshot()::text`,
       values: [this.#done.server, this.#done.snapshot],
       columns: ["boolean", "boolean", "boolean", "text", "text"],
     });
     if (isUsed === "t" || hasEntries === "t") this.#database.hasHadRequests = true;
-    if (hasRows !== "t" && hasEntries !== "t") this.#search.forget();
+    const isEmpty = hasRows !== "t" && hasEntries !== "t";
+    if (isEmpty) this.#search.forget();
+    this.#isQuiet = isEmpty && this.isUsed;
     const at = { server: String(server), snapshot: String(snapshot) };
     return { hasRows: hasRows === "t", hasEntries: hasEntries === "t", at };
   }
+}
+
+/** The condition that requests were committed since the snapshot `$2` of the server `$1`. */
+function hasRowsSql(s: string): string {
+  return `${s}.has_requests(case when ${s}.server() = $1::text then $2::text
+    else '${BEGINNING}' end::pg_snapshot)`;
 }

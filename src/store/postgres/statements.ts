@@ -150,6 +150,12 @@ export class Statements {
     }
   }
 
+  /** Counts as a use, so that one open connection stays open. */
+  keepConnected(): void {
+    this.#usedAt = this.#runtime.clock.monotonic();
+    this.#pool.keepLast();
+  }
+
   /** Whether that server process is about to answer one of our commits. */
   awaitsCommitFrom(backend: number): boolean {
     for (const { isCommit, state, connection } of this.#sent) {

@@ -56,6 +56,9 @@ interface Place {
  * - **It has not come**, but an answer or a later hint shows that the revision exists: it is
  *   usually on its way, so the log is read only after {@link LATE_MAX}.
  *
+ * No watch stays behind: every two seconds a tick publishes what a dead writer has left, and shows
+ * the newest revision. A process that hears of no tick makes its own (`shared-ticks.ts`).
+ *
  * Watches that keep up share one statement, in which the server selects their ranges
  * (`log-reads.ts`). A watch whose buffer is full stays behind until it has room.
  * One that is catching up reads a batch only when asked, because a poll leaves after the first.
@@ -66,6 +69,8 @@ interface Place {
  * - **The server is away**: watches wait without limit.
  */
 export class Watches implements SubscriptionOwner {
+  /** Called with the unverified stamp of a tick that has found the newest known revision. */
+  onTick: (stamp: string) => void = () => {};
   readonly #database: Database;
   readonly #location: PostgresLocation;
   readonly #clock: Clock;
@@ -95,13 +100,17 @@ export class Watches implements SubscriptionOwner {
       this.#read(NEWEST);
     };
     database.onRevision = (revision) => {
-      const expectsHint = this.#listener?.isListening && database.secret.cipher() !== undefined;
+      const expectsHint = this.isListening && database.secret.cipher() !== undefined;
       this.#read(expectsHint ? 0 : revision);
     };
   }
 
   get count(): number {
     return this.#places.size;
+  }
+
+  get isListening(): boolean {
+    return this.#listener?.isListening === true;
   }
 
   watch(range: KeyRange, { after, signal, background }: WatchOptions): Subscription {
@@ -168,12 +177,13 @@ export class Watches implements SubscriptionOwner {
 
   #notified({ payload, backend }: Notification): void {
     const announced = announcementIn(payload);
-    const { revision, hint } = announced;
+    const { revision, signature, hint } = announced;
     if (this.#database.statements.awaitsCommitFrom(backend)) {
       // The answer may save the read, see `committed`.
       if (hint === "") this.#wanted = Math.max(this.#wanted, revision);
       return;
     }
+    if (hint === "" && revision >= this.#database.seen) this.onTick(signature);
     if (hint !== "" && this.#recent.has(revision)) return;
     const keys = this.#database.secret.cipher()?.read(announced);
     // Only the proven server can sign a hint.

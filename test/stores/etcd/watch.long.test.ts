@@ -235,6 +235,20 @@ describe.each(ETCD_LINES)("watch on etcd %s", (line) => {
     ).toHaveLength(5);
   });
 
+  test("compaction: a quiet watch outlasts it", async () => {
+    const { revision: after } = await store.range(prefixRange("quiet/"), { limit: 1 });
+    const quiet = store.watch(prefixRange("quiet/"), { after })[Symbol.asyncIterator]();
+    await store.commit([putPart("quiet/first")]);
+    await quiet.next();
+    for (let n = 0; n < 5; n += 1) {
+      const [result] = await store.commit([putPart("loud")]);
+      await store.compact(result?.revision ?? 0);
+    }
+    await store.commit([putPart("quiet/last")]);
+    expect((await quiet.next()).value.events).toMatchObject([{ key: "quiet/last" }]);
+    await quiet.return?.();
+  });
+
   test("compaction: a watch that is cut off meanwhile throws, others go on", async () => {
     const { proxy, behind } = await openBehindProxy();
     const { revision: after } = await store.range(prefixRange("cut/"), { limit: 1 });

@@ -41,6 +41,9 @@ import { firstRowsSql, MARKER_TABLE } from "./tables.ts";
 /** A jump is at least this far, in case the clock of the new server is behind. */
 export const JUMP_MIN = 1_000_000;
 
+/** The longest time between two ticks, while any process uses the store. */
+export const TICK_MS = 2_000;
+
 /** A commit with more writes is a batch: others are likely to follow while it is flushed. */
 const SMALL_WRITES_MAX = 16;
 /** For this long after meeting another writer, a connection expects to meet more. */
@@ -64,7 +67,8 @@ export const LOCK_CLASS = 0x65746173;
 /** The functions that write. `s` is the quoted schema; watches listen to `channel`. */
 export function writingSql(s: string, channel: string): string {
   const revisions = revisionSql(s) + writeSql(s) + durabilitySql(s, channel);
-  return revisions + applySql(s) + commitSql(s, channel) + inboxSql(s) + leasesSql(s) + tickSql(s);
+  const commits = applySql(s) + commitSql(s, channel);
+  return revisions + commits + inboxSql(s) + leasesSql(s) + tickSql(s, channel);
 }
 
 /** The arguments of the advisory lock of writers. */
@@ -354,7 +358,7 @@ end $$;
 `;
 }
 
-function tickSql(s: string): string {
+function tickSql(s: string, channel: string): string {
   return `
 -- Does what is due, and takes the lock only then; returns the newest revision.
 create or replace function ${s}.catch_up(start bytea, stop bytea, out head bigint, out more boolean)
@@ -383,6 +387,8 @@ begin
 end $$;
 
 -- The tick of a client. "open" are those of "asked" that had not ended before it.
+-- In "stop", a stamp may follow the end of all keys. It is announced if no other tick is needed
+-- for now. That is no parameter, because functions are replaced in place.
 create or replace procedure ${s}.tend(start bytea, stop bytea, asked xid8[],
   out revision bigint, out more boolean, out open xid8[], out server text, out expiry_ms bigint
 ) language plpgsql as $$
@@ -394,6 +400,10 @@ begin
   select c.head, c.more into revision, more from ${s}.catch_up(start, stop) c;
   select extract(epoch from min(expires) - now()) * 1000 into expiry_ms from ${s}.leases;
   call ${s}.publish(revision);
+  if start = '' and stop > ${KEYS_END} and not more and (expiry_ms <= ${TICK_MS}) is not true then
+    commit;
+    perform pg_notify('${channel}', revision::text || ' ' || encode(substr(stop, 2), 'escape'));
+  end if;
 end $$;
 
 -- Deletes some of the history below "target"; returns whether there may be more.
