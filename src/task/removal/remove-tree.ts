@@ -151,7 +151,9 @@ async function* emptying(
   const { id, guards, intent = [] } = task;
   const first = [put(removingKey(id), WITH_STEPS.encode({})), ...intent];
   // Each part has all guards, so they must not name a key that one of the parts deletes.
-  if (few?.guards.length === 0) return commitAll(store, guards, [...first, ...few.keys.map(del)]);
+  if (few?.guards.every(({ key }) => !few.keys.includes(key))) {
+    return commitAll(store, [...guards, ...few.guards], [...first, ...few.keys.map(del)]);
+  }
   if (!(await beginRemoval(store, task, first))) return false;
   const begun = [keyPresent(removingKey(id))];
   let deletes: Write[] = [];
