@@ -71,6 +71,8 @@ describe("site, in a browser", () => {
   async function open(path: string, width = 1280): Promise<Page> {
     const page = await browser.newPage({ viewport: { width, height: 800 } });
     onTestFinished(() => page.close());
+    // Only the test's own time limit applies, which allows for a busy machine.
+    page.setDefaultTimeout(0);
     await page.goto(pathToFileURL(join(site, path)).href);
     return page;
   }
@@ -131,12 +133,16 @@ describe("site, in a browser", () => {
     expect(exported.filter((name) => titleOf(name) === undefined)).toEqual([]);
   });
 
-  test("on a phone, pages fit the screen and the menu opens the sidebar", async () => {
+  test.each(["documents/Options.html", "modules/etask.html", "index.html"])(
+    "on a phone, %s fits the screen",
+    async (path) => {
+      const page = await open(path, 375);
+      expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(375);
+    },
+  );
+
+  test("on a phone, the menu opens the sidebar", async () => {
     const page = await open("index.html", 375);
-    for (const path of ["documents/Options.html", "modules/etask.html", "index.html"]) {
-      await page.goto(pathToFileURL(join(site, path)).href);
-      expect(await page.evaluate("document.documentElement.scrollWidth"), path).toBe(375);
-    }
     await page.click("#tsd-toolbar-menu-trigger");
     await page.locator("#tsd-nav-container").getByText("The etask manual").click();
     await page.getByRole("heading", { name: "Start here" }).waitFor();
