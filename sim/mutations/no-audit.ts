@@ -4,6 +4,6 @@
  */
 export const NO_AUDIT = {
   file: "src/worker/peers/unattended.ts",
-  find: "if (takenBatches.hasTaken) await this.#audit();",
-  replace: "if (takenBatches.hasTaken && signal.aborted) await this.#audit();",
+  find: "if (takenBatches.hasTaken) await this.#audit(signal);",
+  replace: "if (takenBatches.hasTaken && signal.aborted) await this.#audit(signal);",
 };

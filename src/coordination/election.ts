@@ -4,8 +4,8 @@
  * The leader is whoever holds the key. The key is attached to a session's lease, so it goes when
  * the leader stops, or within the lease's time when its process dies. Candidates follow the key,
  * and when it is gone, each tries to open a session under it. One succeeds, because the key must be
- * absent; the others follow again. In case a watch fell silent, the key is also read once per lease
- * time.
+ * absent; the others follow again. Where a watch can fall silent, the key is also read once per
+ * lease time.
  *
  * There may be two leaders for a moment: the lease of the first one is gone, but its process has
  * not noticed yet. So whatever a leader does must be harmless when two do it; leadership only saves

@@ -32,6 +32,7 @@ function setup() {
   channel("etask:watch:relisted").subscribe(listen);
   onTestFinished(() => void channel("etask:watch:relisted").unsubscribe(listen));
   const store: Store = Object.assign(Object.create(memory) as Store, {
+    hasLosslessWatches: false,
     watch,
     get: (key: string) => memory.get(key),
   });

@@ -47,8 +47,17 @@ export async function* watchChanges(
   for await (const batch of store.watch(range, options)) yield without(heartbeatOf(range), batch);
 }
 
-/** As {@link watchChanges}, but replaces a watch that has died. */
-export async function* watchLive(
+/** As {@link watchChanges}, but replaces a watch that has died, if those of the store can. */
+export function watchLive(
+  store: Store,
+  range: KeyRange,
+  options: LiveWatchOptions,
+): AsyncGenerator<WatchBatch, void> {
+  const watch = store.hasLosslessWatches ? watchChanges : watchWithHeartbeat;
+  return watch(store, range, options);
+}
+
+async function* watchWithHeartbeat(
   store: Store,
   range: KeyRange,
   { after, signal, clock, background = false }: LiveWatchOptions,

@@ -12,6 +12,10 @@ class ObservedStore extends PassingStore {
   open = 0;
   isSilent = false;
 
+  override get hasLosslessWatches() {
+    return false;
+  }
+
   override async *watch(...given: Parameters<Store["watch"]>) {
     this.open += 1;
     try {

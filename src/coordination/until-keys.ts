@@ -59,7 +59,10 @@ export function ignoreLostHistory(error: unknown): undefined {
   if (!(error instanceof HistoryLostError)) throw error;
 }
 
-/** Resolves when a key does not exist, or when `signal` aborts. Reads the key every `pollMs`. */
+/**
+ * Resolves when a key does not exist, or when `signal` aborts. If the store can lose events, it
+ * reads the key every `pollMs`.
+ */
 export async function untilGone(
   store: Store,
   clock: Clock,
@@ -68,10 +71,11 @@ export async function untilGone(
 ): Promise<void> {
   const range = keyRange(key);
   const isGone = ({ events }: WatchBatch) => events.at(-1)?.type === "delete" || undefined;
+  const polling = store.hasLosslessWatches ? {} : { limit: { clock, ms: pollMs } };
   while (!signal.aborted) {
     try {
       const { entries, revision: after } = await store.range(range);
-      const wait = { after, signal, limit: { clock, ms: pollMs } };
+      const wait = { after, signal, ...polling };
       if (entries.length === 0 || (await untilKeys(store, [range], wait, isGone))) return;
     } catch (error) {
       if (!(error instanceof HistoryLostError)) throw error;

@@ -39,7 +39,7 @@ export async function watchLeftQueues(
   await pause(runtime, MOMENT_MS, signal);
   for (const [queue, kinds] of left) {
     if (signal.aborted || isServed(queue)) continue;
-    const { entries } = await store.range(readyRange(queue), { limit: 1 });
+    const { entries } = await store.range(readyRange(queue), { limit: 1, keysOnly: true });
     if (signal.aborted || entries.length === 0) continue;
     publish("etask:worker:queue-left", { worker, queue, kinds, queues: [...queues, queue] });
   }

@@ -8,7 +8,8 @@
  *
  * Every 10 to 20 seconds the entries under `hand/` and `signal/` are compared with the live
  * workers. This finds tasks of workers that vanished unseen or whose rescuer died half-way. The
- * leading Beat does the same, in case there is no worker at all.
+ * leading Beat does the same, in case there is no worker at all. The audit is skipped while neither
+ * the entries nor the workers change.
  *
  * If tasks were spared (`broker/moves/rescue-grace.ts`), the rescue is repeated when their grace
  * ends, and whenever their worker's key under `reclaimed/` changes.
@@ -21,9 +22,13 @@ import { within } from "../../base/async/within.ts";
 import type { Adopter } from "../../broker/moves/adopt.ts";
 import { rescueWorker, workersWithTraces } from "../../broker/moves/rescue-worker.ts";
 import { follow } from "../../coordination/follower.ts";
+import { QuietRange } from "../../coordination/quiet-range.ts";
 import type { Session } from "../../coordination/session.ts";
+import { prefixRange } from "../../store/range.ts";
 import type { Store, WatchBatch } from "../../store/store.ts";
+import { PREFIX } from "../../task/keys/families.ts";
 import { nameOfKey, RECLAIMED_RANGE } from "../../task/keys/keyspace.ts";
+import { currentRevision } from "../../task/read/current-revision.ts";
 import type { WorkerRecord } from "../../task/records/member-records.ts";
 import type { Roster } from "./roster.ts";
 
@@ -52,9 +57,14 @@ export class Rescuer {
   /** The vanished workers whose tasks were spared, with their last records. */
   readonly #spared = new Map<string, WorkerRecord | undefined>();
   readonly #hasSpared = createDeferred<void>();
+  readonly #traces: readonly QuietRange[];
+  /** Whether a worker has vanished since the last audit began. */
+  #hasVanished = false;
 
   constructor(deps: RescuerDeps) {
     this.#deps = deps;
+    const ranges = [prefixRange(PREFIX.hand), prefixRange(PREFIX.signal)];
+    this.#traces = ranges.map((range) => new QuietRange(deps.store, range));
     this.#startedAt = deps.runtime.clock.monotonic();
   }
 
@@ -65,6 +75,7 @@ export class Rescuer {
       : SECOND_MS * (1 + this.#deps.runtime.random.next());
     const at = this.#deps.runtime.clock.monotonic() + wait;
     this.#vanished.set(worker, { at, ...(known && { known }) });
+    this.#hasVanished = true;
     this.#wakeup.wake();
   }
 
@@ -74,7 +85,7 @@ export class Rescuer {
     while (!signal.aborted) {
       const now = this.#deps.runtime.clock.monotonic();
       if (now >= auditAt) {
-        await this.#audit();
+        await this.#audit(signal);
         auditAt = now + AUDIT_MS * (1 + this.#deps.runtime.random.next());
       }
       for (const [worker, { at }] of this.#vanished) {
@@ -132,9 +143,14 @@ export class Rescuer {
   }
 
   /** Finds workers that have left entries but have no key. */
-  async #audit(): Promise<void> {
-    for await (const worker of workersWithTraces(this.#deps.store)) {
-      if (!this.#deps.roster.has(worker) && !this.#vanished.has(worker)) this.vanished(worker);
+  async #audit(signal: AbortSignal): Promise<void> {
+    const { store, roster } = this.#deps;
+    if (!this.#hasVanished && this.#traces.every(({ isQuiet }) => isQuiet)) return;
+    this.#hasVanished = false;
+    const revision = store.hasLosslessWatches ? await currentRevision(store) : 0;
+    for await (const worker of workersWithTraces(store)) {
+      if (!roster.has(worker) && !this.#vanished.has(worker)) this.vanished(worker);
     }
+    for (const range of this.#traces) range.readAt(revision, signal);
   }
 }

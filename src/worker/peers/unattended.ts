@@ -10,6 +10,7 @@ import { type Adopter, type AtNode, adoption } from "../../broker/moves/adopt.ts
 import { readHands, rescueOwn } from "../../broker/moves/rescue-worker.ts";
 import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
 import { listAll } from "../../coordination/follower.ts";
+import { QuietRange } from "../../coordination/quiet-range.ts";
 import type { Session } from "../../coordination/session.ts";
 import type { Store } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -36,9 +37,12 @@ interface UnattendedDeps {
 export class Unattended implements Adopter {
   readonly #deps: UnattendedDeps;
   readonly #adoptions = new Set<Promise<boolean>>();
+  /** Quiet while the worker is known to have no batch in the store. */
+  readonly #hand: QuietRange;
 
   constructor(deps: UnattendedDeps) {
     this.#deps = deps;
+    this.#hand = new QuietRange(deps.store, handRange(deps.worker));
   }
 
   serves({ task: { spec }, state }: AtNode): boolean {
@@ -60,14 +64,17 @@ export class Unattended implements Adopter {
   async run(signal: AbortSignal): Promise<void> {
     const { runtime, takenBatches } = this.#deps;
     while (!signal.aborted) {
-      if (takenBatches.hasTaken) await this.#audit();
+      if (takenBatches.hasTaken) await this.#audit(signal);
       await pause(runtime, AUDIT_MS, signal);
     }
   }
 
-  async #audit(): Promise<void> {
+  async #audit(signal: AbortSignal): Promise<void> {
+    if (this.#hand.isQuiet) return;
     const { store, runtime, worker, takenBatches } = this.#deps;
     const { entries, revision } = await listAll(store, handRange(worker));
+    const hasBatch = entries.some(({ key }) => batchOfHandKey(key) !== undefined);
+    if (!hasBatch) this.#hand.readAt(revision, signal);
     for (const { key, ids } of readHands(entries)) {
       const batch = batchOfHandKey(key);
       if (batch === undefined) continue;
