@@ -3,17 +3,21 @@
  * with limits, so that a worker follows these only where they exist. This costs one read and one
  * watch per queue instead of one per shard.
  *
- * What was found once stays known while the worker follows the queue. The ranges are read again
- * from time to time (`rounds.ts`), unless nothing waits at all.
+ * The first read covers the whole queue. If that is empty, its shards need no reads of their own.
+ *
+ * What was found once stays known while the worker follows the queue. If the store can lose events,
+ * the ranges are read again from time to time while tasks wait in the queue (`rounds.ts`).
  */
+import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { type Runtime, runLoop } from "../../base/async/loop.ts";
 import { inRange, type KeyRange } from "../../store/range.ts";
-import type { Store } from "../../store/store.ts";
+import type { Revision, Store } from "../../store/store.ts";
 import { linesRange } from "../../task/keys/limit-keys.ts";
-import { isRareShard, rareRange, shardsOf } from "../../task/keys/ready-keys.ts";
+import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { Rounds } from "./rounds.ts";
 
 const RESCAN_MS = 30_000;
+const FIRST_KEY = { limit: 1, keysOnly: true };
 
 /** Context of an {@link ApartGate}. */
 interface ApartGateDeps {
@@ -21,8 +25,8 @@ interface ApartGateDeps {
   readonly runtime: Runtime;
   /** Called when a queue turns out to have such tasks or lines. */
   changed(): void;
-  /** Whether no task waits in any queue of this worker; the answer may be cached. */
-  nothingWaits(): Promise<boolean>;
+  /** Whether tasks wait in a queue that is not paused; the answer may be cached. */
+  hasTasks(queue: string): Promise<boolean>;
 }
 
 /** Knows the queues with tasks in rare shards, and those with lines. */
@@ -30,6 +34,7 @@ export class ApartGate {
   readonly #deps: ApartGateDeps;
   /** Starts of the ranges in which something was found. */
   readonly #open = new Set<string>();
+  readonly #firstReads = new Map<string, Deferred<Revision | undefined>>();
 
   constructor(deps: ApartGateDeps) {
     this.#deps = deps;
@@ -47,9 +52,18 @@ export class ApartGate {
     return this.#open.has(linesRange(queue).start);
   }
 
+  /**
+   * Resolves once it is known whether a queue has rare shards or lines: with the revision at which
+   * the whole queue was empty, if it was.
+   */
+  firstRead(queue: string): Promise<Revision | undefined> {
+    return this.#firstReadOf(queue).promise;
+  }
+
   /** Forgets a queue that is no longer followed. */
   forget(queue: string): void {
     for (const { start } of [rareRange(queue), linesRange(queue)]) this.#open.delete(start);
+    this.#firstReads.delete(queue);
   }
 
   /** Watches the queues until `signal` aborts, or until everything was found in all of them. */
@@ -61,14 +75,31 @@ export class ApartGate {
     await Promise.all(loops);
   }
 
+  #firstReadOf(queue: string): Deferred<Revision | undefined> {
+    const read = this.#firstReads.get(queue) ?? createDeferred();
+    this.#firstReads.set(queue, read);
+    return read;
+  }
+
   async #follow(queue: string, signal: AbortSignal): Promise<void> {
-    const ranges = [rareRange(queue), linesRange(queue)];
-    const closed = () => ranges.filter(({ start }) => !this.#open.has(start));
-    const { runtime, nothingWaits } = this.#deps;
-    const rounds = new Rounds(runtime, rareRange(queue), RESCAN_MS, nothingWaits);
-    while (!signal.aborted && closed().length > 0) {
-      await rounds.next(signal, (ends) => this.#find(closed(), ends));
+    const { store, runtime, hasTasks } = this.#deps;
+    const firstRead = this.#firstReadOf(queue);
+    const { entries, revision } = await store.range(readyRange(queue), FIRST_KEY);
+    const emptyAt = entries.length === 0 ? revision : undefined;
+    let readAt: Revision | undefined = emptyAt ?? (await this.#read(queue));
+    firstRead.resolve(emptyAt);
+    const isEmpty = async () => !(await hasTasks(queue));
+    const rounds = new Rounds(runtime, rareRange(queue), RESCAN_MS, isEmpty);
+    while (!signal.aborted && this.#closed(queue).length > 0) {
+      const after = readAt ?? (await this.#read(queue));
+      readAt = undefined;
+      await rounds.next(store, signal, (ends) => this.#watch(this.#closed(queue), after, ends));
     }
+  }
+
+  /** The ranges of a queue in which nothing was found yet. */
+  #closed(queue: string): KeyRange[] {
+    return [rareRange(queue), linesRange(queue)].filter(({ start }) => !this.#open.has(start));
   }
 
   #see(range: KeyRange): void {
@@ -76,18 +107,22 @@ export class ApartGate {
     this.#deps.changed();
   }
 
-  /** Reads, then watches for a while, until one of the ranges has an entry. */
-  async #find(ranges: readonly KeyRange[], signal: AbortSignal): Promise<void> {
-    const { store } = this.#deps;
-    const [first, last] = [ranges[0] as KeyRange, ranges.at(-1) as KeyRange];
+  /** Looks into the closed ranges, and returns the revision from which to watch them. */
+  async #read(queue: string): Promise<Revision> {
+    const reads = this.#closed(queue).map(async (range) => {
+      const { entries, revision } = await this.#deps.store.range(range, FIRST_KEY);
+      if (entries.length > 0) this.#see(range);
+      return revision;
+    });
+    return Math.min(...(await Promise.all(reads)));
+  }
+
+  /** Watches until one of the ranges has an entry. */
+  async #watch(ranges: readonly KeyRange[], after: Revision, signal: AbortSignal): Promise<void> {
+    const [first, last] = [ranges[0], ranges.at(-1)];
+    if (!first || !last) return;
     const all = { start: first.start, end: last.end };
-    const { entries, revision: after } = await store.range(all, { limit: 1 });
-    const found = ranges.find((range) => entries[0] && inRange(range, entries[0].key));
-    if (found) {
-      this.#see(found);
-      return;
-    }
-    for await (const { events } of store.watch(all, { after, signal })) {
+    for await (const { events } of this.#deps.store.watch(all, { after, signal })) {
       const seen = ranges.filter((range) => events.some(({ key }) => inRange(range, key)));
       for (const range of seen) this.#see(range);
       if (seen.length > 0) return;

@@ -51,7 +51,7 @@ export async function findQueues(
     }
   };
   const rounds = new Rounds(runtime, ALL, RESCAN_MS);
-  while (!signal.aborted) await rounds.next(signal, round);
+  while (!signal.aborted) await rounds.next(store, signal, round);
 }
 
 const queueOf = ({ key }: { readonly key: string }) => parseReadyKey(key)?.queue ?? [];
@@ -65,7 +65,7 @@ async function readQueues(store: Store, from: string) {
     { ...ALL, end: from },
   ]) {
     while (start < end && queues.length <= FOUND_MAX) {
-      const { entries, revision } = await store.range({ start, end }, { limit: 1 });
+      const { entries, revision } = await store.range({ start, end }, { limit: 1, keysOnly: true });
       after ||= revision;
       if (!entries[0]) break;
       const [queue] = entries.flatMap(queueOf);

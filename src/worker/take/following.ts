@@ -6,24 +6,29 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { onAbort } from "../../base/async/aborted.ts";
-import { type Runtime, runLoop } from "../../base/async/loop.ts";
-import type { Clock } from "../../base/time/clock.ts";
+import { pause, type Runtime, runLoop } from "../../base/async/loop.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
-import { isRareShard, readyRange, shardRange } from "../../task/keys/ready-keys.ts";
+import { isRareShard, shardRange } from "../../task/keys/ready-keys.ts";
 import { ApartGate } from "./apart-gate.ts";
 import { findQueues } from "./find-queues.ts";
 import { LineFollower } from "./limits/line-follower.ts";
 import type { PermitView } from "./limits/permit-view.ts";
 import type { QueueSettings } from "./queue-settings.ts";
-import { ShardFollower } from "./shard-follower.ts";
+import { ShardFollower, type ShardHead } from "./shard-follower.ts";
+import { Survey } from "./survey.ts";
 import type { TakingSource } from "./taking-source.ts";
 import { HelpedShard } from "./turns/helped-shard.ts";
+import { QuietQueues } from "./turns/quiet-queues.ts";
 import type { RetryHandoff } from "./turns/retry-handoff.ts";
 import type { SearchedShard, ShardToRead } from "./turns/shard-search.ts";
 import { isInShare, type Share, WHOLE } from "./turns/shares.ts";
 import type { Turns } from "./turns/turns.ts";
+
+const CLOCK_CHECK_MS = 30_000;
+/** Less than this is no correction of the clock, but a late timer or rounding. */
+const CLOCK_STEP_MS = 1_000;
 
 /** Context of {@link Followers}. */
 interface FollowersDeps {
@@ -61,6 +66,8 @@ export class Followers {
   readonly #ends: AbortSignal;
   /** The queues that it follows now, each with what stops its loops. */
   readonly #queues = new Map<string, AbortController>();
+  /** Those whose shards have been assigned before. */
+  readonly #assigned = new Set<string>();
   readonly #survey: Survey;
   readonly #gate: ApartGate;
   readonly #shards = new Map<string, Followed>();
@@ -70,6 +77,7 @@ export class Followers {
   readonly #loops = new Set<Promise<void>>();
   #followers: readonly TakingSource[] | undefined;
   #others: readonly ShardToRead[] = [];
+  #quiet: QuietQueues | undefined;
   #followsLimits = false;
 
   /** Follows until `ends` aborts. */
@@ -80,12 +88,14 @@ export class Followers {
     if (queues[0] !== ALL_QUEUES) {
       for (const queue of queues) this.#queues.set(queue, new AbortController());
     }
-    this.#survey = new Survey(store, deps.runtime.clock, queues);
+    const isOpen = (queue: string) => !deps.settings.of(queue).record.paused;
+    const open = () => [...this.#queues.keys()].filter(isOpen);
+    this.#survey = new Survey(store, deps.runtime.clock, open);
     this.#gate = new ApartGate({
       store,
       runtime: deps.runtime,
       changed: () => this.assign(),
-      nothingWaits: () => this.#survey.nothingWaits(),
+      hasTasks: (queue) => this.#survey.hasTasks(queue),
     });
   }
 
@@ -105,6 +115,11 @@ export class Followers {
    */
   get others(): readonly ShardToRead[] {
     return this.#ends.aborted ? [] : this.#others;
+  }
+
+  /** Knows whether their queues have changed since they were searched. */
+  get quiet(): QuietQueues | undefined {
+    return this.#quiet;
   }
 
   /** Those of them that are followed now, by the start of their range. */
@@ -139,9 +154,21 @@ export class Followers {
   /** Looks for queues, rare shards and lines until `ends` aborts, or until all are found. */
   async run(): Promise<void> {
     const { queues, runtime } = this.#deps;
+    this.#loop("clock", this.#ends, (signal) => this.#followClock(signal));
     if (queues[0] !== ALL_QUEUES) return this.#gate.run(queues, this.#ends);
     const find = (signal: AbortSignal) => findQueues(this.#deps, (all) => this.#set(all), signal);
     await runLoop("all queues", runtime, this.#ends, find);
+  }
+
+  /** Tasks that were skipped as expired may start after all if the clock is set back. */
+  async #followClock(signal: AbortSignal): Promise<void> {
+    const { runtime } = this.#deps;
+    const offset = () => runtime.clock.now() - runtime.clock.monotonic();
+    while (!signal.aborted) {
+      const before = offset();
+      await pause(runtime, CLOCK_CHECK_MS, signal);
+      if (offset() < before - CLOCK_STEP_MS) this.rescan("all");
+    }
   }
 
   #set(queues: ReadonlySet<string>): void {
@@ -156,6 +183,7 @@ export class Followers {
       this.#gate.forget(queue);
       this.#lines.delete(queue);
       this.#queues.delete(queue);
+      this.#assigned.delete(queue);
     }
     for (const queue of queues) {
       if (this.#queues.has(queue)) continue;
@@ -189,7 +217,7 @@ export class Followers {
 
   /** Starts and stops followers as the current workers and settings require. */
   assign(): void {
-    const { roster, turns, settings, changed } = this.#deps;
+    const { store, runtime, roster, turns, settings, changed } = this.#deps;
     if (!roster.known || !settings.known || this.#ends.aborted) return;
     for (const shard of this.#names()) {
       const name = nameOf(shard);
@@ -204,20 +232,30 @@ export class Followers {
     }
     for (const queue of this.#queues.keys()) {
       if (this.#gate.hasLines(queue) && !this.#lines.has(queue)) this.#followLines(queue);
+      this.#assigned.add(queue);
     }
     this.#followers = undefined;
     const others = this.#notOwned();
     if (!isDeepStrictEqual(others, this.#others)) {
       for (const { shard } of this.#helped.values()) this.stopHelping(shard);
       this.#others = others;
+      this.#quiet?.end();
+      this.#quiet = new QuietQueues(store, runtime.clock, others, this.#ends);
     }
     changed();
   }
 
   #follow({ queue, shard }: ShardName, share: Share): Followed {
     const includes = ({ record }: ReadyEntry) => isInShare(share, record.id);
-    const follower = new ShardFollower({ ...this.#shardDeps(queue), includes }, queue, shard);
+    const head = this.#assigned.has(queue) ? undefined : this.#headIfEmpty(queue, shard);
+    const follower = new ShardFollower({ ...this.#shardDeps(queue), includes }, queue, shard, head);
     return { queue, shard, share, follower, stop: this.#start(follower, shard) };
+  }
+
+  async #headIfEmpty(queue: string, shard: number): Promise<ShardHead | undefined> {
+    const revision = await this.#gate.firstRead(queue);
+    if (revision === undefined) return undefined;
+    return { entries: [], horizon: shardRange(queue, shard).end, revision };
   }
 
   #shardDeps(queue: string) {
@@ -225,7 +263,7 @@ export class Followers {
     return {
       ...this.#deps,
       hiddenMs: (entry: ReadyEntry) => (this.#isStrict(queue) ? 0 : retries.waitMs(entry, "shard")),
-      nothingWaits: () => this.#survey.nothingWaits(),
+      hasTasks: () => this.#survey.hasTasks(queue),
       seen: (revision: Revision) => turns.sightings.note(revision),
     };
   }
@@ -280,46 +318,3 @@ export class Followers {
 }
 
 const nameOf = ({ queue, shard }: ShardName): string => `${queue}/${shard}`;
-
-const VALID_MS = 30_000;
-
-/** Says whether any task waits in some queues. The answer is shared for 30 s. */
-class Survey {
-  readonly #store: Store;
-  readonly #clock: Clock;
-  readonly #start: string;
-  readonly #end: string;
-  #answer: Promise<boolean> | undefined;
-  #validUntil = 0;
-
-  constructor(store: Store, clock: Clock, queues: readonly string[]) {
-    const ranges = queues.map((queue) => readyRange(queue === ALL_QUEUES ? undefined : queue));
-    this.#store = store;
-    this.#clock = clock;
-    this.#start = ranges.map(({ start }) => start).sort()[0] ?? "";
-    this.#end =
-      ranges
-        .map(({ end }) => end)
-        .sort()
-        .at(-1) ?? "";
-  }
-
-  /**
-   * Whether no task waits in any of the queues, nor in one whose name lies between theirs.
-   *
-   * @throws StoreError when the store cannot be read.
-   */
-  nothingWaits(): Promise<boolean> {
-    const now = this.#clock.monotonic();
-    if (!this.#answer || now >= this.#validUntil) {
-      this.#answer = this.#check();
-      this.#validUntil = now + VALID_MS;
-    }
-    return this.#answer;
-  }
-
-  async #check(): Promise<boolean> {
-    const range = { start: this.#start, end: this.#end };
-    return (await this.#store.range(range, { limit: 1 })).entries.length === 0;
-  }
-}

@@ -1,13 +1,14 @@
 /**
- * Follows a range in rounds, each of which reads it afresh and then watches it.
+ * Follows a range in rounds, each of which opens a watch.
  *
- * A round ends after a while, because old etcd versions can lose a watch event, and its task must
- * not wait for ever; also when the history that its watch needs is gone.
+ * A round ends when the history that its watch needs is gone. On a store whose watches can lose
+ * events, such as etcd, it is also checked from time to time, so that no task waits for ever.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { publish } from "../../base/events/events.ts";
 import type { KeyRange } from "../../store/range.ts";
+import type { Store } from "../../store/store.ts";
 import { HistoryLostError } from "../../store/store-errors.ts";
 
 const RETRY_MS = 500;
@@ -17,35 +18,39 @@ export class Rounds {
   readonly #runtime: Runtime;
   readonly #range: KeyRange;
   readonly #ms: number;
-  readonly #isIdle: () => boolean | Promise<boolean>;
+  readonly #mayGoOn: () => Promise<boolean>;
   #round: AbortController | undefined;
   #retryDue = false;
 
-  /** A round lasts one to two times `ms`, and longer while there is nothing to read (`isIdle`). */
+  /** A check comes after one to two times `ms`, and ends the round unless it `mayGoOn`. */
   constructor(
     runtime: Runtime,
     range: KeyRange,
     ms: number,
-    isIdle: () => boolean | Promise<boolean> = () => false,
+    mayGoOn: () => Promise<boolean> = async () => false,
   ) {
     this.#runtime = runtime;
     this.#range = range;
     this.#ms = ms;
-    this.#isIdle = isIdle;
+    this.#mayGoOn = mayGoOn;
   }
 
   /** Runs one round, which is to end when its signal aborts. Throws what the store throws. */
-  async next(signal: AbortSignal, follow: (ends: AbortSignal) => Promise<void>): Promise<void> {
+  async next(
+    store: Store,
+    signal: AbortSignal,
+    follow: (ends: AbortSignal) => Promise<void>,
+  ): Promise<void> {
     const { clock, random } = this.#runtime;
     const round = new AbortController();
     this.#round = round;
     const wait = () =>
       clock.after(this.#ms * (1 + random.next()), async () => {
-        const isIdle = await Promise.resolve(this.#isIdle()).catch(() => false);
-        if (isIdle && !round.signal.aborted) cancel = wait();
+        const goesOn = await this.#mayGoOn().catch(() => false);
+        if (goesOn && !round.signal.aborted) cancel = wait();
         else round.abort();
       });
-    let cancel = wait();
+    let cancel = store.hasLosslessWatches ? () => {} : wait();
     try {
       await follow(AbortSignal.any([signal, round.signal]));
     } catch (error) {

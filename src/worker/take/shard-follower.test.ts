@@ -58,7 +58,7 @@ describe("shard follower", () => {
         seen: () => {},
         hiddenMs: () => 0,
         changed: () => changes.resolve(),
-        nothingWaits: async () => false,
+        hasTasks: async () => true,
         capacity: CAPACITY,
       },
       QUEUE,

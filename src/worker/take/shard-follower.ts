@@ -1,29 +1,32 @@
 /**
  * Keeps the window of one shard up to date while this worker follows the shard: reads the shard's
- * head, then watches it from an earlier revision (`ready-feed.ts`).
+ * head, then watches it from there (`ready-feed.ts`).
  *
- * Every 30 s the shard is read afresh (`rounds.ts`), unless nothing waits in any queue of this
- * worker. Reads that began earlier are void then. If the store is away, the surrounding loop
- * restarts this one, and a failed `refill` is asked for again.
+ * If the store can lose events, the window is checked every 30 to 60 s while tasks wait in the
+ * queue (`window-check.ts`). A watch that is behind is then opened again, and the window stays. If
+ * the store is away, the surrounding loop restarts this one, and a failed `refill` is asked for
+ * again.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
-import type { Entry, Revision } from "../../store/store.ts";
+import { afterKey } from "../../store/range.ts";
+import type { Entry, KeyRange, RangePage, Revision, WatchBatch } from "../../store/store.ts";
 import { shardRange } from "../../task/keys/ready-keys.ts";
-import { currentRevision } from "../../task/read/current-revision.ts";
 import { type FeedDeps, ReadyFeed } from "./ready-feed.ts";
 import type { ReadyWindow } from "./ready-window.ts";
 import { Rounds } from "./rounds.ts";
+import { WindowCheck } from "./window-check.ts";
 
-const RESCAN_MS = 30_000;
+const CHECK_MS = 30_000;
 
 /** Context of a {@link ShardFollower}. */
 interface ShardDeps extends FeedDeps {
   readonly runtime: Runtime;
-  /** Whether no task waits in any queue of this worker; the answer may be cached. */
-  nothingWaits(): Promise<boolean>;
+  /** Whether tasks wait in a queue that is not paused; the answer may be cached. */
+  hasTasks(queue: string): Promise<boolean>;
   readonly capacity: number;
   /** Whether a task is in the part of the shard that is followed. */
   includes(entry: ReadyEntry): boolean;
@@ -41,6 +44,15 @@ export interface ShardHead {
   readonly revision: Revision;
 }
 
+/** The head of a range, from its first page. */
+export function headIn({ entries, more, revision }: RangePage, range: KeyRange): ShardHead {
+  const last = entries.at(-1);
+  return { entries, revision, horizon: more && last ? afterKey(last.key) : range.end };
+}
+
+/** A head that has just been read, or a read under way that may yield one. */
+type FirstHead = ShardHead | Promise<ShardHead | undefined>;
+
 /** Follows one shard. */
 export class ShardFollower {
   readonly queue: string;
@@ -48,17 +60,19 @@ export class ShardFollower {
   revision: Revision = 0;
   /** When tasks last left the window that this worker had not taken, and how many. */
   takenByOthers: { readonly at: number; readonly count: number } = { at: -Infinity, count: 0 };
-  /** The number of tasks that this worker cannot run. */
+  /** About how many tasks wait that this worker cannot run. */
   skipped = 0;
   readonly #deps: ShardDeps;
   readonly #feed: ReadyFeed;
   readonly #rounds: Rounds;
   /** The timers of the hidden tasks, by key. */
   readonly #hidden = new Map<string, CancelTimer>();
-  #head: ShardHead | undefined;
+  #head: FirstHead | undefined;
+  /** Absent while the next round must read the shard afresh. */
+  #check: WindowCheck | undefined;
 
-  /** With a `head` that has just been read, the first round needs no read. */
-  constructor(deps: ShardDeps, queue: string, shard: number, head?: ShardHead) {
+  /** With a `head`, the first round needs no read. */
+  constructor(deps: ShardDeps, queue: string, shard: number, head?: FirstHead) {
     this.#head = head;
     this.#deps = deps;
     this.queue = queue;
@@ -69,8 +83,7 @@ export class ShardFollower {
       return false;
     };
     this.#feed = new ReadyFeed({ ...deps, knows }, shardRange(queue, shard), deps.capacity);
-    const isIdle = () => this.window.size === 0 && deps.nothingWaits();
-    this.#rounds = new Rounds(deps.runtime, this.window.range, RESCAN_MS, isIdle);
+    this.#rounds = new Rounds(deps.runtime, this.window.range, CHECK_MS, () => this.#isWatchLive());
   }
 
   /** The tasks of the shard that may be taken. */
@@ -80,45 +93,73 @@ export class ShardFollower {
 
   /** Follows until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) await this.#rounds.next(signal, (ends) => this.#follow(ends));
+    const { store } = this.#deps;
+    while (!signal.aborted) await this.#rounds.next(store, signal, (ends) => this.#follow(ends));
   }
 
   /** Reads the shard afresh. */
   rescan(): void {
+    this.#check = undefined;
     this.#rounds.end();
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
-    const { store, runtime, changed, seen } = this.#deps;
-    const after = await this.#restart();
-    this.revision = after;
-    for await (const { events, revision } of store.watch(this.window.range, { after, signal })) {
-      this.revision = revision;
-      let isNews = false;
-      let count = 0;
-      for (const event of events) {
-        if (event.type === "delete") this.#forgetHidden(event.key);
-        if (!this.#feed.apply(event)) continue;
-        isNews = true;
-        if (event.type === "delete") count += 1;
+    try {
+      if (!this.#check) await this.#restart(signal);
+      if (signal.aborted) return;
+      const options = { after: this.revision, signal };
+      for await (const batch of this.#deps.store.watch(this.window.range, options)) {
+        this.#apply(batch);
       }
-      if (count > 0) this.takenByOthers = { at: runtime.clock.monotonic(), count };
-      if (isNews) seen(revision);
-      if (isNews) changed();
+    } catch (error) {
+      this.#check = undefined;
+      throw error;
     }
   }
 
-  /** Fills the window afresh, and returns the revision from which to watch. */
-  async #restart(): Promise<Revision> {
-    const head = this.#head;
+  #apply({ events, revision }: WatchBatch): void {
+    const { runtime, changed, seen } = this.#deps;
+    this.revision = revision;
+    let isNews = false;
+    let count = 0;
+    for (const event of events) {
+      const matters = this.#feed.apply(event);
+      isNews ||= matters;
+      if (event.type === "put") continue;
+      this.#forgetHidden(event.key);
+      if (matters) count += 1;
+      else if (this.skipped > 0) this.skipped -= 1;
+    }
+    if (count > 0) this.takenByOthers = { at: runtime.clock.monotonic(), count };
+    if (isNews) seen(revision);
+    if (isNews) changed();
+  }
+
+  /** Replaces the content of the window. Until the head has been read, the old one is in use. */
+  async #restart(signal: AbortSignal): Promise<void> {
+    const { store, changed } = this.#deps;
+    const { range, capacity } = this.window;
+    const given = this.#head;
+    let head = given instanceof Promise ? await within(given, { signals: [signal] }) : given;
+    if (signal.aborted) return;
     this.#head = undefined;
-    const after = head?.revision ?? (await currentRevision(this.#deps.store));
-    this.#feed.restart(after);
-    if (head) {
-      this.window.extend(head.horizon);
-      for (const entry of head.entries) this.#feed.insert(entry);
-    } else await this.refill();
-    return after;
+    head ??= headIn(await store.range(range, { limit: capacity }), range);
+    this.revision = head.revision;
+    this.skipped = 0;
+    this.#feed.restart(head.revision);
+    this.window.extend(head.horizon);
+    for (const entry of head.entries) this.#feed.insert(entry);
+    this.#check = new WindowCheck(store, this.#feed, head.revision);
+    if (head !== given) changed();
+  }
+
+  /** Corrects the window, and returns whether the watch has reached every task that was found. */
+  async #isWatchLive(): Promise<boolean> {
+    const { hasTasks, changed } = this.#deps;
+    if (!(await hasTasks(this.queue))) return true;
+    const newest = (await this.#check?.next()) ?? 0;
+    changed();
+    return newest <= this.revision;
   }
 
   /** Returns whether the task is hidden. It enters the window later, unless it is gone by then. */

@@ -67,6 +67,9 @@ export const THINGS = {
   paused: ({ app, tasks, jobs }) =>
     app.queues.pause("default").then(() => tasks.plain.delayMany(jobs)),
   unserved: ({ tasks, jobs }) => tasks.plain.delayMany(jobs, { queue: "unserved" }),
+  async unknown({ app, jobs }) {
+    for (const job of jobs) await app.tasks.enqueue("unknown", job);
+  },
   async schedules({ app, tasks, jobs }) {
     for (const input of jobs) {
       await app.schedules.create(`s-${input.number}`, { task: tasks.plain, input, every: "30d" });

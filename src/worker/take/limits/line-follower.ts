@@ -70,7 +70,8 @@ export class LineFollower implements TakingSource {
       if (this.window.room(pool) || pool === undefined) changed();
     });
     try {
-      while (!signal.aborted) await this.#rounds.next(signal, (ends) => this.#follow(ends));
+      while (!signal.aborted)
+        await this.#rounds.next(this.#deps.store, signal, (ends) => this.#follow(ends));
     } finally {
       unlisten();
       this.window.end();

@@ -3,7 +3,7 @@
  *
  * A worker without peers follows nothing. If all its peers serve the same queues, it follows only
  * their marks, and hears nothing of other workers. The range has no heartbeat, so it is listed
- * again from time to time (`rounds.ts`).
+ * again from time to time if the store can lose events (`rounds.ts`).
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
@@ -70,7 +70,7 @@ export class FullMarks implements FollowerSink {
   async follow(store: Store, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const range = this.#range;
-      if (range) await this.#rounds.next(signal, (ends) => follow(store, range, this, ends));
+      if (range) await this.#rounds.next(store, signal, (ends) => follow(store, range, this, ends));
       else await this.#needed.wait(signal);
     }
   }

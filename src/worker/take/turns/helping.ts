@@ -5,11 +5,13 @@
  * - it stands in for the owner, which is full (`turns.ts`), or
  * - a task has waited there that goes before this worker's own (`own-first.ts`).
  *
- * It stops when neither has been so for a few seconds.
+ * It stops when neither has been so for a few seconds, unless tasks wait there that it cannot run:
+ * it would only have to read them again.
  *
  * A worker that takes tasks or has room searches every {@link SEARCH_MS}. A full worker does not,
  * so it searches before its next take. What a search finds and does not follow is remembered as a
- * lead, which causes another search once it goes before the worker's own tasks.
+ * lead, which causes another search once it goes before the worker's own tasks. A search is skipped
+ * if the queues are known not to have changed since the last one (`quiet-queues.ts`).
  */
 import { inLanes } from "../../../base/async/lanes.ts";
 import { publish } from "../../../base/events/events.ts";
@@ -34,9 +36,8 @@ const GRACE_MS = 100;
 const FAILED_PAUSE_MS = 1_000;
 /** A shard is followed for this long after it was needed: a worker that was full soon is again. */
 const LINGER_MS = 3_000;
-/** The same while it has no news, or if it has many tasks of unknown types to read again. */
+/** The same while it has no news. */
 const LONG_LINGER_MS = 30_000;
-const SKIPPED_MANY = 32;
 /** The position of the first task in a queue without any. */
 const NO_TASK = "~";
 
@@ -45,7 +46,10 @@ export interface HelpingDeps extends Here {
   readonly store: Store;
   readonly turns: Turns;
   readonly batches: Pick<TaskBatches, "room">;
-  readonly following: Pick<Followers, "followers" | "others" | "helped" | "help" | "stopHelping">;
+  readonly following: Pick<
+    Followers,
+    "followers" | "others" | "quiet" | "helped" | "help" | "stopHelping"
+  >;
   /** Whether this worker can run tasks of that kind. */
   knows(entry: ReadyEntry): boolean;
   /** Whether idle tasks run that can be given back. */
@@ -118,6 +122,7 @@ export class Helping {
     const needed = this.#neededAsStandIn();
     this.#stopUnneeded(needed);
     if (!hadRoom || this.#searchingSince !== undefined) return;
+    if (this.#dueAt <= this.#now && following.quiet?.areQuiet) this.#scheduleAfter(this.#now);
     let dueAt = needed.every(({ start }) => following.helped.has(start)) ? this.#dueAt : LONG_AGO;
     const own = this.#leads.length > 0 ? this.#ownFirst() : undefined;
     for (const lead of this.#leads) {
@@ -176,7 +181,8 @@ export class Helping {
       if (helped) helped.neededAt = now;
     }
     for (const { shard, follower, neededAt, changedAt } of following.helped.values()) {
-      const isCheap = changedAt < neededAt + LINGER_MS || follower.skipped > SKIPPED_MANY;
+      if (follower.skipped > 0) continue;
+      const isCheap = changedAt < neededAt + LINGER_MS;
       const until = neededAt + (isCheap ? LONG_LINGER_MS : LINGER_MS);
       if (now < until) {
         turns.wakeAt(until);
@@ -206,7 +212,7 @@ export class Helping {
   }
 
   async #searchAll(startedAt: number): Promise<void> {
-    const { following, turns, runtime } = this.#deps;
+    const { following, turns } = this.#deps;
     const { others } = following;
     const found = await this.#read(others.filter(({ start }) => !following.helped.has(start)));
     if (others !== following.others) return;
@@ -228,9 +234,16 @@ export class Helping {
     this.#revision = found.length === 0 ? Number.POSITIVE_INFINITY : 0;
     for (const { revision } of found) this.#revision = Math.max(this.#revision, revision);
     turns.storeTimes.read(this.#search.readMs);
-    const periodMs = SEARCH_MS + JITTER_MS * (2 * runtime.random.next() - 1);
+    const oldest = found.reduce((least, { revision }) => Math.min(least, revision), this.#revision);
+    if (found.length > 0) following.quiet?.searchedAt(oldest);
     // A store that answers slowly gets a rest between two searches.
-    this.#searched = { others, dueAt: Math.max(startedAt, this.#now - GRACE_MS) + periodMs };
+    this.#scheduleAfter(Math.max(startedAt, this.#now - GRACE_MS));
+  }
+
+  #scheduleAfter(searchedAt: number): void {
+    const { following, runtime } = this.#deps;
+    const periodMs = SEARCH_MS + JITTER_MS * (2 * runtime.random.next() - 1);
+    this.#searched = { others: following.others, dueAt: searchedAt + periodMs };
   }
 
   /** In a queue with a backlog, only what goes before this worker's own tasks is read. */

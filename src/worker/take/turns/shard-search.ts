@@ -1,13 +1,16 @@
 import { inLanes } from "../../../base/async/lanes.ts";
 import { groupBy } from "../../../base/collections/group-by.ts";
+import { remember } from "../../../base/collections/remember.ts";
 import type { Clock } from "../../../base/time/clock.ts";
-import { afterKey, inRange, type KeyRange } from "../../../store/range.ts";
-import type { Store } from "../../../store/store.ts";
-import type { ShardHead } from "../shard-follower.ts";
+import { inRange, type KeyRange } from "../../../store/range.ts";
+import type { Entry, RangeOptions, Store } from "../../../store/store.ts";
+import { headIn, type ShardHead } from "../shard-follower.ts";
 import type { Share } from "./shares.ts";
 
-/** Most tasks in a read of several shards, and of one. */
-const READ_MAX = { several: 32, one: 8 };
+/** Most tasks in a read of several queues, of several shards, and of one. */
+const READ_MAX = { queues: 8, several: 32, one: 8 };
+/** Most pages that are remembered. */
+const PAGES_MAX = 256;
 /** A slower read may have passed many keys of other queues in between. */
 const SLOW_MS = 50;
 /** How long reads cover only one queue each after that. */
@@ -28,7 +31,8 @@ export interface SearchedShard extends ShardHead {
 
 /**
  * Reads the heads of shards. One read covers as many shards as contain little, so a single read
- * shows that nothing waits, however many shards there are.
+ * shows that nothing waits, however many shards there are. A read of several queues passes queues
+ * and lines that are not searched, so it asks only for keys. So does one whose tasks stay the same.
  *
  * On etcd, a read costs all keys of its range, including those of queues that are not the worker's.
  * So after two slow searches in a row, each read covers only one queue for a while, if that helps.
@@ -38,6 +42,10 @@ export class ShardSearch {
   readMs = 0;
   readonly #store: Store;
   readonly #clock: Clock;
+  /** The last page of each read that found tasks, and whether the one before was the same. */
+  readonly #pages = new Map<string, { entries: readonly Entry[]; isSteady: boolean }>();
+  /** The longest read of the current search. */
+  #slowestMs = 0;
   #wasSlow = false;
   #nearUntil = Number.NEGATIVE_INFINITY;
 
@@ -50,11 +58,11 @@ export class ShardSearch {
   async heads(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
     if (shards.length === 0) return [];
     const sorted = shards.toSorted((one, other) => (one.start < other.start ? -1 : 1));
-    const startedAt = this.#clock.monotonic();
-    const isNear = startedAt < this.#nearUntil;
+    const isNear = this.#clock.monotonic() < this.#nearUntil;
+    this.#slowestMs = 0;
     const found = await this.#readEach(isNear ? byQueue(sorted) : [sorted]);
     const now = this.#clock.monotonic();
-    const isSlow = now - startedAt > SLOW_MS;
+    const isSlow = this.#slowestMs > SLOW_MS;
     if (isSlow && isNear) this.#nearUntil = now;
     else if (isSlow && this.#wasSlow) this.#nearUntil = now + NEAR_MS;
     this.#wasSlow = isSlow && !isNear;
@@ -64,41 +72,86 @@ export class ShardSearch {
   /** Reads only the tasks before a position in taking order, which is cheap in a long backlog. */
   async before(shard: ShardToRead, order: string): Promise<SearchedShard> {
     const range = { start: shard.start, end: `${shard.start}${order}` };
-    return { shard, ...(await this.#read(range, READ_MAX.one)) };
+    return { shard, ...(await this.#readTasks(range, READ_MAX.one)) };
   }
 
   async #readEach(groups: readonly (readonly ShardToRead[])[]): Promise<SearchedShard[]> {
     return (await inLanes(groups, (group) => this.#readTogether(group))).flat();
   }
 
-  /** The shards that one read does not reach are read queue by queue, and then one by one. */
-  async #readTogether(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
-    const [first, last] = [shards[0], shards.at(-1)] as [ShardToRead, ShardToRead];
-    const limit = first === last ? READ_MAX.one : READ_MAX.several;
-    const page = await this.#read({ start: first.start, end: last.end }, limit);
-    const found = shards
-      .filter(({ start }) => start < page.horizon)
-      .map((shard) => ({
-        shard,
-        entries: page.entries.filter(({ key }) => inRange(shard, key)),
-        horizon: inRange(shard, page.horizon) ? page.horizon : shard.end,
-        revision: page.revision,
-      }));
+  #readTogether(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
+    const isOneQueue = shards[0]?.queue === shards.at(-1)?.queue;
+    return isOneQueue ? this.#readQueue(shards) : this.#readQueues(shards);
+  }
+
+  /** The shards that have tasks, and those that one read does not reach, are read by queue. */
+  async #readQueues(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
+    const page = await this.#read(spanOf(shards), { limit: READ_MAX.queues, keysOnly: true });
+    const reached = headsIn(page, shards);
+    const empty = reached.filter(({ entries }) => entries.length === 0);
+    const filled = reached.filter(({ entries }) => entries.length > 0).map(({ shard }) => shard);
+    const rest = shards.slice(reached.length);
+    // The page was filled by a queue in between.
+    const isBlocked = filled.length === 0 && rest.length > 0;
+    const groups = isBlocked ? [rest] : byQueue([...filled, ...rest]);
+    return [...empty, ...(await this.#readEach(groups))];
+  }
+
+  /** The shards that one read does not reach are read one by one. */
+  async #readQueue(shards: readonly ShardToRead[]): Promise<SearchedShard[]> {
+    const limit = shards.length === 1 ? READ_MAX.one : READ_MAX.several;
+    const found = headsIn(await this.#readTasks(spanOf(shards), limit), shards);
     const rest = shards.slice(found.length);
     if (rest.length === 0) return found;
-    let groups = first.queue === last.queue ? rest.map((shard) => [shard]) : byQueue(rest);
-    // The page was filled by a queue in between.
-    if (found.every(({ entries }) => entries.length === 0)) groups = [rest];
+    // The page was filled by a shard in between.
+    const isBlocked = found.every(({ entries }) => entries.length === 0);
+    const groups = isBlocked ? [rest] : rest.map((shard) => [shard]);
     return [...found, ...(await this.#readEach(groups))];
   }
 
-  async #read(range: KeyRange, limit: number): Promise<ShardHead> {
-    const startedAt = this.#clock.monotonic();
-    const { entries, more, revision } = await this.#store.range(range, { limit });
-    this.readMs = this.#clock.monotonic() - startedAt;
-    const last = entries.at(-1);
-    return { entries, revision, horizon: more && last ? afterKey(last.key) : range.end };
+  async #readTasks(range: KeyRange, limit: number): Promise<ShardHead> {
+    const last = this.#pages.get(range.start);
+    if (last?.isSteady) {
+      const keys = await this.#read(range, { limit, keysOnly: true });
+      if (areSame(keys.entries, last.entries)) return { ...keys, entries: last.entries };
+    }
+    const head = await this.#read(range, { limit });
+    const { entries } = head;
+    const isSteady = last !== undefined && areSame(entries, last.entries);
+    if (entries.length === 0) this.#pages.delete(range.start);
+    else remember(this.#pages, range.start, { entries, isSteady }, PAGES_MAX);
+    return head;
   }
+
+  async #read(range: KeyRange, options: RangeOptions): Promise<ShardHead> {
+    const startedAt = this.#clock.monotonic();
+    const page = await this.#store.range(range, options);
+    this.readMs = this.#clock.monotonic() - startedAt;
+    this.#slowestMs = Math.max(this.#slowestMs, this.readMs);
+    return headIn(page, range);
+  }
+}
+
+function spanOf(shards: readonly ShardToRead[]): KeyRange {
+  return { start: shards[0]?.start ?? "", end: shards.at(-1)?.end ?? "" };
+}
+
+/** The heads of the shards that a page reaches. */
+function headsIn(page: ShardHead, shards: readonly ShardToRead[]): SearchedShard[] {
+  return shards
+    .filter(({ start }) => start < page.horizon)
+    .map((shard) => ({
+      shard,
+      entries: page.entries.filter(({ key }) => inRange(shard, key)),
+      horizon: inRange(shard, page.horizon) ? page.horizon : shard.end,
+      revision: page.revision,
+    }));
+}
+
+function areSame(some: readonly Entry[], others: readonly Entry[]): boolean {
+  const isAt = ({ key, modRevision }: Entry, index: number) =>
+    key === others[index]?.key && modRevision === others[index].modRevision;
+  return some.length === others.length && some.every(isAt);
 }
 
 function byQueue(shards: readonly ShardToRead[]): (readonly ShardToRead[])[] {
