@@ -1,6 +1,5 @@
 import type { Part } from "../../src/store/part.ts";
 import type { PartResult } from "../../src/store/store.ts";
-import type { Chance } from "../engine/chance.ts";
 import type { Scheduler } from "../engine/scheduler.ts";
 import { Network } from "../network/network.ts";
 
@@ -14,8 +13,8 @@ export interface Costs {
 export const PRODUCER = "producer";
 
 /** Creates a network without faults that answers in 1 to 5 ms, and adds to `costs`. */
-export function createPromptNetwork(scheduler: Scheduler, chance: Chance, costs: Costs): Network {
-  const network = new Network(scheduler, chance);
+export function createPromptNetwork(scheduler: Scheduler, seed: number, costs: Costs): Network {
+  const network = new Network(scheduler, seed);
   network.latencyMs = { min: 0.5, max: 2.5 };
   network.onResults = ({ process, parts }, results) => {
     if (process.name.startsWith(PRODUCER)) return;

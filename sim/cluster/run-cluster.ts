@@ -34,7 +34,7 @@ export function runCluster(
 export async function runClusterPlan(plan: ClusterPlan): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(plan.seed, "order"), new Trace());
   const costs = { commits: 0, lostTakes: 0 };
-  const network = createPromptNetwork(scheduler, chanceFor(plan.seed, "network"), costs);
+  const network = createPromptNetwork(scheduler, plan.seed, costs);
   const members = plan.workers.map((planned, index) => new Member(`w${index + 1}`, planned));
   const journal = new Journal(network, members);
   const { findings, history } = journal;

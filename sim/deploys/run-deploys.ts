@@ -50,7 +50,7 @@ export async function runDeploys(
   options: WorldOptions & { readonly types?: readonly Versioned[] } = {},
 ): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
-  const network = new Network(scheduler, chanceFor(seed, "network"));
+  const network = new Network(scheduler, seed);
   const check = new DeployCheck(network);
   using _errors = noteErrors(check, { warns: (id, step) => check.warns(id, step) });
   network.listen((batch) => check.step(batch));

@@ -36,7 +36,7 @@ export interface Fleet extends NodeWorld {
 export function createFleet(seed: number, callsMax: readonly number[]): Fleet {
   const chance = chanceFor(seed, "fleet");
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
-  const network = new Network(scheduler, chanceFor(seed, "network"));
+  const network = new Network(scheduler, seed);
   const wires = new Wires(scheduler, chanceFor(seed, "wires"));
   const journal = new Journal(scheduler);
   network.listen((batch) => journal.step(batch));

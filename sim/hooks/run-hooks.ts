@@ -43,7 +43,7 @@ export async function runHooks(
   options: WorldOptions = {},
 ): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
-  const network = new Network(scheduler, chanceFor(seed, "network"));
+  const network = new Network(scheduler, seed);
   const check = new HookCheck();
   using _errors = noteErrors(check);
   network.listen((batch) => check.step(batch));

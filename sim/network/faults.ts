@@ -61,3 +61,6 @@ export const NO_FAULTS: FaultRates = {
 
 /** The name of each fault of single requests. */
 export const FAULTS = Object.keys(NO_FAULTS) as readonly Fault[];
+
+/** The faults that a store with lossless watches does not have. */
+export const ETCD_FAULTS: readonly string[] = ["watchSilent", "stale"] satisfies Fault[];

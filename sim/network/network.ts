@@ -10,13 +10,13 @@ import { createMemoryStorage, type MemoryStorage } from "../../src/store/memory/
 import type { Part } from "../../src/store/part.ts";
 import type { LeaseId, PartResult, Revision, WatchBatch } from "../../src/store/store.ts";
 import { type WrongState, wrongStateIn } from "../../test/support/written-states.ts";
-import type { Chance } from "../engine/chance.ts";
+import { type Chance, chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
 import type { Database } from "../requests/database.ts";
 import type { Link } from "../restores/link.ts";
 import type { Restores } from "../restores/restores.ts";
-import { type Aim, type Fault, type FaultRates, NO_FAULTS } from "./faults.ts";
+import { type Aim, ETCD_FAULTS, type Fault, type FaultRates, NO_FAULTS } from "./faults.ts";
 
 /** A life that uses the store. */
 export interface Process extends Life {
@@ -73,6 +73,8 @@ export class Network {
   readonly scheduler: Scheduler;
   readonly chance: Chance;
   readonly storage: MemoryStorage;
+  /** Whether the store states lossless watches, and so has none of the {@link ETCD_FAULTS}. */
+  isLossless: boolean;
   rates: FaultRates = NO_FAULTS;
   /** Aims that have not hit anything yet. */
   aims: readonly Aim[] = [];
@@ -99,9 +101,10 @@ export class Network {
   wrongState: (WrongState & { readonly revision: Revision }) | undefined;
   #writer: Writer | undefined;
 
-  constructor(scheduler: Scheduler, chance: Chance, limits: AllLimits = ETCD_LIMITS) {
+  constructor(scheduler: Scheduler, seed: number, limits: AllLimits = ETCD_LIMITS) {
     this.scheduler = scheduler;
-    this.chance = chance;
+    this.chance = chanceFor(seed, "network");
+    this.isLossless = seed % 3 === 0;
     this.storage = createMemoryStorage({ clock: this.#serverClock(), limits });
   }
 
@@ -126,7 +129,7 @@ export class Network {
   /** Decides whether a fault of this kind happens now; returns the details if an aim caused it. */
   strike(fault: Fault, asked?: Asked): Partial<Aim> | undefined {
     const aim = asked && this.aims.find((each) => each.kind === fault && hits(each, asked));
-    const rate = this.rates[fault];
+    const rate = this.isLossless && ETCD_FAULTS.includes(fault) ? 0 : this.rates[fault];
     if (!aim && (rate === 0 || !this.chance.happens(rate))) return undefined;
     this.count(fault);
     if (!aim) return {};

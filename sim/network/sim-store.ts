@@ -46,6 +46,7 @@ export interface Request<Answer> {
 export class SimStore implements Store {
   readonly url: undefined;
   readonly limits: Store["limits"];
+  readonly hasLosslessWatches: boolean;
   readonly upkeep: StoreUpkeep;
   readonly inbox: SimInbox | undefined;
   readonly epochs: Epochs | undefined;
@@ -61,6 +62,7 @@ export class SimStore implements Store {
     this.#process = process;
     const { storage, database } = network;
     this.limits = storage.limits;
+    this.hasLosslessWatches = network.isLossless;
     process.link = network.restores?.connect(process, (request) => this.#exchange(request));
     this.epochs = process.link?.epochs;
     const ask: Ask = (what, act) => this.#ask({ what, writes: false, act });

@@ -38,7 +38,7 @@ export async function runOperator(
 ): Promise<Omit<Report, "plan">> {
   if (options.restores) throw new Error("--operator has no restores. Omit --restores.");
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
-  const network = new Network(scheduler, chanceFor(seed, "network"));
+  const network = new Network(scheduler, seed);
   const scene = new Scene(network, seed % 2 === 1);
   const check = new OperatorCheck(scene);
   using _errors = noteErrors(scene);

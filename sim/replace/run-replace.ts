@@ -42,7 +42,7 @@ export async function runReplace(
   options: WorldOptions = {},
 ): Promise<Omit<Report, "plan">> {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
-  const network = new Network(scheduler, chanceFor(seed, "network"));
+  const network = new Network(scheduler, seed);
   const ledger = new Ledger();
   const { oracle, hooks, replacing, works, hasFailed } = checksOf(network, ledger);
   const findings: Finding[] = oracle.findings;

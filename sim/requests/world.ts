@@ -57,7 +57,7 @@ interface KeyOutage {
 export function createWorld(seed: number, ms: number, { restores }: WorldOptions): World {
   const chance = chanceFor(seed, "world");
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
-  const network = new Network(scheduler, chanceFor(seed, "network"));
+  const network = new Network(scheduler, seed);
   const database = new Database(network.storage, {
     intake: chance.pick([2, 16]),
     found: chance.pick([2, 6, 2_000]),

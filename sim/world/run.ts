@@ -13,7 +13,7 @@ import { chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
-import { FAULTS, NO_FAULTS } from "../network/faults.ts";
+import { ETCD_FAULTS, FAULTS, NO_FAULTS } from "../network/faults.ts";
 import { CALL_MS_MAX, LATE_MS_MAX, Network } from "../network/network.ts";
 import { checkCounts } from "../oracle/count-check.ts";
 import type { Finding } from "../oracle/finding.ts";
@@ -129,7 +129,8 @@ class World {
     this.#oracle = new Oracle(this.#ledger, { ordered: isOrdered(plan) });
     this.#scheduler = new Scheduler(chanceFor(seed, "order"), this.#trace);
     const limits = plan.large ? SCALED_LIMITS : undefined;
-    this.#network = new Network(this.#scheduler, chanceFor(seed, "network"), limits);
+    this.#network = new Network(this.#scheduler, seed, limits);
+    this.#network.isLossless &&= !plan.incidents.some(({ kind }) => ETCD_FAULTS.includes(kind));
     this.#network.onCommit = (parts) => {
       const key = plan.large && sharedLargeKeyIn(parts);
       if (key) this.fail("V1", key, "other parts wait in one commit with this large value");

@@ -33,7 +33,7 @@ interface Start extends Call {
 /** One worker for each entry of `queues`. */
 async function simulate(seed: number, queues: readonly string[], concurrency = 8) {
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
-  const network = new Network(scheduler, chanceFor(seed, "network"));
+  const network = new Network(scheduler, seed);
   const starts: Start[] = [];
   const ended = new Set<string>();
   const program = ({ clock }: SimLife) => {
