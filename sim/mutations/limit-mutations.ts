@@ -376,6 +376,28 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     }),
   },
   {
+    name: "deaf to its lines",
+    bug: "A worker's watch of lines stops silently, and new tasks with limits wait forever.",
+    source: "etcd 3.4 (watches that starve)",
+    edits: [
+      {
+        file: "src/worker/take/limits/line-check.ts",
+        find: '      if (verdict === "lost") return;\n',
+        replace: "",
+      },
+    ],
+    caughtBy: ["I15"],
+    when: "A task with a limit is enqueued while its worker's watch of lines is dead.",
+    plan: definePlan({
+      cast: TWO_QUEUES,
+      steps: [
+        { at: 100, act: order(1, { queue: "b", limit: ONE }) },
+        { at: 2_500, act: order(2, { queue: "b", limit: ONE }) },
+      ],
+      incidents: [{ at: 2_000, kind: "watchSilent", actor: "other", on: "watch ready/b/9/" }],
+    }),
+  },
+  {
     name: "the same one again",
     bug: "A customer with many tasks blocks all others until it has none left.",
     source: "queues with a single list for all customers",

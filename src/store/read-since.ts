@@ -52,6 +52,11 @@ export class MonotonicStore extends PassingStore {
     this.#newest = since;
   }
 
+  /** Notes a revision that is known from elsewhere, such as a watch. */
+  saw(revision: Revision): void {
+    this.#newest = Math.max(this.#newest, revision);
+  }
+
   override get(key: string): Promise<Entry | undefined> {
     return getSince(this, key, 0);
   }

@@ -33,7 +33,7 @@ export class BlockedLines<Waiting> {
   /** Items by pool that may have a permit again. */
   readonly #opened = new Map<string, Freed<Waiting>>();
   /** These pools by the position of their first item. It is outdated if that was removed since. */
-  #freed = new OrderedMap<string>();
+  readonly #freed = new OrderedMap<string>();
   /** By the time at which they open: a pause ends for many thousand pools at once. */
   readonly #alarms = new Map<number, Alarm>();
   /** The same time by pool. */
@@ -181,14 +181,6 @@ export class BlockedLines<Waiting> {
     if (alarm?.pools.size !== 0) return;
     alarm.cancel();
     this.#alarms.delete(until);
-  }
-
-  /** Forgets all items. */
-  clear(): void {
-    this.#lacking.clear();
-    this.#opened.clear();
-    this.#freed = new OrderedMap();
-    this.#toOpen = [];
   }
 
   /** Cancels all pending work. */

@@ -80,12 +80,6 @@ export class FarLines<Line extends { readonly key: string }> {
     this.#aside.wakeAt(pool, until, ms);
   }
 
-  /** Forgets all lines. */
-  clear(): void {
-    this.#places.clear();
-    this.#aside.clear();
-  }
-
   /** Cancels all pending work. */
   end(): void {
     this.#aside.end();

@@ -1,40 +1,31 @@
 /**
- * Keeps the lines of one queue up to date: reads the head of each, and meanwhile watches all of
- * them from an earlier revision.
+ * Keeps the lines of one queue up to date: reads the head of each (`line-heads.ts`), and meanwhile
+ * watches all of them from the revision of the first page.
  *
- * The lines of a few keys fit into one page. Of a limit with more, each read covers only one of the
- * buckets over which lines are spread, because on etcd it costs all keys of its range, and the next
- * read skips the rest of a long line. From time to time everything is read afresh (`rounds.ts`).
+ * The lines are read again only for a reason: the watch has failed or lost an event
+ * (`line-check.ts`), or skipped tasks may start now. The worker goes on taking during that read,
+ * and the lines keep their turns.
  */
+import { onAbort } from "../../../base/async/aborted.ts";
 import { Breather } from "../../../base/async/breather.ts";
-import { inLanes } from "../../../base/async/lanes.ts";
 import type { Runtime } from "../../../base/async/loop.ts";
-import { nextTurn } from "../../../base/time/clock.ts";
-import type { RangeSource } from "../../../store/page-reader.ts";
-import { afterKey, type KeyRange } from "../../../store/range.ts";
+import { publish } from "../../../base/events/events.ts";
+import type { KeyRange } from "../../../store/range.ts";
 import { StoreSince } from "../../../store/read-since.ts";
-import type { Entry, Revision, Store } from "../../../store/store.ts";
-import {
-  LINE_BUCKETS,
-  lineRange,
-  linesOf,
-  linesRange,
-  namesOfLine,
-} from "../../../task/keys/limit-keys.ts";
-import { currentRevision } from "../../../task/read/current-revision.ts";
-import { Rounds } from "../rounds.ts";
+import type { RangePage, Revision, Store } from "../../../store/store.ts";
+import { HistoryLostError } from "../../../store/store-errors.ts";
+import { linesRange } from "../../../task/keys/limit-keys.ts";
 import type { TakingSource } from "../taking-source.ts";
+import { LineCheck } from "./line-check.ts";
+import { LINES_PAGE, readLineHeads } from "./line-heads.ts";
 import { Lines, type LinesDeps } from "./lines.ts";
 
-const RESCAN_MS = 120_000;
-const PAGE = 256;
 /**
  * How long a piece of a page may block the event loop. What starts meanwhile needs about ten turns
  * of it, so it is hardly later.
  */
 const HELD_MS = 3;
-/** Tasks kept of each line at first. */
-const HEAD = 8;
+const RETRY_MS = 500;
 
 /** Context of a {@link LineFollower}. */
 interface LineFollowerDeps extends Omit<LinesDeps, "clock"> {
@@ -48,15 +39,19 @@ export class LineFollower implements TakingSource {
   readonly window: Lines;
   revision: Revision = 0;
   readonly #deps: LineFollowerDeps;
-  readonly #rounds: Rounds;
-  /** Resolves after all requested turns of the event loop. */
-  #turns = Promise.resolve();
+  readonly #range: KeyRange;
+  #emptyAt: Revision | undefined;
+  /** Ends the current read of all lines, with its watch and its check. */
+  #following: AbortController | undefined;
+  #isRetryDue = false;
 
-  constructor(deps: LineFollowerDeps, queue: string) {
+  /** If the queue had no lines at revision `emptyAt`, it watches from there without a read. */
+  constructor(deps: LineFollowerDeps, queue: string, emptyAt?: Revision) {
     this.queue = queue;
     this.#deps = deps;
+    this.#range = linesRange(queue);
+    this.#emptyAt = emptyAt;
     this.window = new Lines({ ...deps, clock: deps.runtime.clock });
-    this.#rounds = new Rounds(deps.runtime, linesRange(queue), RESCAN_MS);
   }
 
   /** Always false: there is something to take from while more of a line is read. */
@@ -69,116 +64,129 @@ export class LineFollower implements TakingSource {
       if (pool === undefined && this.window.missesTasks) this.rescan();
       if (this.window.room(pool) || pool === undefined) changed();
     });
+    const forget = onAbort(signal, () => this.#following?.abort());
+    // After an error, nobody has listened for permits.
+    if (this.window.room(undefined)) changed();
     try {
-      while (!signal.aborted)
-        await this.#rounds.next(this.#deps.store, signal, (ends) => this.#follow(ends));
+      while (!signal.aborted) await this.#follow();
     } finally {
+      forget();
       unlisten();
       this.window.end();
     }
   }
 
-  /** Reads all lines afresh. */
+  /** Reads all lines again. */
   rescan(): void {
-    this.#rounds.end();
+    this.#following?.abort();
   }
 
   /** Reads on in the background; after a failure, `changed` is called to ask again. */
   refillSoon(): void {
-    for (const refill of this.window.refill()) this.#rounds.retryAfter(refill, this.#deps.changed);
+    for (const refill of this.window.refill()) refill.catch(() => this.#retrySoon());
   }
 
-  async #follow(signal: AbortSignal): Promise<void> {
-    const { store, changed } = this.#deps;
-    const range = linesRange(this.queue);
-    const after = await currentRevision(store);
-    this.window.restart(after);
-    // With older data, a line could stay hidden until the next round.
-    const reading = this.#readAll(new StoreSince(store, after), range, signal);
+  #retrySoon(): void {
+    if (this.#isRetryDue) return;
+    this.#isRetryDue = true;
+    this.#deps.runtime.clock.after(RETRY_MS, () => {
+      this.#isRetryDue = false;
+      this.#deps.changed();
+    });
+  }
+
+  /** Reads and watches until the lines must be read again. */
+  async #follow(): Promise<void> {
+    const following = new AbortController();
+    this.#following = following;
+    const first = await this.#firstPage();
+    if (following.signal.aborted) return;
+    this.window.restart(first.revision);
     // Events that arrive meanwhile do not wait for the end of this.
-    reading.catch(() => this.#rounds.end());
+    const reading = this.#readAll(first, following.signal);
+    reading.catch(() => following.abort());
     try {
-      for await (const { events, revision } of store.watch(range, { after, signal })) {
-        this.revision = revision;
-        this.#deps.turns.sightings.note(revision);
-        for (const event of events) this.window.apply(event);
-        if (events.length > 0) changed();
-      }
+      if (this.#deps.store.hasLosslessWatches) await this.#watch(first.revision, following.signal);
+      else await this.#watchChecked(first, following);
+    } catch (error) {
+      if (!(error instanceof HistoryLostError)) throw error;
+      this.#report(error.message);
     } finally {
-      this.#rounds.end();
+      following.abort();
       await reading;
     }
   }
 
-  /** Reads few lines at once, and finds the limits that have many. */
-  async #readAll(
-    source: RangeSource,
-    { start, end }: KeyRange,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const many: string[] = [];
-    for (let from = start, isMore = true; isMore && !signal.aborted; ) {
-      const { entries, more } = await source.range({ start: from, end }, { limit: PAGE });
-      await this.#inTurn(() => this.#take(entries, more, signal));
-      const last = entries.at(-1);
-      const names = last && namesOfLine(last.key);
-      if (more && names !== undefined) many.push(names);
-      if (last) from = names === undefined ? afterKey(last.key) : linesOf(this.queue, names).end;
-      isMore = more;
-    }
-    const numbers = Array.from({ length: LINE_BUCKETS }, (_, bucket) => bucket);
-    // Buckets of all limits in turn, so that none waits for all lines of another one.
-    const buckets = numbers.flatMap((bucket) =>
-      many.map((names) => linesOf(this.queue, names, bucket)),
-    );
-    await inLanes(buckets, (bucket) => this.#readBucket(source, bucket, signal));
-    if (!signal.aborted) this.window.allRead();
+  async #firstPage(): Promise<RangePage> {
+    const { store } = this.#deps;
+    const revision = this.#emptyAt;
+    this.#emptyAt = undefined;
+    if (revision !== undefined) return { entries: [], more: false, revision };
+    return store.range(this.#range, { limit: LINES_PAGE, count: !store.hasLosslessWatches });
   }
 
-  async #readBucket(
-    source: RangeSource,
-    { start, end }: KeyRange,
-    signal: AbortSignal,
-  ): Promise<void> {
-    for (let from = start; !signal.aborted; ) {
-      // Reads of the embedded store take their time in this thread.
-      await this.#inTurn(() => {});
-      const page = await source.range({ start: from, end }, { limit: PAGE });
-      await this.#inTurn(() => this.#take(page.entries, page.more, signal));
-      const last = page.entries.at(-1);
-      if (!last || !page.more) return;
-      from = lineRange(last.key).end;
-    }
-  }
-
-  /**
-   * Does a piece of work in a separate turn of the event loop, after those requested before, so
-   * that other work of the process can go on.
-   */
-  #inTurn(work: () => void | Promise<void>): Promise<void> {
-    const done = this.#turns.then(() => nextTurn(this.#deps.runtime.clock)).then(work);
-    this.#turns = done.catch(() => {});
-    return done;
-  }
-
-  /** Passes the entries on line by line; `more`: the last line may have more. */
-  async #take(entries: readonly Entry[], more: boolean, signal: AbortSignal): Promise<void> {
-    const lines = new Map<string, Entry[]>();
-    for (const entry of entries) {
-      const { start } = lineRange(entry.key);
-      const line = lines.get(start);
-      if (line) line.push(entry);
-      else lines.set(start, [entry]);
-    }
-    const breather = new Breather(this.#deps.runtime.clock, HELD_MS);
-    let left = lines.size;
-    for (const line of lines.values()) {
-      if (breather.isDue) await breather.breathe();
+  async #readAll(first: RangePage, signal: AbortSignal): Promise<void> {
+    const { store, runtime, changed } = this.#deps;
+    // With older data, a line could stay hidden.
+    const source = new StoreSince(store, first.revision);
+    const pages = first.entries.length > 0 ? readLineHeads(source, runtime, this.queue, first) : [];
+    for await (const heads of pages) {
+      const breather = new Breather(runtime.clock, HELD_MS);
+      for (const head of heads) {
+        if (breather.isDue) await breather.breathe();
+        if (signal.aborted) return;
+        this.window.read(head);
+      }
       if (signal.aborted) return;
-      left -= 1;
-      const isWhole = line.length <= HEAD && !(more && left === 0);
-      this.window.read(line.slice(0, HEAD), isWhole);
+      if (heads.length > 0) changed();
     }
-    if (lines.size > 0) this.#deps.changed();
+    this.window.allRead();
+  }
+
+  async #watch(after: Revision, signal: AbortSignal, check?: LineCheck): Promise<void> {
+    const { store, turns, changed } = this.#deps;
+    for await (const { events, revision } of store.watch(this.#range, { after, signal })) {
+      // The next watch delivers this batch.
+      if (signal.aborted) return;
+      this.revision = revision;
+      turns.sightings.note(revision);
+      for (const event of events) {
+        check?.note(event);
+        this.window.apply(event);
+      }
+      if (events.length > 0) changed();
+    }
+  }
+
+  /** Watches beside a check, which ends `following` if an event was lost. */
+  async #watchChecked(first: RangePage, following: AbortController): Promise<void> {
+    const { store, runtime } = this.#deps;
+    const { signal } = following;
+    let watch = { after: first.revision, stop: new AbortController() };
+    const reopen = (after: Revision) => {
+      watch.stop.abort();
+      watch = { after, stop: new AbortController() };
+    };
+    onAbort(signal, () => watch.stop.abort());
+    const deps = { store, runtime, range: this.#range, reopen };
+    const check = new LineCheck(deps, first.revision, first.count ?? 0);
+    const checking = check.untilLoss(signal).then(() => {
+      if (!signal.aborted) this.#report("The watch may have lost an event.");
+      following.abort();
+    });
+    try {
+      while (!signal.aborted) {
+        const { after, stop } = watch;
+        await this.#watch(after, stop.signal, check);
+        if (!stop.signal.aborted) return;
+      }
+    } finally {
+      following.abort();
+      await checking;
+    }
+  }
+
+  #report(reason: string): void {
+    publish("etask:watch:relisted", { range: this.#range.start, reason });
   }
 }

@@ -1,4 +1,12 @@
-import type { Clock } from "../../../base/time/clock.ts";
+/**
+ * The turns of lines: a line that had its turn goes behind everything that waited by then.
+ *
+ * Turns are not stored, so a new worker cannot know which keys of a backlog were served last. By
+ * age, each deploy would serve the same ones first. So keys with several waiting tasks draw lots
+ * for their first turn. A key with a single task cannot be served twice, and keeps its place by
+ * age. Each worker puts all lots either before or behind those, so neither kind always waits.
+ */
+import type { Runtime } from "../../../base/async/loop.ts";
 import { poolOf } from "../../../task/keys/limit-keys.ts";
 import { readyLevel, sequenceFloor } from "../../../task/keys/ready-keys.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
@@ -6,6 +14,8 @@ import type { LimitNumber, LimitRecord } from "../../../task/records/limit-recor
 /** The turns of lines with the same first key. `after` is the position of the last one. */
 interface Turn {
   after: string;
+  /** The position of the first one, if it was drawn. */
+  lot?: string;
   served: number;
   lines: number;
 }
@@ -22,19 +32,26 @@ export interface LineName {
 
 /** First number of a turn: numbers have 16 digits, so they sort as text. */
 const TURNS_MIN = 1_000_000_000_000_000;
+/** A task that is this much older than the worker's view of the lines is part of a backlog. */
+const BACKLOG_MS = 10_000;
 
-/** The turns of lines: a line that had its turn goes behind everything that waited by then. */
+/** The turns of one queue's lines, as one worker has seen them. */
 export class LineTurns {
-  readonly #clock: Clock;
+  readonly #runtime: Runtime;
   readonly #numberOf: (limit: LimitRecord) => LimitNumber;
   readonly #turns = new Map<string, Turn>();
+  /** Sequences below this belong to the backlog that the worker has found. */
+  readonly #backlogEnd: string;
+  /** The time in the positions of all lots. */
+  #lotsAt: string | undefined;
   #named = 0;
   #turnsHad = 0;
   /** Time of the last turn, in the form that sequences have. */
   #time = { ms: -1, text: "" };
 
-  constructor(clock: Clock, numberOf: (limit: LimitRecord) => LimitNumber) {
-    this.#clock = clock;
+  constructor(runtime: Runtime, numberOf: (limit: LimitRecord) => LimitNumber) {
+    this.#runtime = runtime;
+    this.#backlogEnd = sequenceFloor(Math.max(0, Math.floor(runtime.clock.now()) - BACKLOG_MS));
     this.#numberOf = numberOf;
   }
 
@@ -56,19 +73,23 @@ export class LineTurns {
     if (turn.lines === 0) this.#turns.delete(group);
   }
 
-  /** Removes all lines. */
-  clear(): void {
-    this.#turns.clear();
+  /** Notes a line that was read with so many `tasks`, the first of which has this `sequence`. */
+  found({ turn }: LineName, sequence: string, tasks: number): void {
+    const isSingle = tasks === 1 && turn.lines === 1;
+    if (isSingle || sequence >= this.#backlogEnd) return;
+    const { random } = this.#runtime;
+    this.#lotsAt ??= random.next() < 0.5 ? sequenceFloor(0) : this.#backlogEnd;
+    turn.lot ??= `${this.#lotsAt}${TURNS_MIN + Math.floor(random.next() * TURNS_MIN)}`;
   }
 
-  /** Notes that a task with these limits has started from the line. */
-  had({ turn }: LineName, limits: readonly LimitRecord[]): void {
+  /** Notes that a task with these limits has started from the line; without them, its turn ends. */
+  had({ turn }: LineName, limits: readonly LimitRecord[] = []): void {
     const fair = limits.find(({ kind }) => kind === "ready");
     turn.served += 1;
     if (fair && turn.served < this.#numberOf(fair).count) return;
     turn.served = 0;
     this.#turnsHad += 1;
-    const ms = this.#clock.now();
+    const ms = this.#runtime.clock.now();
     if (this.#time.ms !== ms) this.#time = { ms, text: sequenceFloor(ms) };
     turn.after = `${this.#time.text}${TURNS_MIN + this.#turnsHad}`;
   }
@@ -80,4 +101,11 @@ export function placeOf(order: string, { mark, turn }: LineName): string {
   const since = order.slice(level.length);
   const hadTurn = turn.after > since;
   return `${level}${hadTurn ? turn.after : since}${mark}`;
+}
+
+/** The position of a line among the other lines: as {@link placeOf}, unless a lot decides. */
+export function placeAmongLines(order: string, line: LineName): string {
+  const { after, lot } = line.turn;
+  if (lot === undefined || after !== "") return placeOf(order, line);
+  return `${readyLevel(order)}${lot}${order}${line.mark}`;
 }

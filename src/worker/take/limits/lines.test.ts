@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { createMemoryStorage } from "../../../store/memory/index.ts";
+import { del, put } from "../../../store/part.ts";
 import type { Entry } from "../../../store/store.ts";
 import { lineKey, lineOf, poolOf } from "../../../task/keys/limit-keys.ts";
 import { formOf } from "../../../task/records/form.ts";
@@ -24,12 +25,14 @@ function waiting(key: string, priority: number, modRevision: number): Entry {
   };
 }
 
-test("lines: a task whose permit somebody else has got holds up no other line", () => {
+/** Lines that have permits, except of the pools in `taken`. */
+function createLines() {
   const clock = createVirtualClock();
   const taken = new Set<string>();
   const lack = ([limit]: readonly LimitRecord[]) => limit && taken.has(poolOf(limit));
   const permits = {
     known: true,
+    deleted: () => {},
     rankOf: () => undefined,
     isOverBudget: () => false,
     obstacle: (limits: readonly LimitRecord[]) =>
@@ -38,9 +41,10 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
       lack(limits) ? undefined : { guards: [], wanted: [] },
   };
   const runtime = { clock, random: createSeededRandom(1) };
+  const store = createMemoryStorage({ clock }).open();
   const lines = new Lines({
     runtime,
-    store: createMemoryStorage({ clock }).open(),
+    store,
     clock,
     permits: permits as unknown as PermitView,
     knows: () => true,
@@ -56,6 +60,11 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
     }),
     retries: { waitMs: () => 0 },
   });
+  return { lines, store, taken };
+}
+
+test("lines: a task whose permit somebody else has got holds up no other line", () => {
+  const { lines, taken } = createLines();
   for (const [at, key] of ["a", "b"].entries()) {
     const entry = waiting(key, 9 - at, at + 1);
     lines.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
@@ -64,4 +73,35 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
   taken.add("order/a");
   expect(lines.takeHead()).toBeUndefined();
   expect(lines.takeHead()?.record.id).toBe("b");
+});
+
+test("lines: far lines have one turn in a round, whoever takes", { tags: "long" }, async () => {
+  const { lines, store } = createLines();
+  const keys = Array.from({ length: 20_300 }, (_, at) => `c${at}`);
+  const heads: string[] = [];
+  for (const [at, name] of keys.entries()) {
+    const entries = [waiting(name, 5, 2 * at + 1), waiting(name, 5, 2 * at + 2)];
+    for (const entry of entries) {
+      const { key, value, modRevision } = entry;
+      await store.commit([{ guards: [], writes: [put(key, value)] }]);
+      lines.apply({ type: "put", key, modRevision, entry });
+    }
+    heads.push(entries[0]?.key ?? "");
+  }
+  const remove = async (key: string) => {
+    const [result] = await store.commit([{ guards: [], writes: [del(key)] }]);
+    lines.apply({ type: "delete", key, modRevision: result?.revision ?? 0 });
+  };
+  // Another worker serves all lines but the last hundred.
+  for (const key of heads.slice(0, -100)) await remove(key);
+  const served: string[] = [];
+  while (served.length < 101) {
+    for (let reads = lines.refill(); reads.length > 0; reads = lines.refill()) {
+      await Promise.all(reads);
+    }
+    const entry = lines.takeHead();
+    served.push(entry?.record.id ?? "");
+    await remove(entry?.key ?? "");
+  }
+  expect(served).toEqual([...keys.slice(-100), "c0"]);
 });

@@ -5,7 +5,7 @@
  * customer with 100,000 tasks does not delay one with ten. Lines with the same first key share
  * their turns; a `ready` limit sets the number of tasks per turn. Priority comes before turns.
  * Among the other tasks of the queue, a line has the position of its first task, or that of its
- * last turn if later.
+ * last turn if later (`line-turns.ts`).
  *
  * A line whose limit has no permit left is put aside until the limit may have one again. Other
  * lines that wait for the same limit stay behind it, in turn (`blocked-lines.ts`).
@@ -24,7 +24,8 @@ import type { Clock } from "../../../base/time/clock.ts";
 import { isTooLate, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
 import { afterKey, prefixRange } from "../../../store/range.ts";
-import type { Entry, Revision, WatchEvent } from "../../../store/store.ts";
+import { MonotonicStore } from "../../../store/read-since.ts";
+import type { Revision, WatchEvent } from "../../../store/store.ts";
 import { lineRange, poolOf } from "../../../task/keys/limit-keys.ts";
 import { readyOrder } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
@@ -41,7 +42,8 @@ import {
 import { BRIEF_MS } from "../turns/turns.ts";
 import { BlockedLines } from "./blocked-lines.ts";
 import { FarLines } from "./far-lines.ts";
-import { type LineName, LineTurns, placeOf } from "./line-turns.ts";
+import type { LineHead } from "./line-heads.ts";
+import { type LineName, LineTurns, placeAmongLines, placeOf } from "./line-turns.ts";
 import type { PermitView } from "./permit-view.ts";
 
 /** Tasks known per line, at first and at most. */
@@ -55,6 +57,8 @@ const OPEN_MIN = 1_000;
 const COMING_MAX = 64;
 /** Most lines checked in one turn of the event loop. */
 const READS_MAX = 256;
+/** Most pools whose skipped tasks are remembered. */
+const OVER_BUDGET_MAX = 20_000;
 
 /** Context of {@link Lines}. */
 export interface LinesDeps extends FeedDeps, LineChoiceDeps {
@@ -78,7 +82,7 @@ export class Lines implements TakingWindow {
   readonly #lines = new Map<string, Line>();
   readonly #turns: LineTurns;
   /** Lines that may have a task to take. */
-  #open = new OrderedMap<Line>();
+  readonly #open = new OrderedMap<Line>();
   /** Lines that wait for a permit. */
   readonly #aside: BlockedLines<Line>;
   readonly #choice: LineChoice<Line>;
@@ -88,11 +92,16 @@ export class Lines implements TakingWindow {
   readonly #coming = new Set<Line>();
   /** By pool: the limit of the cheapest task that was skipped. */
   readonly #overBudget = new Map<string, LimitRecord>();
+  /** Lines from before {@link restart} that are yet to be read again, with their events since. */
+  readonly #outdated = new Map<Line, WatchEvent[]>();
+  /** Refuses reads that are older than an event, because they would hide its task for good. */
+  #store: MonotonicStore;
   #next: Next | "none" | undefined;
   #isReading = false;
 
   constructor(deps: LinesDeps) {
     this.#deps = deps;
+    this.#store = new MonotonicStore(deps.store, 0);
     const changed = () => {
       this.#next = undefined;
       deps.changed();
@@ -100,7 +109,7 @@ export class Lines implements TakingWindow {
     this.#aside = new BlockedLines(deps.clock, changed);
     this.#choice = new LineChoice(deps);
     this.#far = new FarLines(deps.clock, changed);
-    this.#turns = new LineTurns(deps.clock, (limit) => deps.permits.numberOf(limit));
+    this.#turns = new LineTurns(deps.runtime, (limit) => deps.permits.numberOf(limit));
   }
 
   get size(): number {
@@ -117,7 +126,9 @@ export class Lines implements TakingWindow {
   }
 
   get headOrder(): string | undefined {
-    return this.#find()?.order;
+    const next = this.#find();
+    // A lot does not move a line past tasks without limits.
+    return next?.line.turn.lot === undefined ? next?.order : this.#orderOf(next.line, placeOf);
   }
 
   get isHeadOfOthers(): boolean {
@@ -198,56 +209,65 @@ export class Lines implements TakingWindow {
       try {
         await line.feed.refill();
       } catch (error) {
-        this.#low.add(line);
+        if (this.#lines.get(line.key) === line) this.#low.add(line);
         throw error;
       }
     });
   }
 
-  /** Forgets all lines. Until {@link allRead}, there may be lines that are not known. */
+  /**
+   * Notes that all lines are being read, and watched after this revision. Known lines stay in use.
+   * Until {@link allRead}, there may be others.
+   */
   restart(after: Revision): void {
     this.#choice.watchedFrom ||= after;
-    this.#choice.clear();
+    this.#store = new MonotonicStore(this.#deps.store, after);
     this.#isReading = true;
-    this.#next = undefined;
-    // One by one, 100,000 lines would block the event loop.
-    this.#lines.clear();
-    this.#open = new OrderedMap();
-    this.#aside.clear();
-    this.#low.clear();
-    this.#far.clear();
-    this.#coming.clear();
-    this.#turns.clear();
     this.#overBudget.clear();
+    for (const line of this.#lines.values()) this.#outdated.set(line, []);
   }
 
-  /** Notes that every line that existed at {@link restart} is known. */
+  /** Notes that every line that existed at {@link restart} was read. */
   allRead(): void {
     this.#isReading = false;
+    if (this.#outdated.size === 0) return;
+    for (const line of this.#outdated.keys()) this.#renew(line, { entries: [], isWhole: true });
+    this.#deps.changed();
   }
 
-  /** Adds the head of a line; `isWhole`: nothing else waits there. */
-  read(entries: readonly Entry[], isWhole: boolean): void {
-    const [first] = entries;
-    // A line that got a new task meanwhile is known already, and read by its feed.
-    if (!first || this.#lines.has(lineRange(first.key).start) || this.#isFar(first.key)) return;
+  /** Adds the head of a line. */
+  read(read: LineHead): void {
+    const [first] = read.entries;
+    if (!first || this.#isFar(first.key)) return;
+    const known = this.#lines.get(lineRange(first.key).start);
+    if (known && this.#outdated.has(known)) {
+      this.#renew(known, read);
+      return;
+    }
     const head = readReady(first);
-    const line = this.#lineOf(first.key, head);
-    if (!line) return;
-    const { window } = line.feed;
-    const last = entries.at(-1) as Entry;
-    window.extend(isWhole ? window.range.end : afterKey(last.key));
-    for (const entry of entries) line.feed.insert(entry, entry === first ? head : undefined);
+    const line = known ?? this.#lineOf(first.key, head);
+    if (!line) {
+      // A damaged entry must not hide the tasks behind it.
+      this.read({ entries: read.entries.slice(1), isWhole: read.isWhole });
+      return;
+    }
+    if (head) this.#turns.found(line, head.position.sequence, read.entries.length);
+    // A line that got a new task meanwhile is known already, and read by its feed.
+    if (!known) fill(line.feed, read, head);
     this.#file(line);
   }
 
   /** Applies an event of the watch. */
   apply(event: WatchEvent): void {
-    if (this.#isFar(event.key, event.type === "put")) return;
-    const known = this.#lines.get(lineRange(event.key).start);
+    this.#store.saw(event.modRevision);
+    const { start } = lineRange(event.key);
+    const known = this.#lines.get(start);
+    if (known) this.#outdated.get(known)?.push(event);
     if (event.type === "delete") {
       const gone = known?.feed.window.remove(event.key, event.modRevision);
       this.#deps.permits.deleted(event.key, gone);
+      const far = this.#far.get(start);
+      if (far) this.#turns.had(far);
       if (!known || !gone) return;
       // Another worker has taken it.
       this.#choice.takenByOther(known, event.modRevision);
@@ -255,6 +275,7 @@ export class Lines implements TakingWindow {
       this.#file(known);
       return;
     }
+    if (this.#isFar(event.key)) return;
     const entry = known ? undefined : readReady(event.entry);
     const line = known ?? this.#lineOf(event.key, entry);
     if (!line) return;
@@ -270,8 +291,9 @@ export class Lines implements TakingWindow {
     return waited;
   }
 
-  /** Whether a budget was raised to the cost of a skipped task. */
+  /** Whether a budget may have been raised to the cost of a skipped task. */
   get missesTasks(): boolean {
+    if (this.#overBudget.size >= OVER_BUDGET_MAX) return true;
     return [...this.#overBudget.values()].some((limit) => !this.#deps.permits.isOverBudget(limit));
   }
 
@@ -318,18 +340,18 @@ export class Lines implements TakingWindow {
     const limit = limitsOf(head).find((each) => this.#deps.permits.isOverBudget(each));
     if (!limit) return false;
     const { cost = Number.POSITIVE_INFINITY } = this.#overBudget.get(poolOf(limit)) ?? {};
-    if ((limit.cost ?? 0) < cost) this.#overBudget.set(poolOf(limit), limit);
+    const hasRoom = this.#overBudget.size < OVER_BUDGET_MAX;
+    if (hasRoom && (limit.cost ?? 0) < cost) this.#overBudget.set(poolOf(limit), limit);
     line.feed.window.takeHead();
     this.#file(line);
-    if (line.feed.isLow) this.#deps.changed();
     return true;
   }
 
   /** The position of a line: that of its first task, or that of its last turn if later. */
-  #orderOf(line: Line): string {
+  #orderOf(line: Line, place = placeAmongLines): string {
     const { head, headOrder = "" } = line.feed.window;
     const rank = head && this.#deps.permits.rankOf(head);
-    return rank === undefined ? placeOf(headOrder, line) : `${rank}${line.mark}`;
+    return rank === undefined ? place(headOrder, line) : `${rank}${line.mark}`;
   }
 
   /** The line whose turn it is, among those that may have a task to take. */
@@ -362,10 +384,7 @@ export class Lines implements TakingWindow {
 
   /** Forgets everything about a line except its position. */
   #moveAway(line: Line, order: string, pool?: string): void {
-    this.#leave(line);
-    this.#choice.forget(line);
-    this.#low.delete(line);
-    this.#lines.delete(line.key);
+    this.#forget(line);
     const { key, mark, group, turn } = line;
     this.#far.put(order, { key, mark, group, turn }, pool);
   }
@@ -373,7 +392,7 @@ export class Lines implements TakingWindow {
   /** Starts to read far lines whose turn has come, or for which there is room. */
   #bringNear(): void {
     if (this.#far.firstOrder === undefined) return;
-    const next = this.headOrder;
+    const next = this.#find()?.order;
     while (this.#coming.size < COMING_MAX) {
       const order = this.#far.firstOrder;
       const isNext = order !== undefined && (next === undefined || order < next);
@@ -385,11 +404,11 @@ export class Lines implements TakingWindow {
     }
   }
 
-  /** Whether only the position of this key's line is known; notes the new task if `isNew`. */
-  #isFar(key: string, isNew = true): boolean {
+  /** Whether only the position of this key's line is known; its task may move it forward. */
+  #isFar(key: string): boolean {
     const { start } = lineRange(key);
     const line = this.#far.get(start);
-    if (line && isNew) this.#far.sooner(start, placeOf(readyOrder(key), line));
+    if (line) this.#far.sooner(start, placeAmongLines(readyOrder(key), line));
     return line !== undefined;
   }
 
@@ -401,11 +420,16 @@ export class Lines implements TakingWindow {
     this.#coming.delete(line);
     const { feed } = line;
     if (feed.window.size === 0 && feed.window.complete) {
-      this.#drop(line);
+      this.#forget(line);
+      this.#turns.end(line);
       return;
     }
     if (feed.isLow) this.#low.add(line);
-    if (!feed.window.head) return;
+    if (!feed.window.head) {
+      // If its known tasks were all skipped, no take will ask for the next ones.
+      this.#deps.changed();
+      return;
+    }
     const order = this.#orderOf(line);
     this.#open.set(order, line);
     line.at = { map: this.#open, order };
@@ -424,12 +448,28 @@ export class Lines implements TakingWindow {
     line.at = undefined;
   }
 
-  #drop(line: Line): void {
-    this.#next = undefined;
+  /** Forgets the tasks of a line, but not its turn. */
+  #forget(line: Line): void {
     this.#leave(line);
+    this.#choice.forget(line);
     this.#low.delete(line);
     this.#coming.delete(line);
-    if (this.#lines.delete(line.key)) this.#turns.end(line);
+    this.#outdated.delete(line);
+    this.#lines.delete(line.key);
+  }
+
+  /** Replaces the tasks of an outdated line with those that were read. */
+  #renew(old: Line, read: LineHead): void {
+    const events = this.#outdated.get(old) ?? [];
+    const { head } = old.feed.window;
+    const [first] = read.entries;
+    // Another worker has taken it unseen.
+    if (head && first && head.key < first.key) this.#turns.had(old, limitsOf(head));
+    this.#forget(old);
+    const line = this.#hold(old);
+    fill(line.feed, read);
+    for (const event of events) line.feed.apply(event);
+    this.#file(line);
   }
 
   /** A new line for an entry that was read; `undefined` if the entry is damaged. */
@@ -439,7 +479,8 @@ export class Lines implements TakingWindow {
   }
 
   #hold(name: LineName): Line {
-    const { store, knows } = this.#deps;
+    const store = this.#store;
+    const { knows } = this.#deps;
     const changed = () => {
       // It may have been forgotten during the read.
       if (this.#lines.get(line.key) === line) this.#file(line);
@@ -452,6 +493,13 @@ export class Lines implements TakingWindow {
     this.#lines.set(line.key, line);
     return line;
   }
+}
+
+/** Fills an empty feed. `decoded` is one of the entries, if that was decoded already. */
+function fill(feed: ReadyFeed, { entries, isWhole }: LineHead, decoded?: ReadyEntry): void {
+  const last = entries.at(-1);
+  feed.window.extend(isWhole || !last ? feed.window.range.end : afterKey(last.key));
+  for (const entry of entries) feed.insert(entry, entry.key === decoded?.key ? decoded : undefined);
 }
 
 /** The limits of which a task still needs permits. */

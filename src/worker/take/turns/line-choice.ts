@@ -130,15 +130,15 @@ export class LineChoice<Line extends SharedLine> {
   /** Returns the left lines if they need another look, and forgets them. */
   due(): readonly Line[] {
     const { turns, runtime } = this.#deps;
-    if (this.#left.size === 0) return this.clear();
+    if (this.#left.size === 0) return this.#clear();
     const isDue = runtime.clock.monotonic() >= this.#leftUntil;
-    if (isDue || turns.version !== this.#leftVersion) return this.clear();
+    if (isDue || turns.version !== this.#leftVersion) return this.#clear();
     turns.wakeAt(this.#leftUntil);
     return [];
   }
 
   /** Forgets all left lines, and returns them. */
-  clear(): readonly Line[] {
+  #clear(): readonly Line[] {
     const lines = [...this.#left.keys()];
     this.#left.clear();
     this.#leftUntil = Number.POSITIVE_INFINITY;

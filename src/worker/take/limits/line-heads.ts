@@ -1,0 +1,116 @@
+/**
+ * Reads the first tasks of all lines of a queue.
+ *
+ * The lines of a few keys fit into one page. Of a limit with more, each read covers only one of the
+ * buckets over which lines are spread, because on etcd it costs all keys of its range. The next
+ * read skips the rest of a long line, and is shorter if most of a page was not needed.
+ *
+ * A starting worker fills its slots from the lines that it reads first. So it begins at a random
+ * bucket, and gets the lines of several buckets together.
+ */
+import type { Runtime } from "../../../base/async/loop.ts";
+import { nextTurn } from "../../../base/time/clock.ts";
+import type { RangeSource } from "../../../store/page-reader.ts";
+import { afterKey, type KeyRange } from "../../../store/range.ts";
+import type { Entry, RangePage } from "../../../store/store.ts";
+import {
+  LINE_BUCKETS,
+  lineRange,
+  linesOf,
+  linesRange,
+  namesOfLine,
+} from "../../../task/keys/limit-keys.ts";
+
+/** Most entries in one read of lines. */
+export const LINES_PAGE = 256;
+/** Tasks kept of each line at first. */
+const HEAD = 8;
+const READS_AT_ONCE = 16;
+
+/** The first tasks of a line. */
+export interface LineHead {
+  readonly entries: readonly Entry[];
+  /** Nothing else waits in the line. */
+  readonly isWhole: boolean;
+}
+
+interface Read {
+  readonly range: KeyRange;
+  readonly limit: number;
+}
+
+/** Yields the head of each line once, given the `first` page. Throws what the store throws. */
+export async function* readLineHeads(
+  source: RangeSource,
+  runtime: Runtime,
+  queue: string,
+  first: RangePage,
+): AsyncGenerator<readonly LineHead[], void> {
+  const large: { names: string; limit: number }[] = [];
+  for (let page = first; ; ) {
+    const heads = headsIn(page);
+    const last = page.more ? page.entries.at(-1) : undefined;
+    const names = last && namesOfLine(last.key);
+    if (names === undefined) yield heads;
+    else {
+      large.push({ names, limit: limitAfter(heads) });
+      yield heads.filter(({ entries }) => namesOfLine(entries[0]?.key ?? "") !== names);
+    }
+    if (!last) break;
+    const start = names === undefined ? afterKey(last.key) : linesOf(queue, names).end;
+    page = await source.range({ start, end: linesRange(queue).end }, { limit: LINES_PAGE });
+  }
+  if (large.length === 0) return;
+  const offset = Math.floor(runtime.random.next() * LINE_BUCKETS);
+  const buckets = Array.from({ length: LINE_BUCKETS }, (_, at) => (offset + at) % LINE_BUCKETS);
+  // Buckets of all limits in turn, so that none waits for all lines of another one.
+  const reads = buckets.flatMap((bucket) =>
+    large.map(({ names, limit }) => ({ range: linesOf(queue, names, bucket), limit })),
+  );
+  yield* readBuckets(source, runtime, reads);
+}
+
+async function* readBuckets(
+  source: RangeSource,
+  { clock }: Runtime,
+  reads: Read[],
+): AsyncGenerator<readonly LineHead[], void> {
+  let turn = Promise.resolve();
+  const read = async ({ range, limit }: Read) => {
+    // Reads of the embedded store block this thread, so each gets its own turn of the event loop.
+    turn = turn.then(() => nextTurn(clock));
+    await turn;
+    const page = await source.range(range, { limit });
+    const heads = headsIn(page);
+    const last = page.entries.at(-1);
+    if (page.more && last) {
+      const rest = { start: lineRange(last.key).end, end: range.end };
+      reads.push({ range: rest, limit: limitAfter(heads) });
+    }
+    return heads;
+  };
+  while (reads.length > 0) {
+    const pages = await Promise.all(reads.splice(0, READS_AT_ONCE).map(read));
+    yield pages.flat();
+  }
+}
+
+function headsIn({ entries, more }: RangePage): LineHead[] {
+  const lines = new Map<string, Entry[]>();
+  for (const entry of entries) {
+    const { start } = lineRange(entry.key);
+    const line = lines.get(start);
+    if (line) line.push(entry);
+    else lines.set(start, [entry]);
+  }
+  return Array.from(lines.values(), (line, at) => {
+    const mayGoOn = more && at === lines.size - 1;
+    return { entries: line.slice(0, HEAD), isWhole: line.length <= HEAD && !mayGoOn };
+  });
+}
+
+/** The size of the next page: twice what was kept of this one. */
+function limitAfter(heads: readonly LineHead[]): number {
+  const kept = heads.reduce((sum, { entries }) => sum + entries.length, 0);
+  return Math.min(LINES_PAGE, 2 * kept);
+}
