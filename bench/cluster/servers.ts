@@ -45,11 +45,14 @@ export async function startCountedPostgres(options: Connection = {}): Promise<Co
 /** Starts an etcd of one member. Each gRPC message that it receives counts as a statement. */
 export async function startCountedEtcd(): Promise<CountedServers> {
   const servers = await startEtcdServers(1);
-  const statements = async () => {
-    const url = `http://127.0.0.1:${servers.connection.port}/metrics`;
-    const response = await fetch(url, { signal: AbortSignal.timeout(METRICS_MS_MAX) });
-    const counters = (await response.text()).matchAll(/^grpc_server_msg_received_total\S* (\S+)/gm);
-    return [...counters].reduce((sum, [, count]) => sum + Number(count), 0);
-  };
-  return { ...servers, statements };
+  const port = Number(servers.connection.port);
+  return { ...servers, statements: () => sumOfMetric(port, "grpc_server_msg_received_total") };
+}
+
+/** A counter of the etcd at `port`, summed over its labels. */
+export async function sumOfMetric(port: number, name: string): Promise<number> {
+  const url = `http://127.0.0.1:${port}/metrics`;
+  const response = await fetch(url, { signal: AbortSignal.timeout(METRICS_MS_MAX) });
+  const counters = (await response.text()).matchAll(new RegExp(`^${name}\\S* (\\S+)`, "gm"));
+  return [...counters].reduce((sum, [, count]) => sum + Number(count), 0);
 }

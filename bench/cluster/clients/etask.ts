@@ -22,9 +22,13 @@ export async function openProducer(setup: Setup): Promise<Producer> {
   };
 }
 
+/** Loads etask from a built checkout, or else from this one. */
+export function importEtask(checkout: string | undefined): Promise<typeof import("etask")> {
+  return import(checkout ? pathToFileURL(join(checkout, "dist/index.js")).href : "etask");
+}
+
 async function open({ connection, load, checkout }: Setup, run: Handler) {
-  const module = checkout ? pathToFileURL(join(checkout, "dist/index.js")).href : "etask";
-  const { createApp, defineTask, openStore } = (await import(module)) as typeof import("etask");
+  const { createApp, defineTask, openStore } = await importEtask(checkout);
   const running = load.runningMax;
   const key = ({ customer }: Job) => customer;
   const task = defineTask({ name: "job", run, ...(running && { limit: { running, key } }) });
