@@ -16,9 +16,9 @@ export const BUDGET_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation",
     edits: [
       {
-        file: "src/worker/take/taker.ts",
-        find: "pick.settings.get(queue) ?? 0,",
-        replace: "this.#deps.settings.of(queue).revision,",
+        file: "src/worker/take/take-commit.ts",
+        find: "this.#pickedUnder.get(queue) ?? 0;",
+        replace: "this.#deps.settings.of(queue).revision;",
       },
     ],
     caughtBy: ["I4"],
@@ -34,8 +34,8 @@ export const BUDGET_MUTATIONS: readonly Mutation[] = [
     source: "found by this simulation",
     edits: [
       {
-        file: "src/worker/take/taker.ts",
-        find: "if (!this.#deps.session.lost.aborted)",
+        file: "src/worker/take/take-commit.ts",
+        find: "if (!session.lost.aborted)",
         replace: "if (error)",
       },
     ],

@@ -150,9 +150,9 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "considered when workers got their own permits",
     edits: [
       {
-        file: "src/worker/run/outcome-recorder.ts",
-        find: "if (run.handlerEnded) permits.back(lent);",
-        replace: "if (lent) permits.back(lent);",
+        file: "src/worker/take/reservation.ts",
+        find: "handlerDone.then(() => permits.back(lent));",
+        replace: "permits.back(lent);",
       },
     ],
     caughtBy: ["W8"],
@@ -301,9 +301,9 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     source: "rate limits that count takes, although a service counts calls",
     edits: [
       {
-        file: "src/worker/run/attempt-limits.ts",
-        find: "if (!start || now <= start.by) return false;",
-        replace: "if (!start || start.by > 0) return false;",
+        file: "src/worker/take/reservation.ts",
+        find: "if (now <= start.by) return false;",
+        replace: "if (start.by > 0) return false;",
       },
     ],
     caughtBy: ["W10"],

@@ -47,7 +47,7 @@ import { withPublishedHook } from "./moves/hook.ts";
 import { createsSteps } from "./moves/next-steps.ts";
 import { endedBy } from "./moves/over.ts";
 import { Parents } from "./moves/parents.ts";
-import { freePermits, permitsIn } from "./moves/permits.ts";
+import { freePermits, freeUnusedStart, permitsIn } from "./moves/permits.ts";
 import { settleRefused } from "./moves/refused-takes.ts";
 import { forgetHandPart, outcomeUnknown } from "./moves/rescue.ts";
 import { isTooLate, mayPass, type TakerFacts, takeBatch, waiterOf } from "./moves/take.ts";
@@ -233,7 +233,8 @@ export class Consumer {
   }
 
   /**
-   * Releases the task if it was taken so late that its start would count too briefly for its limit.
+   * Gives the task back and frees its start if it must wait for the tasks that it replaces, or was
+   * taken so late that its start would count too briefly for its limit.
    */
   async #takenTask(
     attempt: Attempt,
@@ -243,14 +244,16 @@ export class Consumer {
     const [spec, , giveUp] = facts;
     const deps = { store: this.#store, runtime: this.#runtime, giveUp };
     const held = spec.replace && (await heldByReplaced(attempt, spec, deps));
-    if (held) {
-      await this.#heldTask(attempt, ...facts)[FINISH](held);
-      return undefined;
-    }
-    if (!start || this.#runtime.clock.now() <= start.by) return this.#heldTask(attempt, ...facts);
+    const isLate = start !== undefined && this.#runtime.clock.now() > start.by;
+    if (!held && !isLate) return this.#heldTask(attempt, ...facts);
     const refunded = costs ? attemptWith(attempt, { paid: await costs.close() }) : attempt;
-    await this.#heldTask(refunded, ...facts).release();
-    return "again";
+    const unused = this.#heldTask(refunded, ...facts);
+    try {
+      await (held ? unused[FINISH](held) : unused.release());
+    } finally {
+      await freeUnusedStart(deps, attempt);
+    }
+    return held ? undefined : "again";
   }
 
   /**

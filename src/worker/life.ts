@@ -367,7 +367,7 @@ export class Incarnation {
       canPreempt: () => this.#preemptible.running > 0,
       preempt: (pressure) => this.#preempt(pressure),
       run: this.#run,
-      giveBack: (attempt) => this.#executor.giveBack(attempt),
+      giveBack: (attempt, reservation) => this.#executor.giveBack(attempt, reservation),
     });
   }
 
@@ -438,8 +438,8 @@ export class Incarnation {
     preempt(this.#executor.attempts, pressure, this.#deps.runtime);
   }
 
-  readonly #run: TakerDeps["run"] = (attempt, slot, batch) => {
-    const run = this.#executor.run(attempt, slot, batch);
+  readonly #run: TakerDeps["run"] = (attempt, slot, reservation) => {
+    const run = this.#executor.run(attempt, slot, reservation);
     this.departure.note(attempt, run);
     if (!attempt.position.idle) return run;
     const ended = this.#deps.idleWork.begin();
@@ -505,6 +505,7 @@ export class Incarnation {
     this.#turns.end();
     if (!lost) await this.#inbox.clear().catch(() => {});
     if (!lost) await this.#book?.close().catch(() => {});
+    if (!lost) await this.#permits.refunded();
     await this.departure.leave(this.#taker.wasRefused);
     forgetStrays();
     // After a long failover, the lease is lost first, and the epoch when the store is back.

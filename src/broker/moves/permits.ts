@@ -7,9 +7,11 @@
  * its worker sees the handler end, or until a rescuer finds that worker dead. So a limit counts
  * running handlers, not records. A permit that a node needs is held (`limits/held-permits.ts`).
  */
+import type { Runtime } from "../../base/async/loop.ts";
 import { encodeJson, fieldsIn } from "../../base/values/json.ts";
 import { commitEach } from "../../coordination/commit-bulk.ts";
 import { listAll } from "../../coordination/follower.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
 import { AGAIN, untilHeld } from "../../coordination/until-held.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
 import { getSince, requireSince } from "../../store/read-since.ts";
@@ -59,9 +61,17 @@ export function permitsMoved(attempt: Attempt, next: StateRecord, form: Form): W
   ];
 }
 
-/** Frees the start permits of an attempt whose handler never began. */
-export function unstartedParts({ start, fence }: Attempt): Part[] {
-  return (start?.permits ?? []).map((key) => freePart(key, fence));
+/**
+ * Frees the start permits of an attempt whose handler never began. Never rejects: if the store
+ * stays away until `giveUp` aborts, the start counts for its period.
+ */
+export async function freeUnusedStart(
+  { store, runtime, giveUp }: { store: Store; runtime: Runtime; giveUp: AbortSignal },
+  { start, fence }: Attempt,
+): Promise<void> {
+  const parts = (start?.permits ?? []).map((key) => freePart(key, fence));
+  if (parts.length === 0) return;
+  await untilAnswered(() => store.commit(parts), runtime, giveUp).catch(() => {});
 }
 
 /** Frees a permit that is no longer needed, if it is unchanged since `revision`. */

@@ -8,7 +8,7 @@
  *
  * A copy may also have taken a task that somebody has ended by force since. Its permits were then
  * left to this worker, whose handler might still run (`permits.ts`). No handler has begun, so they
- * are freed here. They are recognised by the batch that they name.
+ * are freed here, and so is its start.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
@@ -93,7 +93,7 @@ export async function settleRefused(
     if (attempt || !mayHavePermits) return attempt ?? [];
     for (const key of unclaimedPermits(entry, state)) {
       const permit = await read(key);
-      if (!permit || !take.wrote(permit)) continue;
+      if (!permit || !take.wrote(entry, permit)) continue;
       await commitUntilKnown(store, [freePart(key, permit.modRevision)], runtime, lost);
     }
     return [];

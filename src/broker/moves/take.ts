@@ -65,6 +65,11 @@ export function isTooLate({ record }: ReadyEntry, now: number): boolean {
   return expiresAt !== undefined && expiresAt <= now && !hasBegun(record);
 }
 
+/** Whether a picked task has a rate limit or a budget, and so must begin by a certain time. */
+export function hasDatedStart({ permits }: ReadyEntry): boolean {
+  return permits?.startBy !== undefined || permits?.costs !== undefined;
+}
+
 /** Whether a worker may give the task back while it runs, when its host has no more room. */
 export function isPreemptible({ preempt, spec }: ReadyRecord): boolean {
   return (spec?.preempt ?? preempt) === true;
@@ -131,8 +136,8 @@ export interface TakeBatch {
   heldBack(results: readonly PartResult[]): HeldBack[];
   /** The attempt of this batch at a task, if the task's state belongs to it. */
   attemptIn(entry: ReadyEntry, state: Entry | undefined): Attempt | undefined;
-  /** Whether this batch wrote a permit, other than that of a start. */
-  wrote(permit: Entry): boolean;
+  /** Whether this batch wrote a permit for a task. */
+  wrote(entry: ReadyEntry, permit: Entry): boolean;
 }
 
 /**
@@ -196,10 +201,7 @@ export function takeBatch(
         ? attemptOf(entry, state, found?.modRevision ?? 0)
         : undefined;
     },
-    wrote: (permit) => {
-      const record = readOr(permit, decodePermit);
-      return record?.worker === taker.worker && record.hand === batch;
-    },
+    wrote: (entry, permit) => isWrittenBy(taker.worker, batch, entry, permit),
     heldBack: (results) =>
       entries.flatMap((entry, index) => {
         const { applied, reads = [], revision = 0, resent } = results[index + 1] ?? {};
@@ -217,6 +219,14 @@ export function takeBatch(
         return (waits && held) || mayHavePermits ? [{ entry, waits, mayHavePermits, ...now }] : [];
       }),
   };
+}
+
+function isWrittenBy(worker: string, batch: number, entry: ReadyEntry, permit: Entry): boolean {
+  const record = readOr(permit, decodePermit);
+  if (record?.worker !== worker) return false;
+  if (record.at === undefined) return record.hand === batch;
+  // The permit of a start names no batch.
+  return record.id === entry.record.id && record.at === entry.permits?.startBy;
 }
 
 /**

@@ -1,11 +1,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import type { Clock } from "../../base/time/clock.ts";
-import { unstartedParts } from "../../broker/moves/permits.ts";
-import type { Store } from "../../store/store.ts";
-import type { Attempt } from "../../task/attempts/attempt.ts";
 import { resolveTimeout } from "../../task/define/timeout.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
-import type { PermitView } from "../take/limits/permit-view.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import {
   type Judged,
@@ -70,24 +66,4 @@ function armDeadline(
 /** Whether the total time of the task is over. */
 export function isOver({ deadlineAt }: SpecRecord, clock: Clock): boolean {
   return deadlineAt !== undefined && clock.now() >= deadlineAt;
-}
-
-/** Dependencies of {@link startsLate}. */
-interface StartsDeps {
-  readonly store: Store;
-  readonly runtime: Runtime;
-  readonly permits: Pick<PermitView, "late">;
-}
-
-/**
- * Whether the handler would start so late that the permit for its start expires too early. If so,
- * the permit is freed, and the start does not count.
- */
-export function startsLate(attempt: Attempt, { store, runtime, permits }: StartsDeps): boolean {
-  const { start, state } = attempt;
-  const now = runtime.clock.now();
-  if (!start || now <= start.by) return false;
-  permits.late(now - (state.takenAt ?? now));
-  if (start.permits.length > 0) store.commit(unstartedParts(attempt)).catch(() => {});
-  return true;
 }

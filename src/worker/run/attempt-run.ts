@@ -24,6 +24,7 @@ import type { AwakeWait } from "../steps/engine/waits.ts";
 import type { Workflow } from "../steps/engine/workflow.ts";
 import type { StepsRun } from "../steps/steps-run.ts";
 import { AttemptStreams } from "../streams/attempt-streams.ts";
+import type { Reservation } from "../take/reservation.ts";
 import type { SlotHandle } from "../take/slot-handle.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
 import { AttemptCalls } from "./attempt-calls.ts";
@@ -82,6 +83,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
    * attempt still held its task.
    */
   recorded: Promise<boolean> | undefined;
+  /** What its take has reserved. An adopted attempt had no take here. */
+  reservation: Reservation | undefined;
   /** The slot in which the handler runs. */
   slot: SlotHandle | undefined;
   /** Set once its handler is called. */

@@ -22,10 +22,9 @@ import { readOut } from "../steps/map/map-results.ts";
 import { isTerminated, possibleMarks } from "../steps/no-undo-check.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
 import { pauseLimit } from "../take/limits/pause-limit.ts";
-import type { PermitView } from "../take/limits/permit-view.ts";
 import { markBegun } from "./at-most-once.ts";
 import { AttemptContext } from "./attempt-context.ts";
-import { armLimits, isOver, startsLate } from "./attempt-limits.ts";
+import { armLimits, isOver } from "./attempt-limits.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { readSpec, specAtHand } from "./attempt-spec.ts";
 import { callHandler, checkedInput } from "./call-handler.ts";
@@ -58,7 +57,6 @@ export interface StagesDeps
     Pick<StepsWorker, "rehearsal"> {
   readonly host: Host;
   readonly resultBytesMax: BytesMax;
-  readonly permits: Pick<PermitView, "late">;
   readonly isolation: Isolation;
   readonly tookByName?: ((spec: SpecRecord) => void) | undefined;
 }
@@ -100,8 +98,8 @@ export async function runStages(
     if (isStopped) return { kind: "released" };
     const refused = refusedStart(run, spec, deps);
     if (refused) return refused;
-    run.attempt.costs?.begin();
     if (needsBeginMark(run, task, runner)) await markBegun(run, deps);
+    if (run.reservation?.begin() === false) return { kind: "released" };
     if (!middlewareContext) armLimits(run, deps);
     const context = middlewareContext ?? new AttemptContext(run, spec, deps);
 
@@ -162,7 +160,7 @@ function needsHistory(run: AttemptRun, runner: Runner): boolean {
 function refusedStart(run: AttemptRun, spec: SpecRecord, deps: StagesDeps): Outcome | undefined {
   if (run.isCalledOff) return unfinishedOutcome(run, deps, run.signal.reason);
   if (isOver(spec, deps.runtime.clock)) return totalTimeoutVerdict(judgedNow(run, deps));
-  if (startsLate(run.attempt, deps)) return { kind: "released" };
+  if (run.reservation?.isLate()) return { kind: "released" };
   return undefined;
 }
 

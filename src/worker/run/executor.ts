@@ -51,7 +51,7 @@ import { AttemptSteps } from "../steps/attempt-steps.ts";
 import { AwakeHandlers } from "../steps/awake-handlers.ts";
 import { InputCheck } from "../steps/input-check.ts";
 import type { StepsWorker } from "../steps/steps-run.ts";
-import type { PermitView } from "../take/limits/permit-view.ts";
+import type { Reservation } from "../take/reservation.ts";
 import { NO_SLOT, type SlotHandle } from "../take/slot-handle.ts";
 import type { Slots } from "../take/slots.ts";
 import type { TaskBatch } from "../take/task-batch.ts";
@@ -86,7 +86,7 @@ interface ExecutorDeps extends OutcomeRecorderDeps, StagesDeps, Pick<StepsWorker
   readonly leaseTtlMs: number;
   readonly streamBytesMax: number | undefined;
   readonly slots: Slots;
-  readonly permits: Pick<PermitView, "late" | "back"> & StepsWorker["permits"];
+  readonly permits: StepsWorker["permits"];
   /** How long a handler that waits for steps stays awake while nothing moves. */
   readonly awakeMs: number;
   /** The known cancel request for a task that is about to run. */
@@ -143,11 +143,11 @@ export class Executor {
   }
 
   /** Runs one attempt to its end; leaves its `slot` as soon as it is free. Never rejects. */
-  async run(attempt: Attempt, slot: SlotHandle, batch?: TaskBatch): Promise<void> {
+  async run(attempt: Attempt, slot: SlotHandle, reservation?: Reservation): Promise<void> {
     const { worker } = this.#deps;
     const { id, state, ready } = attempt;
-    const run = this.#runOf(attempt);
-    run.batch = batch;
+    const run = this.#runOf(attempt, reservation);
+    run.batch = slot.batch;
     const remove = this.#running.add(run);
     publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
     run.slot = slot;
@@ -179,8 +179,8 @@ export class Executor {
   }
 
   /** Gives back a task that was taken but is not to run here after all. Never rejects. */
-  async giveBack(attempt: Attempt): Promise<void> {
-    const run = this.#runOf(attempt);
+  async giveBack(attempt: Attempt, reservation: Reservation): Promise<void> {
+    const run = this.#runOf(attempt, reservation);
     run.abort("preempted");
     const remove = this.#running.add(run);
     try {
@@ -262,12 +262,13 @@ export class Executor {
     return counts.reduce((sum, count) => sum + (count.status === "fulfilled" ? count.value : 0), 0);
   }
 
-  #runOf(attempt: Attempt): AttemptRun {
+  #runOf(attempt: Attempt, reservation: Reservation | undefined): AttemptRun {
     const task = this.#deps.registry.find(attempt.ready.name);
     const run: AttemptRun = new AttemptRun(attempt, task, this.#deps, {
       stale: (what) => this.#stale(attempt, what),
       steps: () => this.#stepsOf(run),
     });
+    run.reservation = reservation;
     return run;
   }
 
@@ -372,7 +373,7 @@ export class Executor {
     if (!landed && run.exit) run.endsLate = true;
     if (typeof landed === "boolean") return landed;
     if (this.#isStopping) this.hasLeftTasks = true;
-    else void this.run(landed, NO_SLOT);
+    else void this.run(landed, NO_SLOT, run.reservation);
     return true;
   }
 

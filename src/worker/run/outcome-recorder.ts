@@ -20,12 +20,7 @@ import {
 import { encodeState } from "../../broker/moves/move-writes.ts";
 import type { ParentSeen } from "../../broker/moves/parent-news.ts";
 import { Parents } from "../../broker/moves/parents.ts";
-import {
-  endPreemption,
-  freePermits,
-  permitsIn,
-  unstartedParts,
-} from "../../broker/moves/permits.ts";
+import { endPreemption, freePermits, permitsIn } from "../../broker/moves/permits.ts";
 import { givesBack } from "../../broker/moves/take.ts";
 import { zombieKey, zombieWrites } from "../../broker/moves/zombie-marks.ts";
 import { sweepUnkept } from "../../broker/sweep-entries.ts";
@@ -38,7 +33,6 @@ import {
   attemptHolds,
   attemptWith,
   indexedTask,
-  type LentPermit,
 } from "../../task/attempts/attempt.ts";
 import { explainedIfTooLarge } from "../../task/changes/too-large.ts";
 import { decodingStore } from "../../task/codec/decoding-store.ts";
@@ -57,7 +51,6 @@ import type { AttemptEnding } from "../../task/records/statistics.ts";
 import { CODE_FIX, isRoutinePause, OTHER_RELEASE } from "../../task/steps/paused.ts";
 import type { RecentOutcomes } from "../peers/recent-outcomes.ts";
 import type { StepNews } from "../steps/step-news.ts";
-import type { PermitView } from "../take/limits/permit-view.ts";
 import type { NextTaker } from "../take/next-taker.ts";
 import type { QueueSettingsView } from "../take/queue-settings.ts";
 import type { TakenBatches } from "../take/taken-batches.ts";
@@ -81,7 +74,6 @@ export interface OutcomeRecorderDeps extends StartOverDeps {
   readonly worker: string;
   readonly takenBatches: TakenBatches;
   readonly settings: QueueSettingsView;
-  readonly permits: Pick<PermitView, "back">;
   /** `undefined`: no statistics are kept. */
   readonly book: MinuteStatistics | undefined;
   readonly recent: RecentOutcomes | undefined;
@@ -128,9 +120,8 @@ export class OutcomeRecorder {
     const writes = Array.isArray(closing) ? closing : await closing;
     if (run.marked) await run.marked;
     if (stays) return this.#handOver(run, writes, []);
-    const { costs } = run.attempt;
-    const isUnbegun = decided.kind === "snoozed" && !!decided.unbegun;
-    const paid = costs && (await costs.close(isUnbegun, decided.kind === "released"));
+    const paying = run.reservation?.settle(decided);
+    const paid = paying && (await paying);
     const ending = run.ending();
     let facts = this.#facts(run, writes);
     const charged = paid && { paid: paysAgain(run, decided) ? {} : paid };
@@ -212,9 +203,13 @@ export class OutcomeRecorder {
 
   async #handOver(run: AttemptRun, writes: readonly Write[], accepted: readonly Acceptance[]) {
     const attempt = await handOver(run, writes, this.#deps);
-    if (attempt) run.ended?.({ outcome: "released" });
-    else this.#freeLater(run, permitsIn(run.attempt.state));
-    return attempt ? { ...attempt, accepted } : false;
+    if (attempt) {
+      run.ended?.({ outcome: "released" });
+      return { ...attempt, accepted };
+    }
+    this.#freeLater(run, permitsIn(run.attempt.state));
+    releaseReservation(run, undefined);
+    return false;
   }
 
   /** Frees the attempt's resources. `ended` is `undefined` if its outcome was refused. */
@@ -227,11 +222,9 @@ export class OutcomeRecorder {
     if (left.length > 0 || mayHaveMark) this.#freeLater(run, left);
     else
       this.#tidy(takenBatches.ended(attempt.state.hand as number, attempt.id, ended !== undefined));
-    if (attempt.lent) this.#takeBack(run, attempt.lent);
+    releaseReservation(run, ended && outcome);
     if (ended) this.#tidyAfter(run, ended, facts);
     const isDeferral = outcome.kind === "released" && outcome.defers !== undefined;
-    const isUnbegun = isDeferral || (outcome.kind === "snoozed" && outcome.unbegun);
-    if (ended && isUnbegun) this.#tidy(unstartedParts(attempt));
     if (ended && isDeferral) this.#deps.deferredRuns.note(attempt.id);
   }
 
@@ -332,13 +325,6 @@ export class OutcomeRecorder {
     }
   }
 
-  /** Makes the worker's own permits available to other tasks once the handler has ended. */
-  #takeBack(run: AttemptRun, lent: readonly LentPermit[]): void {
-    const { permits } = this.#deps;
-    if (run.handlerEnded) permits.back(lent);
-    else run.handlerDone.then(() => permits.back(lent));
-  }
-
   /** Commits a clean-up that may fail: the next rescuer or sweeper deletes what remains. */
   #tidy(parts: readonly Part[]): void {
     if (parts.length > 0) this.#deps.store.commit(parts).catch(() => {});
@@ -370,6 +356,12 @@ export class OutcomeRecorder {
     if (task?.retention !== undefined) return resolveRetention(task.retention);
     return this.#deps.settings.of(attempt.position.queue).record.retention ?? DEFAULT_RETENTION;
   }
+}
+
+/** `outcome` is `undefined` if the attempt has lost its task. */
+function releaseReservation(run: AttemptRun, outcome: Outcome | undefined): void {
+  const handlerDone = run.handlerEnded ? undefined : run.handlerDone;
+  run.reservation?.release({ outcome, handlerDone });
 }
 
 /** The workflow that may have to go now: this one without retention, or a parent that has ended. */

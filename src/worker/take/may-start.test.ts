@@ -41,7 +41,7 @@ function workerWith({ places = 4, queue, hasRoom = true, running = [] }: Case = 
     strictTakes: new Set(),
     retries: { waitMs: () => 0 },
   };
-  slots.occupy(running);
+  for (const its of running) slots.occupy(its);
   const batches = new TaskBatches(here);
   return { here, room: () => batches.fit(slots.free) };
 }
@@ -107,7 +107,7 @@ test.each<readonly [string, ReadyEntry, Case, string | undefined]>([
 
 test("may start: nothing beside a task that was lost with two workers, until it has ended", () => {
   const { here, room } = workerWith();
-  here.probation.begin([{ id: "killer", name: "t", lost: 2 }]);
+  here.probation.begin({ id: "killer", name: "t", lost: 2 });
   const obstacle = obstacleTo(taskOf(), here, room());
   expect(obstacle?.text("q")).toMatch(
     /^starts no other task alongside task killer, which was lost with 2/,

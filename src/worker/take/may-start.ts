@@ -11,7 +11,6 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { counted } from "../../base/text/counted.ts";
-import { startedTogether } from "../../broker/moves/suspects.ts";
 import { isPreemptible, isTooLate, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Registry } from "../../task/define/registry.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
@@ -179,26 +178,6 @@ export function hasSlotForIdle(here: Here): boolean {
 }
 
 /**
- * Returns those of the tasks about to be taken that may start together, and puts the others back.
- * Suspects, which were lost with several workers, start apart from all others
- * (`broker/moves/suspects.ts`).
- */
-export function together<Taken extends { readonly entry: ReadyEntry; putBack(): void }>(
-  found: readonly Taken[],
-  { slots, probation }: Here,
-): readonly Taken[] {
-  const records = found.map(({ entry }) => entry.record);
-  const now = startedTogether(records, slots.capacity);
-  probation.begin(now);
-  if (now.length === found.length) return found;
-  return found.filter(({ entry, putBack }) => {
-    const starts = now.includes(entry.record);
-    if (!starts) putBack();
-    return starts;
-  });
-}
-
-/**
  * Checks that there is a slot, unless the task fits into a batch that is still gathering.
  *
  * Idle tasks leave one slot free, of the worker and of a queue's own limit, so that the next task
@@ -212,8 +191,10 @@ function placeFor(task: ReadyEntry, here: Here, fit: Fit): StartObstacle | undef
   const { slots } = here;
   if (roomIn(queue, here, idle) <= fit.placesIn(queue)) return QUEUE_LIMIT;
   // These need a slot that is free already. While a task of a strict queue waited for one, another
-  // worker would start the task behind it; a batch might keep other tasks waiting for long.
-  const needsFree = kind !== undefined || isStrict(queue, here);
+  // worker would start the task behind it; a batch might keep other tasks waiting for long; and
+  // a start under a rate limit would come too late.
+  const needsFree =
+    kind !== undefined || isStrict(queue, here) || !slots.quickTypes.mayTakeAhead(task.record);
   if (fit.places >= (needsFree ? Math.min(fit.most, slots.free) : fit.most)) return PLACES_TAKEN;
   const spare = slots.capacity === 1 && isPreemptible(task.record) ? 0 : 1;
   return idle && slots.free - fit.places <= spare ? SPARE_PLACE : undefined;

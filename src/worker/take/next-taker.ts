@@ -38,7 +38,8 @@ import { taskKey } from "../../task/keys/keyspace.ts";
 import { isStrict, obstacleTo } from "./may-start.ts";
 import type { Picker, PickerDeps } from "./picker.ts";
 import { readReady } from "./read-ready.ts";
-import type { SlotCallbacks } from "./slots.ts";
+import { Reservation, type ReservationDeps } from "./reservation.ts";
+import type { TakeGuards } from "./take-guards.ts";
 import type { TakenBatches } from "./taken-batches.ts";
 
 /**
@@ -51,23 +52,19 @@ const RECORDING_MAX = 2;
 const DELAY_MS_MAX = 10;
 
 /** Context of a {@link NextTaker}. */
-interface NextTakerDeps extends PickerDeps {
+interface NextTakerDeps extends PickerDeps, ReservationDeps {
   readonly store: Store;
   readonly runtime: Runtime;
   readonly session: Session;
   readonly takenBatches: TakenBatches;
   readonly picker: Picker;
-  readonly slotCallbacks: SlotCallbacks;
+  readonly guards: TakeGuards;
   /** Called when a take has occupied a slot, before its commit. */
   occupied(): void;
   eventLoopDelayMs(): number;
   enqueuedAt(): Revision;
   /** Whether the worker takes tasks now. */
   isOpen(): boolean;
-  /** The worker and the guards of its next take. */
-  taker(): TakerFacts;
-  /** Called with the revision that guards takes from now on. */
-  voided(refusedAt: Revision): void;
 }
 
 /** Commits one part. */
@@ -75,7 +72,7 @@ export type Commit = (part: Part) => Promise<PartResult>;
 
 /** A take that is part of another commit. Its task has a slot until the outcome is known. */
 interface Take {
-  readonly next: ReadyEntry;
+  readonly reservation: Reservation;
   readonly end: EndWithNext;
   readonly taker: TakerFacts;
   readonly hand: number;
@@ -98,7 +95,7 @@ export class NextTaker {
   commit(part: Part, commit: Commit, replaces = true): Promise<PartResult> {
     const take = this.#takeIn(part, replaces);
     if (!take) return commit(part);
-    return this.#commitWith(take, part, commit, (attempt) => this.#begin(attempt));
+    return this.#commitWith(take, part, commit, (attempt) => this.#start(take, attempt));
   }
 
   /**
@@ -110,7 +107,7 @@ export class NextTaker {
     const take = this.#takeIn(part, false);
     if (!take) return undefined;
     const beginLater = (attempt: Attempt) =>
-      this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#begin(attempt)));
+      this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#start(take, attempt)));
     const committed = this.#commitWith(take, part, commit, beginLater);
     this.#track(committed);
     return committed;
@@ -132,11 +129,13 @@ export class NextTaker {
     const { takenBatches, runtime } = this.#deps;
     const next = this.#nextAfter(part, replaces);
     if (!next) return undefined;
-    const taker = this.#deps.taker();
+    const taker = this.#deps.guards.current();
     const hand = takenBatches.begin();
     const end = endWithNext(part, next, taker, { hand, at: runtime.clock.now() });
     // If many steps end in one join, there may be no room for a take.
-    if (end.part.guards.length <= PART_OPS_MAX) return { next, end, taker, hand };
+    if (end.part.guards.length <= PART_OPS_MAX) {
+      return { reservation: new Reservation(this.#deps, next), end, taker, hand };
+    }
     takenBatches.taken(hand, []);
     return undefined;
   }
@@ -178,7 +177,8 @@ export class NextTaker {
     begin: (attempt: Attempt) => void,
   ): Promise<PartResult> {
     const { slots, store } = this.#deps;
-    const answered = slots.occupy([take.next.position.queue]);
+    take.reservation.occupy();
+    const answered = slots.timeTake();
     this.#deps.occupied();
     let result: PartResult;
     try {
@@ -199,35 +199,30 @@ export class NextTaker {
 
   /** Runs the task if any copy of the commit has taken it, and otherwise frees its slot. */
   async #findOut(take: Take): Promise<void> {
-    const { takenBatches, slotCallbacks, isOpen } = this.#deps;
     // This fails only if the session is lost, and then a rescuer finds the task.
     const attempt = await this.#takenBy(take).catch(() => undefined);
-    if (!attempt) this.#notTaken(take);
-    else if (isOpen()) this.#begin(attempt);
-    else {
-      takenBatches.taken(take.hand, [attempt.id]);
-      slotCallbacks.giveBack(attempt);
-    }
+    if (attempt) this.#start(take, attempt, this.#deps.isOpen());
+    else this.#notTaken(take);
   }
 
-  async #takenBy({ next, end, taker }: Take): Promise<Attempt | undefined> {
+  async #takenBy({ reservation, end, taker }: Take): Promise<Attempt | undefined> {
     const { store, runtime, session } = this.#deps;
     const voided = await voidTakes(store, runtime, taker, session.lost);
     if (!voided) return undefined;
-    this.#deps.voided(voided.refusedAt);
-    const read = () => getSince(store, taskKey(next.record.id, "state"), voided.revision);
+    this.#deps.guards.voided(voided.refusedAt);
+    const key = taskKey(reservation.entry.record.id, "state");
+    const read = () => getSince(store, key, voided.revision);
     return end.attemptIn(await untilAnswered(read, runtime, session.lost));
   }
 
-  #begin(attempt: Attempt): void {
-    const { takenBatches, slots, slotCallbacks } = this.#deps;
-    takenBatches.taken(attempt.state.hand as number, [attempt.id]);
-    slots.slot([attempt], slotCallbacks);
+  #start({ reservation, hand }: Take, attempt: Attempt, mayRun = true): void {
+    this.#deps.takenBatches.taken(hand, [attempt.id]);
+    reservation.start(attempt, mayRun);
   }
 
-  #notTaken({ next, hand }: Take): void {
+  #notTaken({ reservation, hand }: Take): void {
     this.#deps.takenBatches.taken(hand, []);
-    this.#deps.slots.release([next.position.queue]);
+    reservation.release("gone");
   }
 }
 

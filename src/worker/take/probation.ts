@@ -24,13 +24,12 @@ export class Probation {
     return this.#suspects.size === 0 ? undefined : this.#suspects.values().next().value;
   }
 
-  /** Notes that tasks are being taken. Only suspects among them matter. */
-  begin(tasks: readonly ReadyRecord[]): void {
-    const suspects = tasks.filter(isSuspect);
-    if (suspects.length === 0) return;
-    for (const suspect of suspects) this.#suspects.set(suspect.id, suspect);
+  /** Notes that a task is being taken. Only a suspect matters. */
+  begin(task: ReadyRecord): void {
+    if (!isSuspect(task)) return;
+    this.#suspects.set(task.id, task);
     this.#cancelTimer();
-    this.#cancelTimer = this.#clock.after(Math.max(...suspects.map(aloneMs)), () => this.end());
+    this.#cancelTimer = this.#clock.after(aloneMs(task), () => this.end());
   }
 
   /** Notes that a task no longer runs here, or never did. */

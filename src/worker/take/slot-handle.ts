@@ -1,5 +1,10 @@
+import type { Slots } from "./slots.ts";
+import type { TaskBatch } from "./task-batch.ts";
+
 /** The slot of one handler, as the attempt that runs it sees it. */
 export interface SlotHandle {
+  /** The batch whose tasks share the slot. */
+  readonly batch?: TaskBatch;
   /** The handler has ended, or will never continue. */
   leave(): void;
   /** The handler waits for steps, so others may use its slot; see {@link regain}. */
@@ -13,23 +18,8 @@ export interface SlotHandle {
   hang(): void;
 }
 
-/** The slots, as far as a {@link SlotHandle} needs them. */
-interface SlotCounter {
-  handlerEnded(queue: string, hadSlot: boolean): void;
-  lend(queue: string): void;
-  regain(queue: string): Promise<boolean>;
-  release(queues: readonly string[]): void;
-  hang(): () => void;
-}
-
-/** A batch, as far as a {@link SlotHandle} needs it. */
-interface SlotBatch {
-  left(id: string): void;
-  hang(): void;
-}
-
 /** The slot of a batch, which its handlers share and do not lend. `left` is called once. */
-export function sharedSlot(batch: SlotBatch, id: string, left: () => void): SlotHandle {
+export function sharedSlot(batch: TaskBatch, id: string, left: () => void): SlotHandle {
   let isOver = false;
   const leave = () => {
     if (isOver) return;
@@ -37,11 +27,11 @@ export function sharedSlot(batch: SlotBatch, id: string, left: () => void): Slot
     left();
     batch.left(id);
   };
-  return { leave, lend: () => {}, regain: async () => true, hang: () => batch.hang() };
+  return { batch, leave, lend: () => {}, regain: async () => true, hang: () => batch.hang() };
 }
 
 /** A slot that the handler has alone. */
-export function ownSlot(slots: SlotCounter, queue: string, left: () => void): SlotHandle {
+export function ownSlot(slots: Slots, queue: string, left: () => void): SlotHandle {
   let isLent = false;
   let isOver = false;
   let unhang: (() => void) | undefined;

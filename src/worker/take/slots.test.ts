@@ -1,9 +1,6 @@
 import { expect, test } from "vitest";
-import type { Attempt } from "../../task/attempts/attempt.ts";
 import { createVirtualClock } from "../../testing/virtual-clock.ts";
 import { HELD_MS_MAX, Slots } from "./slots.ts";
-
-const attempts = (...ids: string[]) => ids.map((id) => ({ id }) as Attempt);
 
 function setup(capacity: number) {
   const clock = createVirtualClock();
@@ -13,13 +10,11 @@ function setup(capacity: number) {
   });
   const begun: string[] = [];
   const back: string[] = [];
-  const then = {
-    begin: ({ id }: Attempt) => begun.push(id),
-    giveBack: ({ id }: Attempt) => back.push(id),
-  };
   const take = (...ids: string[]) => {
-    slots.occupy(ids.map(() => "q"));
-    slots.slot(attempts(...ids), then);
+    for (const id of ids) {
+      slots.occupy("q");
+      slots.assign({ gotSlot: () => begun.push(id), missedSlot: () => back.push(id) });
+    }
   };
   return { slots, clock, take, begun, back, rings: () => rings };
 }
@@ -29,25 +24,25 @@ async function quicken({ slots, clock, take }: ReturnType<typeof setup>) {
   take("quick");
   slots.handlerEnded("q");
   slots.recorded();
-  const answered = slots.occupy([]);
+  const answered = slots.timeTake();
   await clock.advance(1);
   answered();
 }
 
 test("slots: no more are in use than there are", () => {
   const { slots } = setup(3);
-  slots.occupy(["a", "b"]);
+  for (const queue of ["a", "b"]) slots.occupy(queue);
   expect([slots.free, slots.used(), slots.used("a"), slots.used("c")]).toEqual([1, 2, 1, 0]);
-  expect(() => slots.occupy(["a", "a"])).toThrow(RangeError);
-  slots.occupy(["a"]);
+  slots.occupy("a");
+  expect(() => slots.occupy("a")).toThrow(RangeError);
   expect([slots.free, slots.used("a")]).toEqual([0, 2]);
 });
 
 test("slots: what was not taken after all is free again, and said so", () => {
   const { slots, rings } = setup(3);
-  slots.occupy(["a", "a", "b"]);
-  slots.release(["a", "b"]);
-  expect([slots.free, slots.used("a"), slots.used("b"), rings()]).toEqual([2, 1, 0, 1]);
+  for (const queue of ["a", "a", "b"]) slots.occupy(queue);
+  for (const queue of ["a", "b"]) slots.release(queue);
+  expect([slots.free, slots.used("a"), slots.used("b"), rings()]).toEqual([2, 1, 0, 2]);
 });
 
 test("slots: a handler that has ended makes place while its outcome is recorded", () => {

@@ -24,9 +24,8 @@
  * handlers have ended.
  */
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
-import type { Attempt } from "../../task/attempts/attempt.ts";
+import { QuickTypes } from "./quick-types.ts";
 import { TakeAhead } from "./take-ahead.ts";
-import type { TaskBatch } from "./task-batch.ts";
 
 /** Longest time that a task taken ahead waits for a slot. */
 export const HELD_MS_MAX = 100;
@@ -34,22 +33,22 @@ export const HELD_MS_MAX = 100;
 /** How long a handler waits to get a slot back before another worker may resume its task. */
 export const REGAIN_MS_MAX = 1_000;
 
-/** Callbacks for a task that was taken. */
-export interface SlotCallbacks {
-  /** The task has a slot, of its own or in a batch: its handler should run. */
-  begin(attempt: Attempt, batch?: TaskBatch): void;
-  /** The task got no slot in time, and should be given back to its queue. */
-  giveBack(attempt: Attempt): void;
+/** A taken task that waits for a slot. Exactly one of its methods is called. */
+export interface SlotWaiter {
+  /** It has a slot: its handler should run. */
+  gotSlot(): void;
+  /** It got no slot in time, and should be given back to its queue. */
+  missedSlot(): void;
 }
 
 interface Held {
-  readonly attempt: Attempt;
-  readonly then: SlotCallbacks;
+  readonly waiter: SlotWaiter;
   readonly since: number;
 }
 
 /** The slots of one worker. */
 export class Slots {
+  readonly quickTypes: QuickTypes = new QuickTypes();
   readonly #clock: Clock;
   readonly #onFree: () => void;
   readonly #ahead: TakeAhead;
@@ -112,34 +111,32 @@ export class Slots {
     if (more) this.#freed();
   }
 
-  /**
-   * Notes that tasks of these queues are being taken, at most {@link takeable}. Call the returned
-   * function when the take is answered.
-   */
-  occupy(queues: readonly string[]): () => void {
-    if (queues.length > this.takeable) {
-      throw new RangeError(`${queues.length} slots were requested, but ${this.takeable} are free.`);
-    }
-    for (const queue of queues) this.#occupy(queue);
+  /** Notes that a task of this queue is being taken. One must be {@link takeable}. */
+  occupy(queue: string): void {
+    if (this.takeable === 0) throw new RangeError("A slot was requested, but none is free.");
+    this.#occupy(queue);
+  }
+
+  /** Notes that a take begins. Call the returned function when it is answered. */
+  timeTake(): () => void {
     return this.#ahead.begin();
   }
 
   /** Gives a free slot to a batch when its first task is taken; {@link handlerEnded} frees it. */
   reserve(queue: string): void {
-    this.occupy([queue]);
+    this.occupy(queue);
     this.#begins();
   }
 
-  /** Notes that tasks of these queues need no slot after all. */
-  release(queues: readonly string[]): void {
-    for (const queue of queues) this.#leave(queue);
+  /** Notes that a task of this queue needs no slot after all. */
+  release(queue: string): void {
+    this.#leave(queue);
     this.#freed();
   }
 
-  /** Starts taken tasks as soon as there is a slot for each. */
-  slot(attempts: readonly Attempt[], then: SlotCallbacks): void {
-    const since = this.#clock.monotonic();
-    for (const attempt of attempts) this.#held.push({ attempt, then, since });
+  /** Gives a taken task a slot as soon as one is free. */
+  assign(waiter: SlotWaiter): void {
+    this.#held.push({ waiter, since: this.#clock.monotonic() });
     this.#assignHeld();
     if (this.#held.length > 0) this.#giveBackInTime();
   }
@@ -148,7 +145,7 @@ export class Slots {
   clear(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    for (const { attempt, then } of this.#held.splice(0)) then.giveBack(attempt);
+    for (const { waiter } of this.#held.splice(0)) waiter.missedSlot();
   }
 
   /**
@@ -184,7 +181,7 @@ export class Slots {
       };
       const cancel = this.#clock.after(REGAIN_MS_MAX, () => {
         this.#returning.delete(returning);
-        this.release([queue]);
+        this.release(queue);
         resolve(false);
       });
       this.#returning.add(returning);
@@ -267,7 +264,7 @@ export class Slots {
       const next = this.#held.shift();
       if (!next) return;
       this.#begins();
-      next.then.begin(next.attempt);
+      next.waiter.gotSlot();
     }
   }
 
@@ -282,8 +279,7 @@ export class Slots {
       const until = this.#clock.monotonic() - HELD_MS_MAX;
       while (this.#held[0] && this.#held[0].since <= until) {
         this.#ahead.reset();
-        const { attempt, then } = this.#held.shift() as Held;
-        then.giveBack(attempt);
+        this.#held.shift()?.waiter.missedSlot();
       }
       if (this.#held.length > 0) this.#giveBackInTime();
     });

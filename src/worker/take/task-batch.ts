@@ -73,7 +73,7 @@ interface Work {
 
 /** A batch of tasks, from its first task to its last outcome. */
 export class TaskBatch implements BatchMeeting {
-  readonly #limits: BatchLimits;
+  #limits: BatchLimits;
   readonly #clock: Clock;
   readonly #events: BatchEvents;
   readonly #members = new Map<string, Member>();
@@ -119,6 +119,11 @@ export class TaskBatch implements BatchMeeting {
   /** Notes that a task is being taken for it. */
   expect(): void {
     this.#coming += 1;
+  }
+
+  /** Shortens its `wait`, unless it has begun to wait already. */
+  waitAtMost(ms: number): void {
+    if (ms < this.#limits.waitMs) this.#limits = { ...this.#limits, waitMs: ms };
   }
 
   /** Notes that another worker got one of these tasks. */

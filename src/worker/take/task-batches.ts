@@ -7,28 +7,21 @@
  * tasks have batches of their own, so that a batch can be given back as a whole.
  */
 import type { Clock } from "../../base/time/clock.ts";
-import { isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
-import type { Attempt } from "../../task/attempts/attempt.ts";
+import { hasDatedStart, isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { Registry } from "../../task/define/registry.ts";
-import type { SlotCallbacks, Slots } from "./slots.ts";
+import { LEAD_MS_MAX } from "./limits/permit-view.ts";
+import type { Slots } from "./slots.ts";
 import { TaskBatch } from "./task-batch.ts";
+
+/** A batch that waited for longer than a start can be dated ahead would be late every time. */
+const DATED_WAIT_MS_MAX = LEAD_MS_MAX / 2;
 
 /** Context of {@link TaskBatches}. */
 interface TaskBatchesDeps {
   readonly slots: Slots;
   readonly runtime: { readonly clock: Clock };
   readonly tasks: Pick<Registry, "find">;
-}
-
-/** The slots of tasks that are being taken together. */
-export interface TakenPlaces {
-  /** Notes that the take was answered. */
-  answered(): void;
-  /** Frees the slots of tasks that were not taken. */
-  release(entries: readonly ReadyEntry[]): void;
-  /** Starts these tasks as soon as there is a slot for each. */
-  slot(attempts: readonly Attempt[], then: SlotCallbacks): void;
 }
 
 /** Tasks that can share a batch. */
@@ -71,35 +64,18 @@ export class TaskBatches {
     return new Fit(most, gathering, (entry) => this.#kindOf(entry));
   }
 
-  /** Assigns slots to tasks that are about to be taken, and that {@link Fit} together. */
-  occupy(entries: readonly ReadyEntry[]): TakenPlaces {
-    const { slots } = this.#deps;
-    const batches = new Map<string, TaskBatch>();
-    for (const entry of entries) {
-      const kind = this.#kindOf(entry);
-      if (kind) batches.set(entry.record.id, this.#join(kind, entry));
+  /** Reserves a place in a batch for a task that {@link Fit}s; `undefined` if it runs by itself. */
+  join(entry: ReadyEntry): TaskBatch | undefined {
+    const kind = this.#kindOf(entry);
+    if (!kind) return undefined;
+    const open = this.#open.get(kind.name)?.batch;
+    const batch = open && open.room > 0 ? open : this.#create(kind, entry.position.queue);
+    batch.expect();
+    if (hasDatedStart(entry)) batch.waitAtMost(DATED_WAIT_MS_MAX);
+    for (const permit of entry.permits?.wanted ?? []) {
+      if (permit.kind !== "starts") this.#gathering.get(batch)?.add(permit.pool);
     }
-    const alone = ({ record }: ReadyEntry) => !batches.has(record.id);
-    const queuesOf = (of: readonly ReadyEntry[]) =>
-      of.filter(alone).map(({ position }) => position.queue);
-    return {
-      answered: slots.occupy(queuesOf(entries)),
-      release: (missed) => {
-        for (const { record } of missed) batches.get(record.id)?.missed();
-        slots.release(queuesOf(missed));
-      },
-      slot: (attempts, then) => {
-        for (const attempt of attempts) {
-          const batch = batches.get(attempt.id);
-          batch?.enter(attempt.id);
-          if (batch) then.begin(attempt, batch);
-        }
-        slots.slot(
-          attempts.filter(({ id }) => !batches.has(id)),
-          then,
-        );
-      },
-    };
+    return batch;
   }
 
   /** Lets all gathering batches begin, because nothing more is taken for now. */
@@ -127,18 +103,7 @@ export class TaskBatches {
     return { name, limits };
   }
 
-  #join({ name, limits }: BatchKind, { position, permits }: ReadyEntry): TaskBatch {
-    const open = this.#open.get(name);
-    const hasRoom = open && open.batch.room > 0;
-    const batch = hasRoom ? open.batch : this.#create(name, limits, position.queue);
-    batch.expect();
-    for (const { kind, pool } of permits?.wanted ?? []) {
-      if (kind !== "starts") this.#gathering.get(batch)?.add(pool);
-    }
-    return batch;
-  }
-
-  #create(name: string, limits: BatchLimits, queue: string): TaskBatch {
+  #create({ name, limits }: BatchKind, queue: string): TaskBatch {
     const { slots, runtime } = this.#deps;
     slots.reserve(queue);
     let unhang: (() => void) | undefined;

@@ -51,6 +51,7 @@ test.each<[string, LimitsOption<void>, string[]]>([
   ["running", { running: 1 }, ["a"]],
   ["unfinished", { unfinished: 1 }, ["a"]],
   ["lent", { running: 100 }, ["a", "b", "c"]],
+  ["starts", { starts: "1/1h" }, ["a"]],
 ])("limits: a worker frees the permits of a take that it never saw: %s", async (_, limit, ids) => {
   await using world = createWorld();
   const app = await forgetfulApp(world, limit, ids);

@@ -1,10 +1,17 @@
 /**
- * The order in which tasks get room in a budget: by priority, then by the time at which each, as
- * the first of its line, found no room. The first one is recorded in the budget, so that workers of
- * other queues leave room for it too (`broker/limits/budget.ts`).
+ * The order in which tasks get room in a budget. Without it, cheap tasks would use all room as soon
+ * as it appears, and an expensive one would wait forever.
+ *
+ * 1. When the first task of a line finds no room, it gets a rank: its priority, then that moment.
+ *    It keeps the rank until it leaves its line. Ranks exist only in the worker's memory.
+ * 2. The stored budget keeps room for the task with the best rank, so that other lines, queues and
+ *    workers leave its cost unused (`broker/limits/budget.ts`).
+ * 3. So a task waits either for room, or for its turn behind that task.
+ * 4. A task with several budgets asks only the first one that is short to keep room. Those that
+ *    keep room for it already go on doing so.
  */
 import type { Clock } from "../../../base/time/clock.ts";
-import type { Waiter } from "../../../broker/limits/budget.ts";
+import type { Budget, Waiter } from "../../../broker/limits/budget.ts";
 import type { BudgetLimit } from "../../../broker/limits/budget-book.ts";
 import type { BudgetChange, BudgetWriter } from "../../../broker/limits/budget-writer.ts";
 import type { PermitLack } from "../../../broker/limits/permit-book.ts";
@@ -14,12 +21,17 @@ import { poolOf } from "../../../task/keys/limit-keys.ts";
 /** Most ranks that are remembered; the oldest is dropped first. */
 const RANKS_MAX = 100_000;
 
+/** The name under which lines wait until a budget has room for them. */
+export function waitForRoom(pool: string): string {
+  return `${pool}#room`;
+}
+
 /**
- * The names under which lines wait for a budget: for room, or behind another task. Only the first
- * line of a name is checked, so lines that wait for different things must not share one.
+ * The name under which lines wait behind the task for which a budget keeps room. Only the first
+ * line of a name is checked, so these must not share a name with that task's line.
  */
-export function waitsOf(pool: string): readonly [room: string, behind: string] {
-  return [`${pool}#room`, `${pool}#behind`];
+export function waitForTurn(pool: string): string {
+  return `${pool}#behind`;
 }
 
 /** Ranks the tasks that wait for budgets in one worker. */
@@ -28,6 +40,7 @@ export class BudgetTurns {
   readonly #clock: Clock;
   /** By the key of the ready entry. */
   readonly #ranks = new Map<string, string>();
+  /** Orders the ranks that are given within one millisecond. */
   #ranked = 0;
 
   constructor(writer: BudgetWriter, clock: Clock) {
@@ -46,34 +59,24 @@ export class BudgetTurns {
     return { ...waiter, rank: this.rankOf(entry) ?? waiter.rank };
   }
 
-  /** The first budget that has no room for a task. */
+  /** What a task waits for in the first budget that it does not fit; `undefined`: it fits all. */
   lack(limits: readonly BudgetLimit[], entry: ReadyEntry): PermitLack | undefined {
     for (const limit of limits) {
-      const waiter = this.waiterOf(entry);
-      const budget = this.#writer.book.expected(limit, this.#clock.now());
-      const fitsAt = budget.fitsAt(limit.cost, waiter);
-      if (fitsAt <= budget.now) continue;
-      const [pool, behind] = waitsOf(poolOf(limit));
-      const ahead = budget.ahead(waiter);
-      if (!ahead) return { pool, until: fitsAt, budget: limit };
-      return { pool: behind, until: Math.min(fitsAt, ahead.until), budget: limit };
+      const lack = this.#lackIn(limit, this.waiterOf(entry));
+      if (lack) return lack;
     }
     return undefined;
   }
 
-  /** Ranks a task that waits for a budget. Those of its budgets that keep room for it go on. */
+  /** Ranks a task that has this `lack`, and makes its budgets keep room for it. */
   wait(limits: readonly BudgetLimit[], entry: ReadyEntry, lack: PermitLack): void {
-    const waiter = this.waiterOf(entry);
-    this.#ranked += 1;
-    this.#ranks.set(entry.key, waiter.rank);
-    if (this.#ranks.size > RANKS_MAX) this.#ranks.delete(this.#ranks.keys().next().value ?? "");
+    const waiter = this.#rank(entry);
     for (const limit of limits) {
       this.#change(limit, (budget) => {
+        // The task may have left its line while this change waited for an earlier write.
         if (!this.#ranks.has(entry.key)) return;
-        const fitsAt = budget.fitsAt(limit.cost);
-        if (limit.name !== lack.budget?.name) {
-          if (budget.next?.id === waiter.id) budget.keepFor(waiter, limit.cost, lack.until);
-        } else if (fitsAt > budget.now) budget.keepFor(waiter, limit.cost, fitsAt);
+        if (limit.name === lack.budget?.name) keepRoom(budget, waiter, limit.cost);
+        else extendKeptRoom(budget, waiter, limit.cost, lack.until);
       });
     }
   }
@@ -88,8 +91,42 @@ export class BudgetTurns {
     for (const limit of limits) this.#change(limit, (budget) => budget.forget(record.id));
   }
 
+  #lackIn(limit: BudgetLimit, waiter: Waiter): PermitLack | undefined {
+    const budget = this.#writer.book.expected(limit, this.#clock.now());
+    const fitsAt = budget.fitsAt(limit.cost, waiter);
+    if (fitsAt <= budget.now) return undefined;
+    const pool = poolOf(limit);
+    const ahead = budget.ahead(waiter);
+    if (!ahead) return { pool: waitForRoom(pool), until: fitsAt, budget: limit };
+    // If the task ahead lets its time pass, this one may be next.
+    return { pool: waitForTurn(pool), until: Math.min(fitsAt, ahead.until), budget: limit };
+  }
+
+  /** Gives a task a rank, unless it has one. */
+  #rank(entry: ReadyEntry): Waiter {
+    const waiter = this.waiterOf(entry);
+    this.#ranked += 1;
+    this.#ranks.set(entry.key, waiter.rank);
+    if (this.#ranks.size > RANKS_MAX) {
+      const [oldest] = this.#ranks.keys();
+      this.#ranks.delete(oldest as string);
+    }
+    return waiter;
+  }
+
   /** A failure affects only the order, and the next look at the line makes up for it. */
   #change(limit: BudgetLimit, change: BudgetChange<void>): void {
     this.#writer.change(limit, change).catch(() => {});
   }
+}
+
+/** Keeps room for a task until it fits, unless it does by now. */
+function keepRoom(budget: Budget, waiter: Waiter, cost: number): void {
+  const fitsAt = budget.fitsAt(cost);
+  if (fitsAt > budget.now) budget.keepFor(waiter, cost, fitsAt);
+}
+
+/** If the budget keeps room for a task, it goes on while the task waits for another budget. */
+function extendKeptRoom(budget: Budget, waiter: Waiter, cost: number, until: number): void {
+  if (budget.next?.id === waiter.id) budget.keepFor(waiter, cost, until);
 }

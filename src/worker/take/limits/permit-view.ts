@@ -19,6 +19,7 @@ import {
 } from "../../../broker/limits/permit-book.ts";
 import { withCosts } from "../../../broker/limits/permits-of.ts";
 import { chargeTry, reserveTry, type TryCosts } from "../../../broker/limits/try-costs.ts";
+import { freeUnusedStart } from "../../../broker/moves/permits.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import { follow } from "../../../coordination/follower.ts";
 import { heartbeatOf } from "../../../coordination/live-watch.ts";
@@ -35,13 +36,13 @@ import {
 } from "../../../task/keys/limit-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitNumber, LimitRecord } from "../../../task/records/limit-record.ts";
-import { BudgetTurns, waitsOf } from "./budget-turns.ts";
+import { BudgetTurns, waitForRoom, waitForTurn } from "./budget-turns.ts";
 import { LentPermits } from "./lent-permits.ts";
 import { PermitWants } from "./permit-wants.ts";
 
-/** Bounds of the time that a handler usually has to start after its take. */
 const LEAD_MS_MIN = 25;
-const LEAD_MS_MAX = 10_000;
+/** The longest lead: the time that a handler has to begin after its start was reserved. */
+export const LEAD_MS_MAX = 10_000;
 
 /** Called when a pool may have a permit again; `undefined`: any pool. */
 export type RoomListener = (pool: string | undefined) => void;
@@ -50,6 +51,7 @@ export type RoomListener = (pool: string | undefined) => void;
 export class PermitView {
   /** The permits that idle tasks should give back. */
   readonly wants: PermitWants = new PermitWants();
+  readonly #deps: BudgetWriterDeps;
   readonly #book: PermitBook;
   readonly #budgets: BudgetWriter;
   readonly #turns: BudgetTurns;
@@ -57,6 +59,8 @@ export class PermitView {
   readonly #lent: LentPermits;
   readonly #callsAgent: (name: string) => boolean;
   readonly #listeners = new Set<RoomListener>();
+  /** Writes under way that free unused starts and costs. */
+  readonly #refunds = new Set<Promise<unknown>>();
   /** The revisions up to which limits and permits are in the view. */
   #limitsSeen: Revision | undefined;
   #permitsSeen: Revision | undefined;
@@ -65,6 +69,7 @@ export class PermitView {
   /** `callsAgent` says whether tasks of a name are run by agents. */
   constructor(worker: string, deps: BudgetWriterDeps, callsAgent: (name: string) => boolean) {
     const { clock } = deps.runtime;
+    this.#deps = deps;
     this.#callsAgent = callsAgent;
     this.#book = new PermitBook(hash(worker));
     this.#budgets = new BudgetWriter(deps, this.#book.budgets);
@@ -180,8 +185,8 @@ export class PermitView {
   /** Notes that a ready entry was deleted; `entry` is given unless this worker took it. */
   deleted(key: string, entry: ReadyEntry | undefined): void {
     this.#turns.forget(key);
-    if (entry)
-      this.#turns.left(this.#book.budgetsOf(openLimits(entry.record, entry.record)), entry);
+    if (!entry) return;
+    this.#turns.left(this.#book.budgetsOf(openLimits(entry.record, entry.record)), entry);
   }
 
   /** Charges the reserved costs of a task. Returns whether they fit; throws what the store does. */
@@ -257,7 +262,22 @@ export class PermitView {
     this.back(permits.lent);
     this.#notifyWanted(permits);
     const { costs } = permits;
-    void costs?.close().then(() => this.#notifyBudgets(costs.pools));
+    if (costs) this.#trackRefund(costs.close().then(() => this.#notifyBudgets(costs.pools)));
+  }
+
+  /** Frees the permits that count the start of an attempt whose handler never began. */
+  freeStart(attempt: Attempt): void {
+    if (attempt.start) this.#trackRefund(freeUnusedStart(this.#deps, attempt));
+  }
+
+  #trackRefund(refund: Promise<void>): void {
+    this.#refunds.add(refund);
+    void refund.then(() => this.#refunds.delete(refund));
+  }
+
+  /** Resolves when the starts and costs that were freed so far are stored, or given up. */
+  async refunded(): Promise<void> {
+    await Promise.all(this.#refunds);
   }
 
   /** Notes that a task got its permits at `revision`. */
@@ -318,7 +338,10 @@ export class PermitView {
   }
 
   #notifyBudgets(pools: readonly string[]): void {
-    for (const waits of pools.flatMap(waitsOf)) this.#notify(waits);
+    for (const pool of pools) {
+      this.#notify(waitForRoom(pool));
+      this.#notify(waitForTurn(pool));
+    }
   }
 
   #notifyFreed(pool: string | undefined): void {

@@ -1,0 +1,194 @@
+/**
+ * One take: the commit that makes some picked tasks run under this worker.
+ *
+ * It charges their budgets, commits, and then starts or releases the reservation of each task:
+ *
+ * | the task                                          | its reservation                      |
+ * |---------------------------------------------------|--------------------------------------|
+ * | was taken                                         | starts                               |
+ * | has left its queue, usually for another worker    | is released                          |
+ * | does not fit its budget, or its queue has changed | is released, and the task waits on   |
+ * | lacks a permit, or a task above it has ended      | is in doubt, then one of these three |
+ *
+ * A task is in doubt because its obstacle may pass, so that a late copy of the commit takes it
+ * after all. `broker/moves/refused-takes.ts` finds that out, while the other tasks already run.
+ *
+ * A commit whose answer was lost is sent again until the answer is known or the session is lost. In
+ * the second case, a rescuer finds under `hand/` what was taken, as it does if the process dies. If
+ * the commit fails for another reason, its tasks go back to their windows after a pause, and the
+ * worker's audit of `hand/` finds those that an earlier copy has taken.
+ */
+import { pause } from "../../base/async/loop.ts";
+import { publish } from "../../base/events/events.ts";
+import { settleRefused } from "../../broker/moves/refused-takes.ts";
+import {
+  type HeldBack,
+  hasDatedStart,
+  mayPass,
+  type ReadyEntry,
+  type TakeBatch,
+  type TakerFacts,
+  takeBatch,
+} from "../../broker/moves/take.ts";
+import { commitUntilKnown } from "../../coordination/commit-until-known.ts";
+import type { Session } from "../../coordination/session.ts";
+import type { Part } from "../../store/part.ts";
+import type { PartResult, Revision, Store } from "../../store/store.ts";
+import type { Attempt } from "../../task/attempts/attempt.ts";
+import type { EndedTrees } from "./ended-trees.ts";
+import type { QueueSettings } from "./queue-settings.ts";
+import type { Reservation, ReservationDeps } from "./reservation.ts";
+import type { TakeGuards } from "./take-guards.ts";
+import type { TakenBatches } from "./taken-batches.ts";
+import type { Turns } from "./turns/turns.ts";
+
+const FAILED_PAUSE_MS = 1_000;
+
+/** Dependencies of a {@link TakeCommit}. */
+export interface TakeCommitDeps extends ReservationDeps {
+  readonly store: Store;
+  readonly session: Session;
+  readonly settings: QueueSettings;
+  readonly guards: TakeGuards;
+  readonly takenBatches: TakenBatches;
+  readonly endedTrees: EndedTrees;
+  readonly turns: Turns;
+}
+
+/** A commit that the store has answered. */
+interface Answered {
+  readonly taker: TakerFacts;
+  readonly hand: number;
+  readonly take: TakeBatch;
+  readonly results: readonly PartResult[];
+}
+
+/** Takes tasks whose reservations have occupied their slots. */
+export class TakeCommit {
+  readonly #deps: TakeCommitDeps;
+  readonly #reservations: readonly Reservation[];
+  readonly #pickedAt: number;
+  /** By queue. The settings of the pick guard the commit, however long the charge takes. */
+  readonly #pickedUnder = new Map<string, Revision>();
+
+  constructor(deps: TakeCommitDeps, reservations: readonly Reservation[]) {
+    this.#deps = deps;
+    this.#reservations = reservations;
+    this.#pickedAt = deps.runtime.clock.monotonic();
+    for (const { entry } of reservations) {
+      const { queue } = entry.position;
+      this.#pickedUnder.set(queue, deps.settings.of(queue).revision);
+    }
+  }
+
+  /** Resolves when each reservation has started or is released. Never rejects. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { runtime, session, slots } = this.#deps;
+    const endTiming = slots.timeTake();
+    try {
+      if (this.#reservations.some(({ entry }) => entry.permits?.costs)) await this.#charge();
+      const entries = this.#open().map(({ entry }) => entry);
+      if (entries.length === 0) return;
+      const answered = await this.#commit(entries);
+      endTiming();
+      const inDoubt = this.#applyAnswer(answered);
+      if (inDoubt.length > 0) await this.#resolveDoubts(answered, inDoubt);
+    } catch (error) {
+      // A charge ends with the session, which is reported already.
+      if (!session.lost.aborted) publish("etask:loop:failed", { loop: "taker", error });
+      await pause(runtime, FAILED_PAUSE_MS, signal);
+      for (const reservation of this.#open()) reservation.release("waits");
+    }
+  }
+
+  /** The reservations that have neither started nor been released. */
+  #open(): Reservation[] {
+    return this.#reservations.filter(({ isTaking }) => isTaking);
+  }
+
+  /** Charges the budgets, and releases the tasks that do not fit. */
+  async #charge(): Promise<void> {
+    const charges = this.#reservations.map(({ entry }) => this.#deps.permits.charge(entry));
+    // If one fails, the others must be over before they can be refunded.
+    await Promise.allSettled(charges);
+    const fits = await Promise.all(charges);
+    for (const [index, reservation] of this.#reservations.entries()) {
+      if (!fits[index]) reservation.release("waits");
+    }
+  }
+
+  async #commit(entries: readonly ReadyEntry[]): Promise<Answered> {
+    const { store, runtime, session, guards, takenBatches, turns, permits } = this.#deps;
+    const settingsRevision = (queue: string) => this.#pickedUnder.get(queue) ?? 0;
+    const taker = { ...guards.current(), settingsRevision };
+    const hand = takenBatches.begin();
+    try {
+      const take = takeBatch(taker, hand, entries, runtime.clock.now());
+      const results = await commitUntilKnown(store, take.parts, runtime, session.lost);
+      const ms = runtime.clock.monotonic() - this.#pickedAt;
+      turns.storeTimes.took(ms);
+      if (entries.some(hasDatedStart)) permits.took(ms);
+      return { taker, hand, take, results };
+    } catch (error) {
+      takenBatches.failed(hand);
+      throw error;
+    }
+  }
+
+  /** Starts or releases all tasks but those in doubt, which it returns. */
+  #applyAnswer({ hand, take, results }: Answered): readonly HeldBack[] {
+    const attempts = take.attempts(results);
+    const heldBack = take.heldBack(results);
+    const inDoubt = heldBack.filter(mayPass);
+    const ids = [...attempts.map(({ id }) => id), ...inDoubt.map(idOf)];
+    this.#tidy(this.#deps.takenBatches.taken(hand, ids));
+    const isCertain = ({ entry }: Reservation) => !inDoubt.some((held) => held.entry === entry);
+    const waiting = heldBack.filter((held) => !mayPass(held));
+    this.#startOrRelease(this.#open().filter(isCertain), attempts, waiting);
+    return inDoubt;
+  }
+
+  async #resolveDoubts({ taker, hand, take }: Answered, held: readonly HeldBack[]): Promise<void> {
+    const { store, runtime, session, guards, permits, endedTrees, takenBatches } = this.#deps;
+    const late = await settleRefused(store, runtime, taker, { take, held, lost: session.lost });
+    guards.voided(late.refusedAt);
+    permits.note(late.found, late.foundAt);
+    const taken = new Set(late.attempts.map(({ id }) => id));
+    // Without a session nothing was found out, so the rescuer needs the entry under `hand/`.
+    const refused = late.isGone ? [] : held.filter((each) => !taken.has(idOf(each)));
+    const waiting = refused.filter(({ waits }) => waits);
+    endedTrees.refused(waiting);
+    for (const each of refused) this.#tidy(takenBatches.ended(hand, idOf(each), false));
+    this.#startOrRelease(this.#open(), late.attempts, waiting);
+  }
+
+  /** A task that is neither among `attempts` nor `waiting` has left its queue. */
+  #startOrRelease(
+    reservations: readonly Reservation[],
+    attempts: readonly Attempt[],
+    waiting: readonly HeldBack[],
+  ): void {
+    for (const { entry, settings, revision, refusedAt } of waiting) {
+      this.#deps.guards.voided(refusedAt);
+      this.#deps.settings.note(entry.position.queue, settings, revision);
+    }
+    const attemptsById = new Map<string, Attempt>();
+    for (const attempt of attempts) attemptsById.set(attempt.id, attempt);
+    const waitingIds = new Set(waiting.map(idOf));
+    for (const reservation of reservations) {
+      const id = idOf(reservation);
+      const attempt = attemptsById.get(id);
+      if (attempt) reservation.start(attempt);
+      else reservation.release(waitingIds.has(id) ? "waits" : "gone");
+    }
+  }
+
+  /** Commits a clean-up that may fail: an entry under `hand/` that lists too much is harmless. */
+  #tidy(parts: readonly Part[]): void {
+    if (parts.length > 0) this.#deps.store.commit(parts).catch(() => {});
+  }
+}
+
+function idOf({ entry }: { readonly entry: ReadyEntry }): string {
+  return entry.record.id;
+}
