@@ -153,7 +153,10 @@ export class Journal {
     }
     const refusals = [...consumed].flatMap(([call, part]) => this.#refusalIn(call, part) ?? []);
     const others = effects.filter(({ task }) => !refusals.some((each) => each.task === task));
-    for (const effect of [...refusals, ...others]) {
+    const superseded = [...consumed.keys()].flatMap(
+      (call) => this.#supersededIn(call, others) ?? [],
+    );
+    for (const effect of [...refusals, ...superseded, ...others]) {
       this.note(effect.call, `takes effect: ${effect.kind} on ${effect.task}`);
       this.events.emit("effect", effect);
       effect.call.effects.set(effect.kind, effect.task);
@@ -184,6 +187,17 @@ export class Journal {
     const cancel = by("cancel", Number.parseInt(Object(record.cancel ?? record).reason, 10));
     // The reason moves from the request to the state.
     return cancel?.call.effects.get("cancel") === task ? undefined : cancel;
+  }
+
+  /** Of the debounced requests in one commit, only the last one leaves its input. */
+  #supersededIn(call: Call, effects: readonly Effect[]): Effect | undefined {
+    const last = effects.find(
+      ({ kind, task }) => kind === "input" && task === this.taskOf(call.id),
+    );
+    if (call.name !== "debounce" || !last || last.call === call) return undefined;
+    if (last.call.key !== call.key || call.earlier.includes(last.call)) return undefined;
+    this.count("requested enqueue: shares a commit");
+    return { ...last, call, before: last.before ?? this.specOf(last.task) };
   }
 
   /** A refusal is a task that has failed when it is created. */

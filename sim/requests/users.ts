@@ -14,6 +14,8 @@ import type { World } from "./world.ts";
 
 /** More than one page of requests. */
 const LARGE = 100;
+/** Enough enqueues of one id or key to share a commit. */
+const BURST = 8;
 const OPEN_MS = [0, 0, 0, 20, 500, 4_000];
 const PAUSE_MS = [0, 0, 0, 5, 300];
 
@@ -43,6 +45,8 @@ export class Users {
       this.#world.scheduler.after(chance.between(200, ms), () => void act());
     for (let count = 4 + chance.below(6); count > 0; count -= 1) at(() => this.#visit());
     if (chance.happens(0.1)) at(() => this.#visit(LARGE));
+    const bursts = this.#world.seed % 4 === 0 ? 3 : 0;
+    for (let count = 0; count < bursts; count += 1) at(() => this.#visit(BURST));
     if (chance.happens(0.3)) at(() => this.#erase(chance.pick(this.#world.tenants)));
   }
 
@@ -81,7 +85,9 @@ export class Users {
       const tx = database.begin();
       let commits = chance.happens(0.85);
       for (let count = 0; count < size; count += 1) {
-        const about = chance.happens(size === LARGE ? 0.7 : 0.2) ? this.#orders.topic() : topic;
+        // Without ids to signal or cancel, most calls are enqueues.
+        const own = size === BURST ? { ...topic, ids: [] } : topic;
+        const about = chance.happens(size === LARGE ? 0.7 : 0.2) ? this.#orders.topic() : own;
         const order = this.#orders.next(about, { hasTypes: this.#hasTypes(actor), isSql: !actor });
         if (!actor) this.#callInSql(order, about, tx);
         else if (actor.process !== life || !(await this.#call(actor, order, about, tx))) {

@@ -227,11 +227,13 @@ export class Producer {
     request: EnqueueRequest,
     facts: SpecFacts,
     signal?: SentSignal,
+    draft?: Store & EnqueueExtras["draft"],
   ): Promise<EnqueueReceipt> {
     const { limits } = request.options.settings;
     if (limits) await this.#limits.use(limits);
-    const store = new BoundedStore(this.#store);
-    return this.#enqueue(encodeSpec(request, facts), store, signal, { ...this.#extras, ofEffect });
+    const store = new BoundedStore(draft ?? this.#store);
+    const extras = { ...this.#extras, ofEffect, draft };
+    return this.#enqueue(encodeSpec(request, facts), store, signal, extras);
   }
 
   /** @deprecated Use {@link enqueueRequested}, which takes extras in place of a store. */
@@ -334,9 +336,14 @@ export class Producer {
       const inTurn = () => this.#turns.pass(claim, enqueue);
       receipt = await (debounce || spec.replace ? store.until(inTurn) : enqueue());
     }
+    if (extras.draft) extras.draft.whenApplied(() => this.#count(spec, receipt));
+    else this.#count(spec, receipt);
+    return receipt;
+  }
+
+  #count(spec: EncodedSpec["spec"], receipt: EnqueueReceipt): void {
     this.#tally.add(spec, receipt);
     this.#tally.flush();
-    return receipt;
   }
 
   /** Enqueues in the transaction of the requests; see `enqueue/enqueue-in-transaction.ts`. */

@@ -19,6 +19,9 @@ export const COMMIT_PARTS_MAX = 96;
 /** Most guards, most writes, and most reads (including the witness) of one part. */
 export const PART_OPS_MAX = 32;
 
+/** The same for a part with `isMerged`. */
+export const MERGED_OPS_MAX = 2_048;
+
 /** Largest commit on etcd, by {@link partBytes}; below its `--max-request-bytes` of 1.5 MiB. */
 export const COMMIT_BYTES_MAX = 1_310_720;
 
@@ -174,10 +177,11 @@ function checkPart(part: Part, { valueBytesMax }: AllLimits): void {
   const { guards, writes, otherwise = NO_KEYS, witness } = part;
   const hidden = witness === undefined || otherwise.includes(witness) ? 0 : 1;
   const reads = otherwise.length + hidden;
-  if (guards.length > PART_OPS_MAX || writes.length > PART_OPS_MAX || reads > PART_OPS_MAX) {
+  const most = part.isMerged ? MERGED_OPS_MAX : PART_OPS_MAX;
+  if (guards.length > most || writes.length > most || reads > most) {
     const counts = `${guards.length}, ${writes.length}, ${reads}`;
     throw new InvalidCommitError(
-      `A part can have at most ${PART_OPS_MAX} guards, writes and reads each; got ${counts}.`,
+      `A part can have at most ${most} guards, writes and reads each; got ${counts}.`,
     );
   }
   if (writes.length === 0) throw new InvalidCommitError("A part needs at least one write.");

@@ -108,6 +108,7 @@ function prefixedPart(prefix: string, part: Part): Part {
   const writes = part.writes.map((write) => ({ ...write, key: outer(write.key) }));
   const { otherwise, witness } = part;
   return {
+    ...(part.isMerged && { isMerged: true }),
     guards,
     writes,
     ...(otherwise !== undefined && { otherwise: otherwise.map(outer) }),

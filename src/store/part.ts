@@ -24,6 +24,13 @@ export interface Part {
    * it out only where that is harmless (deletions), never where somebody acts on the answer.
    */
   readonly witness?: string;
+  /**
+   * The part stands for many commits, and may have `MERGED_OPS_MAX` guards and writes. Only for a
+   * store with requests, because etcd would refuse it.
+   *
+   * @internal
+   */
+  readonly isMerged?: true;
 }
 
 /** A condition on one key. No entry has revision 0, so a guard with revision 0 never holds. */

@@ -38,6 +38,8 @@ export interface EnqueueExtras {
   readonly ofEffect?: ExtrasFor;
   /** Only for the part that creates the task. */
   readonly ofNew: () => Extras | undefined;
+  /** Set if the commits go to a draft, so that the enqueue counts only once that is applied. */
+  readonly draft?: { whenApplied(act: () => void): void } | undefined;
 }
 
 /** The result of enqueuing one task. */

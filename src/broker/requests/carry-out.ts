@@ -1,6 +1,7 @@
 /**
  * Carries out the waiting requests in order. Consecutive ones of one kind that concern different
- * tasks run together, so that they share commits.
+ * tasks run together, so that they share commits. Enqueues of one id or key share them too; see
+ * `shared-commit.ts`.
  *
  * A request that cannot be written now, as when its tenant's key is unavailable, stays. So do later
  * ones for the same id or key, and for a minute those of its transaction. All others go ahead.
@@ -27,9 +28,11 @@ import type { SpecFacts } from "../enqueue/spec.ts";
 import { cancelTask } from "../moves/cancel.ts";
 import { type SentSignal, sendSignal, signalOf } from "../moves/signal.ts";
 import { Consumption } from "./consumption.ts";
+import type { DraftStore } from "./draft-store.ts";
 import type { NoteProgress } from "./progress.ts";
 import { refuseRequest } from "./refuse-request.ts";
 import { type RequestRecord, readRequest } from "./request-record.ts";
+import { carryOutTogether, type DraftableRequest, gainsBySharing } from "./shared-commit.ts";
 import { subjectsOfRequest, subjectsOfValid } from "./subjects.ts";
 
 const PAGE = 96;
@@ -58,15 +61,22 @@ export interface RequestDeps extends Runtime {
     task: EnqueueRequest,
     facts: SpecFacts,
     signal?: SentSignal,
+    draft?: DraftStore,
   ): Promise<EnqueueReceipt>;
 }
 
 interface Planned {
+  readonly entry: Entry;
   readonly op?: string;
   readonly at?: number;
   /** The id and the claim that it concerns. */
   readonly subjects: readonly string[];
   run(): Promise<void>;
+}
+
+interface PlannedValid extends Planned, DraftableRequest {
+  /** Called when it has been carried out. */
+  note(): Promise<void>;
 }
 
 /** Returns the revision up to which no request is left. Throws the error of one that stays. */
@@ -106,18 +116,66 @@ interface Left {
 async function carryOutPage(
   deps: RequestDeps,
   entries: readonly Entry[],
+  left: Left,
+  signal: AbortSignal,
+): Promise<void> {
+  for (let from = 0; from < entries.length && !signal.aborted; ) {
+    const stretch = planStretch(deps, entries.slice(from));
+    from += stretch.length;
+    if (stretch.every(isEnqueue)) await carryOutEnqueues(deps, stretch, left, signal);
+    else await carryOutEach(deps, stretch, left, signal);
+  }
+}
+
+/** Plans the first requests that are of one kind. Planning gives a task its place in its queue. */
+function planStretch(deps: RequestDeps, entries: readonly Entry[]): Planned[] {
+  const stretch: Planned[] = [];
+  for (const entry of entries) {
+    const next = planned(deps, entry);
+    if (stretch[0] && stretch[0].op !== next.op) break;
+    stretch.push(next);
+  }
+  return stretch;
+}
+
+function isEnqueue(request: Planned): request is PlannedValid {
+  return request.op === "enqueue";
+}
+
+async function carryOutEnqueues(
+  deps: RequestDeps,
+  requests: readonly PlannedValid[],
+  left: Left,
+  signal: AbortSignal,
+): Promise<void> {
+  let rest = requests;
+  for (let alone = 1; left.failures.length === 0 && !signal.aborted && gainsBySharing(rest); ) {
+    const done = await carryOutTogether(deps.store, rest).catch(() => undefined);
+    // One by one, only those requests meet the error that it concerns.
+    if (!done) break;
+    await Promise.all(done.map(({ note }) => note().then(deps.onConsumed)));
+    rest = rest.filter((request) => !done.includes(request));
+    if (done.length > 0) continue;
+    // The first one may have to be refused. If many do, drafts are tried less and less often.
+    await carryOutEach(deps, rest.slice(0, alone), left, signal);
+    rest = rest.slice(alone);
+    alone *= 2;
+  }
+  await carryOutEach(deps, rest, left, signal);
+}
+
+/** Carries out requests of one kind, each with commits of its own. */
+async function carryOutEach(
+  deps: RequestDeps,
+  requests: readonly Planned[],
   { failures, held, cancels }: Left,
   signal: AbortSignal,
 ): Promise<void> {
   const running: Promise<void>[] = [];
   const busy = new Set<string>();
   const settle = () => Promise.all(running.splice(0)).then(() => busy.clear());
-  let last: string | undefined;
-  for (const entry of entries) {
+  for (const { entry, op, at = 0, subjects: given, run } of requests) {
     if (signal.aborted) break;
-    const { op, at = 0, subjects: given, run } = planned(deps, entry);
-    if (op !== last) await settle();
-    last = op;
     // An enqueue that joined such a task by its key would be cancelled with it.
     for (const id of op === "cancel" ? [] : cancels.splice(0)) {
       const { task } = await readRecords(deps.stored, id);
@@ -140,28 +198,35 @@ async function carryOutPage(
   await settle();
 }
 
-function planned(deps: RequestDeps, entry: Entry): Planned {
+function planned(deps: RequestDeps, entry: Entry): Planned | PlannedValid {
   const facts = { createdAt: deps.clock.now(), sequence: deps.nextSequence() };
   const refuse = (reason: unknown) => refuseRequest(deps.store, entry, reason, facts, deps.hasHook);
   try {
     const request = readRequest(entry, deps.payloadBytesMax);
     const { op, id, at, task } = request;
-    const consumption = new Consumption(entry, task && { id, at: requestedAt(request) });
-    const run = async () => {
+    /** Returns false if the request was gone when the operation failed. */
+    const runOn = async (draft?: DraftStore) => {
+      const consumption = new Consumption(entry, task && { id, at: requestedAt(request) });
       try {
-        const target = await perform(deps, request, facts.sequence, consumption.extras);
-        await consumption.finish(deps.store, target);
+        const target = await perform(deps, request, facts.sequence, consumption.extras, draft);
+        await consumption.finish(draft ?? deps.store, target);
       } catch (error) {
-        if (consumption.isDone) return;
-        if (mayPass(error)) throw error;
+        if (consumption.isDone) return false;
+        if (draft || mayPass(error)) throw error;
         await refuse(explainedIfTooLarge(error));
       }
+      return true;
+    };
+    const note = async () => {
       await deps.noteProgress?.(entry.key, at);
       if (task && request.given) await deps.noteSqlCall?.(task.name, request.given);
     };
-    return { op, at, run, subjects: [id, ...subjectsOfValid(request).claims] };
+    const run = async () => {
+      if (await runOn()) await note();
+    };
+    return { entry, op, at, run, runOn, note, subjects: [id, ...subjectsOfValid(request).claims] };
   } catch (error) {
-    return { subjects: subjectsOfRequest(entry).ids, run: () => refuse(error) };
+    return { entry, subjects: subjectsOfRequest(entry).ids, run: () => refuse(error) };
   }
 }
 
@@ -171,6 +236,7 @@ async function perform(
   request: RequestRecord,
   sequence: string,
   extras: ExtrasFor,
+  draft: DraftStore | undefined,
 ): Promise<string> {
   const { store, clock } = deps;
   const { task, signal, value, options = {} } = request;
@@ -190,7 +256,7 @@ async function perform(
     if (sent) requireStartable(task);
     const first = sent && { ...sent, starts: true as const };
     const facts = { createdAt, sequence, requestedAt: requestedAt(request) };
-    return (await deps.enqueue(extras, named, facts, first)).id;
+    return (await deps.enqueue(extras, named, facts, first, draft)).id;
   }
   const id = await joinedId(store, request.id);
   if (sent) await sendSignal(store, clock, deps.nextSequence, id, sent, extras(id));

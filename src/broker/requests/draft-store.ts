@@ -1,0 +1,155 @@
+/**
+ * # Many commits as one
+ *
+ * A draft is a view of a store on which ordinary operations run unchanged. It judges their commits
+ * itself, keeps the writes in memory, and shows them to later reads. At the end, one part has the
+ * last write of each key. Its guards require that every key which was judged or read singly is
+ * unchanged. So if it applies, the commits would have had the same results one after another.
+ *
+ * The revisions of a draft are provisional, so an operation must not store or return them. A draft
+ * throws where it cannot stand in for the store. To the operation that is like an outage: what it
+ * has committed so far stays valid.
+ */
+import {
+  checkCommit,
+  limitsOf,
+  MERGED_OPS_MAX,
+  partBytes,
+  RANGE_LIMIT_MAX,
+} from "../../store/limits.ts";
+import { guardHolds, keyUnchanged, type Part, type Write } from "../../store/part.ts";
+import { PassingStore } from "../../store/passing-store.ts";
+import { inRange, type KeyRange } from "../../store/range.ts";
+import { MonotonicStore } from "../../store/read-since.ts";
+import type {
+  Entry,
+  PartResult,
+  RangeOptions,
+  RangePage,
+  Revision,
+  Store,
+} from "../../store/store.ts";
+import { StoreUnavailableError } from "../../store/store-errors.ts";
+
+/** Above every revision of a store. */
+const PROVISIONAL: Revision = 2 ** 52;
+/** Far below the limit of a commit, which leaves room for a codec. */
+const BYTES_MAX = 4_194_304;
+
+/** Collects commits until {@link DraftStore.send}. */
+export class DraftStore extends PassingStore {
+  /** The entries as they were first read; `undefined` for absent keys. */
+  readonly #stored = new Map<string, Entry | undefined>();
+  /** The same, with the draft's writes. */
+  readonly #current = new Map<string, Entry | undefined>();
+  /** The ranges of which all entries are known. */
+  readonly #ranges: KeyRange[] = [];
+  readonly #guarded = new Set<string>();
+  readonly #writes = new Map<string, Write>();
+  readonly #whenApplied: (() => void)[] = [];
+  #revision = PROVISIONAL;
+
+  /** No read is older than `since`, or than an earlier one. */
+  constructor(store: Store, since: Revision) {
+    super(new MonotonicStore(store, since));
+  }
+
+  /** Whether the draft should be sent before further operations begin. */
+  get isFull(): boolean {
+    const writes = [...this.#writes.values()];
+    return writes.length > MERGED_OPS_MAX / 2 || partBytes({ guards: [], writes }) > BYTES_MAX;
+  }
+
+  /** Takes an entry as read. */
+  assume(entry: Entry): void {
+    this.#learn(entry.key, entry);
+  }
+
+  /** Calls `act` if the draft is applied. */
+  whenApplied(act: () => void): void {
+    this.#whenApplied.push(act);
+  }
+
+  override async get(key: string): Promise<Entry | undefined> {
+    if (!this.#isKnown(key)) this.#learn(key, await this.below.get(key));
+    // A key that was written without a read does not depend on what the store has.
+    if (this.#stored.has(key) || !this.#writes.has(key)) this.#guarded.add(key);
+    return this.#current.get(key);
+  }
+
+  override async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
+    const { limit = RANGE_LIMIT_MAX, revision = this.#revision, count } = options;
+    if (revision !== this.#revision || count) throw unable("count keys or read the past");
+    if (!this.#ranges.some(({ start, end }) => start <= range.start && range.end <= end)) {
+      const page = await this.below.range(range, { limit });
+      if (page.more) throw unable("read more than a page");
+      for (const entry of page.entries) this.#learn(entry.key, entry);
+      this.#ranges.push(range);
+    }
+    const keys = [...this.#current.keys()].filter((key) => inRange(range, key)).sort();
+    const all = keys.flatMap((key) => this.#current.get(key) ?? []);
+    return { entries: all.slice(0, limit), more: all.length > limit, revision: this.#revision };
+  }
+
+  override async commit(parts: readonly Part[]): Promise<PartResult[]> {
+    checkCommit(parts, limitsOf(this));
+    if (parts.length > 1) throw unable("commit several parts");
+    const [{ guards, writes, otherwise = [] }] = parts as readonly [Part];
+    const keys = [...guards.map(({ key }) => key), ...otherwise];
+    await Promise.all(keys.map((key) => this.get(key)));
+    if (!guards.every((guard) => guardHolds(guard, this.#current.get(guard.key)))) {
+      const reads = otherwise.map((key) => this.#current.get(key));
+      return [{ applied: false, revision: this.#revision, reads }];
+    }
+    // In one part, such a key would keep the revision of its first creation.
+    if (writes.some(({ op, key }) => op === "put" && this.#writes.get(key)?.op === "delete")) {
+      throw unable("create a key again");
+    }
+    this.#revision += 1;
+    for (const write of writes) this.#write(write);
+    return [{ applied: true, revision: this.#revision, reads: [] }];
+  }
+
+  /**
+   * Commits the draft, and returns whether that was applied. It has no witness, so after a lost
+   * answer it may have been applied all the same.
+   */
+  async send(): Promise<boolean> {
+    if (this.#writes.size === 0) return true;
+    const asRead = (key: string) => keyUnchanged(key, this.#stored.get(key)?.modRevision ?? 0);
+    const guards = [...this.#guarded].map(asRead);
+    const writes = [...this.#writes.values()];
+    const [result] = await this.below.commit([{ guards, writes, isMerged: true }]);
+    if (!result?.applied) return false;
+    for (const act of this.#whenApplied) act();
+    return true;
+  }
+
+  #isKnown(key: string): boolean {
+    return this.#current.has(key) || this.#ranges.some((range) => inRange(range, key));
+  }
+
+  #learn(key: string, entry: Entry | undefined): void {
+    if (this.#isKnown(key)) return;
+    this.#stored.set(key, entry);
+    this.#current.set(key, entry);
+  }
+
+  #write(write: Write): void {
+    const { key } = write;
+    this.#writes.set(key, write);
+    if (write.op === "delete") return void this.#current.set(key, undefined);
+    const before = this.#current.get(key);
+    this.#current.set(key, {
+      key,
+      value: write.value,
+      createRevision: before?.createRevision ?? this.#revision,
+      modRevision: this.#revision,
+      version: (before?.version ?? 0) + 1,
+    });
+  }
+}
+
+function unable(what: string): StoreUnavailableError {
+  return new StoreUnavailableError(`A draft cannot ${what}.`, "no");
+}
