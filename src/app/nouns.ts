@@ -262,10 +262,10 @@ export class Tasks {
    * One call reads at most about 20,000 keys. So a page with few matches may be short or even
    * empty, although its cursor says that there is more.
    *
-   * `latest` sorts by the time in generated ids and in those of scheduled tasks, and by `createdAt`
-   * for all others, each of which has to be read. If these are too many for one call, it returns
-   * only what was created in the last minutes, which the store's history tells, and marks the end
-   * with `partial`; a `prefix` narrows the search. Tasks of the same millisecond are sorted by id.
+   * `latest` sorts by the time in generated ids and in those of scheduled tasks, and all others by
+   * the commit that created them. Ties are sorted by id. If those others are too many for one call,
+   * it returns only what was created in the last minutes, which the store's history tells, and
+   * marks the end with `partial`; a `prefix` narrows the search.
    *
    * @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed.
    */

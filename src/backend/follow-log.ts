@@ -64,7 +64,7 @@ export async function* followLog(
 }
 
 async function logRevision(store: Store, id: string): Promise<Revision> {
-  return (await store.range(logRange(id), { limit: 1 })).revision;
+  return (await store.range(logRange(id), { limit: 1, keysOnly: true })).revision;
 }
 
 /**

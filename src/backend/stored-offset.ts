@@ -40,7 +40,7 @@ export async function wasStored(
   if (streams && isRecorded(streams, name, offset)) return true;
   const prefix = streamsPrefix(task.id, task.createRevision);
   const range = streamEntriesRange(prefix, name, shiftedOffset(offset, -1));
-  const [next] = (await store.range(range, { limit: 1 })).entries;
+  const [next] = (await store.range(range, { limit: 1, keysOnly: true })).entries;
   if (next && isOfSameAttempt(parseStreamEntryKey(next.key).offset, offset)) return true;
   // The entry may have been deleted meanwhile. The records say so before that happens.
   return isRecorded(await readStreams(store, prefix), name, offset);

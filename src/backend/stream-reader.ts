@@ -349,7 +349,9 @@ class StreamReading {
       this.#silences % 2 === 0 && !this.#shown
         ? streamEntriesRange(this.#prefix, LINKS)
         : streamEntriesRange(this.#prefix, this.#name, this.#cursor.offset);
-    const { entries, revision } = await this.#read((store) => store.range(range, { limit: 1 }));
+    const { entries, revision } = await this.#read((store) =>
+      store.range(range, { limit: 1, keysOnly: true }),
+    );
     this.#subscribed?.expect(Math.max(entries[0]?.modRevision ?? 0, this.#shown?.latest ?? 0));
     if (this.#shown) this.#news.skipTo(revision);
   }

@@ -15,7 +15,7 @@ export async function deleteRange(
   source: RangeSource = store,
 ): Promise<void> {
   for (let more = true; more; ) {
-    const page = await source.range(range);
+    const page = await source.range(range, { keysOnly: true });
     const keys = page.entries.map(({ key }) => key);
     const parts: Part[] = [];
     while (keys.length > 0) {

@@ -78,7 +78,7 @@ export async function* pagesOf(
   }
 }
 
-/** The first entry under each prefix of two segments, such as `failed/mail/`, at one read each. */
+/** The first key under each prefix of two segments, such as `failed/mail/`, at one read each. */
 export async function firstOfEach(
   source: Pick<Store, "range">,
   { start, end }: KeyRange,
@@ -86,7 +86,8 @@ export async function firstOfEach(
 ): Promise<Entry[]> {
   const found: Entry[] = [];
   for (let from = start; found.length < most && from < end; ) {
-    const [entry] = (await source.range({ start: from, end }, { limit: 1 })).entries;
+    const [entry] = (await source.range({ start: from, end }, { limit: 1, keysOnly: true }))
+      .entries;
     if (!entry) break;
     found.push(entry);
     from = prefixEnd(`${entry.key.split("/", 2).join("/")}/`);

@@ -65,8 +65,11 @@ export interface LineKind {
 
 /** Reads the lines of one queue. */
 export async function sampleLines(store: Store, queue: string): Promise<LineSample> {
-  const all = await sampleFirst(store, linesRange(queue), QUEUE_WHOLE);
-  if (all.complete) return all;
+  const range = linesRange(queue);
+  const keys = await new PageReader(store).range(range, { limit: QUEUE_WHOLE, keysOnly: true });
+  if (keys.entries.length === 0) return { lines: [], complete: true };
+  const all = keys.more ? undefined : await sampleFirst(store, range, QUEUE_WHOLE);
+  if (all?.complete) return all;
   return sampleKinds(store, await lineKinds(store, queue));
 }
 
@@ -145,7 +148,10 @@ export async function lineKinds(store: Store, only?: string): Promise<LineKind[]
   const { start, end } = only === undefined ? readyRange() : linesRange(only);
   let from = start;
   for (let skips = 0; skips < SKIPS_MAX && kinds.length < KINDS_MAX; skips += 1) {
-    const page = await new PageReader(store).range({ start: from, end }, { limit: 1 });
+    const page = await new PageReader(store).range(
+      { start: from, end },
+      { limit: 1, keysOnly: true },
+    );
     const [{ key } = { key: undefined }] = page.entries;
     if (key === undefined) break;
     const queue = /^ready\/([^/]+)\//.exec(key)?.[1];

@@ -61,6 +61,8 @@ async function newsOf(
     return state !== undefined && isFinal(state.state);
   });
   if (ended) return ended.modRevision;
-  const mail = signals.map((signal) => store.range(mailRange(id, signal), { limit: 1 }));
+  const mail = signals.map((signal) =>
+    store.range(mailRange(id, signal), { limit: 1, keysOnly: true }),
+  );
   return (await Promise.all(mail)).flatMap(({ entries }) => entries)[0]?.modRevision;
 }

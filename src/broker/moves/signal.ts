@@ -198,7 +198,9 @@ export async function wakeForMail(
   const state = task && currentState(task.spec, task.state);
   if (hasSteps(state)) return undefined;
   const own = [mailRange(id), keyRange(bellKey(id))];
-  const found = await Promise.all(own.map((range) => store.range(range, { limit: 1 })));
+  const found = await Promise.all(
+    own.map((range) => store.range(range, { limit: 1, keysOnly: true })),
+  );
   if (found.every(({ entries }) => entries.length === 0)) return undefined;
   // Even if it has ended, it may run again.
   if (task) return now + POLL_MS;

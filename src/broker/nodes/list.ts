@@ -117,7 +117,7 @@ export function isNodeDown(node: NodeView): boolean {
 /** Whether any node is known. */
 export async function hasNodes(store: Store): Promise<boolean> {
   for (const range of [NODES_RANGE, AGENTS_RANGE, AWAY_RANGE]) {
-    if ((await store.range(range, { limit: 1 })).entries.length > 0) return true;
+    if ((await store.range(range, { limit: 1, keysOnly: true })).entries.length > 0) return true;
   }
   return false;
 }

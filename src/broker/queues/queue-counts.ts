@@ -68,7 +68,7 @@ async function countFailed(store: Store, only: string | undefined, most: number)
   const range = failedRange(only);
   let { start } = range;
   for (let pages = 0; pages < FAILED_PAGES_MAX && start < range.end; pages += 1) {
-    const { entries, more } = await reader.range({ start, end: range.end });
+    const { entries, more } = await reader.range({ start, end: range.end }, { keysOnly: true });
     for (const { key } of entries) add(counts, parseFailedKey(key)?.queue);
     const last = more ? entries.at(-1)?.key : undefined;
     start = last === undefined ? range.end : afterKey(last);

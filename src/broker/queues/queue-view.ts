@@ -193,18 +193,27 @@ async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string,
   const long: string[] = [];
   const { end } = readyRange();
   for (let start: string | undefined = readyRange().start; start !== undefined; ) {
-    const { entries, more } = await reader.range({ start, end }, { limit: PAGE });
+    const { entries, more } = await reader.range({ start, end }, { limit: PAGE, keysOnly: true });
     const last = more ? entries.at(-1) : undefined;
     const cut = last && /^ready\/([^/]+)\//.exec(last.key)?.[1];
-    const positions = entries.flatMap((entry) => waitingOf(entry) ?? []);
+    const short = entries.filter(({ key }) => cut === undefined || key < readyRange(cut).start);
+    const positions = await waitingAmong(store, short);
     for (const [queue, waiting] of groupBy(positions, (position) => position.queue)) {
-      if (queue !== cut) depths.set(queue, await depthOf(waiting, mayStart));
+      depths.set(queue, await depthOf(waiting, mayStart));
     }
     if (cut !== undefined) long.push(cut);
     start = cut === undefined ? last && afterKey(last.key) : readyRange(cut).end;
   }
   await inLanes(long, async (queue) => depths.set(queue, await readDepth(store, queue, mayStart)));
   return depths;
+}
+
+/** Reads the tasks from the first of these keys to the last. */
+async function waitingAmong(store: Store, keys: readonly Entry[]): Promise<WaitingEntry[]> {
+  const [first, last] = [keys[0], keys.at(-1)];
+  if (!first || !last) return [];
+  const { entries } = await store.range({ start: first.key, end: afterKey(last.key) });
+  return entries.flatMap((entry) => waitingOf(entry) ?? []);
 }
 
 async function depthOf(waiting: readonly WaitingEntry[], mayStart: MayStart): Promise<Depth> {
@@ -265,7 +274,7 @@ export function waitingOf(entry: Entry): WaitingEntry | undefined {
 }
 
 async function readDepth(store: Store, queue: string, mayStart: MayStart): Promise<Depth> {
-  const { count = 0 } = await store.range(readyRange(queue), { limit: 1, count: true });
+  const count = await countIn(store, readyRange(queue));
   if (count === 0) return NO_DEPTH;
   const { lines, complete } = await sampleLines(store, queue);
   const prefixes = [
@@ -298,16 +307,26 @@ async function oldestOfLevels(store: Store, prefix: string): Promise<WaitingEntr
   let start = prefix;
   const found: WaitingEntry[] = [];
   for (let levels = 0; levels < LEVELS_MAX; levels += 1) {
-    const { entries } = await store.range({ start, end }, { limit: FIRST_MAX });
+    const { entries, more } = await store.range({ start, end }, { limit: 1 });
     const [first] = entries;
     if (!first) break;
     const idle = first.key.startsWith(idlePrefix(prefix));
     const level = first.key.slice(0, (idle ? idlePrefix(prefix) : prefix).length + 1);
-    const own = entries.filter(({ key }) => key.startsWith(level));
+    const isEnough = !more || hasWaitedLongest(waitingOf(first));
+    const own = isEnough
+      ? entries
+      : (await store.range(prefixRange(level), { limit: FIRST_MAX })).entries;
     found.push(...own.flatMap((entry) => waitingOf(entry) ?? []));
+    if (!more) break;
     start = prefixEnd(level);
   }
   return found;
+}
+
+/** Whether a task could start at the time in its key, so that none behind it has waited longer. */
+function hasWaitedLongest(task: WaitingEntry | undefined): boolean {
+  if (task?.readyAt === undefined || task.limits.length > 0) return false;
+  return task.readyAt === timeOf(task.sequence);
 }
 
 /** The time in a sequence; `undefined` if etask did not generate it. */
@@ -325,11 +344,12 @@ async function quietQueues(store: Store, now: number): Promise<string[]> {
     firstOfEach(new PageReader(store), failedRange(), READS_MAX),
     sampleScheduled(store, now, READS_MAX),
   ]);
-  const started = new Map(due.flatMap(({ id, name, spec }) => (spec ? [] : [[name, id] as const])));
+  const unplaced = due.filter(({ spec, queue }) => !spec && queue === undefined);
+  const started = new Map(unplaced.map(({ name, id }) => [name, id]));
   const tasks = await readOutlines(store, [...started.values()]);
   return [
     ...failed.flatMap(({ key }) => parseFailedKey(key)?.queue ?? []),
-    ...due.flatMap(({ spec }) => spec?.queue ?? []),
+    ...due.flatMap(({ spec, queue }) => spec?.queue ?? queue ?? []),
     ...tasks.flatMap((task) => (task ? positionOf(task.spec, task.state).queue : [])),
   ];
 }

@@ -56,7 +56,8 @@ export async function startableSoon(
 ): Promise<Startable> {
   const queueOf = async (entry: Entry, store: Store): Promise<string | undefined> => {
     const due = readOr(entry, decodeDue);
-    if (!due || due.spec) return due?.spec?.queue;
+    const named = due?.spec?.queue ?? due?.queue;
+    if (!due || named !== undefined) return named;
     const task = await readTask(store, due.id);
     return task && viewOf(task).queue;
   };

@@ -17,8 +17,15 @@ import { deleteRange } from "../../store/delete-range.ts";
 import { isKey, PART_OPS_MAX } from "../../store/limits.ts";
 import { PageReader, type RangeSource } from "../../store/page-reader.ts";
 import { del, keyUnchanged, type Part, put, type Write } from "../../store/part.ts";
-import { afterKey, type KeyRange, overlap, pagesOf, prefixRange } from "../../store/range.ts";
-import { getSince, StoreSince } from "../../store/read-since.ts";
+import {
+  afterKey,
+  type KeyRange,
+  keyRange,
+  overlap,
+  pagesOf,
+  prefixRange,
+} from "../../store/range.ts";
+import { StoreSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import {
   cleanupBelowRange,
@@ -40,7 +47,7 @@ export interface CleanupRecord {
 }
 
 const TASKS_AT_ONCE = 96;
-/** Few, because the read also returns the tasks' other records, and any of them may be large. */
+/** Few, because a store may return the tasks' records with their keys, and these may be large. */
 const SPECS_AT_ONCE = 25;
 
 const KINDS = {
@@ -131,21 +138,24 @@ async function createRevisions(store: Store, specs: ReadonlySet<string>) {
   while (left.length > 1) {
     const keys = left.slice(0, SPECS_AT_ONCE);
     const span = { start: keys[0] ?? "", end: afterKey(keys.at(-1) ?? "") };
-    const { entries, more } = await store.range(span, { limit: 4 * keys.length });
+    const { entries, more } = await store.range(span, { limit: 4 * keys.length, keysOnly: true });
     if (more) break;
     for (const { key, createRevision } of entries) created.set(key, createRevision);
     left.splice(0, keys.length);
   }
   await readBounded(store, left, async (key, store) => {
-    created.set(key, (await getSince(store, key, 0))?.createRevision);
+    const { entries } = await store.range(keyRange(key), { limit: 1, keysOnly: true });
+    created.set(key, entries[0]?.createRevision);
   });
   return created;
 }
 
 async function carryOut(store: Store, entries: readonly Entry[]): Promise<void> {
   const parts: Part[] = [];
-  // A read returns the values too, and those of a stream may be large.
-  const inSmallPages: RangeSource = { range: (range) => store.range(range, { limit: 128 }) };
+  // A store may return the values too, and those of a stream may be large.
+  const inSmallPages: RangeSource = {
+    range: (range, options) => store.range(range, { ...options, limit: 128 }),
+  };
   for (const entry of entries) {
     const record = readOr(entry, decodeCleanup);
     if (!record) continue;

@@ -7,10 +7,11 @@ import { afterTask, TASK_KEYS_MAX, taskKey, tasksRange } from "../keys/keyspace.
 import { requireId } from "../keys/names.ts";
 import { readyRange } from "../keys/ready-keys.ts";
 import { currentRevision } from "../read/current-revision.ts";
-import { costOf, readTasks, type TasksRead } from "../read/read-tasks.ts";
+import { costOf, readTaskKeys, readTasks, type TasksRead } from "../read/read-tasks.ts";
 import { listHeld } from "../read/running-view.ts";
 import { joinTask, readOr } from "../read/task-reader.ts";
 import { decodeReady } from "../records/decode.ts";
+import { CandidateReader, candidatesOf } from "./candidates.ts";
 import type { IndexSlice, Listing } from "./listing.ts";
 
 /** If more tasks than this are pending, a scan of all tasks finds enough of them for a page. */
@@ -29,9 +30,14 @@ export async function* byId(listing: Listing): AsyncGenerator<IndexSlice, void> 
   }
   const reader = new PageReader(store);
   // Most tasks have two or three keys, and usually all of them match.
-  let most = Math.min(RANGE_LIMIT_MAX, TASK_KEYS_MAX + 3 * limit);
-  for (let range: KeyRange | undefined = from; range; most = RANGE_LIMIT_MAX) {
-    const read: TasksRead = await readTasks(reader, range, most);
+  const limits = [Math.min(RANGE_LIMIT_MAX, TASK_KEYS_MAX + 3 * limit)];
+  // A short read shows whether they are large.
+  if (listing.states) limits.unshift(TASK_KEYS_MAX);
+  const candidates = new CandidateReader(listing);
+  for (let range: KeyRange | undefined = from; range; ) {
+    if (candidates.readsStatesFirst) return yield* byState(listing, range, candidates);
+    const read: TasksRead = await readTasks(reader, range, limits.shift());
+    candidates.weigh(read);
     const { groups, revision, rest } = read;
     const keys = costOf(read);
     const listed = groups.flatMap(({ id, entries }) => {
@@ -41,6 +47,28 @@ export async function* byId(listing: Listing): AsyncGenerator<IndexSlice, void> 
     const last = groups.at(-1)?.id;
     // A page that has only keys written by other programs has no task id to use as a cursor.
     if (!rest || last !== undefined) yield { listed, cursor: rest && last, revision, keys };
+    range = rest;
+  }
+}
+
+/** Reads keys and states, and the other records only of tasks in a wanted state. */
+async function* byState(
+  { store, onSkipped }: Listing,
+  from: KeyRange,
+  candidates: CandidateReader,
+): AsyncGenerator<IndexSlice, void> {
+  const reader = new PageReader(store);
+  for (let range: KeyRange | undefined = from; range; ) {
+    const read: TasksRead = await readTaskKeys(reader, range);
+    const { revision, rest, groups } = read;
+    for await (const task of candidates.check(candidatesOf(read))) {
+      const { id, match, entries, cost } = task;
+      if (task.createdAt === undefined) onSkipped?.(1);
+      const listed = match ? [{ id, cursor: id, ...match }] : [];
+      const isLast = !rest && id === groups.at(-1)?.id;
+      yield { listed, cursor: isLast ? undefined : id, revision, keys: entries.length + cost };
+    }
+    if (!rest) yield { listed: [], cursor: undefined, revision, keys: 0 };
     range = rest;
   }
 }
@@ -60,7 +88,10 @@ export async function rareTasks(
   const ids = new Set<string>();
   // Ready tasks first: whatever is taken between the two reads is found by the second one.
   if (states.includes("pending")) {
-    const page = await new PageReader(store).range(readyRange(), { limit: WAITING_MAX });
+    const reader = new PageReader(store);
+    if ((await reader.range(readyRange(), { limit: WAITING_MAX, keysOnly: true })).more)
+      return undefined;
+    const page = await reader.range(readyRange(), { limit: WAITING_MAX });
     if (page.more) return undefined;
     for (const entry of page.entries) {
       const ready = readOr(entry, decodeReady);

@@ -121,7 +121,7 @@ async function* held(store: Store, after = HELD): Candidates {
 /** Skips the shards of plain tasks, which come first in each queue. */
 async function* readyWithSteps(store: Store, { start, end }: KeyRange): Candidates {
   for (let from = start; ; ) {
-    const [first] = (await store.range({ start: from, end }, { limit: 1 })).entries;
+    const [first] = (await store.range({ start: from, end }, { limit: 1, keysOnly: true })).entries;
     if (!first) return;
     const queue = first.key.split("/")[1] ?? "";
     const range = overlap(

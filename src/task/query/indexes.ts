@@ -15,7 +15,7 @@ import {
   pagesOf,
   prefixEnd,
 } from "../../store/range.ts";
-import type { Entry, Store } from "../../store/store.ts";
+import type { Entry, RangeOptions, Store } from "../../store/store.ts";
 import { dueRange, failedKey, failedRange, idOfDueKey, parseFailedKey } from "../keys/keyspace.ts";
 import { linesRange } from "../keys/limit-keys.ts";
 import { readyOrder, readyRange, shardsOf } from "../keys/ready-keys.ts";
@@ -32,6 +32,8 @@ const QUEUES_MAX = 100;
 /** Clocks of workers may be ahead. */
 const FUTURE_MS = 600_000;
 
+const KEYS = { keysOnly: true };
+
 type Slices = AsyncGenerator<IndexSlice, void>;
 
 /** The orders that these indexes give. */
@@ -45,7 +47,7 @@ export const STATE_INDEXES: Readonly<Record<StateOrder, (listing: Listing) => Sl
   waiting: nextTakenFirst,
   /** What is due next first. */
   scheduled: (listing) =>
-    inKeyOrder(listing, dueRange(INSTANT_MS_MAX), ({ key }) => idOfDueKey(key)),
+    inKeyOrder(listing, dueRange(INSTANT_MS_MAX), ({ key }) => idOfDueKey(key), KEYS),
   running: longestRunningFirst,
   workflows: oldestWorkflowFirst,
   failed: newestFailureFirst,
@@ -69,13 +71,15 @@ async function* inKeyOrder(
   { store, cursor, limit }: Listing,
   range: KeyRange,
   idOf: (entry: Entry) => string | undefined,
+  options: Pick<RangeOptions, "keysOnly"> = {},
 ): Slices {
   const isOurs = cursor === undefined || (typeof cursor === "string" && inRange(range, cursor));
   if (!isOurs) throw wrongCursor(cursor);
   const reader = new PageReader(store);
   for (let [after, most] = [cursor, Math.min(limit, RANGE_LIMIT_MAX)]; ; most = RANGE_LIMIT_MAX) {
     const start = after === undefined ? range.start : afterKey(after);
-    const { entries, more, revision } = await reader.range({ ...range, start }, { limit: most });
+    const page = await reader.range({ ...range, start }, { ...options, limit: most });
+    const { entries, more, revision } = page;
     const listed = entries.flatMap((entry) => {
       const id = idOf(entry);
       return id === undefined ? [] : [{ id, cursor: entry.key, entry }];
@@ -97,18 +101,22 @@ async function* nextTakenFirst(listing: Listing): Slices {
   while (cursor === undefined || !inRange(lines, cursor)) {
     const pages = await inLanes(shardsOf(queue), ({ prefix }) => {
       const start = cursor === undefined ? prefix : afterKey(prefix + cursor);
-      return new PageReader(store).range({ start, end: prefixEnd(prefix) }, { limit: limit + 1 });
+      const range = { start, end: prefixEnd(prefix) };
+      return new PageReader(store).range(range, { limit: limit + 1, keysOnly: true });
     });
     const all = pages.flatMap(({ entries }) => entries);
     const first = all
       .sort((a, b) => (readyOrder(a.key) < readyOrder(b.key) ? -1 : 1))
       .slice(0, limit);
-    const listed = first.flatMap((entry) => {
-      const id = readyId(entry);
-      return id === undefined ? [] : [{ id, cursor: readyOrder(entry.key) }];
+    const found = await inLanes(first, async ({ key }) => {
+      const entry = await store.get(key);
+      const id = entry && readyId(entry);
+      return id === undefined ? [] : [{ id, cursor: readyOrder(key) }];
     });
+    const listed = found.flat();
     const last = all.length > limit ? first.at(-1) : undefined;
-    const hasLines = async () => (await store.range(lines, { limit: 1 })).entries.length > 0;
+    const hasLines = async () =>
+      (await store.range(lines, { limit: 1, keysOnly: true })).entries.length > 0;
     cursor = last ? readyOrder(last.key) : (await hasLines()) ? lines.start : undefined;
     yield { listed, cursor, revision: pages[0]?.revision ?? 0, keys: all.length };
   }
@@ -119,7 +127,12 @@ async function* nextTakenFirst(listing: Listing): Slices {
 async function* newestFailureFirst(listing: Listing): Slices {
   const { store, clock, queue, limit, cursor } = listing;
   const byQueue = (after?: string) =>
-    inKeyOrder({ ...listing, cursor: after }, failedRange(), ({ key }) => parseFailedKey(key)?.id);
+    inKeyOrder(
+      { ...listing, cursor: after },
+      failedRange(),
+      ({ key }) => parseFailedKey(key)?.id,
+      KEYS,
+    );
   if (cursor !== undefined && inRange(failedRange(), cursor)) return yield* byQueue(cursor);
   const revision = await currentRevision(store);
   const queues = queue === undefined ? await queuesIn(store, failedRange()) : [queue];
@@ -153,7 +166,7 @@ async function queuesIn(store: Store, index: KeyRange): Promise<string[]> {
 
 const SPAN_MS_FIRST = 60_000;
 const SPAN_FACTOR = 8;
-const SPAN_KEYS_MAX = 500;
+const SPAN_PAGE = { limit: 500, keysOnly: true };
 
 /**
  * The newest entries of an index by time, newest first: at least `limit`, if there are that many.
@@ -170,7 +183,7 @@ async function newestEntries(
   let spanMs = SPAN_MS_FIRST;
   for (let until = untilMs; until > 0 && found.length < limit; ) {
     const since = Math.max(0, until - spanMs);
-    const { entries, more } = await store.range(rangeOf(since, until), { limit: SPAN_KEYS_MAX });
+    const { entries, more } = await store.range(rangeOf(since, until), SPAN_PAGE);
     if (more && spanMs > 1) {
       spanMs = Math.ceil(spanMs / SPAN_FACTOR);
       continue;
@@ -185,7 +198,7 @@ async function newestEntries(
 
 async function lastEntries(store: Store, range: KeyRange, limit: number): Promise<Entry[]> {
   let last: Entry[] = [];
-  for await (const { entries } of pagesOf(store, range, { limit: SPAN_KEYS_MAX })) {
+  for await (const { entries } of pagesOf(store, range, SPAN_PAGE)) {
     last = [...last, ...entries].slice(-limit);
   }
   return last;

@@ -1,45 +1,53 @@
 /**
- * Lists tasks newest first, without an index by time.
+ * Lists tasks newest first, without an index by time. It chooses them by their keys, and reads the
+ * records of little more than a page.
  *
  * A store is read in the order of its keys, and tasks are sorted by their ids. Most ids contain the
  * time of creation: generated ones end in a ULID, those of scheduled tasks in an instant. So:
  *
- * 1. **Survey.** Tasks are read in the order of their ids. If a read ends among ids with a time,
- *    the rest of that *run* (a common prefix, then the time) is skipped up to now. The newest of
- *    the tasks that were read are kept. So of a million generated ids some hundreds are read, but
- *    of all others every one.
- * 2. **Back through time.** Span by span, the runs are read where their ids have a time in the
- *    span, and merged with what the survey has found for it. Spans are short where much was
- *    created, and long where little was.
+ * 1. **Survey.** Keys are read in order. If a read ends among ids with a time, the rest of that
+ *    *run* (a common prefix, then the time) is skipped up to now. So of a million generated ids
+ *    some hundreds are seen, but of all others every one.
+ * 2. **Ids with a time** are sorted by it. The runs are read backwards, span by span. Spans are
+ *    short where much was created, and long where little was.
+ * 3. **Other ids** are sorted by the revision that created their tasks.
+ * 4. **Merge.** Of the next tasks in these two orders, the newer one comes first.
  *
- * Both steps are bounded. When the second reaches its bound, the cursor says how far back it was.
- * When the first does, there are too many ids without a time, or too many runs. Then the store's
+ * Ties are sorted by id. Clocks and revisions can disagree, so a cursor has a place in each order:
+ * `{time}/{id}~{revision}/{id}`. Whether the time in an id is real shows only when its task is
+ * read, so the survey puts such an id into both orders, and one of them passes over it.
+ *
+ * The survey is bounded. If there are too many ids without a time, or too many runs, the store's
  * history is replayed instead: it shows what was created in the last minutes, whatever the ids, but
  * nothing older (`partial`).
- *
- * Tasks are sorted by the time in their id, or else their creation time, and then by id. Both times
- * are from the clock of the producer.
  */
-import { readBounded } from "../../store/bounded-reads.ts";
+
+import { inLanes } from "../../base/async/lanes.ts";
+import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { RANGE_LIMIT_MAX } from "../../store/limits.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { type KeyRange, overlap } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
-import { tasksRange } from "../keys/keyspace.ts";
-import { sequenceFloor, sequenceTime } from "../keys/ready-keys.ts";
-import { costOf, KEYS_READ_MAX, readTasks, type TasksRead } from "../read/read-tasks.ts";
-import { joinTask, readTask, type StoredTask } from "../read/task-reader.ts";
+import { TASK_KEYS_MAX, taskKey, taskRange, tasksRange } from "../keys/keyspace.ts";
+import { KEYS_READ_MAX, readTaskKeys, type TasksRead } from "../read/read-tasks.ts";
+import { joinTask, readOr, type StoredTask } from "../read/task-reader.ts";
 import { type TaskView, viewOf } from "../read/view.ts";
+import { decodeSpec } from "../records/decode.ts";
 import { rareTasks } from "./by-id.ts";
+import {
+  CandidateReader,
+  type CheckedTask,
+  candidatesOf,
+  type ListCandidate,
+} from "./candidates.ts";
+import { apparentTimeIn, type IdTime, timeAmong, timeInId } from "./id-time.ts";
 import {
   byTime,
   type IndexSlice,
-  inTimeOrder,
   type Listed,
   type Listing,
   placeIn,
   type TimePlace,
-  unlessLarge,
 } from "./listing.ts";
 import { replayCreated } from "./replay-created.ts";
 
@@ -57,8 +65,16 @@ const AHEAD_MS_MAX = 60_000;
 /** Most tasks from an index that are read for one page. */
 const RARE_MAX = 2_000;
 
-/** A task with its position. */
-type Placed = TimePlace & Pick<Listed, "task">;
+/** A place in the order by revision, whose `ms` is the revision. */
+type RevisionPlace = TimePlace;
+
+/** A step in one of the two orders: a task, or the end of a span. */
+interface Visit extends TimePlace, CheckedTask {
+  /** Set in the order by revision. */
+  readonly created?: RevisionPlace;
+}
+
+type Visits = AsyncGenerator<Visit, undefined>;
 
 /** A run of ids with a time, which was skipped. */
 interface Run {
@@ -67,8 +83,7 @@ interface Run {
 }
 
 interface Survey {
-  /** Matches that were read, newest first; at most one more than the page holds. */
-  readonly seen: readonly Placed[];
+  readonly seen: readonly ListCandidate[];
   readonly runs: readonly Run[];
   readonly revision: Revision;
   readonly partial?: boolean;
@@ -78,25 +93,34 @@ interface Survey {
 interface Search extends Listing {
   readonly range: KeyRange;
   readonly now: number;
-  /** Only tasks behind this position are listed. */
+  /** Only tasks behind these places are listed. Without the second, the first decides alone. */
   readonly after: TimePlace;
+  readonly afterCreated: RevisionPlace | undefined;
 }
 
 /** Lists the tasks that match, newest first. */
 export async function* latestFirst(given: Listing): AsyncGenerator<IndexSlice, void> {
-  const { store, clock, prefix, cursor, untilMs } = given;
-  const after = placeIn(cursor) ?? { ms: untilMs + AHEAD_MS_MAX, id: "" };
-  const listing = { ...given, range: tasksRange(prefix), now: clock.now(), after };
-  const rare = await rareTasks(listing, listing.range);
-  if (!rare || rare.ids.length > RARE_MAX) {
-    return yield* backThroughTime(listing, await survey(listing));
+  const { clock, prefix, cursor, untilMs } = given;
+  const [time, created] = cursor === undefined ? [] : String(cursor).split("~");
+  const listing = {
+    ...given,
+    range: tasksRange(prefix),
+    now: clock.now(),
+    after: placeIn(time) ?? { ms: Math.min(untilMs + AHEAD_MS_MAX, INSTANT_MS_MAX), id: "" },
+    afterCreated: placeIn(created),
+  };
+  const found = (await surveyRare(listing)) ?? (await survey(listing));
+  const { revision, partial = false } = found;
+  // A match is held back until the next one, so that the last page has no cursor.
+  let held: Listed[] = [];
+  let keys = 0;
+  for await (const { id, match, cost, cursor } of merged(listing, found)) {
+    if (match && held[0]) yield { listed: held, cursor: held[0].cursor, revision, keys: 0 };
+    if (match) held = [{ id, cursor, ...match }];
+    keys += cost;
+    if (keys >= KEYS_READ_MAX) return yield { listed: held, cursor, revision, keys };
   }
-  const placed = await readBounded(store, rare.ids, async (id, store) => {
-    const task = await readTask(store, id);
-    return (task && placeOf(listing, task)) ?? [];
-  });
-  const listed = inTimeOrder(placed.flat(), undefined, -1);
-  yield { listed, cursor: undefined, revision: rare.revision, keys: 0 };
+  yield { listed: held, cursor: undefined, revision, keys, partial };
 }
 
 /**
@@ -109,23 +133,32 @@ export function cursorFrom({ id, createdAt }: Pick<TaskView, "id" | "createdAt">
   return `${ms}/${id}!`;
 }
 
+async function surveyRare(listing: Search): Promise<Survey | undefined> {
+  const rare = await rareTasks(listing, listing.range);
+  if (!rare || rare.ids.length > RARE_MAX) return undefined;
+  const reads = await inLanes(rare.ids, (id) =>
+    readTaskKeys(listing.store, taskRange(id), TASK_KEYS_MAX),
+  );
+  return { seen: reads.flatMap(candidatesOf), runs: [], revision: rare.revision };
+}
+
 async function survey(listing: Search): Promise<Survey> {
   const { now } = listing;
   const reader = new PageReader(listing.store);
   const runs: Run[] = [];
-  let seen: Placed[] = [];
+  const seen: ListCandidate[] = [];
   let revision: Revision | undefined;
   let range = listing.range;
   let limit: number | undefined = KEYS_OF_A_RUN;
   for (let keys = 0; keys < KEYS_READ_MAX; ) {
-    const read = await readTasks(reader, range, limit);
+    const read = await readTaskKeys(reader, range, limit);
     revision ??= read.revision;
     keys += read.keys;
-    seen = [...seen, ...placedIn(listing, read)].sort(newestFirst).slice(0, listing.limit + 1);
+    seen.push(...candidatesOf(read));
     if (!read.rest) return { seen, runs, revision };
     range = read.rest;
     limit = undefined;
-    const time = lastTime(read);
+    const time = await lastTime(listing, read);
     const present = time ? tasksRange(time.floor(now)).start : "";
     if (!time || present <= range.start) continue;
     runs.push({ time, range: overlap(range, { start: range.start, end: present }) });
@@ -135,23 +168,83 @@ async function survey(listing: Search): Promise<Survey> {
   return surveyHistory(listing);
 }
 
+/** The time in the last id that was read. */
+async function lastTime({ store }: Search, { groups }: TasksRead): Promise<IdTime | undefined> {
+  const id = groups.at(-1)?.id ?? "";
+  const entry = apparentTimeIn(id) && (await store.get(taskKey(id, "spec")));
+  const spec = entry && readOr(entry, decodeSpec);
+  return spec && timeInId(id, spec.createdAt);
+}
+
 /** Finds recently created tasks, whatever their ids, as far back as the store's history goes. */
 async function surveyHistory(listing: Search): Promise<Survey> {
   const { store, clock, range } = listing;
-  let seen: Placed[] = [];
+  let seen: ListCandidate[] = [];
   let revision = 0;
   for await (const created of replayCreated(store, clock, range)) {
     revision = created.revision;
-    seen = placedIn(listing, created).sort(newestFirst);
+    seen = created.groups.filter(({ entries }) => {
+      const task = joinTask(entries, revision);
+      return task && listing.fits(task, viewOf(task)) && isUnlisted(listing, task);
+    });
     if (seen.length > listing.limit) break;
   }
   return { seen, runs: [], revision, partial: true };
 }
 
-async function* backThroughTime(
-  listing: Search,
-  { seen, runs, revision, partial = false }: Survey,
-): AsyncGenerator<IndexSlice, void> {
+/** Whether a task is behind the cursor. */
+function isUnlisted({ after, afterCreated }: Search, task: StoredTask): boolean {
+  const { id, createdAt } = task.spec;
+  const time = timeInId(id, createdAt);
+  if (time || !afterCreated) return byTime({ ms: time?.ms ?? createdAt, id }, after) < 0;
+  return byTime({ ms: task.createRevision, id }, afterCreated) < 0;
+}
+
+/** The steps of both orders, each with the cursor that continues after it. */
+async function* merged(listing: Search, found: Survey) {
+  const timed = backThroughTime(listing, found);
+  const others = backThroughRevisions(listing, found);
+  let [{ value: one }, { value: other }] = await Promise.all([timed.next(), others.next()]);
+  let { after, afterCreated = { ms: found.revision + 1, id: "" } } = listing;
+  if (listing.cursor !== undefined && !listing.afterCreated) {
+    while (other?.created && byTime(other, after) >= 0) {
+      afterCreated = other.created;
+      other = (await others.next()).value;
+    }
+  }
+  for (;;) {
+    const visit = one && (!other || byTime(one, other) >= 0) ? one : other;
+    if (!visit) return;
+    if (byTime(visit, after) < 0) after = visit;
+    afterCreated = visit.created ?? afterCreated;
+    yield { ...visit, cursor: `${after.ms}/${after.id}~${afterCreated.ms}/${afterCreated.id}` };
+    if (visit === one) one = (await timed.next()).value;
+    else other = (await others.next()).value;
+  }
+}
+
+async function* backThroughRevisions(listing: Search, { seen }: Survey): Visits {
+  const placed = seen.map((task) => {
+    const spec = task.entries.find(({ key }) => key === taskKey(task.id, "spec"));
+    return { ...task, ms: spec?.createRevision ?? 0 };
+  });
+  const reader = new CandidateReader(listing);
+  for await (const task of reader.check(newestFirst(placed, listing.afterCreated))) {
+    // A task that was ruled out unread holds up no other.
+    const { id, cost, createdAt = Number.POSITIVE_INFINITY } = task;
+    if (task.createdAt === undefined && !apparentTimeIn(id)) listing.onSkipped?.(1);
+    const match = timeInId(id, createdAt) ? undefined : task.match;
+    yield { id, ms: createdAt, created: task, match, cost };
+  }
+}
+
+async function* backThroughTime(listing: Search, { seen, runs }: Survey): Visits {
+  const reader = new CandidateReader(listing);
+  const surveyed = seen.flatMap((task) => {
+    const time = apparentTimeIn(task.id);
+    return time ? { ...task, ms: time.ms } : [];
+  });
+  const inBothOrders = new Set(surveyed.map(({ id }) => id));
   const oldestMs = Math.min(...runs.map(({ time }) => time.ms));
   let keys = 0;
   let spanMs = SPAN_MS_FIRST;
@@ -159,16 +252,20 @@ async function* backThroughTime(
   for (let untilMs = listing.after.ms + 1; untilMs > 0; ) {
     const beginMs = Math.min(untilMs, listing.now) - spanMs;
     const sinceMs = beginMs > oldestMs ? beginMs : 0;
-    const span = { sinceMs, untilMs, keysMax, whole: spanMs === 1 };
-    const read = await readSpan(listing, runs, span);
+    const read = await readSpan(listing, runs, { sinceMs, untilMs, keysMax, whole: spanMs === 1 });
     keys += read.keys;
     if (read.cut) {
       spanMs = Math.ceil(spanMs / 10);
       continue;
     }
-    const before = seen.filter(({ ms }) => ms >= sinceMs && ms < untilMs);
-    const listed = inTimeOrder([...before, ...read.placed], undefined, -1);
-    yield { listed, cursor: sinceMs > 0 ? `${sinceMs}/` : undefined, revision, keys, partial };
+    const placed = [...surveyed.filter(({ ms }) => ms >= sinceMs && ms < untilMs), ...read.placed];
+    for await (const task of reader.check(newestFirst(placed, listing.after))) {
+      const { id, createdAt } = task;
+      if (createdAt === undefined) listing.onSkipped?.(1);
+      const isOfOtherOrder = inBothOrders.has(id) && !timeInId(id, createdAt ?? 0);
+      yield isOfOtherOrder ? { ...task, match: undefined } : task;
+    }
+    if (sinceMs > 0) yield { ms: sinceMs, id: "", cost: keys };
     keys = 0;
     untilMs = sinceMs;
     keysMax = SPAN_KEYS_MAX;
@@ -176,10 +273,7 @@ async function* backThroughTime(
   }
 }
 
-/**
- * Reads the tasks whose ids have a time in the span; stops early (`cut`) if these are many. A large
- * task counts as many `keys`, or the next span would grow only to be cut and read again.
- */
+/** Reads the keys of the runs in a span; stops early (`cut`) if these are many. */
 async function readSpan(
   listing: Search,
   runs: readonly Run[],
@@ -189,95 +283,33 @@ async function readSpan(
     readonly keysMax: number;
     readonly whole: boolean;
   },
-): Promise<{ readonly placed: readonly Placed[]; readonly keys: number; readonly cut: boolean }> {
-  const placed: Placed[] = [];
+) {
+  const placed: (ListCandidate & TimePlace)[] = [];
+  const limit = Math.min(span.keysMax, RANGE_LIMIT_MAX);
   let keys = 0;
-  let cost = 0;
   for (const run of runs) {
     const [start = "", end = ""] = [span.sinceMs, Math.min(span.untilMs, listing.now)].map(
       (ms) => tasksRange(run.time.floor(ms)).start,
     );
     let range: KeyRange | undefined = overlap(run.range, { start, end });
     while (range) {
-      const read: TasksRead = await readTasks(
-        listing.store,
-        range,
-        Math.min(span.keysMax, RANGE_LIMIT_MAX),
-      );
+      const read: TasksRead = await readTaskKeys(listing.store, range, limit);
       keys += read.keys;
-      cost += costOf(read);
       const much = read.rest !== undefined || keys > span.keysMax;
-      if (much && !span.whole) return { placed, keys: cost, cut: true };
-      placed.push(...placedIn(listing, read, span.sinceMs));
+      if (much && !span.whole) return { placed, keys, cut: true };
+      for (const task of candidatesOf(read)) {
+        placed.push({ ...task, ms: timeAmong(run.time, task.id, listing.now) });
+      }
       range = read.rest;
     }
   }
-  return { placed, keys: cost, cut: false };
+  return { placed, keys, cut: false };
 }
 
-/**
- * The matches among the tasks that were read, with their positions, none of them before `sinceMs`.
- */
-function placedIn(
-  listing: Search,
-  { groups, revision }: Pick<TasksRead, "groups" | "revision">,
-  sinceMs = 0,
+/** Those behind a place, in the order of the list. */
+function newestFirst<Placed extends TimePlace>(
+  all: readonly Placed[],
+  after: TimePlace | undefined,
 ): Placed[] {
-  return groups.flatMap(({ entries }) => {
-    const task = joinTask(entries, revision);
-    return (task && placeOf(listing, task, sinceMs)) ?? [];
-  });
-}
-
-/** `undefined` if the task does not match or was listed before. */
-function placeOf({ fits, after }: Search, task: StoredTask, sinceMs = 0): Placed | undefined {
-  if (!fits(task, viewOf(task))) return undefined;
-  const { id, createdAt } = task.spec;
-  const ms = Math.max(sinceMs, timeInId(id, createdAt)?.ms ?? createdAt);
-  return byTime({ ms, id }, after) < 0 ? { ms, id, ...unlessLarge(task) } : undefined;
-}
-
-/** The time in the last id that was read. */
-function lastTime({ groups, revision }: TasksRead): IdTime | undefined {
-  const last = groups.at(-1);
-  const task = last && joinTask(last.entries, revision);
-  return task && timeInId(last.id, task.spec.createdAt);
-}
-
-function newestFirst(a: TimePlace, b: TimePlace): number {
-  return byTime(b, a);
-}
-
-/** An id that contains its time of creation. */
-interface IdTime {
-  /** The part before the time; ids that share it sort by their times. */
-  readonly prefix: string;
-  readonly ms: number;
-  /** A lower bound for all ids with this prefix and format that were created at `ms` or later. */
-  readonly floor: (ms: number) => string;
-}
-
-/** A ULID, as in generated ids and ids derived from them, such as `01J1RX…5N/part-2`. */
-const ULID = /^(.*?)([0-7][0-9A-HJKMNP-TV-Z]{25})(?![0-9A-Z])/;
-/** The instant in the ids of a schedule's tasks. */
-const TICK = /^(.+?@)(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)/;
-
-/** If a task was created at a very different time, its id only looks as if it contained one. */
-const APART_MS_MAX = 86_400_000;
-
-/** The time in a task's id; `undefined` for most ids that people chose. */
-function timeInId(id: string, createdAt: number): IdTime | undefined {
-  const told = ulidIn(id) ?? tickIn(id);
-  return told && Math.abs(told.ms - createdAt) < APART_MS_MAX ? told : undefined;
-}
-
-function ulidIn(id: string): IdTime | undefined {
-  const [, prefix = "", sequence] = ULID.exec(id) ?? [];
-  if (sequence === undefined) return undefined;
-  return { prefix, ms: sequenceTime(sequence), floor: (ms) => prefix + sequenceFloor(ms) };
-}
-
-function tickIn(id: string): IdTime | undefined {
-  const [, prefix = "", tick = ""] = TICK.exec(id) ?? [];
-  return { prefix, ms: Date.parse(tick), floor: (ms) => prefix + new Date(ms).toISOString() };
+  return all.filter((each) => !after || byTime(each, after) < 0).sort((a, b) => byTime(b, a));
 }

@@ -10,7 +10,7 @@ import { parseTaskKey } from "../keys/keyspace.ts";
 export const KEYS_READ_MAX = 20_000;
 
 /** Reading this many bytes counts as a key, so that a search among large tasks ends in time. */
-const BYTES_PER_KEY = 16_384;
+export const BYTES_PER_KEY = 16_384;
 
 /** The records of one task. */
 export interface TaskEntries {

@@ -1,6 +1,7 @@
 /** What has become of the requests for an id. Readers use `locate-task.ts`. */
 import { fieldsIn } from "../../base/values/json.ts";
 import type { WaitingRequest } from "../../store/inbox.ts";
+import { keyRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { taskKey } from "../keys/keyspace.ts";
 import { isId } from "../keys/names.ts";
@@ -36,7 +37,9 @@ export async function joinOf(
   const entry = await store.get(joinedKey(given));
   const { id, requestedAt } = fieldsIn(entry?.value);
   if (!entry || !isId(id)) return undefined;
-  const [own, joined] = await Promise.all([given, id].map((it) => store.get(taskKey(it, "spec"))));
+  const specKeyOf = async (task: string) =>
+    (await store.range(keyRange(taskKey(task, "spec")), { limit: 1, keysOnly: true })).entries[0];
+  const [own, joined] = await Promise.all([given, id].map(specKeyOf));
   // The record outlasts its task for a moment, and must not lead to the next one with that id.
   if (own || (joined && joined.createRevision > entry.modRevision)) return undefined;
   return { id, requestedAt: typeof requestedAt === "number" ? requestedAt : undefined };

@@ -145,5 +145,5 @@ async function createMeta(store: Store, clock: Clock, needs: readonly LayoutNeed
 }
 
 async function isEmpty(store: Store): Promise<boolean> {
-  return (await store.range(prefixRange(""), { limit: 1 })).entries.length === 0;
+  return (await store.range(prefixRange(""), { limit: 1, keysOnly: true })).entries.length === 0;
 }

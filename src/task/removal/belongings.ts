@@ -55,8 +55,8 @@ export async function readBelongings(
 ): Promise<Belongings | undefined> {
   const reading = store.range(tasksRange(`${id}/`), { limit: most });
   const records: Record<RemovedBy<"tree">, Promise<RangePage>> = {
-    step: store.range(stepsBelowRange(id), { limit: most }),
-    mail: store.range(mailBelowRange(id), { limit: MAIL_MAX }),
+    step: store.range(stepsBelowRange(id), { limit: most, keysOnly: true }),
+    mail: store.range(mailBelowRange(id), { limit: MAIL_MAX, keysOnly: true }),
   };
   const [below, ...pages] = await Promise.all([reading, ...Object.values(records)]);
   for (const { revision } of [below, ...pages]) requireSince(since, revision);

@@ -216,7 +216,8 @@ async function* keysInOrder(
 /** The keys of a task's step records and mail, page by page. */
 async function* storedSteps(source: RangeSource, id: string): AsyncGenerator<string[], void> {
   for (const family of familiesRemovedBy("tree")) {
-    const pages = pagesOf(source, prefixRange(`${PREFIX[family]}${id}#`), { limit: PAGE[family] });
+    const range = prefixRange(`${PREFIX[family]}${id}#`);
+    const pages = pagesOf(source, range, { limit: PAGE[family], keysOnly: true });
     for await (const { entries } of pages) yield entries.map(({ key }) => key);
   }
 }

@@ -131,9 +131,9 @@ test("list: what runs or waits is found at once among thousands of others", asyn
   expect(idsIn([await app.backend.list({ ...running, prefix: "a/" })])).toEqual(["a/b"]);
   const open = { state: ["pending", "running"], latest: true } as const;
   const latest = await app.backend.list({ ...open, limit: 4 });
-  expect(idsIn([latest])).toEqual(["z", "y", "c", "a/b"]);
+  expect(idsIn([latest])).toEqual(["y", "z", "a", "a/b"]);
   const rest = await app.backend.list({ ...open, cursor: latest.cursor as string });
-  expect([idsIn([rest]), rest.cursor]).toEqual([["a"], undefined]);
+  expect([idsIn([rest]), rest.cursor]).toEqual([["c"], undefined]);
   expect(held.store.entriesRead - read).toBeLessThan(200);
   for (const { end } of calls) end.resolve(undefined);
 });

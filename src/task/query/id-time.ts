@@ -1,0 +1,55 @@
+/** The times in generated ids, and in those of a schedule's tasks. */
+import { sequenceFloor, sequenceTime } from "../keys/ready-keys.ts";
+
+/** An id that contains its time of creation. */
+export interface IdTime {
+  /** The part before the time; ids that share it sort by their times. */
+  readonly prefix: string;
+  readonly ms: number;
+  /** A lower bound for all ids with this prefix and format that were created at `ms` or later. */
+  readonly floor: (ms: number) => string;
+}
+
+/** A ULID, as in generated ids and ids derived from them, such as `01J1RX…5N/part-2`. */
+const ULID = /^(.*?)([0-7][0-9A-HJKMNP-TV-Z]{25})(?![0-9A-Z])/;
+/** The instant in the ids of a schedule's tasks. */
+const TICK = /^(.+?@)(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)/;
+
+/** If a task was created at a very different time, its id only looks as if it contained one. */
+const APART_MS_MAX = 86_400_000;
+
+/** The time in a task's id; `undefined` for most ids that people chose. */
+export function timeInId(id: string, createdAt: number): IdTime | undefined {
+  const told = apparentTimeIn(id);
+  return told && Math.abs(told.ms - createdAt) < APART_MS_MAX ? told : undefined;
+}
+
+/** The time that an id seems to contain. Only its task's creation time can confirm it. */
+export function apparentTimeIn(id: string): IdTime | undefined {
+  return ulidIn(id) ?? tickIn(id);
+}
+
+/** The time at which an id sorts among those of a run, even if it has another format. */
+export function timeAmong(run: IdTime, id: string, untilMs: number): number {
+  const own = apparentTimeIn(id);
+  if (own?.floor(0) === run.floor(0)) return own.ms;
+  let [low, high] = [0, untilMs];
+  while (high - low > 1) {
+    const middle = Math.floor((low + high) / 2);
+    if (run.floor(middle) <= id) low = middle;
+    else high = middle;
+  }
+  return low;
+}
+
+function ulidIn(id: string): IdTime | undefined {
+  const [, prefix = "", sequence] = ULID.exec(id) ?? [];
+  if (sequence === undefined) return undefined;
+  return { prefix, ms: sequenceTime(sequence), floor: (ms) => prefix + sequenceFloor(ms) };
+}
+
+function tickIn(id: string): IdTime | undefined {
+  const [, prefix = "", tick = ""] = TICK.exec(id) ?? [];
+  if (Number.isNaN(Date.parse(tick))) return undefined;
+  return { prefix, ms: Date.parse(tick), floor: (ms) => prefix + new Date(ms).toISOString() };
+}
