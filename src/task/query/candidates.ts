@@ -12,6 +12,8 @@ import { type Listed, type Listing, unlessLarge } from "./listing.ts";
 
 /** Tasks that are read together: at first, at most while they are large, and at most. */
 const TOGETHER = { first: 8, large: 32, most: 256 };
+/** About the most that is read ahead, once the size of tasks is known. */
+const AHEAD_BYTES = 4_194_304;
 const READS_AT_ONCE = 64;
 /** From this size on, downloading a task costs more than a further read for its state. */
 const COSTLY_BYTES = 2_048;
@@ -42,9 +44,10 @@ export function candidatesOf({ groups }: Pick<TasksRead, "groups">): ListCandida
   }));
 }
 
-/** Checks the candidates of one call. */
+/** Checks the candidates of one call, each only once. */
 export class CandidateReader {
   readonly #listing: Listing;
+  readonly #checked = new Map<string, CheckedTask>();
   #together = TOGETHER.first;
   #areLarge = false;
 
@@ -69,36 +72,43 @@ export class CandidateReader {
   ): AsyncGenerator<Given & CheckedTask, void> {
     for (let from = 0; from < candidates.length; ) {
       const some = candidates.slice(from, from + this.#together);
-      const checked = new Map<string, CheckedTask>();
-      const wanted = this.readsStatesFirst ? await this.#inWantedState(some, checked) : some;
-      const read = (range: KeyRange, store: Store) => this.#read(store, range, checked);
+      const unread = some.filter(({ id }) => !this.#checked.has(id));
+      const wanted = this.readsStatesFirst ? await this.#inWantedState(unread) : unread;
+      const read = (range: KeyRange, store: Store) => this.#read(store, range);
       await readBounded(this.#listing.store, rangesOf(wanted), read, READS_AT_ONCE);
-      for (const each of some) yield { ...each, cost: 0, ...checked.get(each.id) };
+      const checked = some.map((each) => ({ ...each, cost: 0, ...this.#checked.get(each.id) }));
+      yield* checked;
       from += some.length;
-      const most = this.#areLarge ? TOGETHER.large : TOGETHER.most;
-      this.#together = Math.min(this.#together + some.length, most);
+      this.#adaptTo(checked);
     }
   }
 
-  async #inWantedState(some: readonly ListCandidate[], checked: Map<string, CheckedTask>) {
+  #adaptTo(last: readonly CheckedTask[]): void {
+    const bytes = BYTES_PER_KEY * last.reduce((sum, { cost }) => sum + cost, 0);
+    const fitting = Math.ceil((last.length * AHEAD_BYTES) / bytes);
+    const most = this.#areLarge ? TOGETHER.large : TOGETHER.most;
+    this.#together = Math.min(Math.max(this.#together, 2 * last.length), fitting, most);
+  }
+
+  async #inWantedState(some: readonly ListCandidate[]) {
     const { store, states = [] } = this.#listing;
     const verdicts = await readTaskStates(store, some, (entry, id) => {
       if (!entry) return states.includes("pending") || states.includes("scheduled");
-      checked.set(id, { cost: sizeOf([entry]) / BYTES_PER_KEY });
+      this.#checked.set(id, { cost: sizeOf([entry]) / BYTES_PER_KEY });
       const record = readOr(entry, decodeState);
       return record !== undefined && states.includes(record.state);
     });
     return some.filter((_, index) => verdicts[index]);
   }
 
-  async #read(store: Store, range: KeyRange, checked: Map<string, CheckedTask>): Promise<void> {
+  async #read(store: Store, range: KeyRange): Promise<void> {
     for (let rest: KeyRange | undefined = range; rest; ) {
       const read: TasksRead = await readTasks(store, rest);
       this.weigh(read);
       for (const { id, entries } of read.groups) {
         const task = joinTask(entries, read.revision);
         if (!task) continue;
-        checked.set(id, {
+        this.#checked.set(id, {
           createdAt: task.spec.createdAt,
           match: this.#listing.fits(task, viewOf(task)) ? unlessLarge(task) : undefined,
           cost: sizeOf(entries) / BYTES_PER_KEY,

@@ -14,7 +14,7 @@
  * 4. **Merge.** Of the next tasks in these two orders, the newer one comes first.
  *
  * Ties are sorted by id. Clocks and revisions can disagree, so a cursor has a place in each order:
- * `{time}/{id}~{revision}/{id}`. Whether the time in an id is real shows only when its task is
+ * `{time}/{id},{revision}/{id}`. Whether the time in an id is real shows only when its task is
  * read, so the survey puts such an id into both orders, and one of them passes over it.
  *
  * The survey is bounded. If there are too many ids without a time, or too many runs, the store's
@@ -101,7 +101,7 @@ interface Search extends Listing {
 /** Lists the tasks that match, newest first. */
 export async function* latestFirst(given: Listing): AsyncGenerator<IndexSlice, void> {
   const { clock, prefix, cursor, untilMs } = given;
-  const [time, created] = cursor === undefined ? [] : String(cursor).split("~");
+  const [time, created] = cursor === undefined ? [] : String(cursor).split(",");
   const listing = {
     ...given,
     range: tasksRange(prefix),
@@ -202,9 +202,11 @@ function isUnlisted({ after, afterCreated }: Search, task: StoredTask): boolean 
 
 /** The steps of both orders, each with the cursor that continues after it. */
 async function* merged(listing: Search, found: Survey) {
-  const timed = backThroughTime(listing, found);
-  const others = backThroughRevisions(listing, found);
-  let [{ value: one }, { value: other }] = await Promise.all([timed.next(), others.next()]);
+  const reader = new CandidateReader(listing);
+  const timed = backThroughTime(listing, found, reader);
+  const others = backThroughRevisions(listing, found, reader);
+  let one = (await timed.next()).value;
+  let other = (await others.next()).value;
   let { after, afterCreated = { ms: found.revision + 1, id: "" } } = listing;
   if (listing.cursor !== undefined && !listing.afterCreated) {
     while (other?.created && byTime(other, after) >= 0) {
@@ -217,29 +219,35 @@ async function* merged(listing: Search, found: Survey) {
     if (!visit) return;
     if (byTime(visit, after) < 0) after = visit;
     afterCreated = visit.created ?? afterCreated;
-    yield { ...visit, cursor: `${after.ms}/${after.id}~${afterCreated.ms}/${afterCreated.id}` };
+    yield { ...visit, cursor: `${after.ms}/${after.id},${afterCreated.ms}/${afterCreated.id}` };
     if (visit === one) one = (await timed.next()).value;
     else other = (await others.next()).value;
   }
 }
 
-async function* backThroughRevisions(listing: Search, { seen }: Survey): Visits {
+async function* backThroughRevisions(
+  listing: Search,
+  { seen }: Survey,
+  reader: CandidateReader,
+): Visits {
   const placed = seen.map((task) => {
     const spec = task.entries.find(({ key }) => key === taskKey(task.id, "spec"));
     return { ...task, ms: spec?.createRevision ?? 0 };
   });
-  const reader = new CandidateReader(listing);
   for await (const task of reader.check(newestFirst(placed, listing.afterCreated))) {
     // A task that was ruled out unread holds up no other.
-    const { id, cost, createdAt = Number.POSITIVE_INFINITY } = task;
+    const { id, createdAt = Number.POSITIVE_INFINITY } = task;
     if (task.createdAt === undefined && !apparentTimeIn(id)) listing.onSkipped?.(1);
-    const match = timeInId(id, createdAt) ? undefined : task.match;
-    yield { id, ms: createdAt, created: task, match, cost };
+    const visit = { id, ms: createdAt, created: task, cost: task.cost };
+    yield timeInId(id, createdAt) ? visit : { ...visit, match: task.match };
   }
 }
 
-async function* backThroughTime(listing: Search, { seen, runs }: Survey): Visits {
-  const reader = new CandidateReader(listing);
+async function* backThroughTime(
+  listing: Search,
+  { seen, runs }: Survey,
+  reader: CandidateReader,
+): Visits {
   const surveyed = seen.flatMap((task) => {
     const time = apparentTimeIn(task.id);
     return time ? { ...task, ms: time.ms } : [];
