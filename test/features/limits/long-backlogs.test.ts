@@ -1,7 +1,8 @@
 // A backlog under a limit outlasts checks, failed watches and workers.
 import { expect, test } from "vitest";
 import { put } from "../../../src/store/part.ts";
-import type { KeyRange, RangeOptions, WatchOptions } from "../../../src/store/store.ts";
+import { PassingStore } from "../../../src/store/passing-store.ts";
+import type { KeyRange, RangeOptions, Store, WatchOptions } from "../../../src/store/store.ts";
 import { HistoryLostError, StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { linesRange } from "../../../src/task/keys/limit-keys.ts";
 import { holdStore } from "../../support/held-store.ts";
@@ -15,10 +16,17 @@ const LINES = linesRange("default").start;
 const WORKER = { concurrency: 1, idle: false, leaseTtl: "5m" } as const;
 
 /** Counts the reads of lines, and disturbs their watch. */
-class LinesStore extends LossyStore {
+class LinesStore extends PassingStore {
+  readonly lossy: LossyStore;
   read = { keys: 0, values: 0, counted: 0 };
   /** What the current watch does in place of its next batches. */
   fault: Error | "silence" | undefined;
+
+  constructor(below: Store) {
+    const lossy = new LossyStore(below);
+    super(lossy);
+    this.lossy = lossy;
+  }
 
   override async range(range: KeyRange, options?: RangeOptions) {
     const page = await super.range(range, options);
@@ -142,7 +150,7 @@ test.each([3, 300])("long backlogs: a silent watch is noticed among %i lines", a
 test.each([3, 300])("long backlogs: a lost put is noticed among %i lines", async (lines) => {
   await using world = createWorld();
   const { store, free } = await waiting(world, lines);
-  store.loses = ({ key }) => key.startsWith(LINES) && key.includes("/lost/");
+  store.lossy.loses = ({ key }) => key.startsWith(LINES) && key.includes("/lost/");
   for (const tenant of ["lost", "heard"]) await world.drive(free.task.delay({ tenant }));
   await world.clock.advance(4 * MINUTE);
   expect(free.order).toEqual(["heard", "lost"]);
@@ -151,7 +159,7 @@ test.each([3, 300])("long backlogs: a lost put is noticed among %i lines", async
 test.each([0, 1])("long backlogs: a lost deletion is noticed beside %i lost puts", async (puts) => {
   await using world = createWorld();
   const { store, task, handles } = await waiting(world, 3);
-  store.loses = ({ key }) => key.startsWith(LINES);
+  store.lossy.loses = ({ key }) => key.startsWith(LINES);
   await handles[0]?.cancel();
   if (puts > 0) await task.delay({ tenant: "lost" });
   await world.clock.advance(4 * MINUTE);

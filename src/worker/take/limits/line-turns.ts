@@ -82,6 +82,19 @@ export class LineTurns {
     turn.lot ??= `${this.#lotsAt}${TURNS_MIN + Math.floor(random.next() * TURNS_MIN)}`;
   }
 
+  /** Like {@link had}, for a take that may be refused. Returns a function that undoes it. */
+  tries(line: LineName, limits: readonly LimitRecord[]): () => void {
+    const { turn } = line;
+    const { after, served } = turn;
+    this.had(line, limits);
+    return () => {
+      // Of several refused takes, the first one counts.
+      if (turn.after < after || (turn.after === after && turn.served < served)) return;
+      turn.after = after;
+      turn.served = served;
+    };
+  }
+
   /** Notes that a task with these limits has started from the line; without them, its turn ends. */
   had({ turn }: LineName, limits: readonly LimitRecord[] = []): void {
     const fair = limits.find(({ kind }) => kind === "ready");

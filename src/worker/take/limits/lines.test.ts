@@ -33,6 +33,7 @@ function createLines() {
   const permits = {
     known: true,
     deleted: () => {},
+    release: () => {},
     rankOf: () => undefined,
     isOverBudget: () => false,
     obstacle: (limits: readonly LimitRecord[]) =>
@@ -73,6 +74,17 @@ test("lines: a task whose permit somebody else has got holds up no other line", 
   taken.add("order/a");
   expect(lines.takeHead()).toBeUndefined();
   expect(lines.takeHead()?.record.id).toBe("b");
+});
+
+test("lines: a refused take does not cost its line a turn", () => {
+  const { lines } = createLines();
+  for (const [at, key] of ["a", "a", "b", "b", "c"].entries()) {
+    const entry = waiting(key, 5, at + 1);
+    lines.apply({ type: "put", key: entry.key, modRevision: at + 1, entry });
+  }
+  for (const refused of [lines.takeHead(), lines.takeHead()]) if (refused) lines.putBack(refused);
+  const served = Array.from({ length: 5 }, () => lines.takeHead()?.record.id);
+  expect(served).toEqual(["a", "b", "c", "a", "b"]);
 });
 
 test("lines: far lines have one turn in a round, whoever takes", { tags: "long" }, async () => {

@@ -81,6 +81,8 @@ export class Lines implements TakingWindow {
   readonly #deps: LinesDeps;
   readonly #lines = new Map<string, Line>();
   readonly #turns: LineTurns;
+  /** For each take under way, by its permits. */
+  readonly #undoTurn = new WeakMap<object, () => void>();
   /** Lines that may have a task to take. */
   readonly #open = new OrderedMap<Line>();
   /** Lines that wait for a permit. */
@@ -158,15 +160,16 @@ export class Lines implements TakingWindow {
     const { line, entry } = next;
     const { window } = line.feed;
     window.takeAt(window.entries.indexOf(entry));
-    this.#turns.had(line, limitsOf(entry));
+    this.#undoTurn.set(permits, this.#turns.tries(line, limitsOf(entry)));
     this.#file(line);
     const { key, modRevision, record, bytes, position } = entry;
     return { key, modRevision, record, bytes, position, permits };
   }
 
-  /** Puts back a task that was not taken. */
+  /** Puts back a task that was not taken. Its line has not had its turn. */
   putBack({ permits, ...entry }: ReadyEntry): void {
     this.#deps.permits.release(permits);
+    if (permits) this.#undoTurn.get(permits)?.();
     if (this.#isFar(entry.key)) return;
     const known = this.#lines.get(lineRange(entry.key).start);
     const line = known ?? this.#lineOf(entry.key, entry);
