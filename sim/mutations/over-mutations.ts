@@ -75,7 +75,28 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/beat/leftovers.ts",
-        find: "    if (task && isDeferred(task.state)) return this.#start(tree, task, store);",
+        find: "    if (task && isDeferred(task.state)) return this.#start(tree, task, store, isCurrent);",
+        replace: "",
+      },
+    ],
+    caughtBy: ["I15"],
+    when: "A workflow whose task ignores its signal is cancelled and retried at once.",
+    plan: definePlan({
+      steps: [
+        { at: 500, act: flow(1, [all({ kind: "task", moves: ["ignore the signal"] })]) },
+        CANCEL,
+        { at: 2_100, act: { kind: "retry", id: "t1" } },
+      ],
+    }),
+  },
+  {
+    name: "a wait without a watch",
+    bug: "The Beat never learns that the old steps of a deferred run have ended.",
+    source: "considered during development",
+    edits: [
+      {
+        file: "src/beat/leftovers.ts",
+        find: "    this.#awaited.set(key, keys, after);",
         replace: "",
       },
     ],

@@ -8,7 +8,7 @@ import type { Lineage, Turn } from "./lineage.ts";
 const CALL_MS_MAX = 1_000;
 
 /** Keys of no task: a caller may hold a loop, declare a limit of its call, and record a loss. */
-const INCIDENTAL = /^(restored$|hold\/|limit\/|permit\/~$)/;
+const INCIDENTAL = /^(restored$|beat\/scan$|hold\/|limit\/|permit\/~$)/;
 
 /** The operations whose caller may help to finish what its first commit has recorded. */
 const INTENTS = ["cancel", "remove"];

@@ -60,10 +60,18 @@ const READS_AT_ONCE = 32;
 const PROBE_MS = 2_000;
 /** How long the report that an agent is unreachable counts. */
 const REPORTED_MS = 4_500;
+/** How often all agents are listed and checked afresh, in case an event was lost. */
+const RELIST_MS = 3_600_000;
 
 /** Releases tasks until `signal` aborts; throws what the store throws. */
-export function runCallers(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  return followAndAct(beat, AGENTS_RANGE, new Callers(beat), signal);
+export async function runCallers(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+  const callers = new Callers(beat);
+  while (!signal.aborted) {
+    const round = new AbortController();
+    const cancel = beat.clock.after(RELIST_MS, () => round.abort());
+    const ends = AbortSignal.any([signal, round.signal]);
+    await followAndAct(beat, AGENTS_RANGE, callers, ends).finally(cancel);
+  }
 }
 
 interface Seen {

@@ -1,14 +1,17 @@
 /**
  * Deletes what removed tasks have left behind (`task/indexes/cleanup.ts`).
  *
- * While the cleanup index is empty, this costs one read every {@link PROBE_MS}. From its first
- * entry on, a watch shows every removal of a task, by whichever process and version. Removals from
+ * While the cleanup index is empty, this costs one read every {@link PROBE_MS}, or none if watches
+ * are lossless.
+ *
+ * From its first entry on, a watch shows every removal of a task, by any process. Removals from
  * before the watch are found by one slow pass over the index. Both continue where they were after
  * an outage, so that pass is repeated only by a new leader, or if the watch has lost its history.
  */
 import { pause, runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
 import { watchLive } from "../coordination/live-watch.ts";
+import { firstChange, ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { afterKey } from "../store/range.ts";
 import { StoreSince } from "../store/read-since.ts";
@@ -37,6 +40,9 @@ export async function runCleaner(beat: BeatDeps, signal: AbortSignal): Promise<v
         followRemovals(beat, first.revision, signal).then(() => lost.abort()),
         checkEntries(beat, first.revision, AbortSignal.any([signal, lost.signal])),
       ]);
+    } else if (beat.store.hasLosslessWatches) {
+      const wait = { after: first.revision, signal };
+      await untilKeys(beat.store, [cleanupRange()], wait, firstChange).catch(ignoreLostHistory);
     }
     await pause(beat, PROBE_MS, signal);
   }

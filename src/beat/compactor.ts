@@ -75,7 +75,9 @@ export async function runCompactor(
       compactedAt = now;
       samples = samples.filter(({ at }) => at > old.at);
     }
-    await pause(beat, SAMPLE_MS, signal);
+    // Without a quota there is never a hurry, so one sample for each compaction is enough.
+    const restMs = usage ? 0 : compactedAt + compactionMs - clock.monotonic();
+    await pause(beat, Math.max(SAMPLE_MS, restMs), signal);
   }
 }
 

@@ -12,13 +12,14 @@
  * releases wrote no `over/{id}` with it, so that key is written here.
  *
  * An entry may also name a claim that has expired. That of a throttle is removed. That of a
- * debounce is removed once its task no longer waits, and checked again until then. If a claim has
- * another time by now, there is another entry for that. That of a task with `replace` is left to
- * `replaced-claims.ts`.
+ * debounce is removed once its task no longer waits, and parked until then (`parked-checks.ts`).
+ * If a claim has another time by now, there is another entry for that. That of a task with
+ * `replace` is left to `replaced-claims.ts`.
  *
  * If the process dies, the next leader continues; without any, entries wait.
  */
 
+import { runLoop } from "../base/async/loop.ts";
 import { holderOf } from "../broker/moves/claim-holder.ts";
 import { claimWrites, DEBOUNCE_POLL_MS } from "../broker/moves/claim-part.ts";
 import { endOverdue, forceAt, overdueState } from "../broker/moves/overdue.ts";
@@ -34,6 +35,7 @@ import { deadlineRange, mayHaveSteps, parseDeadlineKey } from "../task/keys/keys
 import { isId } from "../task/keys/names.ts";
 import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
 import { overKey } from "../task/keys/step-keys.ts";
+import { awaitedKeyOf } from "../task/read/awaited-keys.ts";
 import {
   mustKeepEntries,
   readOr,
@@ -46,25 +48,43 @@ import { isNewerRecord } from "../task/records/record-members.ts";
 import { isFinal } from "../task/records/state.ts";
 import { overWrite } from "../task/steps/over.ts";
 import type { BeatDeps } from "./leadership.ts";
+import { type Park, ParkedChecks } from "./parked-checks.ts";
 import { judgeReplaced } from "./replaced-claims.ts";
 import { runTimedIndex } from "./timed-index.ts";
 import { checkSignals } from "./unread-signals.ts";
 
-/** Checks deadlines until `signal` aborts; throws what the store throws. */
-export function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+/** Checks deadlines until `signal` aborts. */
+export async function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+  await using parked = new ParkedChecks(beat);
   const index = {
     name: "deadlines",
     range: deadlineRange,
     timeOf: (key: string) => parseDeadlineKey(key)?.at,
+    rescanFrom: (now: number) => parked.rescanFrom(now),
     handle: async (entries: readonly Entry[], now: number) => {
       const find = publishedOnce(beat.store);
-      const dealtWith = await readBounded(beat.store, entries, (entry, store) =>
-        judge({ ...beat, store }, entry, now, find),
-      );
+      const open = entries.filter((entry) => !parked.has(entry));
+      const dealtWith = await readBounded(beat.store, open, (entry, store) => {
+        const park: Park = (keys, after) => parked.park(entry, keys, after);
+        return judge({ ...beat, store }, entry, now, find, park);
+      });
       return dealtWith.every(Boolean);
     },
   };
-  return runTimedIndex(beat.store, beat, index, signal);
+  // Each restarts by itself, so that an outage does not make the Beat read all parked tasks again.
+  await Promise.all([
+    runLoop(index.name, beat, signal, () => runTimedIndex(beat.store, beat, index, signal)),
+    runLoop(index.name, beat, signal, () => parked.run(signal, (keys) => judgeWoken(beat, keys))),
+  ]);
+}
+
+/** These entries are postponed and not parked, because their tasks may keep changing. */
+function judgeWoken(beat: BeatDeps, keys: readonly string[]): Promise<boolean[]> {
+  const find = publishedOnce(beat.store);
+  return readBounded(beat.store, keys, async (key, store) => {
+    const entry = await store.get(key);
+    return !entry || judge({ ...beat, store }, entry, beat.clock.now(), find, () => false);
+  });
 }
 
 /** Returns whether the entry was handled; false if the task has just changed. */
@@ -73,15 +93,16 @@ async function judge(
   entry: Entry,
   now: number,
   find: FindPublished,
+  park: Park,
 ): Promise<boolean> {
   const { store } = beat;
   const claim = parseClaimDeadlineKey(entry.key);
   if (claim && parseClaimKey(claim.claim)?.kind === "unique") {
-    return judgeReplaced(store, entry, claim, now, find);
+    return judgeReplaced(store, entry, claim, now, find, park);
   }
-  if (claim) return judgeClaim(store, entry, claim, now);
+  if (claim) return judgeClaim(store, entry, claim, now, park);
   const signalled = idOfSignalCheckKey(entry.key);
-  if (signalled !== undefined) return checkSignals(beat, entry, signalled);
+  if (signalled !== undefined) return checkSignals(beat, entry, signalled, park);
   const { id, at = 0 } = parseDeadlineKey(entry.key) ?? {};
   if (!isId(id)) return true;
   const read = await readRecords(store, id);
@@ -94,6 +115,8 @@ async function judge(
   const ended = hasSteps(task?.state) && isFinal(task.state.state) && task.state.at === at;
   if (ended) return noteEnd(store, entry, read, at);
   const mailAt = mayHaveSteps(entry.key) ? await wakeForMail(store, read, now) : undefined;
+  const onlyWaits = mailAt !== undefined && task?.state?.state !== "running";
+  if (onlyWaits && park([awaitedKeyOf(id)], read.readRevision)) return true;
   const [result] = await store.commit([passPart(entry, read, now, mailAt)]);
   return result?.applied === true;
 }
@@ -118,6 +141,7 @@ async function judgeClaim(
   entry: Entry,
   { at, claim }: { readonly at: number; readonly claim: string },
   now: number,
+  park: Park,
 ): Promise<boolean> {
   const found = await store.get(claim);
   const record = found && readOr(found, decodeClaim);
@@ -129,6 +153,7 @@ async function judgeClaim(
   const writes = [del(entry.key)];
   if (found && record && record.until === at) {
     const holder = await holderOf(store, found, now);
+    if (holder?.task && park([awaitedKeyOf(holder.id)], holder.task.readRevision)) return true;
     if (!holder) writes.push(del(claim));
     else writes.push(...claimWrites(claim, { ...record, until: now + DEBOUNCE_POLL_MS }));
   }

@@ -7,6 +7,8 @@
  * of them, and a late one does no harm. Readers that do not know them skip them, because no id and
  * no name begins with `~`.
  *
+ * Lossless watches need no sign of life. Then only `task/~` is written, for its time.
+ *
  * The value contains the leader's time, which shows the skew of clocks, and by which the next
  * leader checks its own (`clock-doubt.ts`). While the store is away, or after the leader's death,
  * there are no heartbeats for a while; nobody draws conclusions from that.
@@ -47,10 +49,11 @@ export async function runHeartbeat(
   signal: AbortSignal,
 ): Promise<void> {
   const { store, clock, leader } = beat;
+  const prefixes = store.hasLosslessWatches ? [PREFIX.task] : HEARTBEAT_PREFIXES;
   while (!signal.aborted) {
     const record: HeartbeatRecord = { at: clock.now(), leader, ...bootTime(clock) };
     const value = encodeRecord(record);
-    const writes = HEARTBEAT_PREFIXES.map((prefix) => put(heartbeatKey(prefix), value));
+    const writes = prefixes.map((prefix) => put(heartbeatKey(prefix), value));
     await store.commit([{ guards: [], writes }]);
     await pause(beat, HEARTBEAT_MS, signal);
   }

@@ -3,6 +3,7 @@ import { runAwayAgents } from "./away-agents.ts";
 import { runCallers } from "./callers.ts";
 import { runCleaner } from "./cleaner.ts";
 import { runCompactor } from "./compactor.ts";
+import { runDamageScan } from "./damage-scan.ts";
 import { runDeadlines } from "./deadlines.ts";
 import { runHeartbeat } from "./heartbeat.ts";
 import { runKeeper } from "./keeper.ts";
@@ -39,6 +40,7 @@ export const LOOPS: Loops = {
   "refused deposits": runRefusedDeposits,
   ticker: runTicker,
   "rescue audit": runRescueAudit,
+  "damage scan": runDamageScan,
   sweeper: runSweeper,
   "workflow sweeper": runWorkflowSweeper,
   "permit sweeper": runPermitSweeper,

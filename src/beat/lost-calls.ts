@@ -16,10 +16,12 @@ import { lateExitPart } from "../broker/moves/late-exit.ts";
 import { lateResultPart } from "../broker/moves/late-result.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { del, type Part } from "../store/part.ts";
+import { prefixRange } from "../store/range.ts";
 import type { Store } from "../store/store.ts";
 import { taskAsRead } from "../task/changes/change.ts";
-import { acceptanceKey, restartKey } from "../task/keys/call-keys.ts";
-import { workerKey } from "../task/keys/keyspace.ts";
+import { acceptanceKey, acceptancesRange, restartKey } from "../task/keys/call-keys.ts";
+import { PREFIX } from "../task/keys/families.ts";
+import { AGENTS_RANGE, workerKey } from "../task/keys/keyspace.ts";
 import {
   type Acceptance,
   acceptanceAsRead,
@@ -33,6 +35,7 @@ import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task
 import { editionOf } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
 import type { BeatDeps } from "./leadership.ts";
+import { runAndRest } from "./rest.ts";
 
 /** Interval of the checks while there are records, and while there are none. */
 const POLL_MS = 2_000;
@@ -41,15 +44,16 @@ const QUIET_MS = 10_000;
 const ABSENT_MS = 20_000;
 /** How long the record of a lost call waits for a late result. */
 const LATE_MS = 86_400_000;
+const UNTIL_CHANGED = Number.POSITIVE_INFINITY;
 
 /** Checks until `signal` aborts; throws what the store throws. */
 export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = beat;
   /** Since when each life has had no key, by the monotonic clock. */
   let absent = new Map<string, number>();
-  for (let ms = QUIET_MS; !signal.aborted; ) {
-    await pause(beat, ms, signal);
-    const all = signal.aborted ? [] : await listAcceptances(store);
+  let ms = QUIET_MS;
+  const check = async () => {
+    const all = await listAcceptances(store);
     ms = all.length > 0 ? POLL_MS : QUIET_MS;
     const lives = all.length > 0 ? await listLiveAgents(store) : undefined;
     const now = clock.monotonic();
@@ -59,18 +63,37 @@ export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise
     absent = new Map(
       gone.map(({ record: { incarnation } }) => [incarnation, absent.get(incarnation) ?? now]),
     );
-    await readBounded(store, all, async (call, store) => {
+    const restsMs = await readBounded(store, all, async (call, store) => {
       const { end, incarnation, at } = call.record;
       const since = absent.get(incarnation);
       const isReplaced = since !== undefined && lives?.has(call.agent);
-      const mayReturn = !isReplaced && clock.now() < at + LATE_MS;
       if (isDown(call)) {
-        if (isReplaced) await judgeCall(store, call, undefined, clock.now());
-      } else if (!end && since !== undefined)
+        if (!isReplaced) return UNTIL_CHANGED;
+        await judgeCall(store, call, undefined, clock.now());
+      } else if (!end) {
+        if (since === undefined) return UNTIL_CHANGED;
         await judge({ ...beat, store }, call, now - since >= ABSENT_MS);
-      else if (end && !(end.is === "lost" && mayReturn)) await tidy(store, call, clock.now());
+      } else {
+        const mayReturnMs = end.is === "lost" && !isReplaced ? at + LATE_MS - clock.now() : 0;
+        if (mayReturnMs > 0) return mayReturnMs;
+        await tidy(store, call, clock.now());
+      }
+      return 0;
     });
-    if (!signal.aborted && (await releaseHolds(store)) > 0) ms = POLL_MS;
+    if (signal.aborted || (await releaseHolds(store)) === 0) {
+      return restsMs.reduce((least, each) => Math.min(least, each), UNTIL_CHANGED);
+    }
+    ms = POLL_MS;
+    return 0;
+  };
+  const ranges = [acceptancesRange(), AGENTS_RANGE, prefixRange(PREFIX.held)] as const;
+  for (let checkedAt = clock.monotonic(); !signal.aborted; ) {
+    await pause(beat, Math.max(0, checkedAt + ms - clock.monotonic()), signal);
+    await runAndRest(beat, ranges, signal, async () => {
+      const restMs = await check();
+      checkedAt = clock.monotonic();
+      return restMs;
+    });
   }
 }
 

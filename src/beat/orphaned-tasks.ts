@@ -1,28 +1,23 @@
 /**
  * Finds orphaned tasks: running tasks that no live worker has. Either their worker is gone, or its
  * list under `hand/` does not name them. Rescuers find only listed tasks, and no index has the
- * others, so the search reads all tasks. The Beat, `doctor` and `store repair` share it.
+ * others, so the search reads all tasks. `doctor` and `store repair` share it; the Beat has
+ * `damage-scan.ts`.
  */
 import { inLanes } from "../base/async/lanes.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { idPrefixAt } from "../base/time/ids.ts";
 import { handKeyOf, isUnlisted, listsTask, relist } from "../broker/moves/relist.ts";
 import { rescueWorker } from "../broker/moves/rescue-worker.ts";
-import { PageReader } from "../store/page-reader.ts";
 import type { KeyRange } from "../store/range.ts";
-import type { Entry, Revision, Store } from "../store/store.ts";
+import type { Entry, Store } from "../store/store.ts";
 import { taskKey, tasksRange, workerKey } from "../task/keys/keyspace.ts";
-import { costOf, readTasks, type TasksRead } from "../task/read/read-tasks.ts";
+import type { TasksRead } from "../task/read/read-tasks.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeState } from "../task/records/decode.ts";
 
 /** A search begins at the ids that were generated this long ago: most running tasks are newer. */
 const RECENT_MS = 600_000;
-const SCAN_PAGE_KEYS = 500;
-/** The keys that one step of the Beat's scan reads, about. */
-const STEP_KEYS = 2_000;
-/** The steps that the scan skips before each pass. */
-const RESTING_STEPS = 3;
 
 /** A running task that no live worker has. */
 export interface OrphanedTask {
@@ -33,7 +28,7 @@ export interface OrphanedTask {
 }
 
 /** The ranges of all tasks, in the order in which to search them. */
-export function searchRanges(now: number): KeyRange[] {
+export function searchRanges(now: number): [recent: KeyRange, older: KeyRange] {
   const { start, end } = tasksRange("");
   const recent = tasksRange(idPrefixAt(now - RECENT_MS)).start;
   return [
@@ -89,46 +84,4 @@ export async function rescueOrphans(
       waitMs = await rescueWorker(store, runtime, who, signal);
     }
   }
-}
-
-/** The Beat's search, in steps whose cost does not depend on the size of the store. */
-export class OrphanScan {
-  readonly #store: Store;
-  readonly #reader: PageReader;
-  /** What this pass has still to read. */
-  #ranges: KeyRange[] = [];
-  /** The revision at which this pass began. */
-  #since: Revision | undefined;
-  #rested = 0;
-
-  constructor(store: Store) {
-    this.#store = store;
-    this.#reader = new PageReader(store);
-  }
-
-  /** Reads the next tasks, and lists those that rescuers would miss. Throws what the store does. */
-  async step(now: number, signal: AbortSignal): Promise<void> {
-    if (this.#ranges.length === 0) {
-      this.#rested += 1;
-      if (this.#rested <= RESTING_STEPS) return;
-      this.#ranges = searchRanges(now);
-      this.#since = undefined;
-      this.#rested = 0;
-    }
-    for (let keys = 0; this.#ranges[0] && keys < STEP_KEYS && !signal.aborted; ) {
-      const page = await readTasks(this.#reader, this.#ranges[0], SCAN_PAGE_KEYS);
-      for (const { id, isListed } of await orphansIn(this.#store, page)) {
-        if (!isListed) await relist(this.#store, id);
-      }
-      this.#ranges = [...(page.rest ? [page.rest] : []), ...this.#ranges.slice(1)];
-      this.#since ??= page.revision;
-      keys += costOf(page) * (1 - newShareOf(page, this.#since));
-    }
-  }
-}
-
-/** Tasks that are newer than the pass count little, or it would never catch up with producers. */
-function newShareOf({ groups }: TasksRead, since: Revision): number {
-  const isNew = ({ createRevision }: Entry) => createRevision > since;
-  return groups.filter(({ entries }) => entries.every(isNew)).length / (groups.length + 1);
 }

@@ -14,9 +14,10 @@ import { isFromAhead } from "../base/time/clock.ts";
 import { readLimit, type StoredLimit } from "../broker/limits/limit-settings.ts";
 import { zombieOf } from "../broker/moves/zombie-marks.ts";
 import { commitEach } from "../coordination/commit-bulk.ts";
+import { listAll } from "../coordination/follower.ts";
+import { type LiveWatchOptions, watchLive } from "../coordination/live-watch.ts";
 import { del, keyUnchanged, type Part, put } from "../store/part.ts";
-import { pagesOf } from "../store/range.ts";
-import type { Entry } from "../store/store.ts";
+import type { Entry, Store } from "../store/store.ts";
 import { ZOMBIE_MARKS } from "../task/keys/claim-keys.ts";
 import { budgetPool, PERMITS_RANGE, parsePermitKey } from "../task/keys/limit-keys.ts";
 import { readOr } from "../task/read/task-reader.ts";
@@ -27,6 +28,9 @@ import { encodeRecord } from "../task/records/records.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const SWEEP_MS = 60_000;
+/** The permits are listed again after one was written, or after this time if that event is lost. */
+const LIST_MS_MAX = 6 * 3_600_000;
+const PERMITS_AT_ONCE = 1_000;
 /** Permits are removed this long after their period has ended, because clocks differ. */
 const LATE_MS = 60_000;
 
@@ -35,9 +39,32 @@ type FirstSeen = ReadonlyMap<string, number>;
 
 /** Sweeps until `signal` aborts; throws what the store throws. */
 export async function runPermitSweeper(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  for (let seen: FirstSeen = new Map(); !signal.aborted; ) {
-    seen = await sweepPermits(beat, seen, signal);
-    await pause(beat, SWEEP_MS * (1 + beat.random.next()), signal);
+  const { store, clock, random } = beat;
+  let seen: FirstSeen = new Map();
+  while (!signal.aborted) {
+    const { entries, revision: after } = await listAll(store, PERMITS_RANGE);
+    const known = new Map(entries.map((entry) => [entry.key, entry]));
+    const outdated = new AbortController();
+    const outdate = () => outdated.abort();
+    const cancel = clock.after(LIST_MS_MAX, outdate);
+    const watch = { after, clock, signal: outdated.signal };
+    const watching = untilPut(store, watch).then(outdate, outdate);
+    try {
+      do {
+        seen = await sweepPermits(beat, known, seen, signal);
+        await pause(beat, SWEEP_MS * (1 + random.next()), signal);
+      } while (!signal.aborted && !outdated.signal.aborted);
+    } finally {
+      cancel();
+      outdate();
+      await watching;
+    }
+  }
+}
+
+async function untilPut(store: Store, options: LiveWatchOptions): Promise<void> {
+  for await (const { events } of watchLive(store, PERMITS_RANGE, options)) {
+    if (events.some(({ type }) => type === "put")) return;
   }
 }
 
@@ -64,8 +91,10 @@ function sweepBudget(
   return [{ guards: [keyUnchanged(key, modRevision)], writes: [write] }];
 }
 
+/** Removes what has expired, from the store and from `known`. */
 async function sweepPermits(
   { store, clock }: BeatDeps,
+  known: Map<string, Entry>,
   seen: FirstSeen,
   signal: AbortSignal,
 ): Promise<FirstSeen> {
@@ -84,9 +113,9 @@ async function sweepPermits(
     ahead.set(start, first);
     return clock.monotonic() - first;
   };
-  for await (const page of pagesOf(store, PERMITS_RANGE)) {
+  for (const left = [...known.values()]; left.length > 0; ) {
     const parts: Part[] = [];
-    for (const entry of page.entries) {
+    for (const entry of left.splice(0, PERMITS_AT_ONCE)) {
       const budget = budgetPool(entry.key);
       if (budget) parts.push(...sweepBudget(entry, await periodOf(budget), ageMs));
       const isStale = entry.key.startsWith(ZOMBIE_MARKS) && !(await zombieOf(store, entry));
@@ -100,6 +129,7 @@ async function sweepPermits(
       parts.push({ guards, writes: [del(entry.key)] });
     }
     await commitEach(store, parts);
+    for (const { key } of parts.flatMap(({ writes }) => writes)) known.delete(key);
     if (signal.aborted) break;
   }
   return ahead;

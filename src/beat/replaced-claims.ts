@@ -1,7 +1,7 @@
 /**
  * Checks the claim of a task with `unique.replace`; see `broker/moves/earlier-holders.ts`.
  *
- * The claim is checked often while earlier holders are active, and records how they have ended. If
+ * The claim is checked whenever an earlier holder changes, and records how they have ended. If
  * one may have done the work, a task that still waits fails now, and not days later when it is
  * due, unless it has `replace: "always"`. The claim is removed with its marks once no task
  * needs it.
@@ -16,15 +16,20 @@ import {
   tooLate,
 } from "../broker/moves/earlier-holders.ts";
 import { endOverdue } from "../broker/moves/overdue.ts";
+import { keysOfOpenTree } from "../broker/retry/deferral.ts";
 import { del, keyUnchanged, lastWrites } from "../store/part.ts";
-import type { Entry, Store } from "../store/store.ts";
+import { StoreSince } from "../store/read-since.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
 import { claimOf } from "../task/define/claim.ts";
 import type { FindPublished } from "../task/enqueue/published-definition.ts";
+import { awaitedKeyOf } from "../task/read/awaited-keys.ts";
 import { readOr, readRecords, type StoredTask } from "../task/read/task-reader.ts";
-import { currentState, generationOf, hasBegun } from "../task/records/current.ts";
+import { currentState, generationOf, hasBegun, ownDueAt } from "../task/records/current.ts";
 import { decodeClaim } from "../task/records/decode.ts";
 import { isNewerRecord } from "../task/records/record-members.ts";
 import type { ClaimRecord } from "../task/records/records.ts";
+import { isFinal } from "../task/records/state.ts";
+import type { Park } from "./parked-checks.ts";
 
 /** Handles the entry under `deadline/` that names a claim; false if the claim has just changed. */
 export async function judgeReplaced(
@@ -33,12 +38,14 @@ export async function judgeReplaced(
   { at, claim }: { readonly at: number; readonly claim: string },
   now: number,
   find: FindPublished,
+  park: Park,
 ): Promise<boolean> {
   const found = await restoredClaim(store, claim, entry.modRevision, now);
   const record = found && readOr(found, decodeClaim);
   if (found && !record && isNewerRecord(found.value)) return true;
   const isDue = found && record?.checkAt === at;
-  const next = isDue ? await advanced(store, found, record, now, find) : record;
+  const next = isDue ? await advanced(store, found, record, now, find, park) : record;
+  if (next === "parked") return true;
   const writes = [
     del(entry.key),
     ...(await staleMarkDeletes(store, claim, next)),
@@ -59,13 +66,19 @@ async function advanced(
   record: ClaimRecord,
   now: number,
   find: FindPublished,
-) {
+  park: Park,
+): Promise<ClaimRecord | "parked" | undefined> {
   const { id } = record;
   const { earlier, doubt } = await standingsOf(store, found, record.earlier ?? [], record);
   const read = await readRecords(store, id);
   const task = read.task && claimOf(read.task.spec) === found.key ? read.task : undefined;
   const next = { id, earlier, ...doubt };
-  if (earlier.length > 0) return { ...next, checkAt: earlyCheck(now, task?.spec.createdAt) };
+  const isRecorded = earlier.length === (record.earlier?.length ?? 0);
+  if (earlier.length > 0) {
+    const keys = isRecorded && (await keysOfHolders(store, earlier, read.readRevision));
+    if (keys && park(keys, read.readRevision)) return "parked";
+    return { ...next, checkAt: earlyCheck(now, task?.spec.createdAt) };
+  }
   if (task && refuses(doubt, task.spec) && awaitsFirstStart(task)) {
     const why = "a task that it replaces may have done the work";
     const facts = tooLate(id, doubt.inDoubt);
@@ -77,7 +90,22 @@ async function advanced(
   const doubtUntil = (doubt && endOfDoubt(doubt, task)) ?? now;
   if (doubtUntil > now) return { ...next, doubtUntil, checkAt: nextCheck(now, doubtUntil) };
   if (!(await holderOf(store, found, now))) return undefined;
-  return { ...next, checkAt: nextCheck(now, task && currentState(task.spec, task.state).dueAt) };
+  const dueAt = task && ownDueAt(currentState(task.spec, task.state));
+  const isOpenEnded =
+    task && !isFinal(task.state?.state ?? "pending") && isRecorded && dueAt === undefined;
+  if (isOpenEnded && park([awaitedKeyOf(id)], read.readRevision)) return "parked";
+  return { ...next, checkAt: nextCheck(now, dueAt) };
+}
+
+/** The keys by which to await earlier holders; `undefined` if one has just stopped. */
+async function keysOfHolders(store: Store, ids: readonly string[], since: Revision) {
+  const all: string[] = [];
+  for (const id of ids) {
+    const keys = await keysOfOpenTree(new StoreSince(store, since), id, since);
+    if (!keys) return undefined;
+    all.push(...keys);
+  }
+  return all;
 }
 
 /** A task that a person has retried runs whatever its earlier holders did. */

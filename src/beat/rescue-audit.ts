@@ -7,17 +7,15 @@
  * workers. Each rescue is guarded by "the worker is gone" and by the task's fence, so it does not
  * matter who else does the same. If the process dies half-way, the next audit continues.
  *
- * Each audit also takes a step of the scan for running tasks that these entries miss.
+ * While none of these keys changes, the audit rests (`rest.ts`).
  */
 import { pause } from "../base/async/loop.ts";
 import { rescueWorker, workersWithTraces } from "../broker/moves/rescue-worker.ts";
+import { handRange, signalRange, WORKERS_RANGE, workerKey } from "../task/keys/keyspace.ts";
 import type { Leadership } from "./leadership.ts";
-import { OrphanScan } from "./orphaned-tasks.ts";
+import { runAndRest } from "./rest.ts";
 
 const AUDIT_MS = 15_000;
-
-/** The scan of each leadership, which continues where it was when the store has failed. */
-const SCANS = new WeakMap<object, OrphanScan>();
 
 /** Checks until `signal` aborts; throws what the store throws. */
 export async function runRescueAudit(
@@ -28,15 +26,18 @@ export async function runRescueAudit(
   // An outage may be the reason for this election.
   const sinceOutageMs = () =>
     Math.min(beat.clock.monotonic() - electedAt, beat.sinceOutageMs?.() ?? Infinity);
-  const scan = SCANS.get(beat) ?? new OrphanScan(beat.store);
-  SCANS.set(beat, scan);
+  const audit = async () => {
+    let restMs = Number.POSITIVE_INFINITY;
+    for await (const worker of workersWithTraces(beat.store)) {
+      if (await beat.store.get(workerKey(worker))) continue;
+      await rescueWorker(beat.store, beat, { worker, by: beat.leader, sinceOutageMs }, signal);
+      restMs = 0;
+    }
+    return restMs;
+  };
   while (!signal.aborted) {
     // A worker that has just vanished is left to the other workers.
     await pause(beat, AUDIT_MS * (0.75 + beat.random.next() / 2), signal);
-    if (signal.aborted) return;
-    for await (const worker of workersWithTraces(beat.store)) {
-      await rescueWorker(beat.store, beat, { worker, by: beat.leader, sinceOutageMs }, signal);
-    }
-    await scan.step(beat.clock.now(), signal);
+    await runAndRest(beat, [WORKERS_RANGE, handRange(), signalRange()], signal, audit);
   }
 }

@@ -59,7 +59,7 @@ export async function findStrandedTasks(
   const tasks: StrandedTask[] = [];
   const damaged: TaskRecords[] = [];
   const orphans: OrphanedTask[] = [];
-  const ranges = searchRanges(now);
+  const ranges = [...searchRanges(now)];
   const hasRoom = () => tasks.length + damaged.length + orphans.length < CANDIDATES_MAX;
   for (let keys = 0; ranges[0] && keys < keysMax && hasRoom(); ) {
     const page = await readTasks(reader, ranges[0], PAGE_KEYS);

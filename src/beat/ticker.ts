@@ -19,7 +19,7 @@
  *    repeated. The clock jumps ahead, or no Beat ran for a while: instants that are more than 10 s
  *    late were missed, and the schedule's policy says which of them to make up for.
  *
- * While a run waits for earlier ones, their states are read every {@link POLL_MS}. This includes
+ * While a run waits for earlier ones, they are read again when one changes. This includes
  * `cancelOther`: the newest instant waits while earlier runs are cancelled. If this leader dies in
  * between, the next one cancels them again, which is harmless.
  *
@@ -52,18 +52,21 @@ import { decodeSchedule } from "../schedule/schedule-record.ts";
 import { reportAbbreviation } from "../schedule/zone-abbreviations.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import type { Part } from "../store/part.ts";
+import { StoreSince } from "../store/read-since.ts";
 import type { Entry, PartResult, Revision, Store, WatchBatch } from "../store/store.ts";
 import { type Additions, aroundEnqueue } from "../task/define/middleware.ts";
 import { TaskNotFoundError } from "../task/failure.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { nameOfKey, SCHEDULES_RANGE } from "../task/keys/keyspace.ts";
 import { saltOf } from "../task/processes/known-layout.ts";
+import { AwaitedKeys, awaitedKeyOf } from "../task/read/awaited-keys.ts";
+import { currentRevision } from "../task/read/current-revision.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const SLEEP_MS_MAX = 1_000;
-/** Interval at which runs are checked that others wait for. */
+/** Least time between two checks of the runs that others wait for. */
 const POLL_MS = 500;
 const REFUSED_MS = 1_000;
 const MIDDLEWARE_MS_MAX = 2_000;
@@ -80,21 +83,34 @@ interface Followed {
 }
 
 /** Runs until `signal` aborts; throws what the store throws. */
-export function runTicker(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  return followAndAct(beat, SCHEDULES_RANGE, new Ticker(beat.store, beat), signal);
+export async function runTicker(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+  await using ticker = new Ticker(beat.store, beat);
+  await followAndAct(beat, SCHEDULES_RANGE, ticker, signal);
 }
 
-class Ticker implements ActingSink {
+class Ticker implements ActingSink, AsyncDisposable {
   readonly #store: Store;
   readonly #deps: BeatDeps;
   readonly #nextSequence: IdSource;
   readonly #wakeup = new Wakeup();
   readonly #schedules = new Map<string, Followed>();
+  /** The revisions of the schedules whose buffered run waits for a change of earlier runs. */
+  readonly #blocked = new Map<string, Revision>();
+  readonly #awaited: AwaitedKeys;
 
   constructor(store: Store, deps: BeatDeps) {
     this.#store = store;
     this.#deps = deps;
     this.#nextSequence = createIdSource(deps.clock, deps.random);
+    this.#awaited = new AwaitedKeys(store, deps, (name) => {
+      this.#awaited.delete(name);
+      this.#blocked.delete(name);
+      this.#wakeup.wake();
+    });
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#awaited[Symbol.asyncDispose]();
   }
 
   reset(entries: readonly Entry[]): void {
@@ -148,10 +164,15 @@ class Ticker implements ActingSink {
     return followed;
   }
 
-  #mayStep({ stored: { record }, pollAt, notBefore }: Followed): boolean {
+  #mayStartBuffered({ name, record, revision }: StoredSchedule): boolean {
+    return hasBuffered(record) && this.#blocked.get(name) !== revision;
+  }
+
+  #mayStep({ stored, pollAt, notBefore }: Followed): boolean {
+    const { record } = stored;
     const [now, wall] = [this.#deps.clock.monotonic(), this.#deps.clock.now()];
     if (now < notBefore || record.paused) return false;
-    return isDue(record, wall) || (hasBuffered(record) && now >= pollAt);
+    return isDue(record, wall) || (this.#mayStartBuffered(stored) && now >= pollAt);
   }
 
   /**
@@ -166,7 +187,7 @@ class Ticker implements ActingSink {
       if (paused) continue;
       const waits = [
         ...(nextTick === undefined ? [] : [nextTick - wall]),
-        ...(hasBuffered(stored.record) ? [pollAt - now] : []),
+        ...(this.#mayStartBuffered(stored) ? [pollAt - now] : []),
       ];
       if (waits.length > 0) ms = Math.min(ms, Math.max(notBefore - now, Math.min(...waits)));
     }
@@ -193,18 +214,26 @@ class Ticker implements ActingSink {
 
   /** Handles one instant; `undefined` if the schedule is gone. */
   async #step(
-    { stored }: Followed,
+    { stored, pollAt }: Followed,
     store: Store,
     signal: AbortSignal,
   ): Promise<Followed | undefined> {
     const { clock } = this.#deps;
     const { name, record } = stored;
     if (!isDue(record, clock.now()) && !hasBuffered(record)) return this.#remember(stored);
-    const runs = await readRunsToChange(store, stored);
+    // Only a run that has had to wait before is worth a watch.
+    const after = pollAt > 0 ? await currentRevision(store) : 0;
+    const runs = await readRunsToChange(new StoreSince(store, after), stored);
     const step = nextStep(name, record, runs, clock.now());
     if (!step) {
       const cancels = record.definition.overlap === "cancelOther" && hasBuffered(record);
-      const gone = cancels && (await this.#cancel(name, runsInTheWay(record, runs)));
+      const earlier = runsInTheWay(record, runs);
+      const gone = cancels && (await this.#cancel(name, earlier));
+      if (!gone && after > 0 && earlier.length > 0) {
+        const keys = earlier.map(({ id }) => awaitedKeyOf(id));
+        this.#blocked.set(name, stored.revision);
+        this.#awaited.set(name, keys, after);
+      }
       return this.#remember(stored, { pollAt: clock.monotonic() + (gone ? 0 : POLL_MS) });
     }
     const result =

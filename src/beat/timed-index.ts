@@ -5,21 +5,25 @@
  * since the previous one. Unless something is known to be due, a single read of the next entry
  * shows that no scan is needed. Then the loop sleeps until the next known entry is due, at most
  * {@link SCAN_MS}. To notice new entries in time, the near future is watched: an entry that is due
- * within {@link NEAR_MS} wakes the loop, and one that is due already makes the next scan start
+ * within two of its periods wakes the loop, and one that is due already makes the next scan start
  * earlier. Every {@link WATCH_MS} the watch is opened again at the newest revision, followed by a
  * scan of everything that is due, so nothing is missed in between. Entries for next week cost
  * nothing: no event, no memory, no read.
+ *
+ * If watches are lossless, the loop reads nothing within the time that the watch covers, and the
+ * watch lasts for {@link LOSSLESS_WATCH_MS}.
  *
  * Never early: an entry is handled when the wall clock of this process has reached its time. A
  * watch that fell silent costs at most the time until the next scan. When the store is away, the
  * surrounding loop restarts this one with a scan of everything.
  */
 
+import { onAbort } from "../base/async/aborted.ts";
 import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
-import type { Entry, Store } from "../store/store.ts";
+import type { Entry, Store, WatchBatch } from "../store/store.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { Backlog, type IndexOrder } from "./backlog.ts";
 
@@ -28,8 +32,8 @@ const SCAN_MS = 5_000;
 const SCAN_MS_MAX = 2_000;
 /** Pause before unhandled entries are passed on again. */
 const AGAIN_MS = 1_000;
-const NEAR_MS = 20_000;
 const WATCH_MS = 10_000;
+const LOSSLESS_WATCH_MS = 60_000;
 const NEVER = Number.MAX_SAFE_INTEGER;
 
 /** An index ordered by time, and what to do with due entries. */
@@ -41,6 +45,8 @@ export interface TimedIndex extends IndexOrder {
    * after a second.
    */
   handle(entries: readonly Entry[], now: number): Promise<boolean>;
+  /** The time at which the scan after a new watch begins. Default: 0, the first entry. */
+  rescanFrom?(now: number): Promise<number>;
 }
 
 /** Handles the index until `signal` aborts; throws what the store throws. */
@@ -73,11 +79,15 @@ class IndexProgress {
   next: number | undefined;
   /** When the loop wakes by itself. During a scan, every new entry wakes it again. */
   wakeAt = NEVER;
+  /** The lossless watch, which notes every new entry up to a time. */
+  watch: { readonly until: number; end(): void } | undefined;
 
   /** Notes a new entry, or that there may be entries from this time on. */
   note(time: number): void {
     this.from = Math.min(this.from, time);
-    if (time < this.wakeAt) this.wakeup.wake();
+    if (time >= this.wakeAt) return;
+    this.wakeAt = 0;
+    this.wakeup.wake();
   }
 }
 
@@ -92,8 +102,12 @@ async function pollOnce(
   const { from } = outlook;
   outlook.from = Math.max(from, now + 1);
   outlook.wakeAt = NEVER;
+  const { watch } = outlook;
+  // The wall clock has leapt.
+  if (watch && now >= watch.until) watch.end();
+  const until = Math.max(now + 2 * SCAN_MS, watch?.until ?? 0);
   let { next } = outlook;
-  if (next === undefined || next > now) next = await nextTime(store, index, from, now);
+  if (next === undefined || next > now) next = await nextTime(store, index, from, now, until);
   if (next !== undefined && (next <= now || next === NEVER)) {
     const { done, left } = await scan(store, clock, index, from, signal);
     if (!done) outlook.from = Math.min(outlook.from, from);
@@ -102,12 +116,18 @@ async function pollOnce(
       outlook.next = left;
       return;
     }
-    next = await nextTime(store, index, now + 1, now);
+    next = await nextTime(store, index, now + 1, now, until);
   }
   outlook.next = next;
-  const pollMs = outlook.from > now ? SCAN_MS : AGAIN_MS;
-  outlook.wakeAt = Math.min(next ?? NEVER, now + pollMs * (0.75 + random.next() / 2));
-  await outlook.wakeup.waitFor(Math.max(1, outlook.wakeAt - clock.now()), clock, signal);
+  const isDone = outlook.from > now;
+  const pollAt = now + (isDone ? SCAN_MS : AGAIN_MS) * (0.75 + random.next() / 2);
+  const readAt = isDone && watch ? Math.max(pollAt, watch.until) : pollAt;
+  outlook.wakeAt = Math.min(outlook.wakeAt, next ?? NEVER, readAt);
+  do {
+    // In short sleeps, because the wall clock may be set meanwhile.
+    const ms = Math.min(Math.max(1, outlook.wakeAt - clock.now()), pollAt - now);
+    await outlook.wakeup.waitFor(ms, clock, signal);
+  } while (watch && isDone && clock.now() < outlook.wakeAt && !signal.aborted);
 }
 
 /**
@@ -135,7 +155,7 @@ async function scan(
 }
 
 /**
- * The time of the first entry between `from` and the next scan; {@link NEVER} for a foreign key,
+ * The time of the first entry between `from` and `until`; {@link NEVER} for a foreign key,
  * behind which anything may be due.
  */
 async function nextTime(
@@ -143,10 +163,11 @@ async function nextTime(
   index: TimedIndex,
   from: number,
   now: number,
+  until: number,
 ): Promise<number | undefined> {
   const start = from === 0 ? index.range(now).start : index.range(Math.min(from - 1, now)).end;
-  const range = { start, end: index.range(now + 2 * SCAN_MS).end };
-  const { entries } = await store.range(range, { limit: 1 });
+  const range = { start, end: index.range(until).end };
+  const { entries } = await store.range(range, { limit: 1, keysOnly: true });
   return entries[0] && (index.timeOf(entries[0].key) ?? NEVER);
 }
 
@@ -157,15 +178,26 @@ async function watchNear(
   outlook: IndexProgress,
   signal: AbortSignal,
 ): Promise<void> {
+  const ms = store.hasLosslessWatches ? LOSSLESS_WATCH_MS : WATCH_MS;
+  const noteEntries = ({ events }: WatchBatch) => {
+    for (const event of events) {
+      const time = event.type === "put" ? index.timeOf(event.key) : undefined;
+      if (time !== undefined) outlook.note(time);
+    }
+  };
   while (!signal.aborted) {
     const after = await currentRevision(store);
-    outlook.note(0);
-    const wait = { after, signal, limit: { clock, ms: WATCH_MS } };
-    await untilKeys(store, [index.range(clock.now() + NEAR_MS)], wait, ({ events }) => {
-      for (const event of events) {
-        const time = event.type === "put" ? index.timeOf(event.key) : undefined;
-        if (time !== undefined) outlook.note(time);
-      }
-    }).catch(ignoreLostHistory);
+    const from = (await index.rescanFrom?.(clock.now())) ?? 0;
+    const until = clock.now() + 2 * ms;
+    const ending = new AbortController();
+    const end = () => ending.abort();
+    if (signal.aborted) return;
+    const forget = onAbort(signal, end);
+    if (store.hasLosslessWatches) outlook.watch = { until, end };
+    outlook.note(from);
+    const wait = { after, signal: ending.signal, limit: { clock, ms } };
+    await untilKeys(store, [index.range(until)], wait, noteEntries)
+      .catch(ignoreLostHistory)
+      .finally(forget);
   }
 }

@@ -9,14 +9,16 @@ import { restartFor } from "../broker/enqueue/signal-or-start.ts";
 import { beginRun } from "../broker/retry/begin-run.ts";
 import { del, keyUnchanged, put } from "../store/part.ts";
 import { requireSince } from "../store/read-since.ts";
-import type { Entry } from "../store/store.ts";
+import type { Entry, Store } from "../store/store.ts";
 import { TaskNotFoundError, TaskNotUniqueError } from "../task/failure.ts";
 import { signalCheckKey, unreadKey } from "../task/keys/signal-keys.ts";
+import { awaitedKeyOf } from "../task/read/awaited-keys.ts";
 import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { currentState } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
 import { readStartSignals, type StartSignals, startsAgain } from "../task/steps/unread-signals.ts";
 import type { BeatDeps } from "./leadership.ts";
+import type { Park } from "./parked-checks.ts";
 
 /** The interval of checks while the task runs or has just changed, and otherwise. */
 const ACTIVE_MS = 2_000;
@@ -24,7 +26,12 @@ const QUIET_MS = 60_000;
 const NOTHING = new Uint8Array();
 
 /** Handles the entry that asks for a check. Returns false if that has just been written again. */
-export async function checkSignals(beat: BeatDeps, entry: Entry, id: string): Promise<boolean> {
+export async function checkSignals(
+  beat: BeatDeps,
+  entry: Entry,
+  id: string,
+  park: Park,
+): Promise<boolean> {
   const { store, clock } = beat;
   const read = await readRecords(store, id);
   if (mustKeepEntries(read)) return true;
@@ -36,6 +43,8 @@ export async function checkSignals(beat: BeatDeps, entry: Entry, id: string): Pr
     const { state, at } = currentState(task.spec, task.state);
     const restarted = state === "succeeded" && (await restart(beat, task, signals));
     const isActive = state === "running" || clock.now() - at < QUIET_MS;
+    const onlyWaits = !isActive && (await needsNothing(store, task, signals));
+    if (onlyWaits && park([awaitedKeyOf(id)], readRevision)) return true;
     const next = signalCheckKey(id, clock.now(), isActive ? ACTIVE_MS : QUIET_MS);
     // The clock was set back.
     if (next === entry.key) return false;
@@ -45,6 +54,13 @@ export async function checkSignals(beat: BeatDeps, entry: Entry, id: string): Pr
   const guards = [keyUnchanged(entry.key, entry.modRevision)];
   const [result] = await store.commit([{ guards, writes }]);
   return result?.applied === true;
+}
+
+/** Whether a check has nothing to restart or to record until the task changes. */
+async function needsNothing(store: Store, task: StoredTask, signals: StartSignals) {
+  const { state } = currentState(task.spec, task.state);
+  if (state === "succeeded" && startsAgain(task.spec, signals)) return false;
+  return !isFinal(state) || (await store.get(unreadKey(task.id))) !== undefined;
 }
 
 /** Starts a succeeded task again if its signals ask for that, and returns whether it did. */

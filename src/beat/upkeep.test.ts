@@ -280,15 +280,19 @@ test("space: a store without a quota is never full, and one that lost it opens a
   await end(loop);
 });
 
-test("heartbeat: one commit every 10 s touches each watched range", async () => {
+test.each([
+  ["each watched range", false, HEARTBEAT_PREFIXES],
+  ["one key if watches are lossless", true, ["task/"]],
+])("heartbeat: one commit every 10 s touches %s", async (_what, isLossless, prefixes) => {
   const { clock, storage, store, world, signal, end } = setup();
+  Object.defineProperty(store, "hasLosslessWatches", { value: isLossless });
   const before = storage.revision;
   const loop = runHeartbeat({ ...world, store, leader: "me" }, signal);
   await clock.advance(60_000);
   await end(loop);
   expect(storage.revision - before).toBe(7);
   const { entries } = storage.range(prefixRange(""), {});
-  expect(entries.map(({ key }) => key)).toEqual(HEARTBEAT_PREFIXES.map(heartbeatKey).toSorted());
+  expect(entries.map(({ key }) => key)).toEqual(prefixes.map(heartbeatKey).toSorted());
   expect(JSON.parse(Buffer.from(entries[0]?.value ?? NOTHING).toString())).toEqual({
     v: 1,
     leader: "me",

@@ -9,6 +9,8 @@ import {
   parseDeadlineKey,
 } from "../task/keys/keyspace.ts";
 import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
+import { readTask } from "../task/read/task-reader.ts";
+import { currentState, ownDueAt } from "../task/records/current.ts";
 
 /**
  * The next time after `now`, and not after `until`, at which anything is due: a task that waits for
@@ -30,8 +32,11 @@ async function nextTask(app: App, now: number, until: number): Promise<number | 
   for await (const key of keysOf(app, range)) {
     const id = idOfDueKey(key);
     // Without a time, a task sleeps until something happens, and is only checked now and then.
-    const task = id === undefined ? undefined : await app.tasks.get(id);
-    if (task?.state === "scheduled" && (task.dueAt || !task.asleep)) return dueTime(key);
+    const task = id === undefined ? undefined : await readTask(app.store, id);
+    const state = task && currentState(task.spec, task.state);
+    if (state?.state !== "scheduled") continue;
+    const hasTime = ownDueAt(state) === state.dueAt || state.asleep?.until !== undefined;
+    if (hasTime || state.calls) return dueTime(key);
   }
   return undefined;
 }

@@ -4,6 +4,7 @@
  */
 import type { Runtime } from "../../base/async/loop.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
+import { DamagePass } from "../../beat/damage-scan.ts";
 import { HEARTBEAT_MS } from "../../beat/heartbeat.ts";
 import { readQueueSettings } from "../../broker/queues/queue-settings.ts";
 import { Queues } from "../../broker/queues.ts";
@@ -90,6 +91,13 @@ export class RestoredStore {
       : { at, resumedAfter: at, ...(from !== undefined && from <= at && { from }) };
     if (this.#dryRun) return { loss: lossAfter(await readLoss(this.#store), found), isInUse };
     return { loss: await recordLoss(this.#store, found), isInUse };
+  }
+
+  /** Hands running tasks that no worker lists to the rescue, and counts them. Not in a dry run. */
+  async relistOrphans(): Promise<number> {
+    const pass = new DamagePass(this.#store, this.#runtime.clock);
+    while (!this.#dryRun && !pass.isDone) await pass.step();
+    return pass.orphans;
   }
 
   /** A backup has the key of its leader too, so only a new heartbeat shows that one is alive. */

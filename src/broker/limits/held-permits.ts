@@ -83,18 +83,19 @@ function holdWrites(record: HoldRecord): Write[] {
 
 /**
  * Frees the held permits that nothing needs any more, of the tasks whose ids begin with `prefix`.
- * Returns how many it has checked.
+ * Returns how many of them no call holds.
  */
 export async function releaseHolds(store: Store, prefix = "", since = 0): Promise<number> {
   const holds = await listHolds(store, prefix, since);
   const calls = holds.length > 0 ? await listAcceptances(store, { since }) : [];
-  await readBounded(store, holds, async (hold, store) => {
-    if (calls.some((call) => callHolds(call, hold)) || (await isNeeded(store, hold))) return;
+  const others = holds.filter((hold) => !calls.some((call) => callHolds(call, hold)));
+  await readBounded(store, others, async (hold, store) => {
+    if (await isNeeded(store, hold)) return;
     const key = heldKey(hold.record);
     const writes = [del(key), del(hold.record.permit)];
     await store.commit([{ guards: [keyUnchanged(key, hold.revision)], writes }]);
   });
-  return holds.length;
+  return others.length;
 }
 
 async function isNeeded(store: Store, hold: PermitHold): Promise<boolean> {

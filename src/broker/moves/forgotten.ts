@@ -3,7 +3,8 @@
  *
  * The commit that records an event also wakes the task that is waiting for it. So this check finds
  * a task only after data was lost, for example in a restore from a backup. It keeps such a task
- * from sleeping for ever. The longer it sleeps, the rarer the checks.
+ * from sleeping for ever. A task is checked after its first minute, and then left to
+ * `beat/damage-scan.ts`.
  */
 import { publish } from "../../base/events/events.ts";
 import { keyUnchanged, type Part } from "../../store/part.ts";
@@ -12,15 +13,15 @@ import type { Entry, Revision, Store } from "../../store/store.ts";
 import { stateAsRead } from "../../task/changes/change.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { mailRange } from "../../task/keys/step-keys.ts";
-import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { readOr, readRecords, type StoredTask } from "../../task/read/task-reader.ts";
 import { decodeState } from "../../task/records/decode.ts";
-import { toScheduled } from "../../task/records/next-state.ts";
+import { DISTANT_CHECK_MS, toScheduled } from "../../task/records/next-state.ts";
 import type { AsleepRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { movePart } from "./move.ts";
 
-const POLL_MS_MIN = 60_000;
-const POLL_MS_MAX = 3_600_000;
+/** Diagnosis samples the tasks that are due soon, so one that waits too long stays this near. */
+const OVERLONG_CHECK_MS = 86_400_000;
 
 /**
  * The part that lets a task sleep on until the next check. `undefined` if it must resume now; if
@@ -43,10 +44,27 @@ export async function sleepOnPart(
     }
     return undefined;
   }
-  const sleptMs = Math.min(Math.max(now - state.at, POLL_MS_MIN), POLL_MS_MAX);
   const guards = [keyUnchanged(due.key, due.modRevision), stateAsRead(task)];
-  const later = toScheduled(state, state.at, { dueAt: now + sleptMs, dated: state.dated });
+  const ownWarnAt = spec.createdAt + (spec.warnMs ?? Number.POSITIVE_INFINITY);
+  const warnAt = Math.min(ownWarnAt, state.asleep.warnAt ?? ownWarnAt);
+  const dueAt = Math.min(now + DISTANT_CHECK_MS, Math.max(now, warnAt) + OVERLONG_CHECK_MS);
+  const later = toScheduled(state, state.at, { dueAt, dated: state.dated });
   return movePart(spec, state, later, { guards });
+}
+
+/** Brings the check of a sleeping task forward if an event should have woken it. */
+export async function wakeIfForgotten(
+  store: Store,
+  id: string,
+  asleep: AsleepRecord,
+  now: number,
+): Promise<void> {
+  if (asleep.until !== undefined || (await newsOf(store, id, asleep)) === undefined) return;
+  const { task } = await readRecords(store, id);
+  const state = task?.state;
+  if (!task || !state?.asleep || state.asleep.until !== undefined) return;
+  const due = toScheduled(state, state.at, { dueAt: now, dated: state.dated });
+  await store.commit([movePart(task.spec, state, due, { guards: [stateAsRead(task)] })]);
 }
 
 /** The revision of an event that should wake the task; `undefined` if there is none. */

@@ -31,6 +31,8 @@ export interface Zombie {
   /** The topmost task above it, or else the task itself. */
   readonly root: string;
   readonly worker: string;
+  /** If it was found by its mark: that and its batch. It counts while both exist. */
+  readonly keys?: readonly string[];
 }
 
 /**
@@ -61,7 +63,7 @@ export async function zombieOf(store: Store, mark: Entry): Promise<Zombie | unde
   const { id, root, worker, hand } = readOr(mark, decodePermit) ?? {};
   if (id === undefined || worker === undefined || hand === undefined) return undefined;
   const batch = await getSince(store, handKey(worker, hand), mark.modRevision);
-  return batch && { id, root: root ?? id, worker };
+  return batch && { id, root: root ?? id, worker, keys: [mark.key, batch.key] };
 }
 
 /** One of the zombies that keep a top-level task from starting. Its own do not. */

@@ -27,12 +27,13 @@ import { getSince } from "../../store/read-since.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { overKey } from "../../task/keys/step-keys.ts";
+import { awaitedKeyOf } from "../../task/read/awaited-keys.ts";
 import { outlineOf } from "../../task/read/outline.ts";
 import { tasksBelow } from "../../task/read/steps-of.ts";
-import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
-import { isUndoing, ownDueAt } from "../../task/records/current.ts";
+import { readRecords, type StoredTask } from "../../task/read/task-reader.ts";
+import { isDeferred, isUndoing, ownDueAt } from "../../task/records/current.ts";
 import {
-  DEFERRED_CHECK_MS,
+  DISTANT_CHECK_MS,
   deferredUntil,
   toPending,
   toScheduled,
@@ -49,8 +50,6 @@ import { activeReplaced } from "../moves/wait-for-replaced.ts";
 import { type ForgottenFailure, forgottenFailures } from "./forgotten-hooks.ts";
 import { giveUpMissing, type MissingSince } from "./missing-hooks.ts";
 import { awaitedHooks, stopHooks } from "./stop-hooks.ts";
-
-const CHECK_MS_MAX = 3_600_000;
 
 /** The tasks below a task that have not ended, as of `since` or later; at most `most` of them. */
 export async function openSteps(
@@ -97,8 +96,10 @@ export async function readAwaited(store: Store, task: StoredTask): Promise<Await
 export interface StillDeferred {
   /** Some of the tasks below it that have not ended. */
   readonly steps: readonly string[];
-  /** A task that has to end before the run can start. */
-  readonly next: string | undefined;
+  /** Nothing happens until one of these changes (`AwaitedKeys`). Absent: check again soon. */
+  readonly keys?: readonly string[] | undefined;
+  /** It waits for hooks, so it also matters which workers are alive. */
+  readonly needsWorkers?: true;
 }
 
 /**
@@ -115,21 +116,25 @@ export async function startDeferred(
   switch (awaited.is) {
     case "steps": {
       const steps = awaited.steps.map(({ id }) => id);
-      return { steps, next: steps[0] };
+      return { steps, keys: steps.map(awaitedKeyOf) };
     }
     case "hooks": {
       const hooks = [...awaited.own, ...awaited.forgotten.flatMap((failure) => failure.hooks)];
       await stopTakenBack(store, awaited.forgotten, clock.now());
       await giveUpMissing(store, clock, hooks, missingSince);
-      return { steps: [], next: await openAtOrBelow(store, hooks[0]?.id, task) };
+      const first = await keysOfOpenTree(store, hooks[0]?.id, task.stateRevision);
+      if (!first || missingSince.size > 0) return { steps: [] };
+      const all = [...hooks, ...awaited.forgotten.map((failure) => failure.task)];
+      const keys = [...first, ...all.map(({ id }) => awaitedKeyOf(id))];
+      return { steps: [], keys, needsWorkers: true };
     }
     case "replaced":
-      return { steps: [], next: await openAtOrBelow(store, awaited.id, task) };
+      return { steps: [], keys: await keysOfOpenTree(store, awaited.id, task.stateRevision) };
     case "zombie":
-      return { steps: [], next: undefined };
+      return { steps: [], keys: awaited.keys };
     case "nothing": {
       const [result] = await store.commit([startPart(task, clock.now())]);
-      return result?.applied ? "started" : { steps: [], next: undefined };
+      return result?.applied ? "started" : { steps: [] };
     }
   }
 }
@@ -143,13 +148,21 @@ async function stopTakenBack(store: Store, failures: readonly ForgottenFailure[]
   if (changes.length > 0) await commitEach(store, changes);
 }
 
-/** An awaited task, or a task below it if it has ended itself. */
-async function openAtOrBelow(store: Store, id: string | undefined, { stateRevision }: StoredTask) {
-  if (id === undefined) return undefined;
-  const { state } = (await readTask(store, id)) ?? {};
-  if (!state || !isFinal(state.state)) return id;
-  const [below] = await openSteps(store, id, stateRevision, 1);
-  return below?.id ?? id;
+/**
+ * The keys by which to await a task and all tasks below it, as of `since` or later. `undefined` if
+ * they have ended.
+ */
+export async function keysOfOpenTree(
+  store: Store,
+  id: string | undefined,
+  since: Revision,
+): Promise<string[] | undefined> {
+  const { task } = id === undefined ? {} : await readRecords(store, id);
+  if (!task) return undefined;
+  const hasEnded = task.state !== undefined && isFinal(task.state.state);
+  const below = hasEnded || isDeferred(task.state) ? await openSteps(store, task.id, since, 1) : [];
+  if (hasEnded && below.length === 0) return undefined;
+  return [task, ...below].map((each) => awaitedKeyOf(each.id));
 }
 
 /** Most tasks that one check of a deferred run lists. */
@@ -174,9 +187,8 @@ function startPart(task: StoredTask, at: number): Part {
  */
 export async function stayDeferredPart(store: Store, task: StoredTask, now: number): Promise<Part> {
   const state = task.state as StateRecord;
-  const waitedMs = Math.min(Math.max(now - state.at, DEFERRED_CHECK_MS), CHECK_MS_MAX);
   const over = await getSince(store, overKey(task.id), task.readRevision);
   const also = over ? [] : [overWrite(task.id, now)];
-  const deferral = deferredUntil(ownDueAt(state), now + waitedMs, state.deferred?.loop);
+  const deferral = deferredUntil(ownDueAt(state), now + DISTANT_CHECK_MS, state.deferred?.loop);
   return move(task, toScheduled(state, state.at, { ...deferral, dated: state.dated }), { also });
 }

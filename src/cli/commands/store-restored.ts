@@ -20,7 +20,7 @@ const ROWS_AT_ONCE = 1_000;
 
 const RESTORED_HELP = `
 Run it after you have restored a backup, before workers and Beats connect. With --pause, no task
-starts until you run etask store resume. --pause and --copy read all tasks. It is safe to repeat.
+starts until you run etask store resume. It reads all tasks, and is safe to repeat.
 
 Examples:
   $ etask store restored --pause
@@ -130,6 +130,8 @@ async function restored(cli: Cli, store: Store, options: RestoreOptions): Promis
   const { loss, isInUse } = await steps.record();
   say(`${dryRun ? "Would record" : "Recorded"} that ${lostWritesText(loss)}.`);
   if (isInUse) output.note(IN_USE);
+  const orphans = await steps.relistOrphans();
+  if (orphans > 0) say(`Marked ${counted(orphans, "running task")} without a worker for rescue.`);
   if (output.json) {
     const from = loss.from ? new Date(loss.from) : undefined;
     output.record({ from, until: new Date(loss.at), queues, schedules, agents, dryRun });

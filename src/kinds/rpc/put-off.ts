@@ -31,6 +31,8 @@ import { AgentAbsentError, AgentGoneError, NotAccepted } from "./rpc-errors.ts";
 const POLL_SOON_MS = 5_000;
 /** How often it checks if a Beat will release it, in case that release is missed. */
 const POLL_LATE_MS = 3_600_000;
+/** The same while its named agent is absent, which may last for weeks. */
+const POLL_ABSENT_MS = 86_400_000;
 /** How often a task checks whether its agent is late. */
 const RESTART_MS = 30_000;
 /** How long an agent that does not publish its room is left alone. */
@@ -63,7 +65,7 @@ export async function untilPresent(call: CallOptions): Promise<Snooze> {
   // A node that has the labels but lacks the method releases no task. So a task that chooses by
   // labels checks by itself, at growing intervals, and fails once it finds only such nodes.
   const mostMs = agent
-    ? POLL_LATE_MS
+    ? POLL_ABSENT_MS
     : POLL_SOON_MS * 2 ** Math.min(1 + (call.context.calls?.refused ?? 0), 9);
   return { ...(await inLine(call, text, { agent, seen }, mostMs)), unbegun: true };
 }

@@ -364,6 +364,9 @@ export const SCHEDULES_RANGE: KeyRange = prefixRange(PREFIX.schedule);
 /** Exists while a Beat leads; on its lease. */
 export const LEADER_KEY: string = `${PREFIX.beat}leader`;
 
+/** Exists while the Beat is asked to search all tasks for damage. */
+export const SCAN_KEY: string = `${PREFIX.beat}scan`;
+
 /** Exists while no new task is accepted, because the store is nearly full. */
 export const ADMISSION_KEY: string = `${PREFIX.beat}admission`;
 

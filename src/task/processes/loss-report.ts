@@ -13,7 +13,9 @@ import { outside } from "../../base/events/outside.ts";
 import { processWide } from "../../base/process/process-wide.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import type { Loss } from "../../store/epochs.ts";
+import { put } from "../../store/part.ts";
 import type { Store } from "../../store/store.ts";
+import { SCAN_KEY } from "../keys/keyspace.ts";
 import { type LossRecord, lastHeartbeatAt, recordLoss } from "./loss-record.ts";
 
 /** How long the end of the reports waits for one that is under way. */
@@ -29,8 +31,13 @@ export function reportLosses(store: Store, runtime: Runtime): () => Promise<void
   const unsubscribe = store.epochs?.onLoss((loss) => {
     if (REPORTED.has(loss)) return;
     REPORTED.add(loss);
-    if (loss.verdict === "unknown") return publish("etask:store:unproven", {});
-    reports = Promise.all([reports, outside(() => report(store, runtime, loss, ending.signal))]);
+    const isProven = loss.verdict === "lost";
+    if (!isProven) publish("etask:store:unproven", {});
+    reports = Promise.all([
+      reports,
+      isProven && outside(() => report(store, runtime, loss, ending.signal)),
+      outside(() => requestScan(store, runtime, ending.signal)),
+    ]);
   });
   return () => {
     unsubscribe?.();
@@ -55,6 +62,12 @@ async function report(
     // For example, the role of an agent may not use these keys.
     publish("etask:store:lost-writes", { ...spanOf(loss), error });
   }
+}
+
+/** See `beat/damage-scan.ts`. If this process may not write the key, it is left to the others. */
+async function requestScan(store: Store, runtime: Runtime, signal: AbortSignal): Promise<void> {
+  const request = () => store.commit([{ guards: [], writes: [put(SCAN_KEY, new Uint8Array())] }]);
+  await untilAnswered(request, runtime, signal).catch(() => {});
 }
 
 function spanOf({ from, at }: LossRecord): { from?: number; at: number } {

@@ -129,6 +129,9 @@ export function amendedEnd(
 /** Delay of the Beat's first check of a deferred run. */
 export const DEFERRED_CHECK_MS = 10_000;
 
+/** Delay of all further checks of a task that waits for an event. Its state needs some `dueAt`. */
+export const DISTANT_CHECK_MS: number = 30 * 86_400_000;
+
 /** When a waiting task becomes ready. */
 export interface Due {
   /** `undefined`: at once. */

@@ -3,8 +3,8 @@
  *
  * The store refuses to take such a step, and the Beat will cancel it soon. Thousands of them may be
  * ahead of the next task, so after one refusal this worker skips the steps of the same tree that
- * were waiting by then. Later ones may belong to a new run. Every {@link POLL_MS} it checks whether
- * the tree is still over.
+ * were waiting by then. Later ones may belong to a new run. It watches the keys that say
+ * whether the tree is still over.
  */
 
 import { inLanes } from "../../base/async/lanes.ts";
@@ -12,12 +12,16 @@ import { pause, type Runtime } from "../../base/async/loop.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { endedBy } from "../../broker/moves/over.ts";
 import type { HeldBack, ReadyEntry } from "../../broker/moves/take.ts";
+import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
+import { LEADER_KEY } from "../../task/keys/keyspace.ts";
 import { idOfOverKey, overKey } from "../../task/keys/step-keys.ts";
+import { AwaitedKeys, awaitedKeyOf } from "../../task/read/awaited-keys.ts";
 import { isDeferred } from "../../task/records/current.ts";
 import { stoppedBy } from "../../task/steps/above.ts";
 
-const POLL_MS = 250;
+/** The pause between two checks. */
+const PAUSE_MS = 250;
 
 /** Context of {@link EndedTrees}. */
 interface EndedTreesDeps {
@@ -33,6 +37,8 @@ export class EndedTrees {
   readonly #deps: EndedTreesDeps;
   /** By the id of the task at its top, the last revision at which each tree was over. */
   readonly #known = new Map<string, Revision>();
+  /** The known trees that need a check. */
+  readonly #due = new Set<string>();
   readonly #wakeup = new Wakeup();
 
   constructor(deps: EndedTreesDeps) {
@@ -48,30 +54,50 @@ export class EndedTrees {
   /** Notes those refused takes whose reason was an ended task above. */
   refused(heldBack: readonly HeldBack[]): void {
     for (const { over, revision } of heldBack) {
-      if (over) this.#known.set(idOfOverKey(over.key), revision);
+      if (!over) continue;
+      const id = idOfOverKey(over.key);
+      this.#known.set(id, revision);
+      this.#checkSoon(id);
     }
-    if (this.#known.size > 0) this.#wakeup.wake();
   }
 
   /** Checks the known trees until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
-    const { runtime, rescan } = this.#deps;
+    const { store, runtime, rescan } = this.#deps;
+    await using awaited = new AwaitedKeys(store, runtime, (id) => this.#checkSoon(id));
+    for (const id of this.#known.keys()) this.#checkSoon(id);
     while (!signal.aborted) {
-      if (this.#known.size === 0) await this.#wakeup.wait(signal);
-      const ids = [...this.#known.keys()];
-      const over = await inLanes(ids, (id) => this.#isOver(id));
+      await this.#wakeup.wait(signal);
+      const ids = [...this.#due].filter((id) => this.#known.has(id));
+      this.#due.clear();
+      const over = await inLanes(ids, (id) => this.#watchIfOver(id, awaited));
       const others = ids.filter((_, index) => !over[index]);
-      for (const id of others) this.#known.delete(id);
+      for (const id of others) {
+        this.#known.delete(id);
+        awaited.delete(id);
+      }
       if (others.length > 0) rescan();
-      await pause(runtime, POLL_MS, signal);
+      await pause(runtime, PAUSE_MS, signal);
     }
   }
 
-  async #isOver(id: string): Promise<boolean> {
-    const { store } = this.#deps;
-    const key = await store.get(overKey(id));
-    const over = key && (await endedBy(store, key));
-    if (isDeferred(over?.state)) this.#deps.deferredRuns.note(id);
-    return over !== undefined;
+  #checkSoon(id: string): void {
+    this.#due.add(id);
+    this.#wakeup.wake();
+  }
+
+  async #watchIfOver(id: string, awaited: AwaitedKeys): Promise<boolean> {
+    const { store, deferredRuns } = this.#deps;
+    const { entries, revision } = await store.range(keyRange(overKey(id)));
+    const over = entries[0] && (await endedBy(store, entries[0]));
+    if (!over) return false;
+    const keys = [overKey(id), ...(over.task ? [awaitedKeyOf(id)] : [])];
+    if (isDeferred(over.state)) {
+      deferredRuns.note(id);
+      // If the leader goes, this worker has to start the run.
+      if (await store.get(LEADER_KEY)) keys.push(LEADER_KEY);
+    }
+    awaited.set(id, keys, Math.min(revision, over.readRevision));
+    return true;
   }
 }

@@ -52,6 +52,7 @@ export const OTHER_LOOPS = {
     "space",
     "heartbeat",
   ],
+  "reads keys, and states within the bound of `readBounded`": ["damage scan"],
   "reads a single page at a time, and only on PostgreSQL": ["refused deposits"],
   "concerns the calls of agents, which have at most 1 MiB": [
     "callers",

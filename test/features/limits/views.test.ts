@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { noteEvents } from "../../support/events.ts";
+import { LossyStore } from "../../support/lossy-store.ts";
 import { createWorld } from "../../support/world.ts";
 import { byTenant, countingTask } from "./support.ts";
 
@@ -40,7 +41,7 @@ test("limits get: each key tells who has its permits and how many wait for them"
 test("limits list: the Beat's heartbeat is no damaged limit", async () => {
   await using world = createWorld();
   const { task } = countingTask(world.clock, { key: byTenant, running: 2 });
-  const app = await world.app([task]);
+  const app = await world.app([task], { decorate: (store) => new LossyStore(store) });
   app.createBeat().start();
   await world.until(async () => (await world.store.get("limit/~")) !== undefined);
   using damage = noteEvents("etask:record:malformed");

@@ -1,20 +1,23 @@
 /** Running tasks that no live worker has, and that no entry under `hand/` leads to. */
 import { expect, test } from "vitest";
-import { OrphanScan, rescueOrphans } from "../../../src/beat/orphaned-tasks.ts";
+import { RestoredStore } from "../../../src/app/restore/restored.ts";
+import { rescueOrphans } from "../../../src/beat/orphaned-tasks.ts";
 import { findStrandedTasks } from "../../../src/beat/stranded-tasks.ts";
 import { examineWork } from "../../../src/diagnosis/examine.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
 import { del, put } from "../../../src/store/part.ts";
-import { PassingStore } from "../../../src/store/passing-store.ts";
-import { type KeyRange, prefixRange } from "../../../src/store/range.ts";
-import type { RangeOptions } from "../../../src/store/store.ts";
+import { prefixRange } from "../../../src/store/range.ts";
+import type { Store } from "../../../src/store/store.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
 import { acceptanceKey } from "../../../src/task/keys/call-keys.ts";
-import { reclaimedKey } from "../../../src/task/keys/keyspace.ts";
+import { reclaimedKey, SCAN_KEY } from "../../../src/task/keys/keyspace.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
 import { editionOf } from "../../../src/task/records/current.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
+import { restorable } from "../../support/restorable.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";
+import { Traffic, TrafficStore } from "../../system/cost/traffic.ts";
 
 const entriesUnder = (world: World, prefix: string) =>
   world.storage.range(prefixRange(prefix), {}).entries.filter(({ key }) => !key.endsWith("~"));
@@ -116,28 +119,66 @@ test("orphans: a live worker keeps a task that it runs, and gets its list back",
   expect([held.calls.length, entriesUnder(world, "hand/")]).toEqual([1, []]);
 });
 
-test("orphans: a step of the scan reads a bounded part, and the next ones go on", async () => {
+/** Stores 600 ended tasks with large inputs, which a search meets before the orphans. */
+async function bury(world: World) {
+  const input = "x".repeat(10_000);
+  for (let n = 0; n < 600; n += 1) {
+    await write(world, `task/A${n}#spec`, { input });
+    await write(world, `task/A${n}#state`, { state: "succeeded", attempt: 1, at: 0 });
+  }
+}
+
+test("orphans: the scan keeps to its budget, and gets to them in the end", async () => {
+  await using world = createWorld();
+  const { stateOf } = await orphan(world);
+  await bury(world);
+  const traffic = new Traffic();
+  const decorate = (store: Store) => new TrafficStore(store, traffic);
+  (await world.app([], { decorate })).createBeat().start();
+  await world.clock.advance(600_000);
+  expect(traffic.read().bytes).toBeLessThan(60_000);
+  expect(await stateOf("a")).toMatchObject({ state: "running" });
+  await world.clock.advance(3_300_000);
+  expect(await stateOf("a")).toMatchObject({ state: "pending" });
+});
+
+test.each([
+  ["lost", "leads"],
+  ["unknown", "leads"],
+  ["unknown", "starts later"],
+] as const)("orphans: if history is %s, another Beat that %s hurries", async (verdict, when) => {
+  await using world = createWorld();
+  const { app, stateOf } = await orphan(world);
+  await bury(world);
+  const beat = app.createBeat();
+  if (when === "leads") beat.start();
+  const { decorate, mark, back } = restorable(world);
+  const producer = await world.app([], { decorate });
+  mark();
+  await back({ verdict });
+  await world.drive(producer.close());
+  beat.start();
+  await world.clock.advance(40_000);
+  expect(await stateOf("b")).toMatchObject({ state: "pending" });
+  expect(await world.store.get(SCAN_KEY)).toBeUndefined();
+});
+
+test("orphans: store restored lists them, except in a dry run", async () => {
   await using world = createWorld();
   await orphan(world);
-  const ended = encodeRecord({ state: "succeeded", attempt: 1, at: 0 });
-  for (let first = 0; first < 3_000; first += 30) {
-    const writes = Array.from({ length: 30 }, (_, n) => put(`task/A${first + n}#state`, ended));
-    await world.store.commit([{ guards: [], writes }]);
-  }
-  let keys = 0;
-  const counting = new (class extends PassingStore {
-    override async range(range: KeyRange, options?: RangeOptions) {
-      const page = await super.range(range, options);
-      keys += page.entries.length;
-      return page;
-    }
-  })(world.store);
-  const scan = new OrphanScan(counting);
-  for (let steps = 0; steps < 5; steps += 1) {
-    keys = 0;
-    await scan.step(world.clock.now(), new AbortController().signal);
-    expect(keys).toBeLessThan(2_600);
-  }
-  const { orphans } = await findStrandedTasks(world.store, world.clock.now());
-  expect(orphans.map(({ isListed }) => isListed)).toEqual([true, true]);
+  await bury(world);
+  expect(await new RestoredStore(world.store, world, true).relistOrphans()).toBe(0);
+  expect(await new RestoredStore(world.store, world).relistOrphans()).toBe(2);
+});
+
+test("the scan wakes a workflow that has missed the end of its child", async () => {
+  await using world = createWorld();
+  const child = defineTask({ name: "child", queue: "unserved", run: () => 1 });
+  const parent = defineTask({ name: "parent", run: (_: null, ctx) => ctx.run(child, undefined) });
+  const app = await world.app([parent, child]);
+  await world.drive(app.createWorker({ queues: ["default"], awake: 0 }).start());
+  const handle = await world.drive(parent.delay(null, { id: "p" }));
+  await world.clock.advance(120_000);
+  await write(world, "task/p/child#state", { state: "succeeded", attempt: 1, at: 0, result: 7 });
+  expect(await world.drive(handle.result())).toBe(7);
 });

@@ -48,7 +48,9 @@ test("cleanup: follows the sweeper, and does not read live tasks again", async (
   }
   await world.clock.advance("3m");
   expect(await keysWith(world.store, /brief/)).toEqual([]);
-  expect(range.mock.calls.filter(([{ start }]) => start.startsWith("task/live"))).toEqual([]);
+  // The scan for damage reads a few of their keys each minute.
+  const reads = range.mock.calls.filter(([, options]) => !options?.keysOnly);
+  expect(reads.filter(([{ start }]) => start.startsWith("task/live"))).toEqual([]);
   expect(await idsOf(app, "a")).toHaveLength(120);
 });
 

@@ -1,0 +1,146 @@
+/**
+ * Searches all tasks for damage that no index shows: running tasks that no worker lists
+ * (`orphaned-tasks.ts`), and workflows that have missed their wake-up
+ * (`broker/moves/forgotten.ts`). It reads keys and states, and the input of no healthy task.
+ *
+ * Usually the scan keeps to a small budget. But a process that finds the store's history lost or
+ * unproven writes `beat/scan`. Then whichever Beat leads makes one prompt pass, and deletes the key
+ * unless it was written again meanwhile.
+ */
+import { pause, runLoop } from "../base/async/loop.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { idPrefixAt } from "../base/time/ids.ts";
+import { wakeIfForgotten } from "../broker/moves/forgotten.ts";
+import { isUnlisted, relist } from "../broker/moves/relist.ts";
+import { firstChange, ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
+import { readBounded } from "../store/bounded-reads.ts";
+import { PageReader } from "../store/page-reader.ts";
+import { del, keyUnchanged } from "../store/part.ts";
+import { afterKey, type KeyRange, keyRange } from "../store/range.ts";
+import type { Entry, Store } from "../store/store.ts";
+import { parseTaskKey, SCAN_KEY, tasksRange } from "../task/keys/keyspace.ts";
+import { readOr } from "../task/read/task-reader.ts";
+import { decodeState } from "../task/records/decode.ts";
+import type { BeatDeps } from "./leadership.ts";
+import { searchRanges } from "./orphaned-tasks.ts";
+
+const STEP_MS = 60_000;
+const STEP_KEYS = 20;
+/** After a step that has read more, the next one comes as much later. */
+const STEP_BYTES = 2_000;
+/** The pause if a single step covers the whole store. */
+const SMALL_STORE_MS = 300_000;
+const PROMPT_KEYS = 500;
+const PROMPT_PAUSE_MS = 50;
+/** How often the request for a pass is read if watches may lose events. */
+const REQUEST_CHECK_MS = 60_000;
+const YEAR_MS = 365 * 86_400_000;
+
+/** One pass over all tasks. After an error of the store it continues where it was. */
+export class DamagePass {
+  /** The number of running tasks that it has handed to the rescue. */
+  orphans = 0;
+  readonly #store: Store;
+  readonly #clock: Clock;
+  readonly #reader: PageReader;
+  readonly #ranges: KeyRange[];
+
+  constructor(store: Store, clock: Clock, ranges: KeyRange[] = searchRanges(clock.now())) {
+    this.#store = store;
+    this.#clock = clock;
+    this.#reader = new PageReader(store);
+    this.#ranges = ranges;
+  }
+
+  get isDone(): boolean {
+    return this.#ranges.length === 0;
+  }
+
+  /** Checks the tasks of the next keys, and returns the bytes of the keys and states. */
+  async step(keys: number = PROMPT_KEYS): Promise<number> {
+    let bytes = 0;
+    for (let limit = keys; limit > 0 && this.#ranges[0]; ) {
+      const range = this.#ranges[0];
+      const { entries, more } = await this.#reader.range(range, { limit, keysOnly: true });
+      const unlisted: string[] = [];
+      const sizes = await readBounded(this.#store, entries, (entry, store) =>
+        this.#check(entry, store, unlisted),
+      );
+      // One after the other, because they may belong on the same list.
+      for (const id of unlisted) if (await relist(this.#store, id)) this.orphans += 1;
+      bytes += sizes.reduce((sum, size) => sum + size, 0);
+      limit -= entries.length;
+      const last = entries.at(-1);
+      if (more && last) this.#ranges[0] = { ...range, start: afterKey(last.key) };
+      else this.#ranges.shift();
+    }
+    return bytes;
+  }
+
+  async #check({ key, value }: Entry, store: Store, unlisted: string[]): Promise<number> {
+    const listed = key.length + value.byteLength;
+    const { id = "", part } = parseTaskKey(key) ?? {};
+    const entry = part === "state" ? await store.get(key) : undefined;
+    if (!entry) return listed;
+    const state = readOr(entry, decodeState);
+    if (state?.asleep) await wakeIfForgotten(store, id, state.asleep, this.#clock.now());
+    if (state?.state === "running" && (await isUnlisted(store, id, state, entry.modRevision))) {
+      unlisted.push(id);
+    }
+    return listed + entry.value.byteLength;
+  }
+}
+
+/** Scans until `signal` aborts. */
+export async function runDamageScan(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+  await Promise.all([
+    scanSlowly(beat, signal),
+    runLoop("damage scan", beat, signal, () => scanOnRequest(beat, signal)),
+  ]);
+}
+
+async function scanSlowly(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+  const { store, clock } = beat;
+  await pause(beat, STEP_MS, signal);
+  while (!signal.aborted) {
+    const pass = new DamagePass(store, clock, withoutFutureIds(clock.now()));
+    await runLoop("damage scan", beat, signal, async () => {
+      for (let isFirst = true; !pass.isDone && !signal.aborted; isFirst = false) {
+        const bytes = await pass.step(STEP_KEYS);
+        const leastMs = isFirst && pass.isDone ? SMALL_STORE_MS : STEP_MS;
+        await pause(beat, Math.max(leastMs, (STEP_MS * bytes) / STEP_BYTES), signal);
+      }
+    });
+  }
+}
+
+/** Leaves out the ids that will be generated, or a slow pass would never get past them. */
+function withoutFutureIds(now: number): KeyRange[] {
+  const [recent, older] = searchRanges(now);
+  const keyAt = (time: number) => tasksRange(idPrefixAt(time)).start;
+  return [{ ...recent, end: keyAt(now) }, { ...recent, start: keyAt(now + YEAR_MS) }, older];
+}
+
+async function scanOnRequest(beat: BeatDeps, signal: AbortSignal): Promise<void> {
+  const { store, clock } = beat;
+  const range = keyRange(SCAN_KEY);
+  const check = store.hasLosslessWatches ? {} : { limit: { clock, ms: REQUEST_CHECK_MS } };
+  while (!signal.aborted) {
+    const { entries, revision: after } = await store.range(range);
+    const wait = { after, signal, ...check };
+    if (entries[0]) await scanPromptly(beat, entries[0], signal);
+    else await untilKeys(store, [range], wait, firstChange).catch(ignoreLostHistory);
+  }
+}
+
+function scanPromptly(beat: BeatDeps, request: Entry, signal: AbortSignal): Promise<void> {
+  const pass = new DamagePass(beat.store, beat.clock);
+  return runLoop("damage scan", beat, signal, async () => {
+    while (!pass.isDone) {
+      await pass.step();
+      await beat.clock.sleep(PROMPT_PAUSE_MS, signal);
+    }
+    const guards = [keyUnchanged(SCAN_KEY, request.modRevision)];
+    await beat.store.commit([{ guards, writes: [del(SCAN_KEY)] }]);
+  });
+}

@@ -1,0 +1,92 @@
+/**
+ * The entries under `deadline/` whose check is pointless until a task changes, such as that of a
+ * debounced task in a paused queue. Such an entry is parked: it stays where it is, overdue, and the
+ * task is watched. Nothing is written, so the next leader of any version checks it again.
+ */
+import { pause } from "../base/async/loop.ts";
+import { Wakeup } from "../base/async/wakeup.ts";
+import { afterKey } from "../store/range.ts";
+import type { Entry, Revision } from "../store/store.ts";
+import { deadlineRange, parseDeadlineKey } from "../task/keys/keyspace.ts";
+import { AwaitedKeys } from "../task/read/awaited-keys.ts";
+import type { BeatDeps } from "./leadership.ts";
+
+/** A new leader checks all parked entries first. Those beyond this number are postponed instead. */
+const PARKED_MAX = 20_000;
+const LOST_EVENT_CHECK_MS = 5_000;
+/** The delay of a check after a change, which others tend to follow. */
+const SETTLE_MS = 1_000;
+/** An entry that is overdue when it is written is rarely older than this. */
+const RECENT_MS = 120_000;
+const RESCAN_KEYS = 8;
+
+/**
+ * Parks the entry that is being checked until one of `keys` changes after a revision. If this
+ * returns false, the caller postpones the entry.
+ */
+export type Park = (keys: readonly string[], after: Revision) => boolean;
+
+/** The entries that one leader has parked. */
+export class ParkedChecks implements AsyncDisposable {
+  readonly #beat: BeatDeps;
+  readonly #revisions = new Map<string, Revision>();
+  readonly #woken = new Set<string>();
+  readonly #wakeup = new Wakeup();
+  readonly #awaited: AwaitedKeys;
+  #rescanStart: string | undefined;
+
+  constructor(beat: BeatDeps) {
+    this.#beat = beat;
+    const wake = (key: string) => {
+      this.#awaited.delete(key);
+      this.#woken.add(key);
+      this.#wakeup.wake();
+    };
+    this.#awaited = new AwaitedKeys(beat.store, beat, wake, LOST_EVENT_CHECK_MS);
+  }
+
+  has({ key, modRevision }: Entry): boolean {
+    return this.#revisions.get(key) === modRevision;
+  }
+
+  /** See {@link Park}. */
+  park({ key, modRevision }: Entry, keys: readonly string[], after: Revision): boolean {
+    if (this.#revisions.size >= PARKED_MAX || this.#woken.has(key)) return false;
+    this.#revisions.set(key, modRevision);
+    this.#awaited.set(key, keys, after);
+    return true;
+  }
+
+  /** The time from which to scan the index again. Of older entries, each call reads a few keys. */
+  async rescanFrom(now: number): Promise<number> {
+    if (this.#revisions.size <= RESCAN_KEYS) return 0;
+    const { start, end } = deadlineRange(now - RECENT_MS);
+    const from = this.#rescanStart && this.#rescanStart < end ? this.#rescanStart : start;
+    const options = { limit: RESCAN_KEYS, keysOnly: true };
+    const { entries, more } = await this.#beat.store.range({ start: from, end }, options);
+    this.#rescanStart = more ? afterKey(entries.at(-1)?.key ?? from) : undefined;
+    const missed = entries.filter((entry) => !this.has(entry));
+    return Math.min(now - RECENT_MS, ...missed.map(({ key }) => parseDeadlineKey(key)?.at ?? now));
+  }
+
+  /** Passes on the keys of entries whose tasks have changed, until `check` has handled each. */
+  async run(
+    signal: AbortSignal,
+    check: (keys: readonly string[]) => Promise<readonly boolean[]>,
+  ): Promise<void> {
+    while (!signal.aborted) {
+      const keys = [...this.#woken];
+      const handled = await check(keys);
+      for (const key of keys.filter((_, index) => handled[index])) {
+        this.#woken.delete(key);
+        this.#revisions.delete(key);
+      }
+      if (this.#woken.size === 0) await this.#wakeup.wait(signal);
+      await pause(this.#beat, SETTLE_MS, signal);
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#awaited[Symbol.asyncDispose]();
+  }
+}

@@ -1,0 +1,178 @@
+/**
+ * Tells any number of waiters when a key that they have read changes, so that none of them polls.
+ *
+ * A waiter names keys that existed at a revision. The key of a task's state stands for its spec
+ * too, because a task may have no state. So one read without values shows whether anything has
+ * happened since: the keys are gone or newer. That read covers what a watch has not seen. If
+ * watches may lose events, all keys also take turns at it, one per period.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { type Runtime, runLoop } from "../../base/async/loop.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { TopicWatches } from "../../coordination/topic-watches.ts";
+import { afterKey, type KeyRange, prefixRange } from "../../store/range.ts";
+import type { Revision, Store } from "../../store/store.ts";
+import { parseTaskKey, taskKey } from "../keys/keyspace.ts";
+import { currentRevision } from "./current-revision.ts";
+
+const CHECK_MS = 1_000;
+
+interface Wait {
+  readonly waiter: string;
+  readonly key: string;
+  after: Revision;
+}
+
+/** The key by which to await a change or the removal of a task. */
+export function awaitedKeyOf(id: string): string {
+  return taskKey(id, "state");
+}
+
+/** The keys that the waiters of one loop await. */
+export class AwaitedKeys implements AsyncDisposable {
+  readonly #store: Store;
+  readonly #runtime: Runtime;
+  readonly #changed: (waiter: string) => void;
+  readonly #byWaiter = new Map<string, ReadonlyMap<string, Wait>>();
+  /** All waits, in the order of their next check. */
+  readonly #turns = new Set<Wait>();
+  /** The waits whose watch has not seen all revisions. */
+  readonly #unsure = new Set<Wait>();
+  readonly #watchesByFamily = new Map<string, TopicWatches<Wait>>();
+  readonly #wakeup = new Wakeup();
+  readonly #ending = new AbortController();
+  readonly #checking: Promise<void>;
+
+  /** `changed` may be called more often than keys change. */
+  constructor(
+    store: Store,
+    runtime: Runtime,
+    changed: (waiter: string) => void,
+    checkMs: number = CHECK_MS,
+  ) {
+    this.#store = store;
+    this.#runtime = runtime;
+    this.#changed = changed;
+    this.#checking = runLoop("awaited keys", runtime, this.#ending.signal, (signal) =>
+      this.#checkUntil(signal, checkMs),
+    );
+  }
+
+  /** Replaces the keys of a waiter, which has read all of them at `after` or later. */
+  set(waiter: string, keys: readonly string[], after: Revision): void {
+    if (this.#ending.signal.aborted) return;
+    const before = this.#byWaiter.get(waiter);
+    const waits = new Map<string, Wait>();
+    for (const key of new Set(keys)) {
+      const wait = before?.get(key) ?? this.#begin({ waiter, key, after });
+      // A stale read has missed what the watch has reported already.
+      if (after < wait.after) this.#doubt(wait);
+      wait.after = after;
+      waits.set(key, wait);
+    }
+    for (const [key, wait] of before ?? []) if (!waits.has(key)) this.#end(wait);
+    if (waits.size > 0) this.#byWaiter.set(waiter, waits);
+    else this.#byWaiter.delete(waiter);
+  }
+
+  delete(waiter: string): void {
+    this.set(waiter, [], 0);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#ending.abort();
+    const closing = [...this.#watchesByFamily.values()].map((watches) => watches.close());
+    await Promise.all([...closing, this.#checking]);
+  }
+
+  #begin(wait: Wait): Wait {
+    const watches = this.#watchesOf(wait.key);
+    watches.add(wait.key, wait);
+    const watch = watches.of(wait.key);
+    watch?.start(wait.after);
+    if (watch && watch.position > wait.after) this.#doubt(wait);
+    if (this.#turns.add(wait).size === 1) this.#wakeup.wake();
+    return wait;
+  }
+
+  #end(wait: Wait): void {
+    this.#watchesOf(wait.key).delete(wait.key, wait);
+    this.#turns.delete(wait);
+    this.#unsure.delete(wait);
+  }
+
+  #doubt(wait: Wait): void {
+    this.#unsure.add(wait);
+    this.#wakeup.wake();
+  }
+
+  #watchesOf(key: string): TopicWatches<Wait> {
+    const family = key.slice(0, key.indexOf("/") + 1);
+    const watches = this.#watchesByFamily.get(family) ?? this.#createWatches(family);
+    this.#watchesByFamily.set(family, watches);
+    return watches;
+  }
+
+  #createWatches(family: string): TopicWatches<Wait> {
+    return new TopicWatches<Wait>(this.#store, this.#runtime, {
+      name: "awaited keys",
+      range: prefixRange(family),
+      rangeOf,
+      hasHeartbeat: true,
+      background: true,
+      currentRevision: () => currentRevision(this.#store),
+      apply: (events, { topics }): undefined => {
+        for (const { key, modRevision } of events) {
+          for (const wait of topics.get(topicOf(key)) ?? []) {
+            if (modRevision <= wait.after) continue;
+            wait.after = modRevision;
+            this.#changed(wait.waiter);
+          }
+        }
+      },
+      skipped: (_revision, { topics }): undefined => {
+        for (const waits of topics.values()) for (const wait of waits) this.#doubt(wait);
+      },
+    });
+  }
+
+  async #checkUntil(signal: AbortSignal, checkMs: number): Promise<void> {
+    const { clock } = this.#runtime;
+    for (let checkAt = Number.POSITIVE_INFINITY; !signal.aborted; ) {
+      const [next] = this.#store.hasLosslessWatches ? [] : this.#turns;
+      const now = clock.monotonic();
+      if (!next) checkAt = Number.POSITIVE_INFINITY;
+      else if (now < checkAt) checkAt = Math.min(checkAt, now + checkMs);
+      else {
+        this.#turns.delete(next);
+        this.#turns.add(next);
+        this.#unsure.add(next);
+        checkAt = now + checkMs;
+      }
+      await inLanes([...this.#unsure], (wait) => this.#check(wait));
+      await this.#wakeup.waitFor(Math.max(0, checkAt - clock.monotonic()), clock, signal);
+    }
+  }
+
+  async #check(wait: Wait): Promise<void> {
+    if (this.#ending.signal.aborted || !this.#unsure.delete(wait)) return;
+    try {
+      const { entries } = await this.#store.range(rangeOf(wait.key), { keysOnly: true });
+      const isSame = entries.length > 0 && entries.every((each) => each.modRevision <= wait.after);
+      if (!isSame && this.#turns.has(wait)) this.#changed(wait.waiter);
+    } catch (error) {
+      if (this.#turns.has(wait)) this.#doubt(wait);
+      throw error;
+    }
+  }
+}
+
+function topicOf(key: string): string {
+  const task = parseTaskKey(key);
+  return task?.part === "spec" ? awaitedKeyOf(task.id) : key;
+}
+
+function rangeOf(key: string): KeyRange {
+  const task = parseTaskKey(key);
+  return { start: task ? taskKey(task.id, "spec") : key, end: afterKey(key) };
+}
