@@ -13,6 +13,7 @@
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import type { Clock } from "../../base/time/clock.ts";
+import { QUIET_MAX, QuietWatch } from "../../coordination/quiet-watch.ts";
 import type { Epoch } from "../../store/epochs.ts";
 import { PassingStore } from "../../store/passing-store.ts";
 import { keyRange, sizeOf } from "../../store/range.ts";
@@ -26,7 +27,6 @@ import type {
 } from "../../store/store.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
 import { KeptPages } from "./kept-pages.ts";
-import { QUIET_MAX, QuietWatch } from "./quiet-watch.ts";
 
 /** Least time between two watches, because each may receive a large commit before it ends. */
 const WATCH_EVERY_MS = 60_000;

@@ -1,6 +1,6 @@
 /** What a worker reads of its queues while nothing happens there. */
 import { expect, test } from "vitest";
-import type { KeyRange, RangeOptions } from "../../../src/store/store.ts";
+import type { KeyRange, RangeOptions, WatchOptions } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { LossyStore } from "../../support/lossy-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -14,6 +14,8 @@ interface Setup {
   readonly readMs?: number;
   readonly clock?: World["clock"];
 }
+
+type Sent = { name?: string; ms?: number; queue?: string; expiresIn?: "1h" };
 
 /** A worker of one slot, whose reads of waiting tasks are noted. */
 async function start(world: World, { isLossy, queues, readMs, clock = world.clock }: Setup = {}) {
@@ -36,7 +38,7 @@ async function start(world: World, { isLossy, queues, readMs, clock = world.cloc
       return this.isFrozen ? { ...page, entries: [] } : page;
     }
 
-    override async *watch(range: KeyRange, options) {
+    override async *watch(range: KeyRange, options: WatchOptions) {
       const openedAt = world.clock.monotonic();
       for await (const batch of super.watch(range, options)) {
         if (openedAt >= this.silentBefore && !this.isFrozen) yield batch;
@@ -48,15 +50,20 @@ async function start(world: World, { isLossy, queues, readMs, clock = world.cloc
     return world.clock.sleep(ms);
   };
   const job = defineTask({ name: "job", run });
-  let store: Noting;
-  const decorate = (below) => (store = new Noting(below));
-  const app = await world.app([job], { beat: false, decorate, clock });
-  await world.drive(app.createWorker({ queues, concurrency: 1, idle: false }).start());
+  const store = new Noting(world.storage.open());
+  const app = await world.app([job], { beat: false, store, clock });
+  await world.drive(
+    app.createWorker({ ...(queues && { queues }), concurrency: 1, idle: false }).start(),
+  );
   await world.clock.advance(1_000);
   return { seen, store };
 }
 
-async function enqueue(world: World, count: number, { name = "job", ms = 0, ...options } = {}) {
+async function enqueue(
+  world: World,
+  count: number,
+  { name = "job", ms = 0, ...options }: Sent = {},
+) {
   const app = await world.app([], { beat: false });
   const sent = Array.from({ length: count }, () => app.tasks.enqueue(name, ms, options));
   await world.drive(Promise.all(sent));
@@ -73,7 +80,7 @@ test("checks of a distant store do not keep a worker from taking", async () => {
   await enqueue(world, 150, { queue: "q7", ms: 1_000 });
   const { seen } = await start(world, { isLossy: true, queues: QUEUES, readMs: 30 });
   await world.until(() => seen.starts.length === 150);
-  const gaps = seen.starts.slice(1).map((at, index) => at - seen.starts[index]);
+  const gaps = seen.starts.slice(1).map((at, index) => at - (seen.starts[index] ?? 0));
   expect(Math.max(...gaps)).toBeLessThan(1_010);
   expect(seen.values).toHaveLength(150);
 });
@@ -149,7 +156,8 @@ test("a task that seemed to have expired starts when the clock is corrected", as
   await using world = createWorld();
   let aheadMs = 120 * MINUTE;
   const clock = new Proxy(world.clock, {
-    get: (real, name) => (name === "now" ? () => real.now() + aheadMs : real[name]?.bind(real)),
+    get: (real, name) =>
+      name === "now" ? () => real.now() + aheadMs : Reflect.get(real, name)?.bind(real),
   });
   const { seen } = await start(world, { clock });
   await enqueue(world, 1, { expiresIn: "1h" });

@@ -30,6 +30,7 @@ function defineTasks() {
     plain: defineTask({ name: "plain", run }),
     failing: defineTask({ name: "failing", run: (_: Job) => Promise.reject(new Error("No.")) }),
     limited: defineTask({ name: "limited", limit: [daily, { running: 1, key }], run }),
+    keyed: defineTask({ name: "keyed", limit: { starts: "1/1d", key }, run }),
     sleeping: defineTask({ name: "sleeping", run: (_: Job, ctx) => ctx.sleep("month", "30d") }),
     replaced: defineTask({
       name: "replaced",
@@ -58,11 +59,12 @@ export const THINGS = {
   ended: ({ tasks, jobs, work }) => tasks.plain.delayMany(jobs, { retention: "1d" }).then(work),
   failed: ({ tasks, jobs, work }) => tasks.failing.delayMany(jobs).then(work),
   limited: ({ tasks, jobs }) => tasks.limited.delayMany(jobs),
+  keyed: ({ tasks, jobs }) => tasks.keyed.delayMany([...jobs, ...jobs], { retention: "1d" }),
   sleeping: ({ tasks, jobs, work }) => tasks.sleeping.delayMany(jobs).then(work),
   async deferred({ app, tasks, jobs, work }) {
     await tasks.replaced.delayMany(jobs).then(work);
     await app.queues.pause("default");
-    await tasks.replaced.delayMany(jobs);
+    for (const job of jobs) await tasks.replaced.delay(job);
   },
   paused: ({ app, tasks, jobs }) =>
     app.queues.pause("default").then(() => tasks.plain.delayMany(jobs)),
@@ -102,7 +104,7 @@ export interface Situation {
 
 async function fill(world: World, { thing, count = 0, inputBytes = 10 }: Situation) {
   const tasks = defineTasks();
-  const app = await world.app(Object.values(tasks), { beat: false });
+  const app = await world.app(Object.values(tasks), { beat: true });
   const text = "x".repeat(inputBytes);
   const jobs = Array.from({ length: count }, (_, number) => ({ number, text }));
   const work = async () => {
@@ -136,7 +138,7 @@ export async function idleHour(situation: Situation) {
   return traffic.read();
 }
 
-if (import.meta.main) {
+if (process.argv[1] === import.meta.filename) {
   const options = { lossy: { type: "boolean" }, served: { type: "string" } } as const;
   const { values, positionals } = parseArgs({ options, allowPositionals: true });
   const [thing = "nothing", count = 0, inputBytes = 10] = positionals;

@@ -40,17 +40,14 @@ export class LineFollower implements TakingSource {
   revision: Revision = 0;
   readonly #deps: LineFollowerDeps;
   readonly #range: KeyRange;
-  #emptyAt: Revision | undefined;
   /** Ends the current read of all lines, with its watch and its check. */
   #following: AbortController | undefined;
   #isRetryDue = false;
 
-  /** If the queue had no lines at revision `emptyAt`, it watches from there without a read. */
-  constructor(deps: LineFollowerDeps, queue: string, emptyAt?: Revision) {
+  constructor(deps: LineFollowerDeps, queue: string) {
     this.queue = queue;
     this.#deps = deps;
     this.#range = linesRange(queue);
-    this.#emptyAt = emptyAt;
     this.window = new Lines({ ...deps, clock: deps.runtime.clock });
   }
 
@@ -99,14 +96,16 @@ export class LineFollower implements TakingSource {
   async #follow(): Promise<void> {
     const following = new AbortController();
     this.#following = following;
-    const first = await this.#firstPage();
+    const { store } = this.#deps;
+    const options = { limit: LINES_PAGE, count: !store.hasLosslessWatches };
+    const first = await store.range(this.#range, options);
     if (following.signal.aborted) return;
     this.window.restart(first.revision);
     // Events that arrive meanwhile do not wait for the end of this.
     const reading = this.#readAll(first, following.signal);
     reading.catch(() => following.abort());
     try {
-      if (this.#deps.store.hasLosslessWatches) await this.#watch(first.revision, following.signal);
+      if (store.hasLosslessWatches) await this.#watch(first.revision, following.signal);
       else await this.#watchChecked(first, following);
     } catch (error) {
       if (!(error instanceof HistoryLostError)) throw error;
@@ -115,14 +114,6 @@ export class LineFollower implements TakingSource {
       following.abort();
       await reading;
     }
-  }
-
-  async #firstPage(): Promise<RangePage> {
-    const { store } = this.#deps;
-    const revision = this.#emptyAt;
-    this.#emptyAt = undefined;
-    if (revision !== undefined) return { entries: [], more: false, revision };
-    return store.range(this.#range, { limit: LINES_PAGE, count: !store.hasLosslessWatches });
   }
 
   async #readAll(first: RangePage, signal: AbortSignal): Promise<void> {

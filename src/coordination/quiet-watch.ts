@@ -5,11 +5,11 @@
  * commit leaves a gap, and a dead watch does not reach the revision of a read. A commit in another
  * namespace of the same server looks the same, and also ends it.
  */
-import { createDeferred } from "../../base/async/deferred.ts";
-import { within } from "../../base/async/within.ts";
-import type { Clock } from "../../base/time/clock.ts";
-import { prefixRange } from "../../store/range.ts";
-import type { Revision, Store, WatchEvent } from "../../store/store.ts";
+import { createDeferred } from "../base/async/deferred.ts";
+import { within } from "../base/async/within.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { prefixRange } from "../store/range.ts";
+import type { Revision, Store, WatchEvent } from "../store/store.ts";
 
 /** The most that a quiet store writes between two rounds. More costs more to watch than to read. */
 export const QUIET_MAX = { revisions: 50, events: 500, bytes: 1_048_576 } as const;

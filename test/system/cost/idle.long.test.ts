@@ -1,0 +1,60 @@
+import { beforeAll, describe, expect, test } from "vitest";
+import { extent } from "../../support/extent.ts";
+import { idleHour, type Situation, THINGS } from "./idle-hour.ts";
+
+type Thing = Situation["thing"];
+type Hour = Awaited<ReturnType<typeof idleHour>>;
+
+/** More than a page of each periodic read. */
+const N = extent(40, 200);
+/** Indexes hold a copy of the first size, but not of the second. */
+const LARGE_BYTES = extent([3_000], [3_000, 20_000]);
+const TASKS = (Object.keys(THINGS) as Thing[]).filter(
+  (thing) => thing !== "nothing" && thing !== "queues",
+);
+/** The things that the checks for lost events read. */
+const CHECKED: Thing[] = ["limited", "deferred", "unknown"];
+
+function expectAtMost(factor: number, hour: Hour, base: Hour) {
+  const tables = `${hour.table}\ninstead of\n${base.table}`;
+  expect(hour.calls, tables).toBeLessThanOrEqual(factor * base.calls);
+  expect(hour.bytes, tables).toBeLessThanOrEqual(factor * base.bytes);
+  expect(hour.counted, tables).toBeLessThanOrEqual(factor * base.counted);
+}
+
+describe.each([
+  { isLossy: false, things: TASKS, calls: 9_000, bytes: 720_000 },
+  { isLossy: true, things: extent(CHECKED, TASKS), calls: 27_500, bytes: 2_700_000 },
+])("an idle hour, lossy: $isLossy", { timeout: 600_000 }, ({ isLossy, things, ...most }) => {
+  let empty: Hour;
+  beforeAll(async () => {
+    empty = await idleHour({ thing: "nothing", isLossy });
+  });
+
+  test("of an empty store keeps its bounds", () => {
+    expectAtMost(1, empty, { ...most, counted: 0, table: JSON.stringify(most) });
+  });
+
+  test.each(things)("grows neither with the number nor the size: %s", async (thing) => {
+    const few = await idleHour({ thing, isLossy, count: N });
+    const many = await idleHour({ thing, isLossy, count: 10 * N });
+    expectAtMost(1.2, many, few);
+    expectAtMost(2, many, empty);
+    for (const inputBytes of LARGE_BYTES) {
+      // The posts of alerts take real time, so they end in different rounds.
+      expectAtMost(1.01, await idleHour({ thing, isLossy, count: N, inputBytes }), few);
+    }
+  });
+
+  test("does not grow with the number of served queues", async () => {
+    const many = await idleHour({ thing: "nothing", isLossy, served: 20 });
+    expect(many.calls, many.table).toBeLessThanOrEqual(1.02 * empty.calls);
+  });
+
+  test("has no further calls for paused queues, but bytes for their alerts", async () => {
+    const few = await idleHour({ thing: "queues", isLossy, count: 3 });
+    const many = await idleHour({ thing: "queues", isLossy, count: 30, inputBytes: 3_000 });
+    expect(many.calls, many.table).toBeLessThanOrEqual(1.2 * few.calls);
+    expect((many.bytes - few.bytes) / 27, many.table).toBeLessThanOrEqual(160_000);
+  });
+});
