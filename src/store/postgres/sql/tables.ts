@@ -23,9 +23,12 @@ export const TABLES: readonly string[] = [
 /** The same, and the tables that this release adds. */
 export const ALL_TABLES: readonly string[] = [...TABLES, INDEXED_INBOX];
 
-/** Rows come and go all the time, so they are vacuumed by number, and at full speed. */
+/**
+ * Rows come and go all the time, so they are vacuumed by number, and at full speed. By default,
+ * an idle store would be analyzed every few minutes, which writes WAL.
+ */
 export const BUSY = `with (autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
-  autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off)`;
+  autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off, autovacuum_analyze_threshold = 1000)`;
 
 /** The tables of the schema `s`, a quoted name. They know nothing of tasks. */
 export function tablesSql(s: string): string {
@@ -57,11 +60,12 @@ create table ${s}.durable (revision bigint not null) ${BUSY};
 create index on ${s}.durable (revision);
 alter table ${s}.durable replica identity full;
 
+-- Renewals would have it analyzed every minute, and no plan needs its statistics.
 create table ${s}.leases (
   id bigint primary key,
   ttl interval not null,
   expires timestamptz not null
-) with (fillfactor = 50);
+) with (fillfactor = 50, autovacuum_analyze_threshold = 100000);
 
 -- What transactions of the application have left.
 create table ${s}.inbox (
