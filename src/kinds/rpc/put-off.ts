@@ -30,9 +30,9 @@ import { AgentAbsentError, AgentGoneError, NotAccepted } from "./rpc-errors.ts";
 /** How often a postponed task checks by itself if no Beat will release it. */
 const POLL_SOON_MS = 5_000;
 /** How often it checks if a Beat will release it, in case that release is missed. */
-const POLL_LATE_MS = 3_600_000;
-/** The same while its named agent is absent, which may last for weeks. */
-const POLL_ABSENT_MS = 86_400_000;
+const POLL_LATE_MS = 86_400_000;
+/** The same if it fails once its agent is absent, because no release tells it of that. */
+const POLL_PRESENCE_MS = 3_600_000;
 /** How often a task checks whether its agent is late. */
 const RESTART_MS = 30_000;
 /** How long an agent that does not publish its room is left alone. */
@@ -64,9 +64,8 @@ export async function untilPresent(call: CallOptions): Promise<Snooze> {
   const seen = known && !known.open ? known.revision : 0;
   // A node that has the labels but lacks the method releases no task. So a task that chooses by
   // labels checks by itself, at growing intervals, and fails once it finds only such nodes.
-  const mostMs = agent
-    ? POLL_ABSENT_MS
-    : POLL_SOON_MS * 2 ** Math.min(1 + (call.context.calls?.refused ?? 0), 9);
+  const backoffMs = POLL_SOON_MS * 2 ** (1 + (call.context.calls?.refused ?? 0));
+  const mostMs = agent ? POLL_LATE_MS : Math.min(backoffMs, POLL_LATE_MS);
   return { ...(await inLine(call, text, { agent, seen }, mostMs)), unbegun: true };
 }
 
@@ -150,10 +149,10 @@ function untilBack(call: CallOptions, agent: string): Promise<Snooze> {
 
 /** Postpones a task until an agent that it may call has room, or for at most `mostMs`. */
 async function inLine(
-  { directory, choice: wanted, context }: CallOptions,
+  { directory, choice: wanted, context, ifAbsent }: CallOptions,
   reason: string,
   wait: Omit<AgentWait, "choice">,
-  mostMs = POLL_LATE_MS,
+  mostMs = ifAbsent === "fail" ? POLL_PRESENCE_MS : POLL_LATE_MS,
 ): Promise<Snooze> {
   const leader = await readLeader(context.store);
   const isNamed = typeof wanted === "string";
