@@ -48,7 +48,7 @@ import { isNewerRecord } from "../task/records/record-members.ts";
 import { isFinal } from "../task/records/state.ts";
 import { overWrite } from "../task/steps/over.ts";
 import type { BeatDeps } from "./leadership.ts";
-import { type Park, ParkedChecks } from "./parked-checks.ts";
+import { looksParked, type Park, ParkedChecks } from "./parked-checks.ts";
 import { judgeReplaced } from "./replaced-claims.ts";
 import { runTimedIndex } from "./timed-index.ts";
 import { checkSignals } from "./unread-signals.ts";
@@ -60,6 +60,7 @@ export async function runDeadlines(beat: BeatDeps, signal: AbortSignal): Promise
     name: "deadlines",
     range: deadlineRange,
     timeOf: (key: string) => parseDeadlineKey(key)?.at,
+    priorityOf: ({ key }: Entry) => (looksParked(key, beat.clock.now()) ? 0 : 1),
     rescanFrom: (now: number) => parked.rescanFrom(now),
     handle: async (entries: readonly Entry[], now: number) => {
       const find = publishedOnce(beat.store);

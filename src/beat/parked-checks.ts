@@ -7,11 +7,13 @@ import { pause } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { afterKey } from "../store/range.ts";
 import type { Entry, Revision } from "../store/store.ts";
+import { parseClaimDeadlineKey } from "../task/keys/claim-keys.ts";
 import { deadlineRange, parseDeadlineKey } from "../task/keys/keyspace.ts";
+import { idOfSignalCheckKey } from "../task/keys/signal-keys.ts";
 import { AwaitedKeys } from "../task/read/awaited-keys.ts";
 import type { BeatDeps } from "./leadership.ts";
 
-/** A new leader checks all parked entries first. Those beyond this number are postponed instead. */
+/** A new leader checks all parked entries again. Those beyond this number are postponed instead. */
 const PARKED_MAX = 20_000;
 const LOST_EVENT_CHECK_MS = 5_000;
 /** The delay of a check after a change, which others tend to follow. */
@@ -25,6 +27,12 @@ const RESCAN_KEYS = 8;
  * returns false, the caller postpones the entry.
  */
 export type Park = (keys: readonly string[], after: Revision) => boolean;
+
+/** Whether an entry is an old check of a claim or of signals, which others need not wait for. */
+export function looksParked(key: string, now: number): boolean {
+  const isOld = (parseDeadlineKey(key)?.at ?? now) < now - RECENT_MS;
+  return isOld && (parseClaimDeadlineKey(key) ?? idOfSignalCheckKey(key)) !== undefined;
+}
 
 /** The entries that one leader has parked. */
 export class ParkedChecks implements AsyncDisposable {

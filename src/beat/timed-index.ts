@@ -86,7 +86,8 @@ class IndexProgress {
   note(time: number): void {
     this.from = Math.min(this.from, time);
     if (time >= this.wakeAt) return;
-    this.wakeAt = 0;
+    // Not at once, because most deadlines are deleted long before their time.
+    this.wakeAt = time - SCAN_MS;
     this.wakeup.wake();
   }
 }

@@ -74,9 +74,15 @@ export async function replacePart(
   };
 }
 
+/** A check that is overdue by this much was made, and its entry was parked. */
+const PARKED_AFTER_MS = 60_000;
+
 /** Calls in quick succession must not postpone the check, or the first refusal would never come. */
 function firstCheck(record: ClaimRecord | undefined, now: number): number {
-  return Math.min(record?.checkAt ?? Infinity, earlyCheck(now));
+  const { checkAt = Infinity } = record ?? {};
+  // The Beat would read all entries since that time again; see `beat/parked-checks.ts`.
+  const isParked = checkAt < now - PARKED_AFTER_MS;
+  return Math.min(isParked ? Infinity : checkAt, earlyCheck(now));
 }
 
 /**
