@@ -7,6 +7,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { onAbort } from "../../base/async/aborted.ts";
 import { pause, type Runtime, runLoop } from "../../base/async/loop.ts";
+import { within } from "../../base/async/within.ts";
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { ALL_QUEUES } from "../../task/keys/names.ts";
@@ -29,6 +30,8 @@ import type { Turns } from "./turns/turns.ts";
 const CLOCK_CHECK_MS = 30_000;
 /** Less than this is no correction of the clock, but a late timer or rounding. */
 const CLOCK_STEP_MS = 1_000;
+/** The longest that the shards of a new queue wait for its lines. */
+const LINES_WAIT_MS = 1_000;
 
 /** Context of {@link Followers}. */
 interface FollowersDeps {
@@ -160,7 +163,10 @@ export class Followers {
     await runLoop("all queues", runtime, this.#ends, find);
   }
 
-  /** Tasks that were skipped as expired may start after all if the clock is set back. */
+  /**
+   * If the clock is set back, tasks that were skipped as expired may start after all. If it is set
+   * forward, rate limits have room before the timers of their lines fire.
+   */
   async #followClock(signal: AbortSignal): Promise<void> {
     const { runtime } = this.#deps;
     const offset = () => runtime.clock.now() - runtime.clock.monotonic();
@@ -168,6 +174,9 @@ export class Followers {
       const before = offset();
       await pause(runtime, CLOCK_CHECK_MS, signal);
       if (offset() < before - CLOCK_STEP_MS) this.rescan("all");
+      else if (offset() > before + CLOCK_STEP_MS) {
+        for (const { window } of this.#lines.values()) window.resetTimers();
+      }
     }
   }
 
@@ -252,8 +261,12 @@ export class Followers {
     return { queue, shard, share, follower, stop: this.#start(follower, shard) };
   }
 
+  /** Also waits for the queue's lines, or lower priorities in its shards would fill all slots. */
   async #headIfEmpty(queue: string, shard: number): Promise<ShardHead | undefined> {
     const revision = await this.#gate.firstRead(queue);
+    const lines = this.#lines.get(queue);
+    const limit = { ms: LINES_WAIT_MS, clock: this.#deps.runtime.clock, signals: [this.#ends] };
+    if (lines) await within(lines.firstRead, limit);
     if (revision === undefined) return undefined;
     return { entries: [], horizon: shardRange(queue, shard).end, revision };
   }

@@ -95,6 +95,7 @@ export class Picker {
     let queues = open();
     const picked = new Map<string, Picked>();
     const most = pickedMax(this.#deps.store);
+    let hasSkipped = false;
     while (picked.size < most && (fit.places < fit.most || fit.gathers())) {
       const window = this.#nextOrClaimed(queues, shared);
       const head = window?.head;
@@ -119,6 +120,7 @@ export class Picker {
       if (!entry) continue;
       if (isOver) {
         window.pass(entry);
+        hasSkipped = true;
         continue;
       }
       const putBack = () => window.putBack(entry);
@@ -134,6 +136,8 @@ export class Picker {
       fit.add(entry);
       if (!isOpen(queue)) queues = open();
     }
+    // A window may be empty now, and no take may follow that would make the worker read on.
+    if (hasSkipped) for (const follower of followers) follower.refillSoon();
     return [...picked.values()];
   }
 

@@ -8,6 +8,7 @@
  */
 import { onAbort } from "../../../base/async/aborted.ts";
 import { Breather } from "../../../base/async/breather.ts";
+import { createDeferred } from "../../../base/async/deferred.ts";
 import type { Runtime } from "../../../base/async/loop.ts";
 import { publish } from "../../../base/events/events.ts";
 import type { KeyRange } from "../../../store/range.ts";
@@ -40,6 +41,8 @@ export class LineFollower implements TakingSource {
   revision: Revision = 0;
   readonly #deps: LineFollowerDeps;
   readonly #range: KeyRange;
+  readonly #firstHeads = createDeferred<void>();
+  readonly #permitsKnown = createDeferred<void>();
   /** Ends the current read of all lines, with its watch and its check. */
   #following: AbortController | undefined;
   #isRetryDue = false;
@@ -54,10 +57,17 @@ export class LineFollower implements TakingSource {
   /** Always false: there is something to take from while more of a line is read. */
   readonly refilling = false;
 
+  /** Resolves once tasks can be taken from the first lines, or there are none. */
+  get firstRead(): Promise<unknown> {
+    return Promise.all([this.#firstHeads.promise, this.#permitsKnown.promise]);
+  }
+
   /** Follows until `signal` aborts; throws what the store throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { permits, changed } = this.#deps;
+    if (permits.known) this.#permitsKnown.resolve();
     const unlisten = permits.listen((pool) => {
+      if (pool === undefined && permits.known) this.#permitsKnown.resolve();
       if (pool === undefined && this.window.missesTasks) this.rescan();
       if (this.window.room(pool) || pool === undefined) changed();
     });
@@ -129,9 +139,12 @@ export class LineFollower implements TakingSource {
         this.window.read(head);
       }
       if (signal.aborted) return;
-      if (heads.length > 0) changed();
+      if (heads.length === 0) continue;
+      this.#firstHeads.resolve();
+      changed();
     }
     this.window.allRead();
+    this.#firstHeads.resolve();
   }
 
   async #watch(after: Revision, signal: AbortSignal, check?: LineCheck): Promise<void> {

@@ -300,6 +300,12 @@ export class Lines implements TakingWindow {
     return [...this.#overBudget.values()].some((limit) => !this.#deps.permits.isOverBudget(limit));
   }
 
+  /** Checks all blocked lines again, which sets their timers by the current time. */
+  resetTimers(): void {
+    this.end();
+    if (this.room(undefined)) this.#deps.changed();
+  }
+
   /** Cancels all pending work. */
   end(): void {
     this.#aside.end();

@@ -107,6 +107,7 @@ export class HelpedShard implements TakingSource, TakingWindow {
 
   pass(entry: ReadyEntry): void {
     this.follower.window.pass(entry);
+    this.follower.skipped += 1;
   }
 
   claimAbove(level: string | undefined): boolean {

@@ -19,7 +19,7 @@ import type { FullMarks } from "./full-marks.ts";
 
 const STEADY_MS = 30;
 const FAILED_PAUSE_MS = 1_000;
-/** A shard with waiting tasks is read afresh more often than this. */
+/** By then the searches of the others have found the task, so they no longer need the mark. */
 const IDLE_SEEN_MS = 120_000;
 
 /** Dependencies of an {@link OwnMark}. */
@@ -53,7 +53,7 @@ export class OwnMark {
     return this.#deps.marks.isShared;
   }
 
-  /** Whether an idle task has waited in one of the worker's queues lately. */
+  /** Whether the worker has read an idle task in one of its queues lately. */
   get hasSeenIdleTask(): boolean {
     return this.#deps.clock.monotonic() - this.#idleSeenAt < IDLE_SEEN_MS;
   }
