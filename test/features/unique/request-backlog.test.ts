@@ -14,7 +14,7 @@ const debounced = (key: string) => ({ debounce: { key, wait: "1h" } }) as const;
 async function open() {
   const world = createWorld();
   const database = new Database(world.storage, { intake: 16, found: 4, large: 50 });
-  const hooks = { beforeRequest: (_parts: readonly Part[]) => {} };
+  const hooks = { commitMs: 500, beforeRequest: (_parts: readonly Part[]) => {} };
   const requests: StoreInbox["requests"] = {
     isUsed: true,
     isWaiting: async () => database.waiting().length > 0,
@@ -32,7 +32,7 @@ async function open() {
         writes.some(({ key }) => key.startsWith(REQUEST_PREFIX));
       if (!parts.some(consumes)) return this.below.commit(parts);
       hooks.beforeRequest(parts);
-      await world.clock.sleep(500);
+      await world.clock.sleep(hooks.commitMs);
       return this.below.commit(parts);
     }
   }
@@ -61,6 +61,7 @@ async function open() {
 test("calls go on while their key's backlog shrinks, in order, and leave other keys", async () => {
   await using shop = await open();
   const { world, sync } = shop;
+  shop.hooks.commitMs = 3_000;
   shop.backlog("other");
   shop.backlog("own");
   const began = world.clock.now();
