@@ -30,6 +30,8 @@ export function awaitedKeyOf(id: string): string {
 
 /** The keys that the waiters of one loop await. */
 export class AwaitedKeys implements AsyncDisposable {
+  /** The size of the changes that nobody awaited. Many keys share a watch of their whole family. */
+  unawaitedBytes = 0;
   readonly #store: Store;
   readonly #runtime: Runtime;
   readonly #changed: (waiter: string) => void;
@@ -122,8 +124,11 @@ export class AwaitedKeys implements AsyncDisposable {
       background: true,
       currentRevision: () => currentRevision(this.#store),
       apply: (events, { topics }): undefined => {
-        for (const { key, modRevision } of events) {
-          for (const wait of topics.get(topicOf(key)) ?? []) {
+        for (const event of events) {
+          const { key, modRevision } = event;
+          const waits = topics.get(topicOf(key));
+          if (!waits && event.type === "put") this.unawaitedBytes += event.entry.value.byteLength;
+          for (const wait of waits ?? []) {
             if (modRevision <= wait.after) continue;
             wait.after = modRevision;
             this.#changed(wait.waiter);

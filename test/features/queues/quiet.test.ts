@@ -1,5 +1,6 @@
 /** What a worker reads of its queues while nothing happens there. */
 import { expect, test } from "vitest";
+import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange, RangeOptions, WatchOptions } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { LossyStore } from "../../support/lossy-store.ts";
@@ -20,7 +21,7 @@ type Sent = { name?: string; ms?: number; queue?: string; expiresIn?: "1h" };
 /** A worker of one slot, whose reads of waiting tasks are noted. */
 async function start(world: World, { isLossy, queues, readMs, clock = world.clock }: Setup = {}) {
   const seen = { reads: 0, values: [] as string[], starts: [] as number[] };
-  class Noting extends LossyStore {
+  class Noting extends PassingStore {
     isFrozen = false;
     /** Watches that were opened before this time deliver nothing more. */
     silentBefore = Number.NEGATIVE_INFINITY;
@@ -50,13 +51,14 @@ async function start(world: World, { isLossy, queues, readMs, clock = world.cloc
     return world.clock.sleep(ms);
   };
   const job = defineTask({ name: "job", run });
-  const store = new Noting(world.storage.open());
+  const lossy = new LossyStore(world.storage.open());
+  const store = new Noting(lossy);
   const app = await world.app([job], { beat: false, store, clock });
   await world.drive(
     app.createWorker({ ...(queues && { queues }), concurrency: 1, idle: false }).start(),
   );
   await world.clock.advance(1_000);
-  return { seen, store };
+  return { seen, store, lossy };
 }
 
 async function enqueue(
@@ -87,10 +89,10 @@ test("checks of a distant store do not keep a worker from taking", async () => {
 
 test("a task whose event was lost starts after the next check", async () => {
   await using world = createWorld();
-  const { seen, store } = await start(world, { isLossy: true });
-  store.loses = () => true;
+  const { seen, lossy } = await start(world, { isLossy: true });
+  lossy.loses = () => true;
   await enqueue(world, 1);
-  store.loses = () => false;
+  lossy.loses = () => false;
   await enqueue(world, 40);
   await world.clock.advance(5_000);
   expect(seen.starts).toHaveLength(40);
@@ -101,8 +103,8 @@ test("a task whose event was lost starts after the next check", async () => {
 test("a lost event is found behind more than a page of unknown tasks", async () => {
   await using world = createWorld();
   await enqueue(world, 1_200, { name: "unknown" });
-  const { seen, store } = await start(world, { isLossy: true });
-  store.loses = () => true;
+  const { seen, lossy } = await start(world, { isLossy: true });
+  lossy.loses = () => true;
   await enqueue(world, 1);
   await world.clock.advance(3 * MINUTE);
   expect(seen.starts).toHaveLength(1);

@@ -4,6 +4,7 @@ import { PassingStore } from "../../../src/store/passing-store.ts";
 import type { KeyRange, RangeOptions, Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { createWorld } from "../../support/world.ts";
+import { Traffic, TrafficStore } from "./traffic.ts";
 
 const key = (id: string) => id;
 const run = (_: string) => {};
@@ -32,13 +33,15 @@ async function setup() {
       return page;
     }
   }
-  const decorate = (store: Store) => new NotingStore(store);
+  const traffic = new Traffic();
+  const decorate = (store: Store) => new TrafficStore(new NotingStore(store), traffic);
   const beatApp = await world.app([], { decorate });
   return {
     ...tasks,
     world,
     app,
     reads,
+    traffic,
     readsOf: (prefix: string) => reads.filter(({ start }) => start.startsWith(prefix)),
     createBeat: () => beatApp.createBeat(),
     [Symbol.asyncDispose]: () => world[Symbol.asyncDispose](),
@@ -93,4 +96,20 @@ test("replacing a task does not make the Beat read the parked entries of others"
     await s.world.clock.advance(100);
   }
   expect(s.readsOf("deadline/").reduce((sum, { entries }) => sum + entries, 0)).toBeLessThan(60);
+});
+
+test("many parked checks do not make the Beat receive the inputs of a busy store", async () => {
+  await using s = await setup();
+  s.createBeat().start();
+  for (let number = 0; number < 150; number += 1) {
+    await s.world.drive(s.debounced.delay(`k${number}`));
+  }
+  await s.world.clock.advance(200_000);
+  const inputs = Array.from({ length: 100 }, () => "x".repeat(20_000));
+  for (let minute = 0; minute < 3; minute += 1) {
+    s.traffic.clear();
+    await s.world.drive(s.plain.delayMany(inputs));
+    await s.world.clock.advance(60_000);
+  }
+  expect(s.traffic.read().bytes).toBeLessThan(500_000);
 });

@@ -9,6 +9,7 @@ import type { Store } from "../../../src/store/store.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { startReceiver } from "../../features/alerts/receiver.ts";
+import { createFleet } from "../../features/fleets/virtual-fleet.ts";
 import { LossyStore } from "../../support/lossy-store.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { Traffic, TrafficStore } from "./traffic.ts";
@@ -100,6 +101,8 @@ export interface Situation {
   readonly isLossy?: boolean;
   /** The number of queues that each worker serves. */
   readonly served?: number;
+  /** The number of nodes whose agent runs. */
+  readonly agents?: number;
 }
 
 async function fill(world: World, { thing, count = 0, inputBytes = 10 }: Situation) {
@@ -132,6 +135,10 @@ export async function idleHour(situation: Situation) {
     // Without idle tasks, no write depends on the load of the real host.
     await world.drive(app.createWorker({ queues: ["default", ...further], idle: false }).start());
   }
+  await using fleet = createFleet(world);
+  for (let number = 0; number < (situation.agents ?? 0); number += 1) {
+    await fleet.startAgent(`agent-${number}`, decorate(world.storage.open()));
+  }
   await world.clock.advance(WARM_UP_MS);
   traffic.clear();
   await world.clock.advance(60 * MINUTE);
@@ -139,7 +146,11 @@ export async function idleHour(situation: Situation) {
 }
 
 if (process.argv[1] === import.meta.filename) {
-  const options = { lossy: { type: "boolean" }, served: { type: "string" } } as const;
+  const options = {
+    lossy: { type: "boolean" },
+    served: { type: "string" },
+    agents: { type: "string" },
+  } as const;
   const { values, positionals } = parseArgs({ options, allowPositionals: true });
   const [thing = "nothing", count = 0, inputBytes = 10] = positionals;
   const { table, ...total } = await idleHour({
@@ -148,6 +159,7 @@ if (process.argv[1] === import.meta.filename) {
     inputBytes: Number(inputBytes),
     isLossy: values.lossy === true,
     served: Number(values.served ?? 1),
+    agents: Number(values.agents ?? 0),
   });
   console.log(table, "\n", total);
 }
