@@ -24,7 +24,7 @@ import type { Leadership } from "./leadership.ts";
 /** Interval of the heartbeats. */
 export const HEARTBEAT_MS = 10_000;
 
-/** The watched ranges. Those of single shards are listed again every few seconds anyway. */
+/** The watched ranges. Those of single shards have checks of their own. */
 export const HEARTBEAT_PREFIXES: readonly string[] = [
   PREFIX.task,
   PREFIX.worker,

@@ -40,6 +40,7 @@ describe.each([
     const many = await idleHour({ thing, isLossy, count: 10 * N });
     expectAtMost(1.2, many, few);
     expectAtMost(2, many, empty);
+    expect(many.calls, many.table).toBeLessThanOrEqual(1.1 * empty.calls);
     for (const inputBytes of LARGE_BYTES) {
       // The posts of alerts take real time, so they end in different rounds.
       expectAtMost(1.01, await idleHour({ thing, isLossy, count: N, inputBytes }), few);
@@ -49,6 +50,11 @@ describe.each([
   test("does not grow with the number of served queues", async () => {
     const many = await idleHour({ thing: "nothing", isLossy, served: 20 });
     expect(many.calls, many.table).toBeLessThanOrEqual(1.02 * empty.calls);
+  });
+
+  test("grows with each running agent by little more than its lease", async () => {
+    const { calls, table } = await idleHour({ thing: "nothing", isLossy, agents: 2 });
+    expect((calls - empty.calls - 3_600) / 2, table).toBeLessThan(isLossy ? 3_700 : 2_600);
   });
 
   test("has no further calls for paused queues, but bytes for their alerts", async () => {
