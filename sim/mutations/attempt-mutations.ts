@@ -64,6 +64,11 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
   return result?.applied ? result.revision : undefined;`,
         replace: "  return key ? 1 : undefined;",
       },
+      {
+        file: "src/beat/rescue-audit.ts",
+        find: "      if (await beat.store.get(workerKey(worker))) continue;\n",
+        replace: "",
+      },
     ],
     caughtBy: ["I4", "I2"],
     when: "No fault: a task runs while the Beat looks for lost tasks.",

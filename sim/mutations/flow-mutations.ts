@@ -255,7 +255,8 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
       cast: [beat("beat"), worker("worker"), worker("other", { queues: ["b"], from: 44_800 })],
       steps: [{ at: 500, act: flow(1, [all({ kind: "task", moves: ["hang"], queue: "b" })]) }],
       incidents: [
-        { at: 60_000, kind: "slow", actor: "beat", on: "read task/t1/0.0#state", ms: 1_000 },
+        // After the first step of the scan for damage, which reads the same key.
+        { at: 60_400, kind: "slow", actor: "beat", on: "read task/t1/0.0#state", ms: 1_000 },
       ],
       busyMs: 65_000,
     }),

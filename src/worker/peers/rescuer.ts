@@ -85,7 +85,7 @@ export class Rescuer {
     while (!signal.aborted) {
       const now = this.#deps.runtime.clock.monotonic();
       if (now >= auditAt) {
-        await this.#audit(signal);
+        await (auditAt === 0 ? this.#audit() : this.#auditIfChanged(signal));
         auditAt = now + AUDIT_MS * (1 + this.#deps.runtime.random.next());
       }
       for (const [worker, { at }] of this.#vanished) {
@@ -142,15 +142,19 @@ export class Rescuer {
     return Math.min(session.sinceOutageMs(), runtime.clock.monotonic() - this.#startedAt);
   }
 
-  /** Finds workers that have left entries but have no key. */
-  async #audit(signal: AbortSignal): Promise<void> {
-    const { store, roster } = this.#deps;
+  async #auditIfChanged(signal: AbortSignal): Promise<void> {
+    const { store } = this.#deps;
     if (!this.#hasVanished && this.#traces.every(({ isQuiet }) => isQuiet)) return;
     this.#hasVanished = false;
     const revision = store.hasLosslessWatches ? await currentRevision(store) : 0;
-    for await (const worker of workersWithTraces(store)) {
-      if (!roster.has(worker) && !this.#vanished.has(worker)) this.vanished(worker);
-    }
+    await this.#audit();
     for (const range of this.#traces) range.readAt(revision, signal);
+  }
+
+  /** Finds workers that have left entries but have no key. */
+  async #audit(): Promise<void> {
+    for await (const worker of workersWithTraces(this.#deps.store)) {
+      if (!this.#deps.roster.has(worker) && !this.#vanished.has(worker)) this.vanished(worker);
+    }
   }
 }

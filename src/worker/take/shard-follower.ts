@@ -3,7 +3,7 @@
  * head, then watches it from there (`ready-feed.ts`).
  *
  * If the store can lose events, the window is checked every 30 to 60 s while tasks wait in the
- * queue (`window-check.ts`). A watch that is behind is then opened again, and the window stays. If
+ * queue (`window-check.ts`). A watch that may be behind is opened again, and the window stays. If
  * the store is away, the surrounding loop restarts this one, and a failed `refill` is asked for
  * again.
  */
@@ -153,13 +153,17 @@ export class ShardFollower {
     if (head !== given) changed();
   }
 
-  /** Corrects the window, and returns whether the watch has reached every task that was found. */
+  /** Corrects the window, and returns whether the watch is known to be up to date. */
   async #isWatchLive(): Promise<boolean> {
     const { hasTasks, changed } = this.#deps;
     if (!(await hasTasks(this.queue))) return true;
-    const newest = (await this.#check?.next()) ?? 0;
+    const { newest = 0, unprovenAfter } = (await this.#check?.next()) ?? {};
     changed();
-    return newest <= this.revision;
+    if (newest > this.revision) return false;
+    if (unprovenAfter === undefined) return true;
+    // The last event of a quiet shard is soon compacted.
+    this.revision = Math.max(this.revision, unprovenAfter);
+    return false;
   }
 
   /** Returns whether the task is hidden. It enters the window later, unless it is gone by then. */

@@ -106,9 +106,11 @@ test("a lost event is found behind more than a page of unknown tasks", async () 
   const { seen, lossy } = await start(world, { isLossy: true });
   lossy.loses = () => true;
   await enqueue(world, 1);
-  await world.clock.advance(3 * MINUTE);
+  lossy.loses = () => false;
+  expect(seen.starts).toHaveLength(0);
+  await world.clock.advance(90_000);
   expect(seen.starts).toHaveLength(1);
-  expect(seen.values).toHaveLength(1_201);
+  expect(seen.values).toHaveLength(1_200);
 });
 
 test("a silent watch is replaced", async () => {

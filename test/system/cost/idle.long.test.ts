@@ -36,14 +36,16 @@ describe.each([
   });
 
   test.each(things)("grows neither with the number nor the size: %s", async (thing) => {
-    const few = await idleHour({ thing, isLossy, count: N });
-    const many = await idleHour({ thing, isLossy, count: 10 * N });
+    // Each of the eight shards has a page of its own.
+    const count = thing === "unknown" ? 400 : N;
+    const few = await idleHour({ thing, isLossy, count });
+    const many = await idleHour({ thing, isLossy, count: 10 * count });
     expectAtMost(1.2, many, few);
     expectAtMost(2, many, empty);
     expect(many.calls, many.table).toBeLessThanOrEqual(1.1 * empty.calls);
     for (const inputBytes of LARGE_BYTES) {
       // The posts of alerts take real time, so they end in different rounds.
-      expectAtMost(1.01, await idleHour({ thing, isLossy, count: N, inputBytes }), few);
+      expectAtMost(1.01, await idleHour({ thing, isLossy, count, inputBytes }), few);
     }
   });
 
