@@ -18,7 +18,11 @@ export const MAP_MUTATIONS: readonly Mutation[] = [
     when: "A workflow has started three tasks, and reads the store's state before that.",
     plan: definePlan({
       steps: [{ at: 500, act: flow(1, [all({ kind: "many", count: 3, moves: ["work"] })]) }],
-      incidents: [{ at: 0, kind: "stale", on: "read task/t1/0.0." }],
+      incidents: [
+        // The worker sees the tasks late, so their creation is the last change before the read.
+        { at: 500, kind: "watchLag", on: "/70/", ms: 200 },
+        { at: 0, kind: "stale", on: "read task/t1/0.0." },
+      ],
     }),
   },
   {
