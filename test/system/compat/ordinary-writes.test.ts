@@ -2,13 +2,14 @@ import { expect, test } from "vitest";
 import { snooze } from "../../../src/task/define/outcome.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { FinalError } from "../../../src/task/failure.ts";
+import { LossyStore } from "../../support/lossy-store.ts";
 import { createWorld } from "../../support/world.ts";
 
 /**
  * Every write for tasks that use neither steps nor limits, as the version before these made them.
- * `ordinary-writes.txt` was written by that version (commit 600ffcd); whoever changes it on purpose
- * runs this test with `-u`. It has since gained `firstAt`, `retryAt` and the `queue` of a due
- * entry, which that version ignores.
+ * The records of that version (commit 600ffcd) have since gained `firstAt`, `retryAt` and the
+ * `queue` of a due entry, which it ignores. Whoever changes `ordinary-writes.txt` on purpose runs
+ * this test with `-u`. Nothing in it happens at the same time, so no race decides the order.
  */
 /** The random id of a worker or Beat. */
 const PROCESS_ID = /\b[\da-f]{16}\b/g;
@@ -18,7 +19,7 @@ test("compat: tasks without steps write what they wrote before there were any", 
   const { clock } = world;
   const work = defineTask({
     name: "pack",
-    retry: { attempts: 2, delay: "1s", backoff: "constant" },
+    retry: { attempts: 2, delay: 1_300, backoff: "constant" },
     run: async (what: string, ctx) => {
       // Where it was thrown differs from version to version.
       if (what === "fail") throw Object.assign(new TypeError("no"), { stack: "" });
@@ -33,7 +34,7 @@ test("compat: tasks without steps write what they wrote before there were any", 
     },
   });
   // A worker of the same app would take new tasks as they are enqueued.
-  const host = await world.app([work]);
+  const host = await world.app([work], { decorate: (store) => new LossyStore(store) });
   await world.app([work]);
   const written: string[] = [];
   const over = new AbortController();
@@ -48,7 +49,6 @@ test("compat: tasks without steps write what they wrote before there were any", 
       }
     }
   })().catch(() => {});
-  await host.createWorker({ concurrency: 2 }).start();
   const inputs = ["succeed", "fail", "fail for good", "snooze", "report"];
   const handles = [
     ...(await Promise.all(inputs.map((input, n) => work.delay(input, { id: `t${n}` })))),
@@ -57,6 +57,8 @@ test("compat: tasks without steps write what they wrote before there were any", 
     await work.delay("cancelled", { id: "cancelled", in: "1h" }),
   ];
   await handles.at(-1)?.cancel({ reason: "not needed" });
+  await clock.advance(10);
+  await world.drive(host.createWorker({ concurrency: 2 }).start());
   for (const handle of handles) await world.drive(handle.settle());
   await world.clock.advance(5_000);
   over.abort();
