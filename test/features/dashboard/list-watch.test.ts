@@ -13,6 +13,10 @@ import { createVirtualClock } from "../../../src/testing/index.ts";
 class ForgetfulStore extends PassingStore {
   watches = 0;
 
+  override get hasLosslessWatches() {
+    return false;
+  }
+
   override async *watch(...[range, options]: Parameters<Store["watch"]>) {
     const isDead = range.start === "task/" && ++this.watches === 1;
     for await (const batch of super.watch(range, options)) if (!isDead) yield batch;
