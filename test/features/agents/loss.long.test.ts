@@ -43,7 +43,9 @@ async function untilLeaving(store: Store): Promise<void> {
   }
 }
 
-describe.each(scenarioStores.filter(({ name }) => name !== "etcd 3.4"))("$name:", ({ open }) => {
+const stores = scenarioStores.filter(({ name }) => name !== "etcd 3.4");
+
+describe.each(extent(stores.slice(-1), stores))("$name:", ({ open }) => {
   const setup = async () => openBundle(await open(), [hold, wait, holdTwice]);
 
   test("a call at an agent that is killed fails with AGENT_GONE as soon as its lease is over", async () => {

@@ -7,16 +7,18 @@ import { expect, onTestFinished, test } from "vitest";
 import { OPERATIONS } from "../../../src/app/operations/table.ts";
 import { LOOPS } from "../../../src/beat/leader.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { extent } from "../../support/extent.ts";
 import { OTHER_LOOPS, OTHER_OPERATIONS } from "./bulk-coverage.ts";
 
-const COUNT = 100;
+/** Their inputs fit neither the heap nor the buffers. */
+const COUNT = extent(50, 100);
 const HEAP_MIB = 256;
 /** The program notices each rise by 96 MiB, so buffers never needed more than 256 MiB either. */
 const BUFFERS_MIB = 160;
 const TIMEOUT_MS = 900_000;
 
 test(
-  "large: every bulk operation and loop handles 100 tasks of 8 MiB with a heap of 256 MiB",
+  `large: every bulk operation and loop handles ${COUNT} tasks of 8 MiB with a heap of 256 MiB`,
   async () => {
     const directory = await mkdtemp(join(tmpdir(), "etask-bulk-"));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));

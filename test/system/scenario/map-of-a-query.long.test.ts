@@ -2,6 +2,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
+import { extent } from "../../support/extent.ts";
 import { scenarioStores } from "./stores.ts";
 import { rows, tasks } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
@@ -10,7 +11,7 @@ const COUNT = 10_000;
 /** For a hang. It takes 20 s alone, and six times as long beside tests that only compute. */
 const TIMEOUT_MS = 400_000;
 
-test.each(scenarioStores)(
+test.each(extent(scenarioStores.slice(-1), scenarioStores))(
   "$name: a map of a query has a task for each row, although its worker is killed twice",
   { timeout: TIMEOUT_MS },
   async ({ open }) => {
