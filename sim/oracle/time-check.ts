@@ -42,6 +42,7 @@ export class TimeCheck {
       // that agent.
       if (this.#ledger.moved.has(id) || waited.asleep || waited.calls) continue;
       if (beginsUndo(before, next)) continue;
+      if ([...this.#ledger.retries].some((retry) => id.startsWith(`${retry.id}/`))) continue;
       const early = dueAt - at - beatMs;
       if (early > ROUNDING_MS) {
         const what = `it was made ready ${Math.round(early)} ms before its time`;

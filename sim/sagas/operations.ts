@@ -99,7 +99,7 @@ async function execute(id: string, operation: Operation, doer: Doer, enqueue: En
       const from = await stepOf(app, id, operation.from);
       const rerun = await stepOf(app, id, operation.rerun);
       const steps = { ...(from && { from }), ...(rerun && { rerun: [rerun] }) };
-      return tasks.retry(id, { ...changeOf(operation), ...steps });
+      return ledger.retrying(id, tasks.retry(id, { ...changeOf(operation), ...steps }));
     }
     case "retry below": {
       const { items } = await tasks.failed();

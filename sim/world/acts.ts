@@ -230,7 +230,7 @@ async function performs(act: Act, doer: Doer): Promise<void> {
       ledger.moved.add(act.id);
       return void (await app.broker.update(act.id, act.change));
     case "retry":
-      return void (await app.broker.retry(act.id));
+      return void (await ledger.retrying(act.id, app.broker.retry(act.id)));
     case "signal":
       return void (await app.broker.signal(act.id, SIGNAL, 1, act.options));
     case "retry many":

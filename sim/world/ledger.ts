@@ -1,5 +1,6 @@
 /** What the processes themselves know: their requests, the answers, and their handler calls. */
 import type { Revision } from "../../src/store/store.ts";
+import { StoreError } from "../../src/store/store-errors.ts";
 import type { Link } from "../restores/link.ts";
 import { Diary } from "../sagas/diary.ts";
 import type { Input } from "./handlers.ts";
@@ -73,6 +74,8 @@ export class Ledger {
   readonly purged = new Set<string>();
   /** Tasks that a client asked to move. */
   readonly moved = new Set<string>();
+  /** The manual retries that are under way, or whose commits may still arrive. */
+  readonly retries = new Set<{ readonly id: string }>();
   /** The handler calls of each task, in order. */
   readonly runsOf = new Map<string, Run[]>();
 
@@ -92,6 +95,15 @@ export class Ledger {
   onOtherwise: (key: string, what: string) => void = () => {};
   /** Called for each handler call. */
   onRun: (run: Run) => void = () => {};
+
+  /** Records a manual retry, which may end the backoffs of the task's steps. */
+  async retrying<T>(id: string, call: Promise<T>): Promise<T> {
+    const retry = { id };
+    this.retries.add(retry);
+    const answer = await call.catch((error: unknown) => error);
+    if (!(answer instanceof StoreError)) this.retries.delete(retry);
+    return call;
+  }
 
   /**
    * Records what a handler with steps requests and is told; `key` is common to all its attempts.
