@@ -5,6 +5,9 @@
  * age, each deploy would serve the same ones first. So keys with several waiting tasks draw lots
  * for their first turn. A key with a single task cannot be served twice, and keeps its place by
  * age. Each worker puts all lots either before or behind those, so neither kind always waits.
+ *
+ * Two workers may take from a line before either sees the other's take. The line then skips its
+ * next turn, so that such leads do not add up.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { poolOf } from "../../../task/keys/limit-keys.ts";
@@ -16,6 +19,10 @@ interface Turn {
   after: string;
   /** The position of the first one, if it was drawn. */
   lot?: string;
+  /** The number of the last one among all turns, and its monotonic time. */
+  last?: { readonly number: number; readonly at: number };
+  /** It has had two in this round. */
+  isAhead?: boolean;
   served: number;
   lines: number;
 }
@@ -34,6 +41,8 @@ export interface LineName {
 const TURNS_MIN = 1_000_000_000_000_000;
 /** A task that is this much older than the worker's view of the lines is part of a backlog. */
 const BACKLOG_MS = 10_000;
+/** Takes within this time may have been chosen without knowledge of each other. */
+const AT_ONCE_MS = 1_000;
 
 /** The turns of one queue's lines, as one worker has seen them. */
 export class LineTurns {
@@ -90,9 +99,30 @@ export class LineTurns {
     return () => {
       // Of several refused takes, the first one counts.
       if (turn.after < after || (turn.after === after && turn.served < served)) return;
+      delete turn.last;
+      turn.isAhead = false;
       turn.after = after;
       turn.served = served;
     };
+  }
+
+  /** Like {@link had}, for another worker's take while `others` lines could start a task. */
+  hadElsewhere(line: LineName, limits: readonly LimitRecord[], others: number): void {
+    const { last } = line.turn;
+    this.had(line, limits);
+    if (!last || last === line.turn.last) return;
+    const isSameRound = this.#turnsHad - last.number - 1 < others / 2;
+    const isAtOnce = this.#runtime.clock.monotonic() - last.at < AT_ONCE_MS;
+    if (isSameRound && isAtOnce) line.turn.isAhead = true;
+  }
+
+  /** Ends the turn of a line that has had it in advance. Returns whether it did. */
+  skips(line: LineName): boolean {
+    if (!line.turn.isAhead) return false;
+    line.turn.isAhead = false;
+    this.had(line);
+    delete line.turn.last;
+    return true;
   }
 
   /** Notes that a task with these limits has started from the line; without them, its turn ends. */
@@ -102,6 +132,7 @@ export class LineTurns {
     if (fair && turn.served < this.#numberOf(fair).count) return;
     turn.served = 0;
     this.#turnsHad += 1;
+    turn.last = { number: this.#turnsHad, at: this.#runtime.clock.monotonic() };
     const ms = this.#runtime.clock.now();
     if (this.#time.ms !== ms) this.#time = { ms, text: sequenceFloor(ms) };
     turn.after = `${this.#time.text}${TURNS_MIN + this.#turnsHad}`;

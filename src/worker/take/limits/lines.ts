@@ -274,7 +274,8 @@ export class Lines implements TakingWindow {
       if (!known || !gone) return;
       // Another worker has taken it.
       this.#choice.takenByOther(known, event.modRevision);
-      this.#turns.had(known, limitsOf(gone));
+      const hasPeer = this.#deps.turns.hasPeerFor(gone);
+      this.#turns.hadElsewhere(known, limitsOf(gone), hasPeer ? this.#open.size - 1 : 0);
       this.#file(known);
       return;
     }
@@ -324,7 +325,7 @@ export class Lines implements TakingWindow {
       if (!line) return undefined;
       const { head } = line.feed.window;
       const order = this.#orderOf(line);
-      if (!head || order !== line.at?.order) this.#file(line);
+      if (!head || order !== line.at?.order || this.#turns.skips(line)) this.#file(line);
       else if (isTooLate(head, this.#deps.clock.now())) {
         line.feed.window.takeHead();
         this.#file(line);
