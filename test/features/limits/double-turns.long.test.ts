@@ -36,7 +36,7 @@ test.each([1, 2, 3])(
       starts[customer] = (starts[customer] ?? 0) + 1;
       return Math.max(...starts) - Math.min(...starts);
     });
-    // One within a round, one until it is skipped, and one that a starting worker has not seen.
+    // Rounds overlap at their ends, and a double turn counts until the next one is skipped.
     expect(Math.max(...spreads)).toBeLessThanOrEqual(3);
   },
 );

@@ -57,6 +57,8 @@ const OPEN_MIN = 1_000;
 const COMING_MAX = 64;
 /** Most lines checked in one turn of the event loop. */
 const READS_MAX = 256;
+/** Most lines whose turns are remembered before they are read. */
+const SERVED_UNREAD_MAX = 20_000;
 /** Most pools whose skipped tasks are remembered. */
 const OVER_BUDGET_MAX = 20_000;
 
@@ -96,6 +98,8 @@ export class Lines implements TakingWindow {
   readonly #overBudget = new Map<string, LimitRecord>();
   /** Lines from before {@link restart} that are yet to be read again, with their events since. */
   readonly #outdated = new Map<Line, WatchEvent[]>();
+  /** Lines from which a task was taken before they were read. */
+  readonly #servedUnread = new Set<string>();
   /** Refuses reads that are older than an event, because they would hide its task for good. */
   #store: MonotonicStore;
   #next: Next | "none" | undefined;
@@ -233,6 +237,7 @@ export class Lines implements TakingWindow {
   /** Notes that every line that existed at {@link restart} was read. */
   allRead(): void {
     this.#isReading = false;
+    this.#servedUnread.clear();
     if (this.#outdated.size === 0) return;
     for (const line of this.#outdated.keys()) this.#renew(line, { entries: [], isWhole: true });
     this.#deps.changed();
@@ -255,6 +260,7 @@ export class Lines implements TakingWindow {
       return;
     }
     if (head) this.#turns.found(line, head.position.sequence, read.entries.length);
+    if (this.#servedUnread.delete(line.key)) this.#turns.had(line, head && limitsOf(head));
     // A line that got a new task meanwhile is known already, and read by its feed.
     if (!known) fill(line.feed, read, head);
     this.#file(line);
@@ -267,16 +273,7 @@ export class Lines implements TakingWindow {
     const known = this.#lines.get(start);
     if (known) this.#outdated.get(known)?.push(event);
     if (event.type === "delete") {
-      const gone = known?.feed.window.remove(event.key, event.modRevision);
-      this.#deps.permits.deleted(event.key, gone);
-      const far = this.#far.get(start);
-      if (far) this.#turns.had(far);
-      if (!known || !gone) return;
-      // Another worker has taken it.
-      this.#choice.takenByOther(known, event.modRevision);
-      const hasPeer = this.#deps.turns.hasPeerFor(gone);
-      this.#turns.hadElsewhere(known, limitsOf(gone), hasPeer ? this.#open.size - 1 : 0);
-      this.#file(known);
+      this.#applyDeletion(event, start);
       return;
     }
     if (this.#isFar(event.key)) return;
@@ -311,6 +308,29 @@ export class Lines implements TakingWindow {
   end(): void {
     this.#aside.end();
     this.#far.end();
+  }
+
+  /** A deletion that is not this worker's take counts as a turn, even if its task was not known. */
+  #applyDeletion({ key, modRevision }: WatchEvent, start: string): void {
+    const line = this.#lines.get(start);
+    const gone = line?.feed.window.remove(key, modRevision);
+    this.#deps.permits.deleted(key, gone);
+    if (!line) {
+      const far = this.#far.get(start);
+      if (far) this.#turns.had(far);
+      else if (this.#isReading && this.#servedUnread.size < SERVED_UNREAD_MAX) {
+        this.#servedUnread.add(start);
+      }
+      return;
+    }
+    const { head, horizon } = line.feed.window;
+    const task = gone ?? (key >= horizon ? head : undefined);
+    if (!task) return;
+    if (gone) this.#choice.takenByOther(line, modRevision);
+    const hasPeer = this.#deps.turns.hasPeerFor(task);
+    if (!gone && !hasPeer) return;
+    this.#turns.hadElsewhere(line, limitsOf(task), hasPeer ? this.#open.size - 1 : 0);
+    this.#file(line);
   }
 
   #find(): Next | undefined {
