@@ -96,6 +96,10 @@ export class Roster implements FollowerSink {
     for (const [worker, { record }] of before) {
       if (!this.#workers.has(worker)) this.#events.vanished(worker, record);
     }
+    // A worker announces its retries only every few seconds, and may just have done so.
+    for (const [worker, { record }] of this.#workers) {
+      if (record.handoffs && worker !== this.#self) this.#events.retryLeft?.(worker);
+    }
     this.#events.changed();
   }
 
