@@ -6,7 +6,6 @@ import { createApp, defineTask } from "../../../src/index.ts";
 import { jsonLines, makePlace } from "../../features/cli/command.ts";
 import { SETUPS } from "../../stores/postgres/setups.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
-import { extent } from "../../support/extent.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { openFolder, Program } from "../../support/program.ts";
 import { textOf } from "../tidy/files.ts";
@@ -106,16 +105,12 @@ test.each(SETUPS.filter(({ isPooled }) => isPooled))(
   },
 );
 
-// Otherwise the example runs on the embedded store and on etcd.
-test.runIf(extent(false, true))(
-  "fleet: it does the same on PostgreSQL, and leaves no task there",
-  async () => {
-    const store = newStoreIn(server().url);
-    await using run = startOn(store, "--import", "tsx", "examples/fleet/run.ts");
-    await expectFleet(run);
-    await expectUsedAndEmpty(store, 500);
-  },
-);
+test("fleet: it does the same on PostgreSQL, and leaves no task there", async () => {
+  const store = newStoreIn(server().url);
+  await using run = startOn(store, "--import", "tsx", "examples/fleet/run.ts");
+  await expectFleet(run);
+  await expectUsedAndEmpty(store, 500);
+});
 
 test("workflow: the order goes on although its workers are killed, on PostgreSQL too", async () => {
   const store = newStoreIn(server().url);
