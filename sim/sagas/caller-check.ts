@@ -78,6 +78,7 @@ export class CallerCheck {
       events.every(({ type, key }) => type === "delete" && key.startsWith(`mail/${id}#`));
     if (keys.length === 0 || discards || this.#removing.has(id) || this.#finishers.has(call))
       return;
+    if (operation.kind === "retry" && endsBackoffBelow(id, events)) return;
     const first = this.#firsts.get(call);
     const key = keys.find((each) => each === `removing/${id}`) ?? (keys[0] as string);
     if (!first) this.#firsts.set(call, { revision, key });
@@ -88,6 +89,14 @@ export class CallerCheck {
       find(`changes ${key} after its commit at ${first.revision}`);
     }
   }
+}
+
+/** Whether a commit makes a step ready that waited for its retry. */
+function endsBackoffBelow(id: string, events: Turn["events"]): boolean {
+  const has = (type: string, prefix: string) =>
+    events.some((event) => event.type === type && event.key.startsWith(prefix));
+  const isBelow = has("put", `task/${id}/`) && !has("put", `task/${id}#`);
+  return isBelow && has("delete", "retry/") && has("put", "ready/");
 }
 
 /** Whether a key records an operation on the task itself. */
