@@ -28,6 +28,14 @@ const OLDER_RETRY: readonly Edit[] = [
   },
 ];
 
+const RETRIED_AT_ONCE = definePlan({
+  steps: [
+    { at: 500, act: flow(1, [all({ kind: "task", moves: ["ignore the signal"] })]) },
+    CANCEL,
+    { at: 2_100, act: { kind: "retry", id: "t1" } },
+  ],
+});
+
 /** Bugs in the handling of steps whose task has ended. */
 export const OVER_MUTATIONS: readonly Mutation[] = [
   {
@@ -81,13 +89,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["I15"],
     when: "A workflow whose task ignores its signal is cancelled and retried at once.",
-    plan: definePlan({
-      steps: [
-        { at: 500, act: flow(1, [all({ kind: "task", moves: ["ignore the signal"] })]) },
-        CANCEL,
-        { at: 2_100, act: { kind: "retry", id: "t1" } },
-      ],
-    }),
+    plan: RETRIED_AT_ONCE,
   },
   {
     name: "a wait without a watch",
@@ -102,13 +104,7 @@ export const OVER_MUTATIONS: readonly Mutation[] = [
     ],
     caughtBy: ["I15"],
     when: "A workflow whose task ignores its signal is cancelled and retried at once.",
-    plan: definePlan({
-      steps: [
-        { at: 500, act: flow(1, [all({ kind: "task", moves: ["ignore the signal"] })]) },
-        CANCEL,
-        { at: 2_100, act: { kind: "retry", id: "t1" } },
-      ],
-    }),
+    plan: RETRIED_AT_ONCE,
   },
   {
     name: "an end that passes",
