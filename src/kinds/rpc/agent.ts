@@ -32,9 +32,11 @@ import type { Duration } from "../../base/time/duration.ts";
 import { Standstill } from "../../base/time/standstill.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 import { VERSION } from "../../base/version.ts";
+import { untilAnswered } from "../../coordination/until-answered.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
 import { isOpenStore, openStore } from "../../store/open-store.ts";
 import type { Store } from "../../store/store.ts";
+import { isUnavailable } from "../../store/store-errors.ts";
 import { confirmCaller } from "../../task/nodes/callers.ts";
 import { enrolNode, followDrain, isDrained } from "../../task/nodes/nodes.ts";
 import { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
@@ -169,7 +171,7 @@ export class Agent implements AsyncDisposable {
     try {
       this.#server = await listen({ ...handlersOf(dispatcher), renewed }, options, stop);
       await this.#layout.open();
-      await this.#register(newIncarnation(options.random));
+      await this.#registerFirst();
     } catch (error) {
       await this.stop().catch(() => {});
       throw error;
@@ -267,9 +269,29 @@ export class Agent implements AsyncDisposable {
           throw error;
         }),
       );
-      const { session } = this.#presence as AgentPresence;
-      this.#strays.noteReturn(this.#dispatcher.begun, session.createRevision);
+      this.#noteReturn();
     }
+  }
+
+  /**
+   * Calls can arrive although the store's answer to the registration is lost. Giving up would abort
+   * their methods and lose their results, so the agent then waits for the store.
+   */
+  async #registerFirst(): Promise<void> {
+    const incarnation = newIncarnation(this.#options.random);
+    let hasServed = false;
+    const mustGoOn = (error: unknown) => {
+      hasServed ||= !this.#dispatcher.isIdle || !this.#book.isSettled;
+      return hasServed && isUnavailable(error);
+    };
+    const register = () => this.#register(incarnation);
+    await untilAnswered(register, this.#options, this.#stop.signal, mustGoOn);
+    if (hasServed) this.#noteReturn();
+  }
+
+  #noteReturn(): void {
+    const { session } = this.#presence as AgentPresence;
+    this.#strays.noteReturn(this.#dispatcher.begun, session.createRevision);
   }
 
   async #register(incarnation: string): Promise<void> {
@@ -366,8 +388,8 @@ export class Agent implements AsyncDisposable {
     await this.#lives;
     const until = clock.monotonic() + drainMs;
     if (this.running > 0) {
-      const left = (this.#presence as AgentPresence).report({ leaving: true }).catch(() => {});
-      await within(left, { ms: LEAVE_MS, clock });
+      const left = this.#presence?.report({ leaving: true }).catch(() => {});
+      if (left) await within(left, { ms: LEAVE_MS, clock });
       await within(this.#dispatcher.idle(), { ms: drainMs, clock });
     }
     const abortedCalls = this.running;

@@ -96,6 +96,11 @@ export class CallBook {
     });
   }
 
+  /** Whether every accepted call has ended, and its end is stored. */
+  get isSettled(): boolean {
+    return this.#open.size === 0 && this.#writes.size === 0;
+  }
+
   /** Whether something is being written for a task. */
   isWriting(task: string): boolean {
     return this.#writes.has(task);
