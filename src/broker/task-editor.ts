@@ -20,17 +20,20 @@ import type {
   TaskControl,
 } from "../task/define/control.ts";
 import type { Registry } from "../task/define/registry.ts";
-import { TaskNotFoundError } from "../task/failure.ts";
+import { TaskNotFoundError, TaskRunningError } from "../task/failure.ts";
 import { requireId } from "../task/keys/names.ts";
+import { hasBegunIn } from "../task/nodes/acceptances.ts";
+import { searchAcceptances } from "../task/nodes/search-acceptances.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { inputOf } from "../task/read/task-payloads.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
-import { generationOf, hasSteps } from "../task/records/current.ts";
+import { editionOf, generationOf, hasSteps, mayHaveCalls } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
 import { inboxFor } from "./enqueue/enqueue-in-transaction.ts";
 import { holdingPermits } from "./limits/held-permits.ts";
 import { cancelTask, resolveCancel } from "./moves/cancel.ts";
+import { isOtherInput } from "./moves/change-spec.ts";
 import { type Edit, editPart, editText, resolveEdit, resolveReschedule } from "./moves/edit.ts";
 import { resolveNewInput } from "./moves/new-input.ts";
 import { releaseSuccessorOfGone } from "./moves/release-successor.ts";
@@ -187,6 +190,7 @@ export class TaskEditor implements TaskControl {
     const edit = this.#taken(given);
     const decide = async (task: StoredTask) => {
       requireWaiting(task);
+      if (isOtherInput(task.spec, edit.input)) await requireNotBegun(this.#store, task);
       const hasRun = edit.input !== undefined && (await hasRunSteps(this.#store, task));
       const changed = await this.#withNewInput(task, edit, "edit");
       const now = this.#runtime.clock.now();
@@ -238,4 +242,18 @@ async function hasRunSteps(store: Store, task: StoredTask): Promise<boolean> {
   if (!hasSteps(state)) return false;
   if (spec.firstRound === undefined || spec.firstRound !== spec.round) return true;
   return (await readEndedRun(store, task)).records.size > 0;
+}
+
+/** A rescued task waits although a node has had its call. Another input would be a second call. */
+async function requireNotBegun(store: Store, task: StoredTask): Promise<void> {
+  const { id, spec, state } = task;
+  if (!spec.atMostOnce || !state || !mayHaveCalls(state)) return;
+  const calls = await searchAcceptances(store, id, task.stateRevision);
+  const begun = calls.find(({ record }) => hasBegunIn(record, editionOf(spec, state)));
+  if (!begun) return;
+  throw new TaskRunningError(
+    `Task ${id} has atMostOnce and has already begun on ${begun.agent}, so its input cannot be ` +
+      "changed. Let it end, check what it did, and retry it with the new input; nothing was " +
+      "changed.",
+  );
 }

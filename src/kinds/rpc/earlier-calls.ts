@@ -7,6 +7,7 @@
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import {
   type Acceptance,
+  hasBegunIn,
   isDown,
   isUnderWay,
   judgeCall,
@@ -33,6 +34,23 @@ export async function readEarlierCalls(options: CallOptions): Promise<EarlierCal
   const earlier = await readRecordsOf(options);
   if (earlier.followed || !(await untilRecalled(options))) return earlier;
   return readRecordsOf(options);
+}
+
+/**
+ * Checks that a task with `atMostOnce` has not begun with another call. A deploy may have changed
+ * the method, the node or the input's defaults, so that the record is not that of this call.
+ *
+ * @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if it has.
+ */
+export async function requireFirstCall({ context, directory }: CallOptions): Promise<void> {
+  const { id, store, fence, calls, signal, edition = "", outcomes } = context;
+  if (!calls?.mustBeFirst || (!calls.isRepeat && calls.agents.length === 0)) return;
+  const search = () => searchAcceptances(store, id, fence);
+  for (const { agent, record } of await untilAnswered(search, directory.runtime, signal)) {
+    if (!hasBegunIn(record, edition) || record.outcomes !== outcomes) continue;
+    calls.accepted(agent, record.begun);
+    calls.requireRepeatable(`the method, input or node of its call at ${agent} changed`);
+  }
 }
 
 async function readRecordsOf(options: CallOptions): Promise<EarlierCalls> {

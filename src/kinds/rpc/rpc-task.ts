@@ -23,7 +23,7 @@ import { AgentDirectory } from "./agent-directory.ts";
 import { callAgent } from "./call-agent.ts";
 import type { CallOptions } from "./call-options.ts";
 import { chooseAgent, narrowChoice } from "./choose-agent.ts";
-import { readEarlierCalls } from "./earlier-calls.ts";
+import { readEarlierCalls, requireFirstCall } from "./earlier-calls.ts";
 import { followRecorded } from "./follow-call.ts";
 import type { KnownAgent } from "./known-agent.ts";
 import { encodeValue } from "./protocol.ts";
@@ -202,6 +202,7 @@ async function run(given: CallOptions, beforeCall?: () => unknown): Promise<unkn
     const stopped = (error: unknown) => afterError(error, { ...given, isRecorded: true });
     return followRecorded(given, followed).catch(stopped).catch(failedOn(followed.agent));
   }
+  await requireFirstCall(given);
   const ending = ifExpired(given) ?? (await ifForgotten(given));
   if (ending) return ending;
   if (awaited) return untilCallEnds(given, awaited);

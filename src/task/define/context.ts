@@ -55,6 +55,8 @@ export interface AgentCalls {
   readonly whileDrained: true | undefined;
   /** @throws OutcomeUnknownError (`OUTCOME_UNKNOWN`) if the task has `atMostOnce`. */
   requireRepeatable(why: string, options?: ErrorOptions): void;
+  /** The task has `atMostOnce`, and no record but an agent's could show that it has begun. */
+  readonly mustBeFirst: boolean;
   /** The worker has a codec, so an agent that stores results may need one too. */
   readonly hasCodec: boolean;
   /** Pauses the task, because its agent cannot decode it. */

@@ -87,6 +87,11 @@ export function isDown({ record: { end } }: Acceptance): boolean {
   return end?.is === "lost" && end.code === "AGENT_NOT_BACK" && !end.forgotten;
 }
 
+/** Whether this edition of a task has made the call, and its method may have begun. */
+export function hasBegunIn({ edition: own, end }: AcceptanceRecord, edition: string): boolean {
+  return own === edition && !(end?.is === "stopped" && end.notBegun);
+}
+
 /** Whether this edition of a task has made the call, or has inherited it by a manual retry. */
 export function isOfEdition(record: AcceptanceRecord, edition: string): boolean {
   return record.edition === edition || record.retriedAs === edition;

@@ -127,6 +127,10 @@ export class AttemptCalls implements AgentCalls {
     if (isAtMostOnce) throw new OutcomeUnknownError(attempt.ready, why, options);
   }
 
+  get mustBeFirst(): boolean {
+    return this.#run.isAtMostOnce && this.#isOnlyCall && !this.#run.workflow;
+  }
+
   get hasCodec(): boolean {
     return this.#deps.coder.decodes;
   }

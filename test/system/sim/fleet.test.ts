@@ -15,9 +15,12 @@ test(`fleet: the rules of agents hold up to seed ${SEEDS}`, async () => {
 }, 300_000);
 
 // Seeds that have found a fault.
-test.each([2129500451, 3740000431, 7078])("fleet: seed %i breaks no rule", async (seed) => {
-  expect((await runFleet(seed)).findings).toEqual([]);
-});
+test.each([2129500451, 3740000431, 7078, 102000546, 102001567])(
+  "fleet: seed %i breaks no rule",
+  async (seed) => {
+    expect((await runFleet(seed)).findings).toEqual([]);
+  },
+);
 
 test("fleet: a seed does the same twice, event by event", async () => {
   expect((await runFleet(101)).digest).toBe((await runFleet(101)).digest);
