@@ -36,6 +36,7 @@ import {
   keyUnchanged,
   type Part,
   put,
+  type Write,
 } from "../store/part.ts";
 import { keyRange } from "../store/range.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
@@ -50,6 +51,8 @@ export interface SessionOptions {
   /** Must not exist yet: include randomness, never just a host name. */
   readonly key: string;
   readonly value: Uint8Array;
+  /** Further writes of the commit that creates the key. */
+  readonly also?: readonly Write[];
   /** Time after the process's death until the key goes. */
   readonly ttlMs: number;
   /**
@@ -249,14 +252,14 @@ export async function openSession(
   runtime: Runtime,
   options: SessionOptions,
 ): Promise<Session> {
-  const { key, value, ttlMs, here, blockedKey } = options;
+  const { key, value, ttlMs, here, blockedKey, also = [] } = options;
   const keeper = await startLeaseKeeper(store, runtime, here);
   try {
     const askedAt = runtime.clock.monotonic();
     const lease = await store.grant(ttlMs);
     keeper.keep(lease, askedAt, blockedKey);
     const [result] = await store.commit([
-      { guards: [keyAbsent(key)], writes: [put(key, value, lease.id)], witness: key },
+      { guards: [keyAbsent(key)], writes: [put(key, value, lease.id), ...also], witness: key },
     ]);
     if (!result?.applied) throw new StoreRefusedError(`The session key ${key} already exists.`);
     const held = { lease, createRevision: result.revision, keeper, value };

@@ -12,7 +12,7 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
-import { del, keyAbsent, put, type Write } from "../../store/part.ts";
+import { del, keyAbsent, keyUnchanged, put, type Write } from "../../store/part.ts";
 import { StoreSince } from "../../store/read-since.ts";
 import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { agentKey, awayKey } from "../../task/keys/keyspace.ts";
@@ -66,14 +66,29 @@ export async function forgetNode(
   const fresh = new StoreSince(store, begin.revision);
   const { done, skipped, ids } = await cancelTasksOf(fresh, clock, name, { keepTasks, ...author });
   await releaseNode(fresh, name);
-  const keys = [nodeKey(name), awayKey(name), drainKey(name)];
-  if (!(await writeIfOff(store, name, keys.map(del))).applied) {
+  if (!(await deleteIfOffSince(fresh, name, begin.revision))) {
     throw new InvalidOptionsError(
       `Node ${name} came back while it was being forgotten. It stays registered, but its tasks ` +
         `may have been cancelled or failed. To see them, run: etask tasks list --node ${name}`,
     );
   }
   return keepTasks ? { cancelled: 0, kept: done, ids } : { cancelled: done, kept: skipped, ids };
+}
+
+/**
+ * Deletes a node, unless an agent has registered after `since`: even if that is gone again, it may
+ * have left a call that holds permits. Each registration writes the node's record.
+ */
+async function deleteIfOffSince(store: Store, name: string, since: Revision): Promise<boolean> {
+  const [node, agent] = [nodeKey(name), agentKey(name)];
+  const writtenAt = (await store.get(node))?.modRevision ?? 0;
+  if (writtenAt > since) return false;
+  const guards = [keyAbsent(agent), keyUnchanged(node, writtenAt)];
+  const writes = [node, awayKey(name), drainKey(name)].map(del);
+  const [result] = await store.commit([{ guards, writes, otherwise: [node, agent] }]);
+  const { applied, reads } = result as PartResult;
+  // Another caller, or an earlier copy of this commit, may have deleted it.
+  return applied || reads.every((entry) => entry === undefined);
 }
 
 async function writeIfOff(

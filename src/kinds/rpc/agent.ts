@@ -35,10 +35,10 @@ import { VERSION } from "../../base/version.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { IdleRoom } from "../../host/room/idle-room.ts";
 import { isOpenStore, openStore } from "../../store/open-store.ts";
-import type { Store } from "../../store/store.ts";
+import type { Revision, Store } from "../../store/store.ts";
 import { isUnavailable } from "../../store/store-errors.ts";
 import { confirmCaller } from "../../task/nodes/callers.ts";
-import { enrolNode, followDrain, isDrained } from "../../task/nodes/nodes.ts";
+import { type Enrolment, enrolNode, followDrain, isDrained } from "../../task/nodes/nodes.ts";
 import { LayoutMonitor } from "../../task/processes/layout-monitor.ts";
 import { reportLosses } from "../../task/processes/loss-report.ts";
 import { isIdleOrder } from "../../task/read/live-agents.ts";
@@ -298,12 +298,13 @@ export class Agent implements AsyncDisposable {
     const { name: agent, address } = this;
     let free = 0;
     const open = async () => {
-      await this.#open(incarnation);
+      const enrolment = await this.#enrol();
+      if (!this.#dispatcher.open) await this.#open(incarnation, enrolment?.revision ?? 0);
       free = this.#dispatcher.free === 0 ? 0 : this.#dispatcher.callsMax;
       const { recalls } = this.#recovery;
       return {
         free,
-        ...(this.#records && { records: true as const }),
+        ...(enrolment && { records: true as const, also: [enrolment.write] }),
         ...(recalls.length > 0 && { recalls }),
       };
     };
@@ -315,18 +316,22 @@ export class Agent implements AsyncDisposable {
     publish("etask:agent:registered", { agent, incarnation, address });
   }
 
-  /** Reads the store only now, because an earlier life could write there while it had the name. */
-  async #open(incarnation: string): Promise<void> {
-    const [store, dispatcher, { name, clock }] = [this.#store, this.#dispatcher, this.#options];
+  async #enrol(): Promise<Enrolment | undefined> {
+    const { name, clock } = this.#options;
     const { labels, methods } = factsOf(this.#options);
     const node = { host: hostname(), labels, methods, at: clock.now(), layout: LAYOUT_MAX };
-    const enrolledAt = await enrolNode(store, name, node, !this.#hasEnrolled);
+    const enrolment = await enrolNode(this.#store, name, node, !this.#hasEnrolled);
     this.#hasEnrolled = true;
-    this.#records = enrolledAt !== undefined;
+    this.#records = enrolment !== undefined;
     this.#line.expects = this.#records;
-    if (dispatcher.open) return;
+    return enrolment;
+  }
+
+  /** Reads the store only now, because an earlier life could write there while it had the name. */
+  async #open(incarnation: string, enrolledAt: Revision): Promise<void> {
+    const [store, dispatcher, { name, clock }] = [this.#store, this.#dispatcher, this.#options];
     dispatcher.isDrained = this.#records && (await isDrained(store, name));
-    this.#restarts = await Restarts.read(store, name, enrolledAt ?? 0);
+    this.#restarts = await Restarts.read(store, name, enrolledAt);
     this.#restarts.forgetEnded(clock, this.#stop.signal);
     await this.#line.read();
     dispatcher.incarnation = incarnation;

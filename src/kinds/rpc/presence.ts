@@ -16,9 +16,9 @@ import { hostname } from "node:os";
 import type { Runtime } from "../../base/async/loop.ts";
 import { certifiedUntil } from "../../base/security/tls-files.ts";
 import { VERSION } from "../../base/version.ts";
-import { openSession, type Session } from "../../coordination/session.ts";
+import { openSession, type Session, type SessionOptions } from "../../coordination/session.ts";
 import { untilGone } from "../../coordination/until-keys.ts";
-import { del, keyUnchanged } from "../../store/part.ts";
+import { del, keyUnchanged, type Write } from "../../store/part.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreRefusedError } from "../../store/store-errors.ts";
 import { type AgentRecord, agentIn, agentKey, encodeAgent } from "../../task/read/live-agents.ts";
@@ -41,6 +41,11 @@ type ChangingField =
   | "certifiedUntil"
   | "recalls"
   | "strays";
+
+/** What an agent adds to its registration: fields of its record, and other writes. */
+interface Opened extends Pick<AgentRecord, "free" | "records" | "recalls"> {
+  readonly also?: readonly Write[];
+}
 
 /** The registration of an agent in the store. */
 export interface AgentPresence {
@@ -69,7 +74,7 @@ export function newIncarnation(random: Runtime["random"]): string {
 /**
  * Registers an agent that can be called at `address`. `open` is called once nobody else has the
  * name and before anybody can find the agent, because calls may arrive before the store's answer
- * does. It returns further fields of the agent's record.
+ * does.
  *
  * @throws AgentNameTakenError (`AGENT_NAME_TAKEN`) when another live agent has the name.
  */
@@ -77,11 +82,12 @@ export async function register(
   store: Store,
   options: ResolvedAgentOptions,
   { address, incarnation, dial }: { address: string; incarnation: string; dial: Dial },
-  open: (incarnation: string) => Promise<Pick<AgentRecord, "free" | "records" | "recalls">>,
+  open: (incarnation: string) => Promise<Opened>,
 ): Promise<AgentPresence> {
   const { clock, random, name, leaseTtlMs } = options;
   const key = agentKey(name);
   await untilFree(store, { ...options, dial }, key, incarnation);
+  const { also = [], ...fields } = await open(incarnation);
   let record: AgentRecord = {
     incarnation,
     address,
@@ -96,11 +102,15 @@ export async function register(
     startedAt: clock.now(),
     ttlMs: leaseTtlMs,
     ...(options.callerGraceMs > 0 ? { keeps: true } : undefined),
-    ...(await open(incarnation)),
+    ...fields,
     ...certificateOf(options),
   };
   const unlisted = new AbortController();
-  const session = await enter(store, { clock, random }, key, record, unlisted.signal);
+  const session = await enter(store, { clock, random }, record, {
+    key,
+    also,
+    ends: unlisted.signal,
+  });
   return {
     incarnation,
     session,
@@ -116,20 +126,18 @@ export async function register(
 async function enter(
   store: Store,
   runtime: Runtime,
-  key: string,
   record: AgentRecord,
-  ends: AbortSignal,
+  options: Pick<SessionOptions, "key" | "also" | "ends">,
 ): Promise<Session> {
   try {
     return await openSession(store, runtime, {
-      key,
+      ...options,
       value: encodeAgent(record),
       ttlMs: record.ttlMs,
-      ends,
     });
   } catch (error) {
     // Another agent was faster.
-    const entry = error instanceof StoreRefusedError ? await store.get(key) : undefined;
+    const entry = error instanceof StoreRefusedError ? await store.get(options.key) : undefined;
     throw entry ? nameTaken(entry) : error;
   }
 }

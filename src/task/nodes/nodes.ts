@@ -4,7 +4,7 @@
 import { hostname } from "node:os";
 import { isEtaskError } from "../../base/errors.ts";
 import { follow } from "../../coordination/follower.ts";
-import { del, keyAbsent, put } from "../../store/part.ts";
+import { del, keyAbsent, put, type Write } from "../../store/part.ts";
 import { keyRange } from "../../store/range.ts";
 import { getSince } from "../../store/read-since.ts";
 import type { Entry, Revision, Store, WatchBatch } from "../../store/store.ts";
@@ -23,9 +23,16 @@ import type { NodeFacts } from "./node-selector.ts";
 export const NOBODY = "~";
 const RESTARTS_KEPT = 10;
 
+/** A stored record of a node. */
+export interface Enrolment {
+  readonly revision: Revision;
+  /** The agent's registration repeats it, so that a concurrent `forget` cannot lose the node. */
+  readonly write: Write;
+}
+
 /**
  * Records that a node exists. The same commit names every kind of key that an acceptance needs, so
- * it returns its revision only if the agent's role allows it to record calls. `isStart` is false if
+ * it returns `undefined` unless the agent's role allows it to record calls. `isStart` is false if
  * the agent only registers again, after it has lost its lease.
  */
 export async function enrolNode(
@@ -33,7 +40,7 @@ export async function enrolNode(
   name: string,
   record: NodeRecord,
   isStart: boolean,
-): Promise<Revision | undefined> {
+): Promise<Enrolment | undefined> {
   const reads = [taskKey(NOBODY, "state"), workerKey(`${NOBODY}${name}`)];
   const others = [
     del(acceptanceKey(name, NOBODY)),
@@ -41,9 +48,11 @@ export async function enrolNode(
   ];
   try {
     const restarts = await restartsOf(store, name, isStart ? [record.at] : []);
-    const writes = [put(nodeKey(name), encodeRecord({ ...record, restarts })), ...others];
+    const write = put(nodeKey(name), encodeRecord({ ...record, restarts }));
+    const writes = [write, ...others];
     const part = { guards: reads.map(keyAbsent), writes, otherwise: [drainKey(name)] };
-    return (await store.commit([part]))[0]?.revision;
+    const [result] = await store.commit([part]);
+    return result && { revision: result.revision, write };
   } catch (error) {
     if (isEtaskError(error) && error.code === "STORE_DENIED") return undefined;
     throw error;

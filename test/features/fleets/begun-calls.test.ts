@@ -46,13 +46,13 @@ test("at most once: a rescued task that a node has begun gets no other input", a
   await dropSessions(world);
   await world.drive(agent.stop());
   const { app } = await fleet.startWorker([rpcTask({ ...FORMAT, name: "other" })]);
-  await world.until(async () => (await app.tasks.get(id)).state === "pending");
+  await world.until(async () => (await app.tasks.get(id))?.state === "pending");
 
   const edit = world.drive(app.tasks.edit(id, { input: "sdb" }));
   await expect(edit).rejects.toThrow("has atMostOnce and has already begun on n1");
   await world.drive(app.tasks.edit(id, { priority: 7 }));
   held.store.away = false;
-  await world.until(async () => (await app.tasks.get(id)).state === "failed");
+  await world.until(async () => (await app.tasks.get(id))?.state === "failed");
   expect(fleet.works).toHaveLength(1);
 });
 

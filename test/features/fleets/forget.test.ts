@@ -44,6 +44,21 @@ test("forget says that it has begun if the agent returns meanwhile", async () =>
   await expect(forgetting).rejects.toThrow("came back while it was being forgotten");
 });
 
+test("forget keeps a node whose agent has come and gone meanwhile", async () => {
+  await using cluster = await openCluster([work]);
+  await (await cluster.startAgent("n")).stop();
+  class SlowStore extends PassingStore {
+    override async commit(parts: readonly Part[]) {
+      const isLast = parts[0]?.writes.some(({ key }) => key === "node/n");
+      if (isLast) await (await cluster.startAgent("n")).stop();
+      return super.commit(parts);
+    }
+  }
+  const forgetting = forgetNode(new SlowStore(cluster.app.store), systemClock, "n");
+  await expect(forgetting).rejects.toThrow("came back while it was being forgotten");
+  expect((await cluster.app.agents.nodes()).items).toMatchObject([{ name: "n", state: "off" }]);
+});
+
 test.each(["finished", "retried"])("forget leaves no entry of a %s reboot", async (how) => {
   await using cluster = await openCluster([work]);
   const [agent] = await Promise.all([cluster.startAgent("n"), cluster.startWorker()]);
