@@ -5,9 +5,10 @@ import type { LeaseId, PartResult } from "../store.ts";
 import type { Row } from "./connection.ts";
 import type { ProcedureCall } from "./database.ts";
 import { arrangeGuards } from "./guard-order.ts";
+import type { HintedVersions } from "./hinted-entries.ts";
 import type { SealedHint } from "./hints.ts";
 import { SERVER_PART } from "./sql/common.ts";
-import { HINT_PART } from "./sql/hints.ts";
+import { HINT_PART, VERSIONS_PART } from "./sql/hints.ts";
 import { isUsedSql } from "./sql/waiting-requests.ts";
 import { bigints, byteArrays, entriesIn, ints, membersIn } from "./wire.ts";
 
@@ -34,7 +35,7 @@ export function commitCall(
   { s, server }: { readonly s: string; readonly server: string },
   sealed?: SealedHint,
 ): ProcedureCall {
-  const readParts = sealed ? [HINT_PART, HINT_PART] : [];
+  const readParts = sealed ? [HINT_PART, sealed.hasValues ? VERSIONS_PART : HINT_PART] : [];
   const readKeys = sealed ? [sealed.hint, sealed.seal] : [];
   const writeParts: number[] = [];
   const writeKeys: string[] = [];
@@ -65,9 +66,11 @@ export function commitCall(
   const first = 1 - repeats.length;
   const withRequests = (given: string) =>
     `array_replace(${given}::int[], ${NO_REQUESTS}, ((${isUsedSql(s)}) is true)::int)`;
+  // An enqueue writes its spec twice, but sends it once.
+  const isTwice = parts.length === 1 && values[0] !== undefined && values[0] === values[1];
   return {
     procedure: "commit",
-    ...(asks && { computed: { 2: withRequests } }),
+    computed: { ...(asks && { 2: withRequests }), ...(isTwice && { 8: withFirstTwice }) },
     columns: ["integer", "integer", "integers?", "hex?"],
     isCommit: true,
     values: [
@@ -79,10 +82,14 @@ export function commitCall(
       byteArrays(readKeys),
       ints(writeParts),
       byteArrays(writeKeys),
-      byteArrays(values),
+      byteArrays(isTwice ? values.slice(1) : values),
       bigints(leases),
     ],
   };
+}
+
+function withFirstTwice(values: string): string {
+  return `(${values}::bytea[])[1:1] || ${values}::bytea[]`;
 }
 
 function kindOf(guard: Guard | undefined): number {
@@ -95,13 +102,22 @@ export function resultsIn(
   parts: readonly Part[],
 ): PartResult[] {
   const failed = new Set(membersIn(refused).map(Number));
-  const entries = new Map(entriesIn(reads).map((entry) => [entry.key, entry]));
+  const entries = new Map(entriesIn(refused && reads).map((entry) => [entry.key, entry]));
   const applied: PartResult = { applied: true, revision: Number(revision), reads: NONE };
   return parts.map(({ otherwise = NONE }, index) => {
     if (!failed.has(index)) return applied;
     const found = otherwise.map((key) => entries.get(key));
     return { applied: false, revision: Number(judged), reads: found };
   });
+}
+
+/** The versions for the hint (`hinted-entries.ts`), if the answer has them. */
+export function versionsIn(
+  [, revision, refused, versions]: Row,
+  sealed: SealedHint | undefined,
+): HintedVersions | undefined {
+  if (!sealed || refused || !versions) return undefined;
+  return { seal: sealed.seal, revision: Number(revision), versions };
 }
 
 /** Whether the answer to {@link commitCall} says that the store has had a request. */

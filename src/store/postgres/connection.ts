@@ -33,11 +33,11 @@ const SETTINGS = JSON.stringify({
 const PG_TIMEOUTS = ["query", "statement", "lock", "idle_in_transaction_session"];
 
 /** Has rows only on a direct connection: a pooler announces a process id of its own. */
-const SET_IF_DIRECT = `select set_config(key, value, false) from (
+const setIfDirectSql = (backend: number) => `select set_config(key, value, false) from (
     select * from json_each_text('${SETTINGS}')
     union all
     select 'synchronous_commit', 'on' where current_setting('synchronous_commit') <> 'remote_apply'
-  ) wanted where pg_backend_pid() = $1::bigint and current_setting(key, true) is not null`;
+  ) wanted where pg_backend_pid() = ${Number(backend)} and current_setting(key, true) is not null`;
 
 /** Undoes that. It has rows only if the pooler has chosen the same backend again. */
 const RESET_IF_SAME = `select set_config(key, null, false) from (
@@ -54,6 +54,15 @@ export interface Statement {
   readonly values?: (string | number | boolean | Buffer | null)[];
   /** For frequent statements: the text that a direct connection prepares, instead of `text`. */
   readonly prepared?: string | undefined;
+}
+
+/** A question for the first statement of a connection. It must not fail, and must not write. */
+export interface Greeting {
+  /** Statements that prepare the answer. */
+  readonly before: string;
+  /** The expression for the answer. */
+  readonly value: string;
+  answer?: string | null | undefined;
 }
 
 /** The columns of a row, as text. */
@@ -169,8 +178,11 @@ export class Connection {
     return this.isDirect ? this.#client.processID : undefined;
   }
 
-  /** Resolves when the server itself has answered: a pooler accepts clients while it is asleep. */
-  async open(): Promise<void> {
+  /**
+   * Resolves when the server itself has answered: a pooler accepts clients while it is asleep.
+   * `greeting` shares that round trip.
+   */
+  async open(greeting?: Greeting): Promise<void> {
     const client = this.#client;
     try {
       await new Promise((resolve, reject) => {
@@ -180,8 +192,12 @@ export class Connection {
       client.connection.stream.on("data", () => {
         this.heardAt = this.#clock.monotonic();
       });
-      const set = await this.run({ text: SET_IF_DIRECT, values: [client.processID] });
-      this.isDirect = set.length > 0;
+      const { before = "", value = "null" } = greeting ?? {};
+      const set = setIfDirectSql(client.processID);
+      const text = `${before} select count(set_config), ${value} from (${set}) settings`;
+      const [[count, answer] = []] = await this.run({ text });
+      this.isDirect = Number(count) > 0;
+      if (greeting) greeting.answer = answer;
       this.isOpen = this.#closed === undefined;
     } catch (error) {
       void this.close();

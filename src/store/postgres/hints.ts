@@ -14,12 +14,15 @@
  * The list marks the deletions that the guards prove, so a watch needs no read for those. If a part
  * was refused, the server signs a `?` after the revision, and the marks do not count.
  *
+ * It also has some small values, for which the server appends ` {versions}` (`hinted-entries.ts`).
+ *
  * A hint with a wrong signature counts as absent. So an outdated secret costs only reads.
  */
 import { createCipheriv, createHmac, hash, timingSafeEqual } from "node:crypto";
 import { secureBytes } from "../../base/values/random.ts";
 import type { Part } from "../part.ts";
 import type { Revision } from "../store.ts";
+import { addEntries, awaitedValue, type HintedKey } from "./hinted-entries.ts";
 
 /** A larger commit concerns most processes anyway. A notification holds less than 8,000 bytes. */
 const LIST_MAX = { keys: 32, bytes: 4_096 };
@@ -29,6 +32,11 @@ const PADDED_BYTES = 128;
 const SEPARATOR = "\n";
 /** Precedes a key that was deleted. No key contains it either. */
 const DELETED = "\t";
+/**
+ * Precedes the value of the key in the line above. compat(live, 0.6): its processes take that line
+ * for a key below all others, and ignore the versions.
+ */
+const VALUE = "\x01";
 /** An IV is a random nonce and the number of a block. */
 const IV_BYTES = 16;
 const NONCE_BYTES = 14;
@@ -39,13 +47,7 @@ const TICK_SIGNATURE_LENGTH = 32;
 export interface SealedHint {
   readonly hint: string;
   readonly seal: string;
-}
-
-/** A key that a revision may have changed. */
-export interface HintedKey {
-  readonly key: string;
-  /** It has certainly existed, and was deleted. */
-  readonly isDeleted: boolean;
+  readonly hasValues: boolean;
 }
 
 /** What a notification claims. Nothing in it is verified. */
@@ -56,13 +58,14 @@ export interface Announcement {
   readonly signature: string;
   /** Empty if there is none. */
   readonly hint: string;
+  readonly versions?: string | undefined;
 }
 
 /** Parses any payload. */
 export function announcementIn(payload: string): Announcement {
-  const [number = "", signature = "", hint = ""] = payload.split(" ", 3);
+  const [number = "", signature = "", hint = "", versions] = payload.split(" ", 4);
   const revision = /^\d+$/.test(number) ? Number(number) : Number.POSITIVE_INFINITY;
-  return { revision, signature, hint };
+  return { revision, signature, hint, versions };
 }
 
 /** The keys that `parts` write; `undefined` if they are too many or too long for a hint. */
@@ -77,6 +80,29 @@ export function hintedKeys(parts: readonly Part[]): HintedKey[] | undefined {
       bytes += key.length + SEPARATOR.length;
       if (keys.length > LIST_MAX.keys || bytes > LIST_MAX.bytes) return undefined;
     }
+  }
+  for (const [index, write] of parts.flatMap(({ writes }) => writes).entries()) {
+    const value = awaitedValue(write);
+    if (!value) continue;
+    bytes += VALUE.length + value.length + SEPARATOR.length;
+    if (bytes <= LIST_MAX.bytes) (keys[index] as HintedKey).value = value;
+  }
+  return keys;
+}
+
+function linesOf({ key, isDeleted, value }: HintedKey): string {
+  if (value) return key + SEPARATOR + VALUE + value.toString("latin1");
+  return isDeleted ? DELETED + key : key;
+}
+
+/** `isWhole`: no part of the commit was refused. */
+function keysIn(list: string, isWhole: boolean): HintedKey[] {
+  const keys: HintedKey[] = [];
+  for (const line of list.match(/[^\n]+/g) ?? []) {
+    const last = keys.at(-1);
+    if (last && line.startsWith(VALUE)) last.value = Buffer.from(line.slice(1), "latin1");
+    else if (line.startsWith(DELETED)) keys.push({ key: line.slice(1), isDeleted: isWhole });
+    else keys.push({ key: line, isDeleted: false });
   }
   return keys;
 }
@@ -95,17 +121,17 @@ export class HintCipher {
 
   /** The hint for a commit, unless it is large or writes nothing. */
   write(parts: readonly Part[]): SealedHint | undefined {
-    const lines = hintedKeys(parts)?.map(({ key, isDeleted }) => (isDeleted ? DELETED + key : key));
-    const list = lines?.join(SEPARATOR);
+    const keys = hintedKeys(parts) ?? [];
+    const list = keys.map(linesOf).join(SEPARATOR);
     if (!list) return undefined;
     const padded = list.padEnd(Math.ceil(list.length / PADDED_BYTES) * PADDED_BYTES, SEPARATOR);
     const iv = secureBytes(IV_BYTES).fill(0, NONCE_BYTES);
     const hint = this.#crypt(Buffer.concat([iv, Buffer.from(padded, "latin1")])).toString("base64");
-    return { hint, seal: this.#sealOf(hint) };
+    return { hint, seal: this.#sealOf(hint), hasValues: keys.some(({ value }) => value) };
   }
 
   /** The keys that the revision may have changed; `undefined` unless the signature is right. */
-  read({ revision, signature, hint }: Announcement): HintedKey[] | undefined {
+  read({ revision, signature, hint, versions }: Announcement): HintedKey[] | undefined {
     const bytes = Buffer.from(hint, "base64");
     if (bytes.length <= IV_BYTES || bytes.length % BLOCK_BYTES !== 0) return undefined;
     const given = Buffer.from(signature, "hex");
@@ -116,12 +142,9 @@ export class HintCipher {
     };
     const isWhole = signs(`${revision}`);
     if (!isWhole && !signs(`${revision}?`)) return undefined;
-    const padded = this.#crypt(bytes).toString("latin1", IV_BYTES);
-    return (padded.match(/[^\n]+/g) ?? []).map((line) =>
-      line.startsWith(DELETED)
-        ? { key: line.slice(1), isDeleted: isWhole }
-        : { key: line, isDeleted: false },
-    );
+    const keys = keysIn(this.#crypt(bytes).toString("latin1", IV_BYTES), isWhole);
+    if (versions) addEntries(keys, { seal, revision, versions });
+    return keys;
   }
 
   /** The signature of a tick's number. It reveals no seal, because no hint has a space. */

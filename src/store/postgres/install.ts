@@ -26,11 +26,12 @@ import { hasOldViewSql } from "./sql/views.ts";
 import type { Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
 
-const SERVER_VERSION_MIN = 140_000;
+/** PostgreSQL 14. */
+export const SERVER_VERSION_MIN = 140_000;
 /** A table, function or type with one of our names exists. */
 const NAME_TAKEN = ["42P07", "42723", "42710"];
 /** These hold for the statements that follow in the same text. */
-const SETTINGS = `set transaction isolation level read committed;
+export const SETTINGS = `set transaction isolation level read committed;
   set local statement_timeout = 0; set local lock_timeout = '2500ms';`;
 /** As an error, this is waited out like any other state of a failover. */
 const REQUIRE_WRITABLE = `do $$ begin if current_setting('transaction_read_only') = 'on' then
@@ -150,7 +151,7 @@ export async function checkServer(run: Run, location: PostgresLocation): Promise
   const [version, user, hasTables, formerName, needsUpgrade, lackedRights] = await run(
     `${REQUIRE_WRITABLE} select current_setting('server_version_num'), current_user,
       ${hasTablesSql(schema)}, ${formerNameSql(schema)},
-      ${needsFunctionsSql(schema)} or ${hasOldViewSql(quoted(schema))}, ${lackedRightsSql(schema)}`,
+      ${needsUpgradeSql(schema)}, ${lackedRightsSql(schema)}`,
     ...(["integer", "text", "boolean", "text?", "boolean", "text?"] as const),
   ).catch((error: Error) => {
     if (sqlStateOf(error.cause) !== READ_ONLY) throw error;
@@ -169,8 +170,13 @@ export async function checkServer(run: Run, location: PostgresLocation): Promise
   return { user: String(user), isInstalled, needsUpgrade: needsUpgrade === "t", lackedRights };
 }
 
+/** The condition that a function or view of the schema is outdated or lost. */
+export function needsUpgradeSql(schema: string): string {
+  return `(${needsFunctionsSql(schema)} or ${hasOldViewSql(quoted(schema))})`;
+}
+
 /** Null if the role may not even use the schema; the server says so at the next statement. */
-function lackedRightsSql(schema: string): string {
+export function lackedRightsSql(schema: string): string {
   const s = quoted(schema);
   return `case when has_schema_privilege(to_regnamespace('${s}'), 'usage') then (
     select string_agg(upper(p) || ' on ' || t, ', ') from unnest('{${TABLES.join()}}'::text[]) t,
@@ -224,7 +230,7 @@ async function inspect(run: Run, { schema, address }: PostgresLocation): Promise
 }
 
 /** Publishes the schema's warnings. @throws StoreRefusedError if it cannot work. */
-function accepted(schema: string, { facts, logOid }: Inspected): Installed {
+export function accepted(schema: string, { facts, logOid }: Inspected): Installed {
   if (facts.lacksFunctions) {
     throw new StoreRefusedError(
       `The schema ${schema} has lost SQL functions of etask, which this role could not create. ` +

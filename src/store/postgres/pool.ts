@@ -7,7 +7,7 @@ import {
 } from "../../base/time/clock.ts";
 import { limitSilence } from "../../base/time/silence.ts";
 import { clientConfig } from "./client-config.ts";
-import { Connection, OVERDUE_MS } from "./connection.ts";
+import { Connection, type Greeting, OVERDUE_MS } from "./connection.ts";
 import { sqlStateOf } from "./failure.ts";
 import type { PostgresLocation } from "./url.ts";
 
@@ -54,6 +54,8 @@ interface Waiter extends Deferred<Connection> {
  *   connection whose server reports that it is read-only is replaced after a short time.
  */
 export class Pool {
+  /** While this is set, new connections ask it. */
+  greeting: Greeting | undefined;
   readonly #location: PostgresLocation;
   readonly #size: PoolSize;
   readonly #clock: Clock;
@@ -232,7 +234,7 @@ export class Pool {
     this.#connecting.set(connection, beganAt);
     const cancel = limitSilence(this.#clock, { ms }, () => this.#discard(connection));
     try {
-      await connection.open();
+      await connection.open(this.greeting);
     } catch (error) {
       // An attempt that we have ended is no failure: each waiter has a time limit of its own.
       if (this.#connecting.delete(connection)) throw error;

@@ -26,19 +26,19 @@ import type {
 } from "../store.ts";
 import { asUnknown, LeaseLostError, StoreClosedError } from "../store-errors.ts";
 import type { StoreUpkeep } from "../upkeep.ts";
-import { commitCall, leaseNumber, resultsIn, showsRequests } from "./commit.ts";
+import { commitCall, leaseNumber, resultsIn, showsRequests, versionsIn } from "./commit.ts";
 import { loadPg, type Row } from "./connection.ts";
-import { Database } from "./database.ts";
+import type { Database } from "./database.ts";
 import { sqlStateOf } from "./failure.ts";
 import { TickingInbox } from "./inbox.ts";
-import { ensureInstalled, requireInstalled } from "./install.ts";
+import { openDatabase } from "./open-database.ts";
 import { PastReader } from "./past-reader.ts";
 import { PageSource } from "./reader.ts";
 import { type PostgresState, STATE_SQL } from "./report.ts";
 import { RAISED } from "./sql/common.ts";
 import { mayHaveCopySql } from "./sql/copies.ts";
 import { type SqlRequest, Statements } from "./statements.ts";
-import { type PostgresLocation, quoted } from "./url.ts";
+import type { PostgresLocation } from "./url.ts";
 import { Watches } from "./watches.ts";
 
 /** The pool of a lease thread: one connection that stays, and one for the probe. */
@@ -81,11 +81,7 @@ export async function openPostgresStore(
   const size = isLeaseThread ? LEASE_POOL : { min: 0, max: location.connectionsMax - 1 };
   const statements = new Statements(location, size, runtime);
   try {
-    const installed = await (isReader ? requireInstalled : ensureInstalled)(statements, location);
-    const database = new Database(statements, quoted(location.schema), installed, isReader);
-    await database.tend(undefined, [], { budgetMs: location.connectTimeoutMs });
-    if (installed.secret?.server === database.server) database.secret.use(installed.secret.hex);
-    else if (!isLeaseThread) await database.secret.load({ budgetMs: location.connectTimeoutMs });
+    const database = await openDatabase(statements, location, { isReader, isLeaseThread });
     return new PostgresStore(database, location, runtime, { url, tend });
   } catch (error) {
     await statements.close();
@@ -157,11 +153,10 @@ export class PostgresStore implements Store, StoreUpkeep {
     const { server, epochs, continuity } = database;
     const { current: epoch } = epochs;
     const { uncoveredRows: stepRows, doubts } = continuity;
+    const sealed = database.secret.cipher()?.write(parts);
     let row: Row;
     try {
-      row = await database.call(
-        commitCall(parts, database, database.secret.cipher()?.write(parts)),
-      );
+      row = await database.call(commitCall(parts, database, sealed));
     } catch (error) {
       if (sqlStateOf((error as Error).cause) !== RAISED.otherServer) throw error;
       await epochs.prove();
@@ -181,7 +176,7 @@ export class PostgresStore implements Store, StoreUpkeep {
       // Outdated SQL functions let a commit reach another server.
       await database.admit(revision, 0)?.catch(unsure);
     } else {
-      if (revision !== judged) this.#watches.committed(applied, revision);
+      if (revision !== judged) this.#watches.committed(applied, revision, versionsIn(row, sealed));
       if (revision !== judged && stepRows) continuity.covered(stepRows);
       database.note(revision);
     }

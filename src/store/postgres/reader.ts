@@ -7,7 +7,7 @@ import type { Row } from "./connection.ts";
 import type { Database } from "./database.ts";
 import { needsSmallerRead } from "./failure.ts";
 import { showsUseSql } from "./sql/waiting-requests.ts";
-import { boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
+import { asBase64, boundsOf, byteArrays, entriesIn, ints } from "./wire.ts";
 
 /** Most pages in one statement. */
 const TOGETHER_MAX = 64;
@@ -105,7 +105,7 @@ export class PageSource {
     const revision = Number(asOf);
     const proof = this.#database.admit(revision, wanted.revision === undefined ? seen : 0);
     if (proof) await proof;
-    const page = { entries: entriesIn(entries), revision, more: more === "t" };
+    const page = { entries: entriesIn(entries, "base64"), revision, more: more === "t" };
     return wanted.count ? { ...page, count: Number(count) } : page;
   }
 
@@ -179,7 +179,8 @@ export class PageSource {
     // A reader of a task must know whether to look for requests, and learns it here for free.
     const asks = hasRequests && !hasHadRequests && ranges.some(({ start }) => OF_TASK.test(start));
     const used = asks ? `(select (${showsUseSql(s)}) is true)` : "false";
-    const text = `select *, ${used} from ${s}.pages($1, $2, $3, $4, $5, $6)`;
+    const text = `select as_of, deposited, more, total, ${asBase64("page")}, ${used}
+      from ${s}.pages($1, $2, $3, $4, $5, $6)`;
     const rows = await this.#database.read({
       text,
       prepared: text,
@@ -191,7 +192,7 @@ export class PageSource {
         revision ?? null,
         count,
       ],
-      columns: ["integer", "boolean", "boolean", "integer?", "hex?", "boolean"],
+      columns: ["integer", "boolean", "boolean", "integer?", "text?", "boolean"],
       rowCount: pages.length,
       isSlow: count || revision !== undefined,
       canShrink: pages.length > 1 || limit > 1,

@@ -1,6 +1,6 @@
 import { inRange, type KeyRange } from "../range.ts";
 import type { Revision, WatchEvent } from "../store.ts";
-import type { HintedKey } from "./hints.ts";
+import type { HintedKey } from "./hinted-entries.ts";
 
 /** So many revisions are remembered, for watches that start in the recent past. */
 const REVISIONS_MAX = 1_000;
@@ -38,11 +38,13 @@ export class RecentKeys {
     return until;
   }
 
-  /** The events of `range` at a revision, if they are known: that is, if all are deletions. */
-  eventsAt(range: KeyRange, modRevision: Revision): WatchEvent[] | undefined {
+  /** The events of `range` at a revision, if all are known. Puts are only `withEntries`. */
+  eventsAt(range: KeyRange, modRevision: Revision, withEntries: boolean): WatchEvent[] | undefined {
     const keys = this.#keysOf(modRevision)?.filter(({ key }) => inRange(range, key));
-    if (!keys?.every(({ isDeleted }) => isDeleted)) return undefined;
-    return keys.map(({ key }) => ({ type: "delete", key, modRevision }));
+    if (!keys?.every(({ isDeleted, entry }) => isDeleted || (entry && withEntries))) return;
+    return keys.map(({ key, entry }) =>
+      entry ? { type: "put", key, modRevision, entry } : { type: "delete", key, modRevision },
+    );
   }
 
   /** Whether a known revision above `after`, up to `until`, has a key in `range`. */

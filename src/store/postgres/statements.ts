@@ -12,7 +12,13 @@ import {
   StoreUnavailableError,
 } from "../store-errors.ts";
 import { mismatchOf, type Shape } from "./answer.ts";
-import { type Connection, OVERDUE_MS, type Row, type Statement } from "./connection.ts";
+import {
+  type Connection,
+  type Greeting,
+  OVERDUE_MS,
+  type Row,
+  type Statement,
+} from "./connection.ts";
 import {
   endsConnection,
   isTemporary,
@@ -35,6 +41,8 @@ const READ_ONLY_AGAIN_MS = 60_000;
 const PROBE_PAUSE_MS = 250;
 /** A statement that has just ended is absent too, and its answer gets this long to arrive. */
 const ANSWER_MS = 700;
+/** The text of a request that only needs a connection. */
+const NO_STATEMENT = "";
 
 /** A statement, what it returns, and how it is tried. */
 export interface SqlRequest extends Statement, Shape {
@@ -125,6 +133,16 @@ export class Statements {
     }
   }
 
+  /** Opens the first connection, which asks `greeting`. @throws StoreError */
+  async connect(greeting: Greeting): Promise<void> {
+    this.#pool.greeting = greeting;
+    try {
+      await this.rows({ text: NO_STATEMENT, columns: [], budgetMs: this.#connectTimeoutMs });
+    } finally {
+      this.#pool.greeting = undefined;
+    }
+  }
+
   /** Runs a statement and returns its first row. @throws StoreError */
   async row(request: SqlRequest): Promise<Row> {
     return (await this.rows(request))[0] ?? [];
@@ -209,6 +227,10 @@ export class Statements {
     }
     this.#wakesUntil = 0;
     this.#hasConnected = true;
+    if (request.text === NO_STATEMENT) {
+      this.#pool.release(purpose, connection);
+      return [];
+    }
     const tag = this.#tags.get(connection) ?? this.#runtime.random.hex(8);
     this.#tags.set(connection, tag);
     const text = tagged(request.text, tag);

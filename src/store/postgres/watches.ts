@@ -16,14 +16,17 @@ import {
 import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
 import type { Database } from "./database.ts";
 import { sqlStateOf } from "./failure.ts";
+import { HintTrust } from "./hint-trust.ts";
+import { addEntries, type HintedVersions } from "./hinted-entries.ts";
 import { announcementIn, hintedKeys } from "./hints.ts";
 import { Listener, type Notification } from "./listener.ts";
 import { type Behind, type LogRead, logReadsFor } from "./log-reads.ts";
 import { ownEvents } from "./own-events.ts";
 import { RecentKeys } from "./recent-keys.ts";
 import { RAISED } from "./sql/common.ts";
+import { onlyWritersSignSql } from "./sql/hints.ts";
 import type { PostgresLocation } from "./url.ts";
-import { boundsOf, eventsIn } from "./wire.ts";
+import { asBase64, boundsOf, eventsIn } from "./wire.ts";
 
 /** After this many revisions without a change of its range, a watch reports its position. */
 const SILENT_REVISIONS_MAX = 1_000;
@@ -51,7 +54,7 @@ interface Place {
  *
  * - **Its hint has no key of the range** (`hints.ts`): the watch moves on without a read. So it
  *   keeps ahead of compaction. This process's own commits need no hint for that.
- * - **Its hint has only deletions there**: they are delivered without a read.
+ * - **Its hint has only deletions and entries there**: they are delivered without a read.
  * - **Its hint has another such key, or there is no valid hint**: the log is read at once.
  * - **It has not come**, but an answer or a later hint shows that the revision exists: it is
  *   usually on its way, so the log is read only after {@link LATE_MAX}.
@@ -76,6 +79,7 @@ export class Watches implements SubscriptionOwner {
   readonly #clock: Clock;
   readonly #places = new Map<Subscription, Place>();
   readonly #recent = new RecentKeys();
+  readonly #trust: HintTrust;
   #listener: Listener | undefined;
   #cancelIdleTimer: CancelTimer = () => {};
   #cancelLateTimer: CancelTimer | undefined;
@@ -85,12 +89,15 @@ export class Watches implements SubscriptionOwner {
    */
   #wanted: Revision = 0;
   #isReading = false;
+  /** A read of the log has no answer yet. */
+  #isAsking = false;
   #isClosed = false;
 
   constructor(database: Database, location: PostgresLocation, clock: Clock) {
     this.#database = database;
     this.#location = location;
     this.#clock = clock;
+    this.#trust = new HintTrust(clock);
     database.statements.onLost = () => this.#listener?.renew();
     database.epochs.onLoss(({ error }) => {
       for (const watch of [...this.#places.keys()]) watch.fail(error);
@@ -131,10 +138,11 @@ export class Watches implements SubscriptionOwner {
   }
 
   /** Saves reading a durable revision that this process has written, where possible. */
-  committed(applied: readonly Part[], revision: Revision): void {
+  committed(applied: readonly Part[], revision: Revision, versions?: HintedVersions): void {
     if (!this.#listener) return;
     this.#deliverOwn(applied, revision);
     const keys = hintedKeys(applied);
+    if (keys && versions) addEntries(keys, versions);
     if (keys) this.#recent.add(revision, keys);
     this.#read(keys ? 0 : revision);
   }
@@ -209,6 +217,7 @@ export class Watches implements SubscriptionOwner {
   /** Moves the watches on, at least to `wanted`, after what the current turn adds. */
   #read(wanted: Revision): void {
     this.#wanted = Math.max(this.#wanted, wanted);
+    if (this.#isAsking) this.#followAllHints();
     if (this.#isReading || this.#places.size === 0) return;
     this.#isReading = true;
     queueMicrotask(this.#catchUp);
@@ -221,6 +230,7 @@ export class Watches implements SubscriptionOwner {
       }
       this.#isReading = false;
     } catch {
+      this.#isAsking = false;
       this.#wanted = NEWEST;
       this.#clock.after(AGAIN_MS, this.#catchUp);
     }
@@ -247,10 +257,17 @@ export class Watches implements SubscriptionOwner {
     return [];
   }
 
+  /** A watch that needs no read does not wait for the read of another. */
+  #followAllHints(): void {
+    for (const [watch, place] of this.#places) {
+      if (!place.awaitsConsumer) this.#followHints(watch, place);
+    }
+  }
+
   #followHints(watch: Subscription, place: Place): void {
     while (!watch.paused && this.#places.has(watch)) {
       const position = this.#recent.unchangedUntil(watch.range, place.position);
-      const events = this.#recent.eventsAt(watch.range, position + 1);
+      const events = this.#recent.eventsAt(watch.range, position + 1, this.#trust.holds);
       const reached = events ? position + 1 : position;
       this.#deliver(watch, events ?? [], reached, reached);
       if (!events) return;
@@ -265,19 +282,23 @@ export class Watches implements SubscriptionOwner {
   }
 
   async #advance({ after, watches }: LogRead): Promise<void> {
-    const text = `select * from ${this.#database.s}.changes($1, $2)`;
+    const { s, seen } = this.#database;
+    const roles = this.#trust.isDue ? onlyWritersSignSql(s) : "null";
+    const text = `select reached, newest, ${asBase64("events")}, ${roles} from ${s}.changes($1, $2)`;
     const values = [after, boundsOf(watches.map(({ range }) => range))];
-    const { seen } = this.#database;
-    const columns = ["integer", "integer", "hex?"] as const;
+    const columns = ["integer", "integer", "text?", "boolean?"] as const;
     const read = this.#database.read({ text, prepared: text, values, columns, isOnce: true });
     const first = () => watches.filter((watch) => this.#places.get(watch)?.position === after);
+    this.#isAsking = true;
     const [row] = (await read.catch((error) => this.#fail(first(), error))) ?? [];
+    this.#isAsking = false;
     // The log may still have what the watches at later positions need.
     if (!row) return this.#read(NEWEST);
-    const [reached, newest, changes] = row;
+    const [reached, newest, changes, onlyWritersSign] = row;
+    if (onlyWritersSign) this.#trust.checked(onlyWritersSign === "t");
     const proof = this.#database.admit(Number(newest), seen);
     if (proof) await proof;
-    const events = eventsIn(changes);
+    const events = eventsIn(changes, "base64");
     for (const watch of watches) this.#deliver(watch, events, Number(reached), Number(newest));
     if (reached !== newest) this.#read(Number(newest));
   }

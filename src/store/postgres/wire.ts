@@ -68,9 +68,19 @@ export function boundsOf(ranges: readonly KeyRange[]): Buffer {
   return byteArrays(bounds);
 }
 
+/**
+ * The expression for a column of hex in base64, which is a third shorter. `pg` cannot receive
+ * binary columns. compat(data): the functions return hex, as their older versions do.
+ */
+export function asBase64(hex: string): string {
+  return `encode(decode(${hex}, 'hex'), 'base64')`;
+}
+
+type Encoding = "hex" | "base64";
+
 /** The changes in a column. */
-export function eventsIn(hex: string | null | undefined): WatchEvent[] {
-  const buffer = Buffer.from(hex ?? "", "hex");
+export function eventsIn(text: string | null | undefined, encoding: Encoding): WatchEvent[] {
+  const buffer = Buffer.from(text ?? "", encoding);
   const number = (at: number) => buffer.readInt32BE(at) * HIGH + buffer.readUInt32BE(at + 4);
   const events: WatchEvent[] = [];
   for (let at = 0; at < buffer.length; ) {
@@ -98,9 +108,9 @@ export function eventsIn(hex: string | null | undefined): WatchEvent[] {
 }
 
 /** The entries in a column. */
-export function entriesIn(hex: string | null | undefined): Entry[] {
+export function entriesIn(text: string | null | undefined, encoding: Encoding = "hex"): Entry[] {
   const entries: Entry[] = [];
-  for (const event of eventsIn(hex)) if (event.type === "put") entries.push(event.entry);
+  for (const event of eventsIn(text, encoding)) if (event.type === "put") entries.push(event.entry);
   return entries;
 }
 

@@ -1,4 +1,6 @@
 /** The server's part of the hints in notifications, which `../hints.ts` explains. */
+
+import { PINNED } from "./common.ts";
 import { KEYS_END } from "./large-values.ts";
 import { MARKER_TABLE } from "./tables.ts";
 
@@ -7,6 +9,9 @@ import { MARKER_TABLE } from "./tables.ts";
  * compat(data): so `commit` keeps its parameters, and its older versions ignore them.
  */
 export const HINT_PART = -1;
+
+/** The number of the seal instead, if the hint has values and so needs their versions. */
+export const VERSIONS_PART = -3;
 
 /**
  * The secret is a row above all valid keys, because older releases warn of an unknown table;
@@ -47,4 +52,32 @@ export function hintedPayloadSql(
   return `${revision}::text || ' '
       || encode(sha256(${seal} || decode(${signed}, 'escape')), 'hex')
       || ' ' || encode(${hint}, 'escape')`;
+}
+
+/** The function that makes the versions of `../hinted-entries.ts`. */
+export function hintedVersionsSql(s: string): string {
+  const digest = (text: string) =>
+    `left(encode(sha256(seal || decode(head::text || ${text}, 'escape')), 'hex'), 32)`;
+  return `
+create or replace function ${s}.hinted_versions(head bigint, keys bytea[], seal bytea)
+returns text language plpgsql ${PINNED} as $$
+declare e ${s}.entries; blocks text := '';
+begin
+  foreach e in array (select written from ${s}.log where revision = head) loop
+    continue when e.value is null or e.version <= 1;
+    blocks := blocks || encode(substr(varbit_send(
+      (e.created::bit(64) || e.version::bit(56) || array_position(keys, e.key)::bit(8))
+      # ('x' || ${digest("' mask ' || (length(blocks) / 2)::text")})::bit(128)), 5), 'hex');
+  end loop;
+  return blocks || ${digest("' sign ' || blocks")};
+end $$;
+`;
+}
+
+/** The condition that every role that can read the secret may also write entries. */
+export function onlyWritersSignSql(s: string): string {
+  return `not exists (select from pg_roles r where r.rolname !~ '^pg_'
+    and (has_column_privilege(r.oid, '${s}.entries', 'value', 'select')
+      or pg_has_role(r.oid, 'pg_read_all_data', 'member'))
+    and not has_table_privilege(r.oid, '${s}.entries', 'insert'))`;
 }

@@ -30,7 +30,7 @@ import { replaceViewSql } from "./views.ts";
 import { LOCK_CLASS, writingSql } from "./writing.ts";
 
 /** Version of the functions. Those of a later release serve this one too, and are left alone. */
-export const FUNCTIONS_VERSION = 6;
+export const FUNCTIONS_VERSION = 7;
 
 /** From this version on, no setting of a role cuts the wait for a replica short. */
 export const UNTIMED_VERSION = 2;

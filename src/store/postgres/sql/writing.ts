@@ -27,7 +27,13 @@
  */
 import { COMMIT_PARTS_MAX } from "../../limits.ts";
 import { newestIn, PINNED, PLACE_SQL, packed, RAISED, SERVER_PART } from "./common.ts";
-import { HINT_PART, hintedPayloadSql, replaceSecretSql } from "./hints.ts";
+import {
+  HINT_PART,
+  hintedPayloadSql,
+  hintedVersionsSql,
+  replaceSecretSql,
+  VERSIONS_PART,
+} from "./hints.ts";
 import { inboxSql } from "./inbox.ts";
 import {
   archiveSql,
@@ -67,7 +73,7 @@ export const LOCK_CLASS = 0x65746173;
 /** The functions that write. `s` is the quoted schema; watches listen to `channel`. */
 export function writingSql(s: string, channel: string): string {
   const revisions = revisionSql(s) + writeSql(s) + durabilitySql(s, channel);
-  const commits = applySql(s) + commitSql(s, channel);
+  const commits = applySql(s) + hintedVersionsSql(s) + commitSql(s, channel);
   return revisions + commits + inboxSql(s) + leasesSql(s) + tickSql(s, channel);
 }
 
@@ -302,6 +308,11 @@ begin
   payload := case when read_parts[1] = ${HINT_PART} and revision > judged and not outcome.took_in
     then ${hintedPayloadSql("revision", "refused", "read_keys[1]", "read_keys[2]")}
     else revision::text end;
+  -- Without a refused part there are no reads, so their column is free for the versions.
+  if read_parts[2] = ${VERSIONS_PART} and refused is null and not outcome.took_in then
+    reads := ${s}.hinted_versions(revision, write_keys, read_keys[2]);
+    payload := payload || ' ' || reads;
+  end if;
   if may_be_alone and revision > judged then
     if ${s}.publish_alone(is_free, judged, revision) then
       unused := pg_notify('${channel}', payload);
