@@ -66,14 +66,18 @@ export class Cluster {
 
   /**
    * Inspects the configured servers, waiting at most {@link GRACE_MS} after the first response.
+   * That begins at once, and after a failure again when the cluster has `answered` a read.
    *
    * @throws StoreRefusedError (`STORE_REFUSED`) when one must not be used.
    */
-  async open(): Promise<void> {
+  async open(answered: Promise<void>): Promise<void> {
+    const inspections = this.#pool.all.map((endpoint) =>
+      this.#inspect(endpoint).catch(() => answered.then(() => this.#inspect(endpoint))),
+    );
+    const settled = Promise.allSettled(inspections);
+    await answered;
     // Not set earlier, or a failed open would have to wait for a needless refresh.
     this.#caller.onEndpointFailed = () => this.#refreshSoon();
-    const inspections = this.#pool.all.map((endpoint) => this.#inspect(endpoint));
-    const settled = Promise.allSettled(inspections);
     await Promise.any(inspections).catch(() => {});
     const grace = new AbortController();
     const pause = this.#clock.sleep(GRACE_MS, grace.signal).catch(() => {});

@@ -116,8 +116,7 @@ export class EtcdStore implements Store, StoreUpkeep {
     const store = new EtcdStore(options);
     try {
       await store.#caller.renewToken(store.#caller.headers);
-      await store.#readAny();
-      await store.#cluster.open();
+      await store.#cluster.open(store.#readAny());
       return store;
     } catch (error) {
       await store.close();

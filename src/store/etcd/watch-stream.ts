@@ -18,6 +18,14 @@ const PROBE_MS = 10_000;
 const PROBE = Symbol("probe");
 /** After this many unanswered probes the stream is closed. */
 const PROBES_MAX = 2;
+const CREATING_MAX = 64;
+/** A proxy numbers watches from 0 on, so its numbers never catch up with ours. */
+const FIRST_ID = 1_000;
+
+interface Creating {
+  readonly watch: Subscription | typeof PROBE;
+  readonly watchId: number;
+}
 
 /** A message for one watch. */
 export interface WatchMessage {
@@ -47,10 +55,12 @@ export interface WatchStreamListener {
 /**
  * # One watch stream, many watches
  *
- * Watches are created one at a time, because a refusal does not say which watch it concerns: it
- * must be the one being created. Each goes through *queued*, *creating*, *live*. A watch that is
- * removed while it is being created is cancelled as soon as its number is known, and later messages
- * for a cancelled number are dropped.
+ * Each watch goes through *queued*, *creating*, *live*. One that is removed while it is being
+ * created is cancelled with the answer, and later messages for a cancelled number are dropped.
+ *
+ * A refusal does not say which watch it concerns, but etcd answers in order. `etcd grpc-proxy` may
+ * not, and ignores the numbers that we choose. So watches are created one at a time until an
+ * answer has our number.
  *
  * **Watchdog.** gRPC's keep-alive detects a broken connection within 13 s. Silence reveals a server
  * whose connection lives but whose watches do not: after 10 s a probe, a watch that nobody needs,
@@ -68,7 +78,9 @@ export class WatchStream {
   readonly #duplex: Duplex;
   readonly #queued = new Set<Subscription>();
   readonly #live = new Map<number, Subscription>();
-  #creating: Subscription | typeof PROBE | undefined;
+  readonly #creating: Creating[] = [];
+  #creatingMax = 1;
+  #nextId = FIRST_ID;
   #open = true;
   #heardAt: number;
   /** Probes since the last sign of life. */
@@ -127,20 +139,23 @@ export class WatchStream {
   }
 
   #createNext(): void {
-    if (!this.#open || this.#creating !== undefined) return;
-    const [watch] = this.#queued;
-    if (watch === undefined) return;
-    this.#queued.delete(watch);
-    this.#creating = watch;
-    this.#send({
-      createRequest: {
+    for (const watch of this.#queued) {
+      if (!this.#open || this.#creating.length >= this.#creatingMax) return;
+      this.#queued.delete(watch);
+      this.#create(watch, {
         ...rangeBounds(watch.range),
         // 0 means from now on. etcd serves a watch from the past only in a loop of 100 ms.
         startRevision: watch.onSkip ? 0 : watch.feed.position + 1,
         progressNotify: true,
         fragment: true,
-      },
-    });
+      });
+    }
+  }
+
+  #create(watch: Creating["watch"], request: WatchRequest["createRequest"]): void {
+    const watchId = this.#nextId++;
+    this.#creating.push({ watch, watchId });
+    this.#send({ createRequest: { ...request, watchId } });
   }
 
   #cancel(watchId: number): void {
@@ -163,8 +178,8 @@ export class WatchStream {
   }
 
   #onCreated(message: DecodedWatch): void {
-    const watch = this.#creating;
-    this.#creating = undefined;
+    const { watch, watchId } = this.#creating.shift() ?? {};
+    if (message.watchId === watchId) this.#creatingMax = CREATING_MAX;
     const refused = message.canceled || message.watchId < 0;
     if (watch !== undefined && watch !== PROBE && isWanted(watch)) {
       if (refused) {
@@ -198,18 +213,13 @@ export class WatchStream {
     }
     this.#probes += 1;
     const [live] = this.#live.values();
-    if (this.#creating === undefined) {
+    if (this.#creating.length === 0) {
       // Without a live watch no range is known to be readable for this user, and nothing can be
       // missed.
       if (live === undefined) this.#probes = 0;
-      else this.#beginProbe(live);
+      else this.#create(PROBE, rangeBounds(live.range));
     }
     this.#cancelTimer = limitSilence(this.#clock, { ms: PROBE_MS }, () => this.#probe());
-  }
-
-  #beginProbe({ range }: Subscription): void {
-    this.#creating = PROBE;
-    this.#send({ createRequest: rangeBounds(range) });
   }
 }
 

@@ -246,6 +246,7 @@ export interface WatchCreateRequest {
   readonly rangeEnd?: string | undefined;
   readonly startRevision?: number | undefined;
   readonly progressNotify?: boolean | undefined;
+  readonly watchId?: number | undefined;
   readonly fragment?: boolean | undefined;
 }
 
@@ -265,6 +266,10 @@ function writeWatchCreateRequest(writer: wire.Writer, message: WatchCreateReques
   if (message.progressNotify !== undefined && message.progressNotify !== false) {
     writer.uint32(32);
     writer.bool(message.progressNotify);
+  }
+  if (message.watchId !== undefined && message.watchId !== 0) {
+    writer.uint32(56);
+    wire.writeSafeInteger(writer, message.watchId);
   }
   if (message.fragment !== undefined && message.fragment !== false) {
     writer.uint32(64);
