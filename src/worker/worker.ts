@@ -11,6 +11,7 @@ import type { BytesMax } from "../base/values/payload.ts";
 import { allowedBytes, MESSAGE_PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { VERSION } from "../base/version.ts";
 import type { DeclarationCheck } from "../broker/declarations/declaration-check.ts";
+import { startLeaseKeeper } from "../coordination/lease-keeper.ts";
 import { openSession } from "../coordination/session.ts";
 import type { HostMeter } from "../host/meter/host-meter.ts";
 import { IdleWork } from "../host/room/idle-work.ts";
@@ -264,7 +265,17 @@ export class Worker implements AsyncDisposable {
     return this.#current ? [...new Set(this.#reclaiming).add(this.#current)] : [];
   }
 
+  /** The lease thread opens its store meanwhile. If it fails, so does the session that needs it. */
   async #begin(): Promise<void> {
+    const early = startLeaseKeeper(this.#deps.store, this.#deps.runtime).catch(() => undefined);
+    try {
+      await this.#register();
+    } finally {
+      await (await early)?.stop();
+    }
+  }
+
+  async #register(): Promise<void> {
     const { registry, options } = this.#deps;
     const { Isolation } = LIFE.loaded ?? (await LIFE.load());
     this.#isolation ??= new Isolation({

@@ -332,6 +332,21 @@ export class PermitBook {
     return startBy === undefined ? { guards, wanted, lent } : { guards, wanted, lent, startBy };
   }
 
+  /**
+   * The only permit of a limit, for the task that gets it from its holder. That one has had `key`
+   * since `revision`. It needs no reservation, because it stays held.
+   */
+  passed(given: LimitRecord, key: string, revision: Revision, now: number): Permits | undefined {
+    const limit = this.inForce(given);
+    const pool = poolOf(limit);
+    const isSingle = limit.kind === "running" && this.numberOf(limit).count === 1;
+    // Less than none is free during a pause, and while permits above a lowered limit are held.
+    if (!isSingle || key !== permitKey(pool, 0) || this.supply(limit, now).free !== 0) return;
+    const permit = { key, revision, pool, number: 0, kind: limit.kind };
+    const wanted = [{ ...permit, lentFor: undefined, startRecord: undefined }];
+    return { guards: [this.#settings.of(limit.name).guard], wanted, lent: [] };
+  }
+
   /** Whether a limit of running tasks is so full that workers must not keep spare permits. */
   isCrowded(limit: LimitRecord): boolean {
     const permits = this.#pools.get(poolOf(limit)) ?? this.#untouched;

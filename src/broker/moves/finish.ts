@@ -33,8 +33,9 @@ import { undoesFirst } from "./begin-undo.ts";
 import { cancelFacts } from "./cancel-facts.ts";
 import { type Ending, expiryWrite } from "./expiry.ts";
 import { movePart } from "./move.ts";
-import { blockingKeys, othersOf } from "./next-steps.ts";
+import { blockingKeys, othersOf, type StateSeen } from "./next-steps.ts";
 import type { ParentSeen } from "./parent-news.ts";
+import { writtenState } from "./parents.ts";
 import { permitDeletes } from "./permits.ts";
 import { sweepPart } from "./sweep.ts";
 import {
@@ -56,6 +57,8 @@ export interface Ended {
   readonly parent: ParentSeen | undefined;
   /** Removes an ended task that is not kept, once those who wait for it have seen its end. */
   readonly sweep: Part | undefined;
+  /** For a step: the state that was stored. */
+  readonly stored: StateSeen | undefined;
 }
 
 /** Commits a part with its entry under `expire/`; retries while the store is unavailable. */
@@ -89,7 +92,8 @@ export async function endAttempt(
     if (result.applied) {
       if (outcome.kind === "asleep") parents?.wrote(id, finish.part, result.revision);
       const kind = undoesFirst(attempt.state, outcome.kind) ? "released" : outcome.kind;
-      return { kind, parent, sweep: finish.sweep };
+      const stored = parent && writtenState(id, finish.part, result.revision);
+      return { kind, parent, sweep: finish.sweep, stored };
     }
     const refusal = endRefusal(id, outcome, parent, result);
     switch (refusal.is) {

@@ -53,10 +53,14 @@ export class Parents {
   }
 
   /** Caches a state that this worker has written itself. */
-  wrote(id: string, { writes }: Part, modRevision: Revision): void {
-    const key = taskKey(id, "state");
-    const write = writes.find((each) => each.key === key);
-    if (write?.op === "put") this.saw(id, { key, value: write.value, modRevision });
+  wrote(id: string, part: Part, revision: Revision): void {
+    const state = writtenState(id, part, revision);
+    if (state) this.saw(id, state);
+  }
+
+  /** Caches the state of a parent that runs in this worker. `seen` must not reject. */
+  runsHere(id: string, seen: Promise<ParentSeen>): void {
+    this.#remember(id, seen);
   }
 
   #read(id: string): Promise<ParentSeen> {
@@ -73,4 +77,15 @@ export class Parents {
     const [oldest] = this.#known.keys();
     if (oldest !== undefined) this.#known.delete(oldest);
   }
+}
+
+/** The state that an applied part has given a task. */
+export function writtenState(
+  id: string,
+  { writes }: Part,
+  modRevision: Revision,
+): StateSeen | undefined {
+  const key = taskKey(id, "state");
+  const write = writes.find((each) => each.key === key);
+  return write?.op === "put" ? { key, value: write.value, modRevision } : undefined;
 }

@@ -39,8 +39,10 @@ export interface RefusedTakes {
   readonly isGone: boolean;
 }
 
+type InDoubt = Pick<HeldBack, "entry" | "mayHavePermits">;
+
 /** Takes that no late copy can apply any more. */
-export interface VoidTakes {
+interface VoidTakes {
   /** The revision that guards takes from now on. */
   readonly refusedAt: Revision;
   /** A read of this revision or later shows every copy that was applied. */
@@ -51,7 +53,7 @@ export interface VoidTakes {
  * Makes all takes void that were sent with `taker`'s guards. `undefined` if the worker's session
  * has ended, which has the same effect.
  */
-export async function voidTakes(
+async function voidTakes(
   store: Store,
   runtime: Runtime,
   { worker, alive, refusedAt = 0 }: TakerFacts,
@@ -79,7 +81,7 @@ export async function settleRefused(
   store: Store,
   runtime: Runtime,
   taker: TakerFacts,
-  { take, held, lost }: { take: TakeBatch; held: readonly HeldBack[]; lost: AbortSignal },
+  { take, held, lost }: { take: TakeBatch; held: readonly InDoubt[]; lost: AbortSignal },
 ): Promise<RefusedTakes> {
   const nothing = { refusedAt: taker.refusedAt ?? 0, attempts: [], found: new Map(), foundAt: 0 };
   if (held.length === 0) return { ...nothing, isGone: false };

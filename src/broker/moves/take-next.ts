@@ -13,15 +13,15 @@ import type { Entry, Revision } from "../../store/store.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { PREFIX } from "../../task/keys/families.ts";
 import { refusedKey } from "../../task/processes/stopping-key.ts";
-import { type ReadyEntry, type TakerFacts, takeBatch } from "./take.ts";
+import { type ReadyEntry, type TakeBatch, type TakerFacts, takeBatch } from "./take.ts";
 
 /** The end of a task, with the take of the next one. */
 export interface EndWithNext {
   readonly part: Part;
   /** The attempt at the next task, if the part was applied at `revision`. */
   attempt(revision: Revision): Attempt | undefined;
-  /** The same attempt, if the state of the next task belongs to it. */
-  attemptIn(state: Entry | undefined): Attempt | undefined;
+  /** The take alone. */
+  readonly take: TakeBatch;
 }
 
 /** The ready entry that a part writes, as if it were new in the store. */
@@ -34,7 +34,8 @@ export function readiedBy({ writes }: Part): Entry | undefined {
 }
 
 /**
- * Extends `end` so that it also takes `next`, which it makes ready, as batch `hand` of a worker.
+ * Extends `end` so that it also takes `next`, as batch `hand` of a worker. Either `end` makes that
+ * task ready, or it frees the permit for which the task waits.
  */
 export function endWithNext(
   end: Part,
@@ -43,11 +44,13 @@ export function endWithNext(
   { hand, at }: { readonly hand: number; readonly at: number },
 ): EndWithNext {
   const take = takeBatch(taker, hand, [next], at);
-  const taken = take.parts.flatMap(({ writes }) => writes).filter(({ key }) => key !== next.key);
+  // The entry of a task that becomes ready is never stored.
+  const unstored = next.modRevision === 0 ? next.key : undefined;
+  const taken = take.parts.flatMap(({ writes }) => writes).filter(({ key }) => key !== unstored);
   const notVoid = keyUnchanged(refusedKey(taker.worker), taker.refusedAt ?? 0);
   const guards = take.parts
     .flatMap((part) => part.guards)
-    .filter(({ key }) => key !== next.key && key !== notVoid.key);
+    .filter(({ key }) => key !== unstored && key !== notVoid.key);
   const replaced = new Set([next.key, ...taken.map(({ key }) => key)]);
   const part: Part = {
     ...end,
@@ -60,6 +63,6 @@ export function endWithNext(
       const result = { applied: true, revision, reads: [] };
       return take.attempts([result, result])[0];
     },
-    attemptIn: (state) => take.attemptIn(next, state),
+    take,
   };
 }

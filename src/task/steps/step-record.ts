@@ -268,14 +268,16 @@ export function readRaces(
  *
  * @throws StoreUnavailableError (`STORE_UNAVAILABLE`) when a read is older than `since`.
  */
-export async function readAllSteps(
-  store: Store,
-  id: string,
-  since: Revision,
-): Promise<{ records: Map<string, StoredStep>; passed: StoredSteps["passed"] }> {
+export async function readAllSteps(store: Store, id: string, since: Revision): Promise<AllSteps> {
   const [own, raced] = await Promise.all([readJournal(store, id), readRaces(store, id)]);
   requireSince(since, Math.min(own.revision, raced.revision));
   return { records: new Map([...own.steps, ...raced.steps]), passed: own.passed };
+}
+
+/** The records of a task's steps and races, by key. */
+export interface AllSteps {
+  readonly records: Map<string, StoredStep>;
+  readonly passed: StoredSteps["passed"];
 }
 
 async function readRange(store: Store, range: KeyRange, at: Revision | undefined) {

@@ -17,6 +17,7 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import type { AbortReason, TaskFailure } from "../../task/failure.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import type { CancelRecord, SpecRecord, TimeoutRecord } from "../../task/records/records.ts";
+import type { AllSteps } from "../../task/steps/step-record.ts";
 import type { Killable } from "../isolation/isolation.ts";
 import type { AttemptSteps } from "../steps/attempt-steps.ts";
 import type { HandlerEnd } from "../steps/engine/host.ts";
@@ -91,6 +92,8 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   suspicion: Suspicion | undefined;
   /** Tells the app's middleware how the attempt ended. */
   ended: ((end: AttemptReport) => void) | undefined;
+  /** The read of its recorded steps, if that began before {@link recall}. */
+  stepsRead: Promise<AllSteps | undefined> | undefined;
   /** Set once the task uses streams. */
   streams: AttemptStreams | undefined;
   #storedStreams: Promise<AttemptStreams | undefined> | undefined;
@@ -198,7 +201,7 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
     const { journal } = this.steps;
     const { state } = this.attempt;
     await Promise.all([
-      journal.load(),
+      journal.load(this.stepsRead),
       state.logged && hasSteps(state) && journal.patiently(() => this.output.recall()),
     ]);
   }

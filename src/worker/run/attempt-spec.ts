@@ -3,11 +3,14 @@ import { RecordMalformedError } from "../../base/errors.ts";
 import { isEnvelope } from "../../base/values/envelope.ts";
 import { untilAnswered } from "../../coordination/until-answered.ts";
 import { getSince } from "../../store/read-since.ts";
+import { decodingStore } from "../../task/codec/decoding-store.ts";
 import { fieldsOfSpec } from "../../task/codec/user-fields.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
 import { readOr } from "../../task/read/task-reader.ts";
+import { hasSteps } from "../../task/records/current.ts";
 import { decodeSpec } from "../../task/records/decode.ts";
 import type { SpecRecord } from "../../task/records/records.ts";
+import { readAllSteps } from "../../task/steps/step-record.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { waitForKey } from "./missing-key.ts";
 import type { AttemptRunDeps } from "./run-deps.ts";
@@ -47,4 +50,14 @@ export async function readSpec(run: AttemptRun, deps: AttemptRunDeps): Promise<S
   }
   if (run.spec?.id === id) return run.spec;
   throw new RecordMalformedError(`The record ${taskKey(id, "spec")} is missing or damaged.`);
+}
+
+/**
+ * Starts to read the steps of a workflow whose spec must be read too, which saves a round trip. If
+ * that fails, the journal reads them itself, and handles the error.
+ */
+export function readStepsBesideSpec(run: AttemptRun, { store, coder }: AttemptRunDeps): void {
+  const { id, fence, state } = run.attempt;
+  if (!hasSteps(state)) return;
+  run.stepsRead = readAllSteps(decodingStore(store, coder), id, fence).catch(() => undefined);
 }

@@ -63,7 +63,7 @@ import { AbandonedHandlers } from "./abandoned-handlers.ts";
 import { keepLateResult } from "./at-most-once.ts";
 import { runStagesInMiddleware } from "./attempt-middleware.ts";
 import { AttemptRun } from "./attempt-run.ts";
-import { readSpec } from "./attempt-spec.ts";
+import { readSpec, readStepsBesideSpec } from "./attempt-spec.ts";
 import { runStages, type StagesDeps } from "./attempt-stages.ts";
 import { definedSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
 import { KeyWaits } from "./key-waits.ts";
@@ -286,7 +286,8 @@ export class Executor {
     const next = this.#nextSequence ?? createIdSource({ now: () => 1 }, this.#deps.runtime.random);
     this.#nextSequence = next;
     this.abandonedHandlers.forget(run.attempt.id);
-    const worker = { ...this.#deps, awake: this.awake, inputCheck: this.#inputCheck };
+    const { parents } = this.#outcomes;
+    const worker = { ...this.#deps, parents, awake: this.awake, inputCheck: this.#inputCheck };
     return new AttemptSteps(worker, run, {
       store: storeForSteps(run, this.#deps, this.keyWaits),
       isStrict: (replayOptionOf(run.task).replay ?? this.#deps.replay) === "strict",
@@ -354,6 +355,7 @@ export class Executor {
 
   #runStages(run: AttemptRun): Promise<Outcome> {
     const deps = this.#deps;
+    if (!run.spec) readStepsBesideSpec(run, deps);
     return deps.middleware.length === 0 ? runStages(run, deps) : runStagesInMiddleware(run, deps);
   }
 

@@ -80,15 +80,15 @@ export interface OutcomeRecorderDeps extends StartOverDeps {
   readonly news: StepNews;
   readonly retries: Pick<RetryHandoff, "ending">;
   /** Commits the ends of tasks, and takes the tasks that become ready as a result. */
-  next(): Pick<NextTaker, "commit">;
+  next(): Pick<NextTaker, "commit" | "passPermit">;
 }
 
 /** Records the outcomes of one worker's attempts. */
 export class OutcomeRecorder {
+  readonly parents: Parents;
   readonly #deps: OutcomeRecorderDeps;
   readonly #writer: OutcomeWriter;
   readonly #nextSequence: IdSource;
-  readonly #parents: Parents;
   readonly #stepsEnded: StepsEnded;
 
   constructor(deps: OutcomeRecorderDeps) {
@@ -97,7 +97,7 @@ export class OutcomeRecorder {
     this.#nextSequence = createIdSource(deps.runtime.clock, deps.runtime.random);
     this.#stepsEnded = new StepsEnded(deps.store, deps.runtime);
     const decoded = decodingStore(deps.store, deps.coder);
-    this.#parents = new Parents((key) =>
+    this.parents = new Parents((key) =>
       untilAnswered(() => decoded.get(key), deps.runtime, deps.giveUp),
     );
   }
@@ -187,15 +187,18 @@ export class OutcomeRecorder {
     const end = () => endAttempt(commit, attempt, outcome, facts);
     const { parent } = attempt.ready;
     if (!parent || outcome.kind !== "succeeded") return end();
-    return this.#parents.inTurn(parent.id, attempt.id, end);
+    const ended = this.parents.inTurn(parent.id, attempt.id, end);
+    const stored = ended.then((it) => (it?.kind === "succeeded" ? it.stored : undefined));
+    return this.#deps.news.succeeds(taskKey(attempt.id, "state"), stored).then(() => ended);
   }
 
   /** The commit function for an outcome. It also settles the attempt's agent calls and permits. */
   #commitOf(run: AttemptRun, outcome: Outcome): EndingCommit {
     const { agentCalls } = run;
-    const commit = mayHoldPermits(run)
-      ? holdingCommit(run, this.#deps, this.#commit)
+    const write = run.attempt.state.permits
+      ? (ending: Ending) => this.#commitWithPermit(run.attempt, ending)
       : this.#commit;
+    const commit = mayHoldPermits(run) ? holdingCommit(run, this.#deps, write) : write;
     if (!agentCalls) return commit;
     return (ending) =>
       agentCalls.commit(outcome, ending.part, (part) => commit({ ...ending, part }));
@@ -280,6 +283,13 @@ export class OutcomeRecorder {
     publish("etask:task:finished", Object.assign(event, waited, late, failure && { failure }));
   }
 
+  /** The success of an ordinary task may pass its permit to the next task. */
+  #commitWithPermit(attempt: Attempt, ending: Ending) {
+    if (!ending.expiry) return this.#commit(ending);
+    const commit = (part: Part) => this.#commit({ ...ending, part });
+    return this.#deps.next().passPermit(attempt, ending.part, commit);
+  }
+
   readonly #commit = (ending: Ending) => {
     const queue = ending.expiry?.record.queue;
     // A queue that limits its ended tasks (`keep`) needs an entry for each of them.
@@ -343,7 +353,7 @@ export class OutcomeRecorder {
       spec: spec && task?.onFailed && !spec.onFailed ? { ...spec, onFailed: 1 } : spec,
       specBytes,
       seeds: usesSeeds(this.#deps.store),
-      parents: this.#parents,
+      parents: this.parents,
       stepsEnded: run.stepsEnded,
       leavesPermits,
       acknowledge: cancelRequest !== undefined,

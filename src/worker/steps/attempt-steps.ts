@@ -3,6 +3,7 @@
 import { onAbort } from "../../base/async/aborted.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
+import type { StateSeen } from "../../broker/moves/next-steps.ts";
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import { limitKey } from "../../task/keys/limit-keys.ts";
@@ -199,6 +200,10 @@ export class AttemptSteps implements StepsHost {
     }
     await journal.flush().catch(() => {});
     return [...(this.chunk?.writes() ?? []), ...journal.lastWrites];
+  }
+
+  ownSuccess(key: string): StateSeen | undefined {
+    return this.#deps.news.successAt(key);
   }
 
   delivers(): void {

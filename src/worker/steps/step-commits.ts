@@ -106,7 +106,9 @@ export class StepCommits implements HostCommits {
     if (only && tasks.length === 1) {
       const { guards, writes, witness } = only.part;
       const part = { guards, writes, ...(witness !== undefined && { witness }) };
-      const revision = await this.#held(part, (held) => next().commit(held, this.#send, noneRuns));
+      const started = this.#held(part, (held) => next().commit(held, this.#send, noneRuns));
+      if (noneRuns) this.#shareState(started);
+      const revision = await started;
       if (revision !== undefined) return [{ is: "created", revision }];
     }
     // The task's state must say that there are steps before the first one starts.
@@ -127,6 +129,15 @@ export class StepCommits implements HostCommits {
       const isOurs = readOr(spec, decodeSpec)?.parent?.id === attempt.id;
       return { is: isOurs ? "existed" : "taken", revision };
     });
+  }
+
+  /** Saves a child that ends in this worker the read of this task's state. */
+  #shareState(started: Promise<unknown>): void {
+    const seen = () => {
+      const { id, state, fence, heldAt = fence } = this.#run.attempt;
+      return { id, state, revision: heldAt };
+    };
+    this.#deps.parents.runsHere(this.#run.attempt.id, started.then(seen, seen));
   }
 
   /** Commits a part under the fence. Returns its revision; `undefined` if it was refused. */

@@ -5,10 +5,13 @@
  * and failures, the handler watches their keys once it has waited for {@link WATCH_AFTER_MS}. This
  * is only a hint to read again: nothing is lost if it never comes, because a task falls asleep only
  * if its steps are as it read them.
+ *
+ * The success of a step here needs no read at all: the state that was stored is kept for a while.
  */
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { remember } from "../../base/collections/remember.ts";
+import type { StateSeen } from "../../broker/moves/next-steps.ts";
 import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { keyRange } from "../../store/range.ts";
 import type { Revision, Store } from "../../store/store.ts";
@@ -19,6 +22,7 @@ const WATCH_AFTER_MS = 10;
 const KEYS_FEW = 10;
 
 const MISSED_MAX = 1_000;
+const SUCCESSES_MAX = { count: 1_000, bytesEach: 4_096 };
 
 /** The news about the steps of one worker's handlers. */
 export class StepNews {
@@ -27,10 +31,29 @@ export class StepNews {
   readonly #listening = new Map<string, () => void>();
   /** The last keys written here while nobody listened: a step may end before its handler waits. */
   readonly #missed = new Map<string, true>();
+  /** By key, the states of the last steps that have succeeded here. */
+  readonly #successes = new Map<string, StateSeen>();
+  /** The keys whose watch must not cause a read, because their success is being recorded here. */
+  readonly #recording = new Map<string, Promise<unknown>>();
 
   constructor(store: Store, runtime: Runtime) {
     this.#store = store;
     this.#runtime = runtime;
+  }
+
+  /** Keeps the state of a step that has succeeded, once `recorded` resolves to it. */
+  async succeeds(key: string, recorded: Promise<StateSeen | undefined>): Promise<void> {
+    const settled = recorded.catch(() => undefined);
+    this.#recording.set(key, settled);
+    const state = await settled;
+    this.#recording.delete(key);
+    if (!state || state.value.byteLength > SUCCESSES_MAX.bytesEach) return;
+    remember(this.#successes, key, state, SUCCESSES_MAX.count);
+  }
+
+  /** The last success that this worker has stored under a key. The key may have changed since. */
+  successAt(key: string): StateSeen | undefined {
+    return this.#successes.get(key);
   }
 
   /** Notes that this worker has written a key. */
@@ -71,6 +94,7 @@ export class StepNews {
   ): Promise<void> {
     // After a failure, such as lost history, the key is read again too.
     await untilKeys(this.#store, [keyRange(key)], { after, signal }, firstChange).catch(() => {});
+    await this.#recording.get(key);
     if (!signal.aborted) onNews();
   }
 }

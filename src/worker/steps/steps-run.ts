@@ -3,6 +3,7 @@
 import type { MicrotaskRun } from "../../base/async/microtasks.ts";
 import type { Interruption } from "../../base/process/interruption.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
+import type { Parents } from "../../broker/moves/parents.ts";
 import type { Write } from "../../store/part.ts";
 import type { EncodedStore } from "../../store/views.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -72,6 +73,7 @@ export interface StepsWorker extends Omit<StepsDeps, "store"> {
   readonly awake: AwakeHandlers;
   readonly inputCheck: InputCheck;
   readonly news: StepNews;
+  readonly parents: Pick<Parents, "runsHere">;
   readonly settings: Pick<QueueSettings, "of">;
   readonly permits: Pick<PermitView, "budgetsOf" | "chargeTry" | "unchargedTry" | "note">;
   readonly rehearsal: Rehearsal | undefined;

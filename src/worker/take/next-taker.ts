@@ -1,7 +1,8 @@
 /**
  * Takes a task in the commit that makes it ready: this process enqueues it, a workflow starts a
  * step, or the end of one step starts the next one or wakes their parent. The task gets a slot that
- * is free (`broker/moves/take-next.ts`).
+ * is free (`broker/moves/take-next.ts`). So does a task that waits only for the permit which a
+ * success frees (`limits/successor.ts`).
  *
  * This saves a commit, and no other task may wait longer for it. So all of these must hold:
  *
@@ -11,8 +12,8 @@
  * 2. The task replaces one that ends or waits for it here, or no other worker could run it. So new
  *    tasks and fan-outs are spread over the workers by their shards, and so are chains that wait
  *    for each other's turn on the event loop. Each end takes only one task.
- * 3. The task needs only a slot: no permits, batch, idle host or strict order. It is no suspect,
- *    and no retry that this worker leaves to others.
+ * 3. The task needs only a slot: no other permits, batch, idle host or strict order. It is no
+ *    suspect, and no retry that this worker leaves to others.
  * 4. The worker is recording few outcomes; see {@link RECORDING_MAX}.
  *
  * If an answer was lost, a copy of the commit may have been applied, or may be yet. Nobody would
@@ -21,20 +22,19 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { nextTurn } from "../../base/time/clock.ts";
-import { voidTakes } from "../../broker/moves/refused-takes.ts";
+import { settleRefused } from "../../broker/moves/refused-takes.ts";
 import { isSuspect } from "../../broker/moves/suspects.ts";
 import type { ReadyEntry, TakerFacts } from "../../broker/moves/take.ts";
 import { type EndWithNext, endWithNext, readiedBy } from "../../broker/moves/take-next.ts";
 import type { Session } from "../../coordination/session.ts";
-import { untilAnswered } from "../../coordination/until-answered.ts";
 import { tiedTo } from "../../store/epochs.ts";
 import { PART_OPS_MAX } from "../../store/limits.ts";
 import type { Part } from "../../store/part.ts";
-import { getSince } from "../../store/read-since.ts";
 import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
+import { successorOf } from "./limits/successor.ts";
 import { isStrict, obstacleTo } from "./may-start.ts";
 import type { Picker, PickerDeps } from "./picker.ts";
 import { readReady } from "./read-ready.ts";
@@ -72,6 +72,7 @@ export type Commit = (part: Part) => Promise<PartResult>;
 
 /** A take that is part of another commit. Its task has a slot until the outcome is known. */
 interface Take {
+  readonly entry: ReadyEntry;
   readonly reservation: Reservation;
   readonly end: EndWithNext;
   readonly taker: TakerFacts;
@@ -96,6 +97,17 @@ export class NextTaker {
     const take = this.#takeIn(part, replaces);
     if (!take) return commit(part);
     return this.#commitWith(take, part, commit, (attempt) => this.#start(take, attempt));
+  }
+
+  /** Commits the success of a task with a permit, and takes its successor if possible. */
+  passPermit(attempt: Attempt, part: Part, commit: Commit): Promise<PartResult> {
+    const next = this.#hasRoom() && this.#nothingWaits() && successorOf(attempt, part, this.#deps);
+    const take = next && this.#mayStart(next.entry, true) && this.#takeOf(next.entry, part);
+    if (!take) return commit(part);
+    return this.#commitWith(take, part, commit, (taken) => {
+      next.taken(taken.fence);
+      this.#start(take, taken);
+    });
   }
 
   /**
@@ -126,30 +138,36 @@ export class NextTaker {
 
   /** Extends a part by the take of the task that it makes ready, if that is the next one here. */
   #takeIn(part: Part, replaces: boolean): Take | undefined {
+    const entry = this.#hasRoom() && readiedBy(part);
+    const next = entry && this.#nothingWaits() && readReady(entry);
+    if (!next || next.record.limits) return undefined;
+    // The part retries its own task, which must go through the queue.
+    if (taskKey(next.record.id, "state") === part.witness) return undefined;
+    return this.#mayStart(next, replaces) ? this.#takeOf(next, part) : undefined;
+  }
+
+  #takeOf(next: ReadyEntry, part: Part): Take | undefined {
     const { takenBatches, runtime } = this.#deps;
-    const next = this.#nextAfter(part, replaces);
-    if (!next) return undefined;
     const taker = this.#deps.guards.current();
     const hand = takenBatches.begin();
     const end = endWithNext(part, next, taker, { hand, at: runtime.clock.now() });
     // If many steps end in one join, there may be no room for a take.
     if (end.part.guards.length <= PART_OPS_MAX) {
-      return { reservation: new Reservation(this.#deps, next), end, taker, hand };
+      const { permits: _notReserved, ...task } = next;
+      return { entry: next, reservation: new Reservation(this.#deps, task), end, taker, hand };
     }
     takenBatches.taken(hand, []);
     return undefined;
   }
 
-  #nextAfter(part: Part, replaces: boolean): ReadyEntry | undefined {
-    const { slots, picker, helping, isOpen, enqueuedAt, turns } = this.#deps;
-    if (!isOpen() || slots.free === 0 || slots.recording > RECORDING_MAX) return undefined;
-    const entry = readiedBy(part);
-    if (!entry || !picker.nothingWaits(enqueuedAt()) || !helping.nothingWaits) return undefined;
-    const next = readReady(entry);
-    if (!next || ((!replaces || this.#isCrowded()) && turns.hasPeerFor(next))) return undefined;
-    // The part retries its own task, which must go through the queue.
-    if (taskKey(next.record.id, "state") === part.witness) return undefined;
-    return this.#mayStart(next) ? next : undefined;
+  #hasRoom(): boolean {
+    const { slots, isOpen } = this.#deps;
+    return isOpen() && slots.free > 0 && slots.recording <= RECORDING_MAX;
+  }
+
+  #nothingWaits(): boolean {
+    const { picker, helping, enqueuedAt } = this.#deps;
+    return picker.nothingWaits(enqueuedAt()) && helping.nothingWaits;
   }
 
   /** Whether tasks besides the one that commits compete for a busy event loop. */
@@ -159,14 +177,15 @@ export class NextTaker {
   }
 
   /** Whether the task needs only a slot, and may have one of this worker now. */
-  #mayStart(next: ReadyEntry): boolean {
-    const { slots, tasks, followers, batches, retries } = this.#deps;
+  #mayStart(next: ReadyEntry, replaces: boolean): boolean {
+    const { slots, tasks, followers, batches, retries, turns } = this.#deps;
     const { record, position } = next;
-    if (position.idle || record.limits || tasks.find(record.name)?.batch) return false;
+    if ((!replaces || this.#isCrowded()) && turns.hasPeerFor(next)) return false;
+    if (position.idle || tasks.find(record.name)?.batch) return false;
     if (isSuspect(record) || isStrict(position.queue, this.#deps)) return false;
     if (!followers().some(({ queue }) => queue === position.queue)) return false;
     if (obstacleTo(next, this.#deps, batches.fit(slots.free))) return false;
-    return retries.waitMs(next, "shard") === 0;
+    return retries.waitMs(next, next.permits ? "head" : "shard") === 0;
   }
 
   /** Commits `part` with the take; if that is refused, without it. */
@@ -205,14 +224,12 @@ export class NextTaker {
     else this.#notTaken(take);
   }
 
-  async #takenBy({ reservation, end, taker }: Take): Promise<Attempt | undefined> {
-    const { store, runtime, session } = this.#deps;
-    const voided = await voidTakes(store, runtime, taker, session.lost);
-    if (!voided) return undefined;
-    this.#deps.guards.voided(voided.refusedAt);
-    const key = taskKey(reservation.entry.record.id, "state");
-    const read = () => getSince(store, key, voided.revision);
-    return end.attemptIn(await untilAnswered(read, runtime, session.lost));
+  async #takenBy({ entry, end: { take }, taker }: Take): Promise<Attempt | undefined> {
+    const { store, runtime, session, guards } = this.#deps;
+    const held = [{ entry, mayHavePermits: entry.permits !== undefined }];
+    const late = await settleRefused(store, runtime, taker, { take, held, lost: session.lost });
+    guards.voided(late.refusedAt);
+    return late.attempts[0];
   }
 
   #start({ reservation, hand }: Take, attempt: Attempt, mayRun = true): void {

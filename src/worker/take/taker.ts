@@ -33,7 +33,8 @@ import { Helping, type HelpingDeps } from "./turns/helping.ts";
 import type { OwnMark } from "./turns/own-mark.ts";
 import { UnusedSlots, type UnusedSlotsDeps } from "./unused-slots.ts";
 
-const TAKES_IN_FLIGHT = 3;
+/** Quick handlers have few, large takes. After a slow one, the slot stays empty until its take. */
+const TAKES_IN_FLIGHT = { quick: 3, slow: 8 };
 
 /** What the parts of a taker need, and those members of it that the taker creates itself. */
 type PartsDeps = HelpingDeps & TakeCommitDeps & TakeGuardsDeps & UnusedSlotsDeps;
@@ -138,7 +139,7 @@ export class Taker {
     const { settings, canPreempt } = this.#deps;
     const takesBefore = this.#takes.size;
     const hasRoom = this.#isWorthTaking() || canPreempt();
-    const mayTake = settings.known && hasRoom && takesBefore < TAKES_IN_FLIGHT;
+    const mayTake = settings.known && hasRoom && takesBefore < this.#takesMax;
     if (mayTake) this.#fill(signal);
 
     this.#helping.update(mayTake);
@@ -151,11 +152,20 @@ export class Taker {
     if (this.#takes.size === 0) this.#unusedSlots.look();
   }
 
-  /** While a take is under way, a few slots can wait: a small take costs as much as a large one. */
+  /** Whether handlers end so quickly that tasks are taken ahead. */
+  get #isQuick(): boolean {
+    return this.#deps.slots.takenMax > this.#deps.slots.capacity;
+  }
+
+  get #takesMax(): number {
+    return this.#isQuick ? TAKES_IN_FLIGHT.quick : TAKES_IN_FLIGHT.slow;
+  }
+
+  /** While tasks are taken ahead, a few slots can wait: a small take costs like a large one. */
   #isWorthTaking(): boolean {
     const wanted = Math.min(pickedMax(this.#deps.store), this.#deps.slots.takenMax / 4);
     const takeable = this.#takeable + this.#deps.batches.room;
-    return takeable > 0 && (this.#takes.size === 0 || takeable >= wanted);
+    return takeable > 0 && (this.#takes.size === 0 || !this.#isQuick || takeable >= wanted);
   }
 
   get #takeable(): number {
@@ -177,7 +187,7 @@ export class Taker {
   }
 
   #takeFromWindows(withIdle: boolean, signal: AbortSignal): void {
-    while (this.#takes.size < TAKES_IN_FLIGHT && !signal.aborted) {
+    while (this.#takes.size < this.#takesMax && !signal.aborted) {
       const picked = this.#picker.pick(this.#takeable, withIdle);
       if (picked.length === 0) break;
       for (const together of takenTogether(this.#reserve(picked))) this.#send(together, signal);
@@ -220,8 +230,7 @@ export class Taker {
     const queues = fullQueues(this.#deps);
     const takesIdle = hasRoom() && hasSlotForIdle(this.#deps);
     // With quick handlers, slots are filled and freed faster than a mark reaches the others.
-    const isQuick = slots.takenMax > slots.capacity;
-    const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
+    const joinsCommit = !this.#isQuick && (isTaking || slots.recording > 0);
     mark.set(mark.leavesIdleTasks(takesIdle) ? { queues, idle: 1 } : { queues }, joinsCommit);
   }
 

@@ -32,6 +32,12 @@ export interface TakingWindow {
   claimAbove?(level: string | undefined): boolean;
   /** Whether tasks in it can start only when a permit of this pool is given back. */
   waitsFor?(pool: string): boolean;
+  /** False if it is certain that no task in it would take a free permit of this pool. */
+  mayNeed?(pool: string): boolean;
+  /** The first task of the one line that would take it; `undefined` if there may be several. */
+  onlyHeadFor?(pool: string): ReadyEntry | undefined;
+  /** Notes that this task has got the permit of another at `revision`. */
+  passedTo?(entry: ReadyEntry, revision: Revision): void;
   /** Whether tasks in it wait for a permit of any pool. */
   readonly lacksPermit?: boolean;
   /** The limits of those tasks that are not idle, in order. */

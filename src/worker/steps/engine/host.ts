@@ -7,6 +7,7 @@ import type { BytesMax } from "../../../base/values/payload.ts";
 import type { TryCosts } from "../../../broker/limits/try-costs.ts";
 import type { StepStart } from "../../../broker/moves/asleep.ts";
 import type { Outcome } from "../../../broker/moves/attempt-outcome.ts";
+import type { StateSeen } from "../../../broker/moves/next-steps.ts";
 import type { Part } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import type { EncodedStore, PlainStore } from "../../../store/views.ts";
@@ -182,6 +183,8 @@ export interface StepsHost extends StepsDeps {
   readonly isStopping: boolean;
   /** The worker has lost its lease, so not even tasks start. */
   readonly hasLostLease?: boolean;
+  /** The last success that the worker has stored under the key of a state. */
+  ownSuccess?(key: string): StateSeen | undefined;
   /** The handler is about to receive an event. */
   delivers(): void;
   /** Called before an event is delivered. Returns true if the handler is replayed instead. */

@@ -31,6 +31,7 @@ import { START } from "../../../task/steps/history-position.ts";
 import { keptIn, ManualRetry } from "../../../task/steps/manual-retry.ts";
 import { openAsksIn } from "../../../task/steps/open-asks.ts";
 import {
+  type AllSteps,
   PASSED_STEPS,
   type PassedSteps,
   type RaceRecord,
@@ -127,11 +128,11 @@ export class Journal {
   }
 
   /** Reads what earlier attempts have recorded. Retries while the store is unavailable. */
-  async load(): Promise<void> {
+  async load(begun?: Promise<AllSteps | undefined>): Promise<void> {
     const { store, attempt, spec } = this.#host;
     if (this.isLoaded) return;
     const read = () => readAllSteps(store, attempt.id, attempt.fence);
-    const { records, passed } = await this.patiently(read);
+    const { records, passed } = (await begun) ?? (await this.patiently(read));
     this.#passed = passed;
     await this.#remove(new Map(takeForgotten(spec, records)));
     if (!this.#host.isDry) {
@@ -206,6 +207,8 @@ export class Journal {
     const id = `${attempt.id}/${key}`;
     const seenTime = runtime.clock.now();
     const read = await this.patiently(async (): Promise<TaskRead> => {
+      const own = this.#ownSuccess(key);
+      if (own) return { ...own, seenAt: Math.max(since, own.revision), seenTime };
       const page = await store.range(keyRange(taskKey(id, "state")), { limit: 1 });
       requireSince(since, page.revision);
       const [entry] = page.entries;
@@ -219,6 +222,18 @@ export class Journal {
     });
     this.tasks.set(key, read);
     return read;
+  }
+
+  /**
+   * The success of a step's task, if this worker has stored it and it still holds. Only this task
+   * can run that one again: under a new record, or after a manual retry.
+   */
+  #ownSuccess(key: string): Pick<TaskRead, "revision" | "state"> | undefined {
+    const { attempt } = this.#host;
+    const entry = this.#host.ownSuccess?.(taskKey(`${attempt.id}/${key}`, "state"));
+    const retriedBy = this.generation > 1 ? attempt.fence : 0;
+    if (!entry || entry.modRevision <= Math.max(this.storedAt(key), retriedBy)) return undefined;
+    return { revision: entry.modRevision, state: readOr(entry, decodeState) };
   }
 
   /** A failure may be due to a later attempt, and this one must not act on it. */

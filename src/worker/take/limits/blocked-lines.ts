@@ -62,6 +62,12 @@ export class BlockedLines<Waiting> {
     return (this.#lacking.get(pool)?.size ?? 0) > 0;
   }
 
+  /** The item that waits for this pool, if it is the only one. */
+  only(pool: string): Waiting | undefined {
+    const items = this.#lacking.get(pool);
+    return items?.size === 1 ? items.first?.[1] : undefined;
+  }
+
   /** Whether any item can start only when a permit is given back. */
   get isShort(): boolean {
     for (const [pool, { size }] of this.#lacking) {

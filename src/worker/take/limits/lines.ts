@@ -193,6 +193,29 @@ export class Lines implements TakingWindow {
     return this.#aside.waitsFor(pool) || this.#far.waitsFor(pool);
   }
 
+  mayNeed(pool: string): boolean {
+    return !this.#areAllBlocked || this.waitsFor(pool);
+  }
+
+  onlyHeadFor(pool: string): ReadyEntry | undefined {
+    if (!this.#areAllBlocked || this.#far.waitsFor(pool)) return undefined;
+    return this.#aside.only(pool)?.feed.window.head;
+  }
+
+  passedTo(entry: ReadyEntry, revision: Revision): void {
+    const line = this.#lines.get(lineRange(entry.key).start);
+    // The watch may have been faster.
+    if (!line?.feed.window.remove(entry.key, revision)) return;
+    this.#turns.had(line, limitsOf(entry));
+    this.#file(line);
+    this.#deps.changed();
+  }
+
+  /** Whether all lines have been read and checked, and this worker can start none of them. */
+  get #areAllBlocked(): boolean {
+    return !this.#isReading && !this.#find() && this.size === 0;
+  }
+
   get lacksPermit(): boolean {
     return this.#aside.isShort;
   }

@@ -255,6 +255,11 @@ export class PermitView {
     return givesBack(entry) || this.#callsAgent(entry.record.name) ? undefined : this.#lent;
   }
 
+  /** See {@link PermitBook.passed}. */
+  passed(limit: LimitRecord, key: string, revision: Revision): Permits | undefined {
+    return this.#book.passed(limit, key, revision, this.#clock.now());
+  }
+
   /** Releases reserved permits that no task got. */
   release(permits: Permits | undefined): void {
     if (!permits) return;

@@ -44,6 +44,7 @@ export class Candidates {
   readonly #ofShards = new Map<string, readonly (readonly CandidateList[])[]>();
   readonly #ofLimited = new Map<string, readonly CandidateList[]>();
   readonly #ofLines = new Map<string, CandidateList>();
+  #seesAllTasks: boolean | undefined;
 
   constructor(self: string, workers: ReadonlyMap<string, Peer>) {
     this.#self = self;
@@ -61,6 +62,18 @@ export class Candidates {
       .map(([, { record }]) => fullRange(record.queues));
     if (ranges.length === 0) return undefined;
     return ranges.every(({ start }) => start === own.start) ? own : fullRange();
+  }
+
+  /** Whether this worker has all queues and task types that any other one has. */
+  get seesAllTasks(): boolean {
+    const own = this.#workers.get(this.#self)?.record;
+    if (!own) return false;
+    this.#seesAllTasks ??= [...this.#workers].every(
+      ([worker, { record }]) =>
+        record.queues.every((queue) => takesFrom(own.queues, queue)) &&
+        (this.#isInTeam(worker) || record.kinds.every((kind) => own.kinds.includes(kind))),
+    );
+    return this.#seesAllTasks;
   }
 
   peersIn(queue: string): QueuePeers {

@@ -1,0 +1,53 @@
+/**
+ * Finds the task to which a success passes its permit, under a limit of `running: 1`.
+ *
+ * The permit is then never free, so no other task can compete for it. That is fair only if none
+ * would: a single line waits for it, and no worker has tasks that this one does not see. In every
+ * other case, the permit is freed and taken as usual.
+ */
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
+import type { Part } from "../../../store/part.ts";
+import type { Revision } from "../../../store/store.ts";
+import type { Attempt } from "../../../task/attempts/attempt.ts";
+import { poolOf } from "../../../task/keys/limit-keys.ts";
+import type { TakingSource } from "../taking-source.ts";
+import type { Turns } from "../turns/turns.ts";
+import type { PermitView } from "./permit-view.ts";
+
+/** What {@link successorOf} needs of a worker. */
+export interface SuccessorDeps {
+  readonly permits: PermitView;
+  readonly turns: Turns;
+  followers(): readonly TakingSource[];
+}
+
+/** A task that stays in its line, which is blocked, until its take is applied. */
+export interface Successor {
+  /** With the permit. */
+  readonly entry: ReadyEntry;
+  taken(revision: Revision): void;
+}
+
+/** The successor of an attempt that `end` ends; `undefined` if the permit must be freed. */
+export function successorOf(
+  { state, ready, fence }: Attempt,
+  end: Part,
+  { permits, turns, followers }: SuccessorDeps,
+): Successor | undefined {
+  const [key] = state.permits ?? [];
+  const [limit] = ready.limits ?? [];
+  if (key === undefined || !limit || ready.limits?.length !== 1) return undefined;
+  // A handler that goes on keeps its permit, and so does a node that is down.
+  if (!end.writes.some((write) => write.op === "delete" && write.key === key)) return undefined;
+  if (!turns.candidates.seesAllTasks) return undefined;
+  const pool = poolOf(limit);
+  const [first, rival] = followers().filter(({ window }) => window.mayNeed?.(pool));
+  const head = rival ? undefined : first?.window.onlyHeadFor?.(pool);
+  const [needed, further] = head?.record.limits ?? [];
+  const passed = needed && !further && permits.passed(needed, key, fence);
+  if (!head || !passed) return undefined;
+  return {
+    entry: { ...head, permits: passed },
+    taken: (revision) => first?.window.passedTo?.(head, revision),
+  };
+}
