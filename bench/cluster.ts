@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { Refusal, ROOT, runMain, say } from "../scripts/setup.mjs";
 import { readOptions } from "../test/support/program-options.ts";
 import { findProgram } from "../test/support/server-process.ts";
+import { countsOf } from "./cluster/counts.ts";
 import { LOADS } from "./cluster/loads.ts";
 import { insertTables, MARK, tablesOf } from "./cluster/report.ts";
 import { measureAll } from "./cluster/rows.ts";
@@ -37,22 +38,13 @@ const { values, number } = readOptions(import.meta.url, {
   docs: { type: "boolean", default: false },
 });
 
-/** The numbers of an option, in ascending order. */
-function countsOf(option: "workers" | "queues"): readonly number[] {
-  const counts = values[option].split(",").map(Number);
-  if (!counts.every((count) => Number.isInteger(count) && count >= 1 && count <= COUNT_MAX)) {
-    throw new Refusal(`--${option} must list numbers from 1 to ${COUNT_MAX}, such as 1,4.`);
-  }
-  return counts.sort((a, b) => a - b);
-}
-
 await runMain(async () => {
   const ended = new AbortController();
   const plan = {
     systems: withBase(chosen("only", values.only, SYSTEMS), values.base),
     loads: chosen("loads", values.loads, LOADS),
-    workers: countsOf("workers"),
-    queues: countsOf("queues"),
+    workers: countsOf("workers", values.workers, COUNT_MAX),
+    queues: countsOf("queues", values.queues, COUNT_MAX),
     seconds: number("seconds", 1, 600),
     rate: number("rate", 1, 1_000),
     processes: number("processes", 1, COUNT_MAX),

@@ -12,7 +12,6 @@ import type { Contender } from "./peers/contender.ts";
 import { dbos } from "./peers/contenders/dbos.ts";
 import { pgBossPolling } from "./peers/contenders/pg-boss.ts";
 import { CONTENDERS } from "./peers/contenders.ts";
-import { unawaited } from "./peers/scenarios/flow.ts";
 import { producers } from "./peers/scenarios/producers.ts";
 import type { Scenario } from "./peers/scenarios/scenario.ts";
 import { taskCost } from "./peers/scenarios/task-cost.ts";
@@ -22,13 +21,8 @@ import { FULL, QUICK } from "./peers/sizes.ts";
 import { printStartTimes } from "./peers/start-times.ts";
 
 const NAMES = ["etask-postgres", "graphile", "graphile-tuned", "pg-boss"];
-const SHARED = ["singles", "one-caller", "bulk", "drain", "light", "slow-flush"];
-const MEASURED = [
-  ...SCENARIOS.filter(({ name }) => SHARED.includes(name)),
-  unawaited,
-  producers,
-  taskCost,
-];
+const SHARED = ["singles", "one-caller", "bulk", "drain", "light", "awaited", "slow-flush"];
+const MEASURED = [...SCENARIOS.filter(({ name }) => SHARED.includes(name)), producers, taskCost];
 
 const NO_STEPS = { [transactionalSteps.name]: "it has no steps" };
 const ALL = [...MEASURED, transactionalSteps];

@@ -175,13 +175,16 @@ async function publish(
 }
 
 /** The members of `all` that a list of names asks for; all when there is no list. */
-export function chosen<Named extends { readonly name: string }>(
+export function chosen<Named extends { readonly name: string; readonly alias?: string }>(
   option: string,
   names: string | undefined,
   all: readonly Named[],
 ): readonly Named[] {
   if (names === undefined) return all;
-  const wanted = names.split(",").map((name) => name.trim());
+  const wanted = names
+    .split(",")
+    .map((name) => name.trim())
+    .map((name) => all.find(({ alias }) => alias === name)?.name ?? name);
   const unknown = wanted.filter((name) => !all.some((each) => each.name === name));
   if (unknown.length > 0) {
     const known = all.map(({ name }) => name).join(", ");

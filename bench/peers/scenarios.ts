@@ -4,7 +4,7 @@ import { bulk } from "./scenarios/bulk.ts";
 import { delayed } from "./scenarios/delayed.ts";
 import { drain } from "./scenarios/drain.ts";
 import { due } from "./scenarios/due.ts";
-import { light, steady } from "./scenarios/flow.ts";
+import { awaited, light, steady } from "./scenarios/flow.ts";
 import { payload } from "./scenarios/payload.ts";
 import { progress } from "./scenarios/progress.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
@@ -19,6 +19,7 @@ export const SCENARIOS: readonly Scenario[] = [
   bulk,
   drain,
   light,
+  awaited,
   steady,
   slowFlush,
   due,

@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { type Link, monotonicMs } from "./link.ts";
 
 const HOST = "127.0.0.1";
 
@@ -11,17 +12,17 @@ export interface Relay {
   close(): void;
 }
 
-/** Starts a relay to `port` that adds `roundTripMs`. `onConnect` gets each socket to the server. */
+/** Starts a relay to `port` over `link`. `onConnect` gets each socket to the server. */
 export async function startRelay(
   port: number,
-  roundTripMs: number,
+  link: Link,
   onConnect: (server: Socket) => void = () => {},
 ): Promise<Relay> {
   const sockets = new Set<Socket>();
   let bytes = 0;
-  // Timers of the same length fire in order.
-  const later = (act: () => void) => (roundTripMs > 0 ? setTimeout(act, roundTripMs / 2) : act());
-  const forward = (from: Socket, to: Socket) => {
+  const forward = (from: Socket, to: Socket, openAt: number) => {
+    const inOrder = createLane();
+    const later = (act: () => void) => inOrder(link.carry(Math.max(openAt, monotonicMs())), act);
     sockets.add(from);
     from.on("error", () => {});
     from.on("data", (data) => {
@@ -36,8 +37,10 @@ export async function startRelay(
   const listener = createServer({ noDelay: true }, (client) => {
     const server = connect({ host: HOST, port, noDelay: true });
     onConnect(server);
-    forward(client, server);
-    forward(server, client);
+    // The handshake of TCP takes a round trip.
+    const openAt = link.carry(link.carry(monotonicMs()));
+    forward(client, server, openAt);
+    forward(server, client, openAt);
   });
   await once(listener.listen(0, HOST), "listening");
   return {
@@ -47,5 +50,17 @@ export async function startRelay(
       listener.close();
       for (const socket of sockets) socket.destroy();
     },
+  };
+}
+
+/** Returns a function that runs actions in the order of its calls, and none before its time. */
+function createLane(): (at: number, act: () => void) => void {
+  const waiting: { readonly at: number; readonly act: () => void }[] = [];
+  const flush = () => {
+    while (waiting[0] && waiting[0].at <= monotonicMs()) waiting.shift()?.act();
+    if (waiting[0]) setTimeout(flush, Math.max(1, Math.ceil(waiting[0].at - monotonicMs())));
+  };
+  return (at, act) => {
+    if (waiting.push({ at, act }) === 1) flush();
   };
 }

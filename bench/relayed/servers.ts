@@ -3,11 +3,15 @@ import type { Socket } from "node:net";
 import { startEtcd } from "../../test/support/etcd-server.ts";
 import { startPostgres } from "../../test/support/postgres-server.ts";
 import { sumOfMetric } from "../cluster/servers.ts";
+import { Link } from "./link.ts";
 import { startRelay } from "./relay.ts";
 
 /** A message of PostgreSQL begins with its type and its length. */
 const HEADER_BYTES = 5;
 const READY_FOR_QUERY = "Z".charCodeAt(0);
+
+/** A flag of etcd. etask ignores this address. It would use a real one, and so bypass the relay. */
+export const NO_CLIENT_URL = "--advertise-client-urls=http://0.0.0.0:0";
 
 /** What a server has done so far. */
 export interface ServerCounts {
@@ -31,7 +35,7 @@ export function startRelayed(name: string, roundTripMs: number): Promise<Relayed
 async function relayedPostgres(roundTripMs: number): Promise<RelayedServer> {
   const server = await startPostgres();
   let statements = 0;
-  const relay = await startRelay(server.port, roundTripMs, (socket) =>
+  const relay = await startRelay(server.port, new Link(roundTripMs), (socket) =>
     onEachMessage(socket, (type) => {
       if (type === READY_FOR_QUERY) statements += 1;
     }),
@@ -65,11 +69,9 @@ function onEachMessage(socket: Socket, onType: (type: number) => void): void {
 }
 
 async function relayedEtcd(roundTripMs: number): Promise<RelayedServer> {
-  // etask ignores this address. It would use a real one, and so bypass the relay.
-  const flags = ["--advertise-client-urls=http://0.0.0.0:0"];
-  const server = await startEtcd({ line: "3.5", flags });
+  const server = await startEtcd({ line: "3.5", flags: [NO_CLIENT_URL] });
   const { port } = server.endpoint;
-  const relay = await startRelay(port, roundTripMs);
+  const relay = await startRelay(port, new Link(roundTripMs));
   return {
     url: server.url.replace(`:${port}`, `:${relay.port}`),
     count: async () => ({

@@ -1,6 +1,6 @@
 import { Refusal, say } from "../../scripts/setup.mjs";
-import type { System } from "../cluster/systems.ts";
 import { versionsOf } from "../peers/compare.ts";
+import type { Contender } from "../peers/contender.ts";
 import { describeMachine } from "../peers/machine.ts";
 import { setupOf } from "../peers/report/markdown.ts";
 
@@ -8,7 +8,7 @@ import { setupOf } from "../peers/report/markdown.ts";
  * Prints the setup, and measures all systems at once. An interrupt or a failure aborts the signal,
  * and this throws only after each has stopped its servers.
  */
-export async function measureSideBySide<Result>(
+export async function measureSideBySide<System extends Contender, Result>(
   systems: readonly System[],
   measure: (system: System, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result[]> {

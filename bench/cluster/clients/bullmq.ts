@@ -36,7 +36,11 @@ function connect({ connection }: Setup): InstanceType<Redis> {
   return new ioredis.Redis({ ...connection, maxRetriesPerRequest: null });
 }
 
-async function closeAll(users: readonly Member[], connection: InstanceType<Redis>): Promise<void> {
+/** Closes the users of a connection, and then that. */
+export async function closeAll(
+  users: readonly Member[],
+  connection: InstanceType<Redis>,
+): Promise<void> {
   await Promise.all(users.map((user) => user.close()));
   connection.disconnect();
 }

@@ -3,7 +3,8 @@ import { importPeer } from "../../peers/packages/import-peer.ts";
 import type { Load } from "../loads.ts";
 import type { Handler, Member, Producer, Setup } from "../protocol.ts";
 
-const POLL_SECONDS_MIN = 0.5;
+/** The shortest interval that pg-boss allows. */
+export const POLL_SECONDS_MIN = 0.5;
 
 const { PgBoss } = (await importPeer("pg-boss")) as PgBossModule;
 
@@ -13,7 +14,7 @@ export async function startWorker(
   run: Handler,
 ): Promise<Member> {
   const { url, notify } = connection;
-  const boss = await start({ connectionString: url, useListenNotify: notify });
+  const boss = await startBoss({ connectionString: url, useListenNotify: notify });
   for (const queue of queues) {
     await boss.createQueue(queue, { notify });
     await boss.work(queue, workOptionsOf(load), async (jobs) => {
@@ -25,7 +26,11 @@ export async function startWorker(
 
 /** Starts an instance that leaves all maintenance to the workers. */
 export async function openProducer({ connection, load }: Setup): Promise<Producer> {
-  const boss = await start({ connectionString: connection.url, supervise: false, schedule: false });
+  const boss = await startBoss({
+    connectionString: connection.url,
+    supervise: false,
+    schedule: false,
+  });
   return {
     send: (job, queue) =>
       boss.send(queue, job, load.runningMax ? { group: { id: job.customer } } : {}),
@@ -33,7 +38,8 @@ export async function openProducer({ connection, load }: Setup): Promise<Produce
   };
 }
 
-async function start(options: object) {
+/** Starts an instance that prints its errors. */
+export async function startBoss(options: object) {
   const boss = new PgBoss(options);
   boss.on("error", console.error);
   await boss.start();

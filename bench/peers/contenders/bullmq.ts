@@ -24,7 +24,8 @@ export interface BullMq {
   readonly QueueEvents: new (name: string, options: object) => BullEvents;
 }
 
-interface BullJob extends BullWorkflowJob {
+/** What is used of a job. */
+export interface BullJob extends BullWorkflowJob {
   updateProgress(percent: number): Promise<void>;
   waitUntilFinished(events: BullEvents, ttlMs: number): Promise<unknown>;
 }

@@ -159,7 +159,7 @@ def latency_of(samples):
 def flow(request):
     """Sends at the rate given. Waits for each result where one at a time keeps up with the rate."""
     job = job_of(request["bytes"])
-    waits = request["rate"] <= 250
+    waits = request.get("awaited", True) and request["rate"] <= 250
     started = time.perf_counter()
     sent = 0
     results = []

@@ -14,7 +14,7 @@ import { openDataSource } from "./dbos-data-source.ts";
 import { ONLY_STEPS, type RunStep, runSteps } from "./workflows/steps.ts";
 
 /** What is used of DBOS. */
-interface DbosModule {
+export interface DbosModule {
   readonly DBOS: Dbos;
   readonly DBOSClient: { create(options: object): Promise<DbosClient> };
 }
@@ -24,8 +24,11 @@ interface Dbos {
   launch(): Promise<void>;
   shutdown(options: object): Promise<void>;
   registerQueue(name: string, options: object): Promise<unknown>;
-  registerWorkflow(run: (steps: number, job: Job) => Promise<Job>, options: object): unknown;
-  runStep(run: () => Promise<Job>, options: object): Promise<Job>;
+  registerWorkflow<Run extends (steps: number, job: Job) => Promise<unknown>>(
+    run: Run,
+    options: object,
+  ): Run;
+  runStep<Result>(run: () => Promise<Result>, options: object): Promise<Result>;
 }
 
 interface DbosClient {

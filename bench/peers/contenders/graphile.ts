@@ -38,6 +38,7 @@ const common = {
   concurrency: CONCURRENCY,
   cannot: {
     progress: "it has no progress",
+    awaited: "it keeps no results",
     awaiting: "it keeps no results",
   },
   missing: missingPostgres,

@@ -16,7 +16,8 @@ export interface PgBossModule {
   readonly PgBoss: new (options: object) => PgBoss;
 }
 
-interface PgBoss {
+/** What is used of an instance. */
+export interface PgBoss {
   on(event: "error", listener: (error: unknown) => void): void;
   start(): Promise<unknown>;
   stop(options: object): Promise<void>;
@@ -49,6 +50,7 @@ export const pgBoss: Contender = {
   concurrency: CONCURRENCY,
   cannot: {
     progress: "it has no progress",
+    awaited: "it cannot wait for a result",
     awaiting: "it cannot wait for a result",
   },
   missing: missingPostgres,

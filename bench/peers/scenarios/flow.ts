@@ -12,12 +12,13 @@ const SHARE = 0.5;
 /** Callers at once that load a contender with all it can carry. */
 const CALLERS = 500;
 
-/** Latency where everyone has the same, small load. */
+/** Latency where everyone has the same, small load and does the same work. */
 export const light: Scenario = {
   name: "light",
+  alias: "unawaited",
   about:
     `${LIGHT} tasks a second for all contenders. Start: from the enqueue call to the first line ` +
-    "of the handler. Result: until the producer has it. For the bare stores: one guarded put.",
+    "of the handler. No producer awaits results. For the bare stores: one guarded put.",
   variants: ({ flow }) => [
     {
       key: "light",
@@ -28,16 +29,16 @@ export const light: Scenario = {
   ],
 };
 
-/** The same work for queues that return results and for those that do not. */
-export const unawaited: Scenario = {
-  name: "unawaited",
-  about: `${LIGHT} tasks a second as in \`light\`, but no producer waits for results.`,
+/** The load of "light" for queues that return results. */
+export const awaited: Scenario = {
+  name: "awaited",
+  about: `${LIGHT} tasks a second as in \`light\`, but the producer awaits every result.`,
   variants: ({ flow }) => [
     {
-      key: "unawaited",
-      title: `Latency, ${LIGHT} tasks a second, without results`,
+      key: "awaited",
+      title: `Latency, ${LIGHT} tasks a second, results awaited`,
       forMs: WARM_UP.forMs + flow.forMs,
-      run: (stage) => runFlow(stage, "light", false),
+      run: (stage) => runFlow(stage, "awaited"),
     },
   ],
 };
@@ -80,8 +81,7 @@ async function runPuts(stage: Stage): Promise<Figures> {
 /** Measures latencies under a light load, or at half of the capacity. */
 export async function runFlow(
   stage: Stage,
-  name: "light" | "steady",
-  awaited = true,
+  name: "light" | "awaited" | "steady",
 ): Promise<Figures> {
   const [producer, workers] = await Promise.all([stage.producer(), stage.workers()]);
   const queue = await stage.queue(name);
@@ -90,10 +90,10 @@ export async function runFlow(
   const saturation = new Saturation(stage, producer, workers, queue);
   await saturation.run(WARM_UP.forMs);
   await stage.settle();
-  const rate = name === "light" ? LIGHT : SHARE * (await saturation.run(stage.sizes.capacityMs));
+  const rate = name === "steady" ? SHARE * (await saturation.run(stage.sizes.capacityMs)) : LIGHT;
   await saturation.subside();
   await stage.settle();
-  const load = { queue, rate, awaited, bytes: BYTES, ...stage.sizes.flow };
+  const load = { queue, rate, awaited: name !== "light", bytes: BYTES, ...stage.sizes.flow };
   let flown: Figures = {};
   const costs = await stage.measure([...new Set([producer, ...workers])], async () => {
     const { sent, skipped, results } = await producer.ask("flow", load, load.forMs + SLACK_MS);
@@ -106,7 +106,9 @@ export async function runFlow(
     return sent;
   });
   const [reply] = await stage.stop(workers);
-  return { ...flown, ...latencyFigures(reply?.starts, undefined), ...costs };
+  // Reports compare by the start if there is one, and "awaited" is about the result.
+  const starts = name === "awaited" ? undefined : reply?.starts;
+  return { ...flown, ...latencyFigures(starts, undefined), ...costs };
 }
 
 /** Loads one queue with all that its producer and its workers can carry together. */

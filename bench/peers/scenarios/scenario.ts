@@ -5,6 +5,8 @@ import type { Stage } from "../stage.ts";
 /** Something that is measured. One module each; `scenarios.ts` lists them. */
 export interface Scenario {
   readonly name: string;
+  /** Another name that `--scenarios` accepts. */
+  readonly alias?: string;
   /** What it measures and how, in a sentence for the results. */
   readonly about: string;
   variants(sizes: Sizes): readonly Variant[];

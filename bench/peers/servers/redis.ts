@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { freePort } from "../../../scripts/etcd.mjs";
-import { findProgram, startServer } from "../../../test/support/server-process.ts";
+import { findRedis } from "../../../scripts/redis.mjs";
+import { startServer } from "../../../test/support/server-process.ts";
 import type { Servers } from "../contender.ts";
 
 const REWRITE_MS_MAX = 60_000;
@@ -16,15 +17,16 @@ export type RedisDurability = "always" | "none";
 
 /** What to do when there is no redis-server; `undefined` when there is. */
 export async function missingRedis(): Promise<string | undefined> {
-  for (const name of ["redis-server", "redis-cli"]) {
-    if (!(await findProgram(name))) return `${name} is not in PATH; apt-get install redis-server`;
-  }
-  return undefined;
+  return findRedis().then(
+    () => undefined,
+    () => "redis-server is not in PATH; apt-get install redis-server",
+  );
 }
 
 /** The version of redis-server. */
 export async function redisVersion(): Promise<string> {
-  const { stdout } = await promisify(execFile)("redis-server", ["--version"]);
+  const { file, env } = await findRedis();
+  const { stdout } = await promisify(execFile)(file, ["--version"], { env });
   return `Redis ${/v=(\S+)/.exec(stdout)?.[1] ?? "of an unknown version"}`;
 }
 
@@ -32,14 +34,14 @@ export async function redisVersion(): Promise<string> {
 export async function startRedis(durability: RedisDurability): Promise<Servers> {
   const directory = await mkdtemp(join(tmpdir(), "etask-bench-redis-"));
   const port = await freePort();
-  const file = (await findProgram("redis-server")) ?? "redis-server";
+  const { file, env } = await findRedis();
   const onDisk = durability === "always";
   const args = [
     ...["--bind", "127.0.0.1", "--port", String(port), "--dir", directory, "--save", ""],
     ...["--appendonly", onDisk ? "yes" : "no", "--appendfsync", "always"],
     ...["--maxmemory-policy", "noeviction", "--daemonize", "no"],
   ];
-  const server = await startServer({ file, args, port, directory });
+  const server = await startServer({ file, args, port, directory, spawn: { env } });
   return {
     connection: { host: "127.0.0.1", port },
     pids: [server.pid],
@@ -54,10 +56,12 @@ export async function startRedis(durability: RedisDurability): Promise<Servers> 
 
 /** Waits for a rewrite of the append-only file, which filling a new server sets off. */
 async function rewriteEnded(port: number): Promise<void> {
+  const { file, env } = await findRedis();
+  const cli = file.replace(/server$/, "cli");
   const args = ["-h", "127.0.0.1", "-p", String(port), "info", "persistence"];
   const signal = AbortSignal.timeout(REWRITE_MS_MAX);
   for (;;) {
-    const { stdout } = await promisify(execFile)("redis-cli", args, { signal });
+    const { stdout } = await promisify(execFile)(cli, args, { signal, env });
     if (!/^aof_rewrite_(in_progress|scheduled):1/m.test(stdout)) return;
     await sleep(POLL_MS, undefined, { signal });
   }

@@ -10,5 +10,6 @@ export const NOT_A_QUEUE: Readonly<Record<string, string>> = {
   due: REASON,
   delayed: REASON,
   progress: REASON,
+  awaited: REASON,
   awaiting: REASON,
 };

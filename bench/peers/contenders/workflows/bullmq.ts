@@ -66,7 +66,8 @@ export class BullWorkflows {
   }
 }
 
-function flowOf({ shape, parts }: Workflow, data: Job): Flow {
+/** The tree of jobs with which a workflow begins. */
+export function flowOf({ shape, parts }: Workflow, data: Job): Flow {
   if (shape === "diamond") return { name: "first", queueName, data };
   const leaf: Flow = { name: "part", queueName, data };
   const after = (name: Flow["name"], children: readonly Flow[]): Flow => {
