@@ -22,6 +22,9 @@ import { MARKER_TABLE, TABLES_VERSION } from "./sql/tables.ts";
 import type { Statements } from "./statements.ts";
 import { type PostgresLocation, quoted } from "./url.ts";
 
+/** This wait counts as connecting. If it were long, a lock would look like an absent server. */
+const LOCK_WAIT_MS = 10;
+
 /** What the server says of a schema that needs nothing. */
 interface ReadySchema {
   readonly facts: SchemaFacts;
@@ -63,7 +66,7 @@ async function openIfReady(statements: Statements, schema: string): Promise<Data
 /** Asks for a {@link ReadySchema}. An error leaves no answer, and nothing in the server's log. */
 function greetingFor(schema: string): Greeting {
   const s = quoted(schema);
-  const before = `${SETTINGS} do $ready$ begin
+  const before = `${SETTINGS} set local lock_timeout = ${LOCK_WAIT_MS}; do $ready$ begin
     if current_setting('server_version_num')::int < ${SERVER_VERSION_MIN}
       or current_setting('transaction_read_only') = 'on'
       or (select max(version) from ${s}.${MARKER_TABLE}) is distinct from ${TABLES_VERSION}

@@ -17,7 +17,7 @@ import { Subscription, type SubscriptionOwner } from "../watch-subscription.ts";
 import type { Database } from "./database.ts";
 import { sqlStateOf } from "./failure.ts";
 import { HintTrust } from "./hint-trust.ts";
-import { addEntries, type HintedVersions } from "./hinted-entries.ts";
+import { addEntries, type HintedKey, type HintedVersions } from "./hinted-entries.ts";
 import { announcementIn, hintedKeys } from "./hints.ts";
 import { Listener, type Notification } from "./listener.ts";
 import { type Behind, type LogRead, logReadsFor } from "./log-reads.ts";
@@ -132,6 +132,7 @@ export class Watches implements SubscriptionOwner {
       if (notification) this.#notified(notification);
       else this.#read(NEWEST);
     });
+    this.#followDuringRead([watch]);
     const { seen } = this.#database;
     this.#read(after > seen ? NEWEST : seen);
     return watch;
@@ -143,7 +144,7 @@ export class Watches implements SubscriptionOwner {
     this.#deliverOwn(applied, revision);
     const keys = hintedKeys(applied);
     if (keys && versions) addEntries(keys, versions);
-    if (keys) this.#recent.add(revision, keys);
+    if (keys) this.#addHint(revision, keys);
     this.#read(keys ? 0 : revision);
   }
 
@@ -197,7 +198,7 @@ export class Watches implements SubscriptionOwner {
     const keys = this.#database.secret.cipher()?.read(announced);
     // Only the proven server can sign a hint.
     if (keys) this.#database.note(revision);
-    if (keys) this.#recent.add(revision, keys);
+    if (keys) this.#addHint(revision, keys);
     this.#read(keys ? 0 : revision);
   }
 
@@ -217,7 +218,6 @@ export class Watches implements SubscriptionOwner {
   /** Moves the watches on, at least to `wanted`, after what the current turn adds. */
   #read(wanted: Revision): void {
     this.#wanted = Math.max(this.#wanted, wanted);
-    if (this.#isAsking) this.#followAllHints();
     if (this.#isReading || this.#places.size === 0) return;
     this.#isReading = true;
     queueMicrotask(this.#catchUp);
@@ -257,10 +257,17 @@ export class Watches implements SubscriptionOwner {
     return [];
   }
 
+  #addHint(revision: Revision, keys: readonly HintedKey[]): void {
+    this.#recent.add(revision, keys);
+    this.#followDuringRead(this.#places.keys());
+  }
+
   /** A watch that needs no read does not wait for the read of another. */
-  #followAllHints(): void {
-    for (const [watch, place] of this.#places) {
-      if (!place.awaitsConsumer) this.#followHints(watch, place);
+  #followDuringRead(watches: Iterable<Subscription>): void {
+    if (!this.#isAsking) return;
+    for (const watch of watches) {
+      const place = this.#places.get(watch);
+      if (place && !place.awaitsConsumer) this.#followHints(watch, place);
     }
   }
 
@@ -284,7 +291,8 @@ export class Watches implements SubscriptionOwner {
   async #advance({ after, watches }: LogRead): Promise<void> {
     const { s, seen } = this.#database;
     const roles = this.#trust.isDue ? onlyWritersSignSql(s) : "null";
-    const text = `select reached, newest, ${asBase64("events")}, ${roles} from ${s}.changes($1, $2)`;
+    const text = `select reached, newest, ${asBase64("events")}, ${roles}
+      from ${s}.changes($1, $2)`;
     const values = [after, boundsOf(watches.map(({ range }) => range))];
     const columns = ["integer", "integer", "text?", "boolean?"] as const;
     const read = this.#database.read({ text, prepared: text, values, columns, isOnce: true });

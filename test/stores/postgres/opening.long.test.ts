@@ -120,6 +120,14 @@ test("refused: a read-only replica, with and without tables", async () => {
   expect((await place.etask("doctor")).stdout).toMatch(/warning +postgres +replication is asynchr/);
 });
 
+test("a locked table is not reported as a server that cannot be reached", async () => {
+  const url = `${server().url}?schema=locked`;
+  await (await openStore(url)).close();
+  await using locker = await begin(url);
+  await locker.query("lock table locked.etask_store");
+  expect(await refusalOf(`${url}&connect_timeout=2`)).toMatch(/^STORE_UNAVAILABLE: .*lock timeout/);
+});
+
 test("TLS: the server is verified", async () => {
   await using secure = await startPostgres();
   for (const [name, from] of [
@@ -177,6 +185,9 @@ test("doctor: names a lock and a missing replica that block the store", async ()
   await locker.query("lock table etask.log");
   const [{ pid }] = (await locker.query("select pg_backend_pid() as pid")).rows;
   await loseReplica(own);
+  const longWaits = `select from pg_stat_activity
+    where wait_event = 'SyncRep' and query_start < now() - interval '3 s'`;
+  await expect.poll(() => own.sql(longWaits), { interval: 500 }).not.toEqual([]);
   await using place = await makePlace(`${own.url}?connect_timeout=4`);
   const { stdout } = await place.etask("doctor");
   expect(stdout).toContain(`process ${pid} locks a table`);
