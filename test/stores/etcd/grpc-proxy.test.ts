@@ -8,7 +8,7 @@ import { findEtcd, freePort } from "../../../scripts/etcd.mjs";
 import { openEtcdStore } from "../../../src/store/etcd/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { keyRange } from "../../../src/store/range.ts";
-import { putPart } from "../../support/etcd-driver.ts";
+import { putPart, takeEvents } from "../../support/etcd-driver.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 
 /** etcd's own proxy, which passes on the texts of errors without their codes. */
@@ -46,4 +46,14 @@ test("grpc-proxy: errors are what they are without it", async () => {
   await expect(store.commit([leased])).rejects.toMatchObject({
     ...{ code: "LEASE_LOST", applied: "no", lease: id },
   });
+});
+
+test("grpc-proxy: each of many watches gets its own events", async () => {
+  await using server = await startEtcd();
+  await using proxy = await startProxy(server.endpoint);
+  await using store = await openEtcdStore({ endpoints: [proxy.endpoint], discover: false });
+  const keys = Array.from({ length: 50 }, (_, n) => `key/${n}`);
+  const events = keys.map((key) => takeEvents(store.watch(keyRange(key), { after: 1 }), 1));
+  await Promise.all(keys.map((key) => store.commit([putPart(key)])));
+  expect((await Promise.all(events)).map(([event]) => event?.key)).toEqual(keys);
 });

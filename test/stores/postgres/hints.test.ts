@@ -10,6 +10,7 @@ import { countLogReads, follow, openChannel, startListening } from "./watching.t
 
 const server = postgresForFile({ fsync: "off" });
 const VALUE = Buffer.from("1");
+const TOO_LARGE_FOR_A_HINT = "x".repeat(1_025);
 
 async function openPair() {
   const url = newStoreIn(server().url);
@@ -50,7 +51,7 @@ test("the log is read only for commits with a key in a watched range", async () 
   for (const { range, own, others } of cases) {
     const next = follow(reader, range, await catchUp());
     using reads = countLogReads();
-    for (const key of [...others, own]) await putText(writer, key);
+    for (const key of [...others, own]) await putText(writer, key, TOO_LARGE_FOR_A_HINT);
     expect(await next()).toEqual([own]);
     expect(reads.take()).toBe(1);
   }

@@ -3,22 +3,44 @@ import { vi } from "vitest";
 import { Connection } from "../../../src/store/postgres/connection.ts";
 import { Statements } from "../../../src/store/postgres/statements.ts";
 import { channelOf } from "../../../src/store/postgres/url.ts";
+import { eventsIn } from "../../../src/store/postgres/wire.ts";
 import { type KeyRange, keyRange } from "../../../src/store/range.ts";
-import type { Revision, Store } from "../../../src/store/store.ts";
+import type { Revision, Store, WatchEvent } from "../../../src/store/store.ts";
+import type { PostgresServer } from "../../support/postgres-server.ts";
 import { connect, putText } from "./support.ts";
 
-/** Starts a watch. The function returns the keys of its next `count` changes. */
-export function follow(store: Store, range: KeyRange, after: Revision, signal?: AbortSignal) {
+/** Starts a watch. The function returns its next batches, until they have `count` events. */
+export function followEvents(store: Store, range: KeyRange, after: Revision, signal?: AbortSignal) {
   const batches = store.watch(range, { after, ...(signal && { signal }) })[Symbol.asyncIterator]();
-  return async (count = 1): Promise<string[]> => {
-    const keys: string[] = [];
-    while (keys.length < count) {
+  return async (count = 1): Promise<WatchEvent[]> => {
+    const events: WatchEvent[] = [];
+    while (events.length < count) {
       const batch = await batches.next();
       if (batch.done) break;
-      keys.push(...batch.value.events.map(({ key }) => key));
+      events.push(...batch.value.events);
     }
-    return keys;
+    return events;
   };
+}
+
+/** The same, but the function returns only the keys. */
+export function follow(...watch: Parameters<typeof followEvents>) {
+  const next = followEvents(...watch);
+  return async (count = 1): Promise<string[]> => (await next(count)).map(({ key }) => key);
+}
+
+/** The events of `range` that the log of the schema `s` has, read without a store. */
+export async function loggedEvents(
+  server: PostgresServer,
+  s: string,
+  range: KeyRange,
+  after: Revision,
+): Promise<WatchEvent[]> {
+  const bounds = `{${range.start},${range.end}}`;
+  const [row] = await server.sql(`select * from ${s}.changes(${after}, '${bounds}')`);
+  const events = eventsIn(String(row?.events ?? ""), "hex");
+  if (row?.reached === row?.newest) return events;
+  return [...events, ...(await loggedEvents(server, s, range, Number(row?.reached)))];
 }
 
 /**

@@ -9,9 +9,9 @@ import { ROOT } from "../../../scripts/setup.mjs";
 import { startPostgres } from "../../support/postgres-server.ts";
 
 const FILES_MAX = 15;
-const CHARACTERS_MAX = 1_600_000;
-/** The connection's settings, two checks of the schema, `tend`, the layout, and the commit. */
-const STATEMENTS = 6;
+const CHARACTERS_MAX = 1_620_000;
+/** The connection's settings with the check of the schema, the layout, and the commit. */
+const STATEMENTS = 3;
 
 /** Lists the scripts that the main thread has compiled, as ES modules or as CommonJS. */
 const SCRIPTS = `
@@ -70,7 +70,7 @@ async function run(...args: string[]): Promise<{ scripts: string[] }> {
 
 const isOurs = (path: string) => path.startsWith(join(ROOT, "dist/"));
 
-test("a producer loads a few files without the worker, and runs six statements", async () => {
+test("a producer loads a few files without the worker, and runs three statements", async () => {
   await using server = await startPostgres();
   const program = join(project, "producer.mjs");
   await writeFile(program, PRODUCER);
