@@ -200,8 +200,11 @@ export class AttemptRun implements Killable, HeldAttempt, StepsRun {
   async recall(): Promise<void> {
     const { journal } = this.steps;
     const { state } = this.attempt;
+    // A load changes what was read, so one that follows a failure must read again.
+    const begun = this.stepsRead;
+    this.stepsRead = undefined;
     await Promise.all([
-      journal.load(this.stepsRead),
+      journal.load(begun),
       state.logged && hasSteps(state) && journal.patiently(() => this.output.recall()),
     ]);
   }

@@ -59,5 +59,7 @@ export async function readSpec(run: AttemptRun, deps: AttemptRunDeps): Promise<S
 export function readStepsBesideSpec(run: AttemptRun, { store, coder }: AttemptRunDeps): void {
   const { id, fence, state } = run.attempt;
   if (!hasSteps(state)) return;
-  run.stepsRead = readAllSteps(decodingStore(store, coder), id, fence).catch(() => undefined);
+  // An envelope must not pass for the result of a step.
+  const decoded = decodingStore(store, coder, (error) => Promise.reject(error));
+  run.stepsRead = readAllSteps(decoded, id, fence).catch(() => undefined);
 }

@@ -188,8 +188,8 @@ export class OutcomeRecorder {
     const { parent } = attempt.ready;
     if (!parent || outcome.kind !== "succeeded") return end();
     const ended = this.parents.inTurn(parent.id, attempt.id, end);
-    const stored = ended.then((it) => (it?.kind === "succeeded" ? it.stored : undefined));
-    return this.#deps.news.succeeds(taskKey(attempt.id, "state"), stored).then(() => ended);
+    this.#deps.news.succeeds(taskKey(attempt.id, "state"), ended);
+    return ended;
   }
 
   /** The commit function for an outcome. It also settles the attempt's agent calls and permits. */

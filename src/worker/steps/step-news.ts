@@ -11,6 +11,7 @@
 
 import type { Runtime } from "../../base/async/loop.ts";
 import { remember } from "../../base/collections/remember.ts";
+import type { Ended } from "../../broker/moves/finish.ts";
 import type { StateSeen } from "../../broker/moves/next-steps.ts";
 import { firstChange, untilKeys } from "../../coordination/until-keys.ts";
 import { keyRange } from "../../store/range.ts";
@@ -41,14 +42,16 @@ export class StepNews {
     this.#runtime = runtime;
   }
 
-  /** Keeps the state of a step that has succeeded, once `recorded` resolves to it. */
-  async succeeds(key: string, recorded: Promise<StateSeen | undefined>): Promise<void> {
-    const settled = recorded.catch(() => undefined);
-    this.#recording.set(key, settled);
-    const state = await settled;
-    this.#recording.delete(key);
-    if (!state || state.value.byteLength > SUCCESSES_MAX.bytesEach) return;
-    remember(this.#successes, key, state, SUCCESSES_MAX.count);
+  /** Keeps the state of a step that succeeds, before the caller learns of `recorded`. */
+  succeeds(key: string, recorded: Promise<Ended | undefined>): void {
+    const keep = (ended?: Ended) => {
+      this.#recording.delete(key);
+      const state = ended?.kind === "succeeded" && ended.stored;
+      if (!state || state.value.byteLength > SUCCESSES_MAX.bytesEach) return;
+      remember(this.#successes, key, state, SUCCESSES_MAX.count);
+    };
+    const kept = recorded.then(keep, () => keep());
+    this.#recording.set(key, kept);
   }
 
   /** The last success that this worker has stored under a key. The key may have changed since. */

@@ -99,14 +99,19 @@ export class NextTaker {
     return this.#commitWith(take, part, commit, (attempt) => this.#start(take, attempt));
   }
 
-  /** Commits the success of a task with a permit, and takes its successor if possible. */
+  /**
+   * Commits the success of a task with a permit, and takes its successor if possible. That starts
+   * in a later turn of the event loop, so listeners and middleware learn of the success first.
+   */
   passPermit(attempt: Attempt, part: Part, commit: Commit): Promise<PartResult> {
     const next = this.#hasRoom() && this.#nothingWaits() && successorOf(attempt, part, this.#deps);
     const take = next && this.#mayStart(next.entry, true) && this.#takeOf(next.entry, part);
     if (!take) return commit(part);
     return this.#commitWith(take, part, commit, (taken) => {
       next.taken(taken.fence);
-      this.#start(take, taken);
+      // A worker that has begun to stop would not wait for a later turn.
+      if (this.#deps.isOpen()) this.#startLater(take, taken);
+      else this.#start(take, taken, false);
     });
   }
 
@@ -118,8 +123,7 @@ export class NextTaker {
   enqueue(part: Part, commit: Commit): Promise<PartResult> | undefined {
     const take = this.#takeIn(part, false);
     if (!take) return undefined;
-    const beginLater = (attempt: Attempt) =>
-      this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#start(take, attempt)));
+    const beginLater = (attempt: Attempt) => this.#startLater(take, attempt);
     const committed = this.#commitWith(take, part, commit, beginLater);
     this.#track(committed);
     return committed;
@@ -235,6 +239,10 @@ export class NextTaker {
   #start({ reservation, hand }: Take, attempt: Attempt, mayRun = true): void {
     this.#deps.takenBatches.taken(hand, [attempt.id]);
     reservation.start(attempt, mayRun);
+  }
+
+  #startLater(take: Take, attempt: Attempt): void {
+    this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#start(take, attempt)));
   }
 
   #notTaken({ reservation, hand }: Take): void {

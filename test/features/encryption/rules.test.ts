@@ -83,6 +83,31 @@ test("a workflow that meets a newer key neither catches that nor repeats a step"
   expect([slow.mock.calls.length, undo.mock.calls.length]).toEqual([1, 0]);
 });
 
+test("a woken workflow waits for the key of a recorded step", async () => {
+  await using world = createWorld();
+  const flow = defineTask({
+    name: "flow",
+    async run(_: string, ctx) {
+      const secret = await ctx.step("secret", () => "plain");
+      await ctx.sleep("pause", "10s");
+      return secret;
+    },
+  });
+  const old = await world.app([flow], withKeys(KEY_A));
+  const { id } = await flow.delay("x".repeat(9_000));
+  const rotated = await world.app([flow], withKeys(KEY_B, KEY_A));
+  const stop = await work(world, rotated);
+  await world.clock.advance(1_000);
+  await stop();
+  await work(world, old);
+  await world.clock.advance(15_000);
+  expect((await old.tasks.why(id)).reasons[0]?.code).toBe("key-missing");
+
+  await work(world, rotated);
+  await world.until(async () => (await rotated.tasks.get(id))?.state === "succeeded");
+  expect(await rotated.tasks.get(id)).toMatchObject({ result: "plain" });
+});
+
 test("plain, then encrypted, then rotated: a step keeps its id, and a retry its steps", {
   tags: "long",
 }, async () => {
