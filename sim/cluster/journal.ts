@@ -2,6 +2,7 @@
 import { EventEmitter } from "node:events";
 import type { WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { isHeartbeatKey, nameOfKey } from "../../src/task/keys/keyspace.ts";
+import { parsePermitKey } from "../../src/task/keys/limit-keys.ts";
 import { decodeReady } from "../../src/task/records/decode.ts";
 import { waitingKey } from "../../src/task/records/index-entries.ts";
 import type { SpecRecord } from "../../src/task/records/records.ts";
@@ -31,6 +32,8 @@ interface Events {
   /** Something has changed that may let a task start, or keep it from starting. */
   change: [];
   take: [task: Waiting, taker: Member];
+  /** A take has got a permit of this pool that was never free. */
+  handover: [task: Waiting, taker: Member, pool: string];
 }
 
 /** The facts and the findings of one world. */
@@ -70,7 +73,7 @@ export class Journal {
   }
 
   fail(invariant: Invariant, subject: string, what: string): void {
-    // The times of M1 to M4 assume a store that answers promptly.
+    // The times of M1 to M5 assume a store that answers promptly.
     if (invariant.startsWith("M") && this.network.restores?.begun) return;
     const { revision } = this.network.storage;
     const workers = `At ${this.now.toFixed(0)}: ${this.members.join(", ")}`;
@@ -133,6 +136,14 @@ export class Journal {
     const taken = steps.flatMap((step) => this.#applyState(step) ?? []);
     this.#changed();
     for (const task of taken) if (task.holder) this.events.emit("take", task, task.holder);
+    for (const task of taken) this.#noteHandover(task, steps);
+  }
+
+  #noteHandover(task: Waiting, steps: readonly TaskStep[]): void {
+    const got = steps.find(({ id }) => id === task.spec.id)?.next?.permits;
+    const key = got?.find((each) => steps.some(({ before }) => before?.permits?.includes(each)));
+    const pool = key && parsePermitKey(key)?.pool;
+    if (pool && task.holder) this.events.emit("handover", task, task.holder, pool);
   }
 
   #applyWorker({ type, key }: WatchEvent): void {

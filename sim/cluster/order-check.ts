@@ -1,5 +1,5 @@
-/** M2 to M4: which ready tasks a take may pass. */
-import { isLineKey, lineRange } from "../../src/task/keys/limit-keys.ts";
+/** M2 to M5: which ready tasks a take may pass. */
+import { isLineKey, lineRange, poolOf } from "../../src/task/keys/limit-keys.ts";
 import { readyOrder } from "../../src/task/keys/ready-keys.ts";
 import type { Invariant } from "../oracle/finding.ts";
 import type { Journal, Waiting } from "./journal.ts";
@@ -33,6 +33,24 @@ export function checkOrder(journal: Journal): void {
       const count = (counts.get(left) ?? 0) + 1;
       counts.set(left, count);
       if (count === PASSES_MAX) fail(journal, "M3", pass, `by ${count} much younger tasks`);
+    }
+  });
+  checkHandovers(journal);
+}
+
+/** M1 and M2 do not see a task whose limit never has room. */
+function checkHandovers(journal: Journal): void {
+  const firstPassedAt = new WeakMap<Waiting, number>();
+  journal.events.on("handover", (taken, taker, pool) => {
+    if (hasJustResumed(journal, taker)) return;
+    for (const left of journal.ready()) {
+      const needsIt = left.spec.limits?.every((limit) => poolOf(limit) === pool);
+      if (!needsIt || lineOf(left) === lineOf(taken)) continue;
+      if (!journal.members.some((member) => member.id && member.serves(left.spec))) continue;
+      const since = firstPassedAt.get(left) ?? journal.now;
+      firstPassedAt.set(left, since);
+      if (journal.now - since <= PROMPT_MS) continue;
+      fail(journal, "M5", { taker, taken, left }, "by a line that keeps its permit");
     }
   });
 }

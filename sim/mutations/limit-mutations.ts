@@ -352,6 +352,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     caughtBy: ["W9"],
     when: "No fault: a task waits until another one has ended.",
     plan: definePlan({
+      // With a worker of another queue, the permit is freed instead of passed on.
+      cast: TWO_QUEUES,
       steps: [1, 2].map((n) => ({
         at: 400 + 100 * n,
         act: order(n, { moves: ["work"], limit: ONE }),

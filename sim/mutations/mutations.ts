@@ -21,6 +21,7 @@ import { MAP_MUTATIONS } from "./map-mutations.ts";
 import { OVER_MUTATIONS } from "./over-mutations.ts";
 import { RESTART_MUTATIONS } from "./restart-mutations.ts";
 import { RESTORE_MUTATIONS } from "./restore-mutations.ts";
+import { SHORTCUT_MUTATIONS } from "./shortcut-mutations.ts";
 import { START_MUTATIONS } from "./start-mutations.ts";
 import { STEP_MUTATIONS } from "./step-mutations.ts";
 import { STORE_MUTATIONS } from "./store-mutations.ts";
@@ -69,4 +70,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...CLUSTER_MUTATIONS,
   ...RESTORE_MUTATIONS,
   ...FLEET_MUTATIONS,
+  ...SHORTCUT_MUTATIONS,
 ];

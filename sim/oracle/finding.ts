@@ -78,7 +78,7 @@ export type ReplaceInvariant = `U${1 | 2 | 3 | 4 | 5 | 6 | 7}`;
 export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;
 
 /** The same in `sim/cluster`. */
-export type ClusterInvariant = `M${1 | 2 | 3 | 4}`;
+export type ClusterInvariant = `M${1 | 2 | 3 | 4 | 5}`;
 
 /** The same in `sim/restores`. */
 export type RestoreInvariant = `E${1 | 2 | 3 | 4 | 5 | 6}`;

@@ -99,7 +99,8 @@ export class LimitCheck {
         given.delete(event.key);
         continue;
       }
-      this.#checkFreed(event, before);
+      const hasSucceeded = steps.some((step) => step.id === id && step.next?.state === "succeeded");
+      this.#checkFreed(event, before, hasSucceeded);
       if (id) touched.add(id);
     }
     for (const [key, permit] of given) {
@@ -198,7 +199,8 @@ export class LimitCheck {
   }
 
   /** A permit passes to somebody else or is returned: its holder must not need it any more. */
-  #checkFreed(event: WatchEvent, { id, worker, perMs, at = 0, revision }: Permit): void {
+  #checkFreed(event: WatchEvent, permit: Permit, hasSucceeded: boolean): void {
+    const { id, worker, perMs, at = 0, revision } = permit;
     const { type, key, modRevision } = event;
     if (id === undefined) {
       if (type === "put") this.#find("W8", modRevision, key, `it was given away by ${worker}`);
@@ -214,7 +216,8 @@ export class LimitCheck {
       if (leftMs > ROUNDING_MS) this.#find("W8", modRevision, key, "it still counts");
       return;
     }
-    if (type === "put")
+    // Only the commit of a success may pass a permit on.
+    if (type === "put" && !hasSucceeded)
       this.#find("W8", modRevision, key, `it was given away although ${id} had it`);
     if (this.#ledger.released.has(id) && key.includes(".again/")) return;
     const running = this.#runOf(id, key);

@@ -8,6 +8,7 @@ import type { Step } from "./plan.ts";
 
 const WORLDS = 0.35;
 const BY_NAME_WORLDS = 0.15;
+const BACKLOG_WORLDS = 0.25;
 const TASKS = 0.75;
 const CHANGES = 0.12;
 /** The share of those worlds in which some tasks are idle work, which gives its permits back. */
@@ -48,6 +49,26 @@ export function withByName(seed: number, steps: readonly Step[]): readonly Step[
     const { act } = step;
     if (act.kind !== "enqueue" || act.name !== "plain" || act.options.limit) return step;
     return { ...step, act: { ...act, name: DECLARED } };
+  });
+}
+
+/**
+ * In some of the worlds, most tasks of a queue succeed one at a time, so that their permit passes
+ * from one to the next. Users change that limit too.
+ */
+export function withBacklogs(seed: number, steps: readonly Step[]): readonly Step[] {
+  const chance = chanceFor(seed, "backlogs");
+  if (!chance.happens(BACKLOG_WORLDS)) return steps;
+  return steps.flatMap((step): Step[] => {
+    const { act } = step;
+    if (act.kind !== "enqueue" || !chance.happens(0.85)) return [step];
+    const key = act.options.queue ?? "";
+    const options = { ...act.options, limit: { across: "single", key, running: 1 } };
+    const input = { n: act.input.n, moves: ["work"] as const };
+    const acts: Act[] = [{ ...act, name: "patient", input, options }];
+    if (chance.happens(0.04))
+      acts.push({ ...planLimitAct(chance, "running", [key]), limit: "single" });
+    return acts.map((each) => ({ ...step, act: each }));
   });
 }
 

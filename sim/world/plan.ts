@@ -6,10 +6,10 @@ import type { WorkerOptions } from "../../src/worker/worker-options.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { type Aim, FAULTS, type FaultRates, NO_FAULTS } from "../network/faults.ts";
 import { type Restore, restoresOf } from "../restores/plan.ts";
-import { withSagas } from "../sagas/plan-sagas.ts";
+import { hasSagas, withSagas } from "../sagas/plan-sagas.ts";
 import type { Role } from "./actor.ts";
 import { type Act, planAct, type Uses } from "./acts.ts";
-import { withByName, withLimits } from "./limits.ts";
+import { withBacklogs, withByName, withLimits } from "./limits.ts";
 
 /** One process. */
 export interface Cast {
@@ -107,7 +107,7 @@ export function planOf(seed: number): Plan {
   const queues = chance.happens(0.5) ? QUEUES : QUEUES.slice(0, 1);
   const cast = planCast(chance, queues, chanceFor(seed, "awake"));
   const calm = chance.happens(0.07);
-  return withSagas({
+  const plan = withSagas({
     seed,
     cast,
     rates: calm ? NO_FAULTS : planRates(chance),
@@ -116,6 +116,7 @@ export function planOf(seed: number): Plan {
     busyMs,
     clean: chance.happens(0.3),
   });
+  return hasSagas(plan) ? plan : { ...plan, steps: withBacklogs(seed, plan.steps) };
 }
 
 /** The plan with the restores of its seed. Some tasks get `atMostOnce`, to outlive those. */
