@@ -64,7 +64,7 @@ export class CallBook {
   async accept(
     request: CallRequest,
     incarnation: string,
-    conditions: Pick<Offerer, "whileDrained" | "isWanted">,
+    conditions: Pick<Offerer, "whileDrained" | "isTakeover" | "isWanted">,
   ): Promise<boolean> {
     const { store, agent, giveUp } = this.#deps;
     const { task: id, method, input, fence, begun = 1 } = request;

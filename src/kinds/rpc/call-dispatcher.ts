@@ -242,8 +242,9 @@ export class CallDispatcher {
     if (runs && call.isRecorded) void this.#record(call, () => true);
   }
 
-  #record({ request, isExempt }: ServedCall, isWanted: () => boolean): Promise<boolean> {
-    return this.#deps.book.accept(request, this.incarnation, { whileDrained: isExempt, isWanted });
+  #record({ request, isExempt, state }: ServedCall, isWanted: () => boolean): Promise<boolean> {
+    const conditions = { whileDrained: isExempt, isTakeover: isBegun(state), isWanted };
+    return this.#deps.book.accept(request, this.incarnation, conditions);
   }
 
   /** Tells the handler of a call to stop. Returns whether the call exists. */

@@ -64,6 +64,8 @@ export interface Offerer {
   readonly order: string;
   /** The task has `whileDrained`. */
   readonly whileDrained?: boolean;
+  /** The method runs already, and the attempt only takes it over. */
+  readonly isTakeover?: boolean;
   /** Whether the call still needs a record: it has not expired, and was not told to stop. */
   readonly isWanted: () => boolean;
 }
@@ -156,7 +158,8 @@ export function acceptanceAsRead({ agent, id, revision }: Omit<Acceptance, "reco
 /**
  * Records that an agent accepts a call, and waits out an outage of the store. Returns `undefined`
  * if the method must not begin: the call is no longer wanted, the attempt is over or cancelled, the
- * node is drained, or the record of an earlier call {@link decides} the attempt.
+ * node is drained, the agent is not registered, or the record of an earlier call {@link decides}
+ * the attempt.
  */
 export async function acceptCall(
   store: Store,
@@ -172,6 +175,8 @@ export async function acceptCall(
     keyPresent(workerKey(offerer.worker)),
     keyAbsent(taskKey(id, "cancel")),
     ...(offerer.whileDrained ? [] : [keyAbsent(drainKey(agent))]),
+    // A node without a registered agent may be forgotten, and then nothing would free its permits.
+    ...(offerer.isTakeover ? [] : [keyPresent(agentKey(agent))]),
   ];
   // The first commit assumes that there is no record. A later one replaces the record that was
   // found.

@@ -15,7 +15,7 @@ test(`fleet: the rules of agents hold up to seed ${SEEDS}`, async () => {
 }, 300_000);
 
 // Seeds that have found a fault.
-test.each([2129500451, 3740000431, 7078, 102000546, 102001567, 107001261])(
+test.each([2129500451, 3740000431, 7078, 102000546, 102001567, 107001261, 107101639])(
   "fleet: seed %i breaks no rule",
   async (seed) => {
     expect((await runFleet(seed)).findings).toEqual([]);
