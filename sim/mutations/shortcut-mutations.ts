@@ -39,7 +39,10 @@ export const SHORTCUT_MUTATIONS: readonly Mutation[] = [
     name: "a line keeps its permit",
     bug: "A permit goes from task to task of one queue, while a task of another queue waits for it.",
     source,
-    edits: [{ file: SUCCESSOR, find: "rival ? undefined : ", replace: "" }],
+    edits: [
+      { file: SUCCESSOR, find: "rival ? undefined : ", replace: "" },
+      { file: SUCCESSOR, find: "window.hasRivalOf?.(head, pool)", replace: "!window" },
+    ],
     caughtBy: ["M5"],
     when: "No fault: two queues of a worker share a limit, and one has a backlog.",
     plan: {

@@ -34,7 +34,7 @@ import type { PartResult, Revision, Store } from "../../store/store.ts";
 import { StoreError } from "../../store/store-errors.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import { taskKey } from "../../task/keys/keyspace.ts";
-import { successorOf } from "./limits/successor.ts";
+import { type Successor, successorOf } from "./limits/successor.ts";
 import { isStrict, obstacleTo } from "./may-start.ts";
 import type { Picker, PickerDeps } from "./picker.ts";
 import { readReady } from "./read-ready.ts";
@@ -108,9 +108,8 @@ export class NextTaker {
     const take = next && this.#mayStart(next.entry, true) && this.#takeOf(next.entry, part);
     if (!take) return commit(part);
     return this.#commitWith(take, part, commit, (taken) => {
-      next.taken(taken.fence);
       // A worker that has begun to stop would not wait for a later turn.
-      if (this.#deps.isOpen()) this.#startLater(take, taken);
+      if (this.#deps.isOpen()) this.#track(this.#startSuccessor(take, taken, next));
       else this.#start(take, taken, false);
     });
   }
@@ -123,7 +122,8 @@ export class NextTaker {
   enqueue(part: Part, commit: Commit): Promise<PartResult> | undefined {
     const take = this.#takeIn(part, false);
     if (!take) return undefined;
-    const beginLater = (attempt: Attempt) => this.#startLater(take, attempt);
+    const beginLater = (attempt: Attempt) =>
+      this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#start(take, attempt)));
     const committed = this.#commitWith(take, part, commit, beginLater);
     this.#track(committed);
     return committed;
@@ -224,7 +224,8 @@ export class NextTaker {
   async #findOut(take: Take): Promise<void> {
     // This fails only if the session is lost, and then a rescuer finds the task.
     const attempt = await this.#takenBy(take).catch(() => undefined);
-    if (attempt) this.#start(take, attempt, this.#deps.isOpen());
+    // A successor may no longer be the first of its line.
+    if (attempt) this.#start(take, attempt, this.#deps.isOpen() && !take.entry.permits);
     else this.#notTaken(take);
   }
 
@@ -241,8 +242,10 @@ export class NextTaker {
     reservation.start(attempt, mayRun);
   }
 
-  #startLater(take: Take, attempt: Attempt): void {
-    this.#track(nextTurn(this.#deps.runtime.clock).then(() => this.#start(take, attempt)));
+  async #startSuccessor(take: Take, attempt: Attempt, successor: Successor): Promise<void> {
+    await nextTurn(this.#deps.runtime.clock);
+    const wasFirst = await successor.wasFirst(attempt.fence);
+    this.#start(take, attempt, wasFirst && this.#deps.isOpen());
   }
 
   #notTaken({ reservation, hand }: Take): void {

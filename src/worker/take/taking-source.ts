@@ -36,8 +36,8 @@ export interface TakingWindow {
   mayNeed?(pool: string): boolean;
   /** The first task of the one line that would take it; `undefined` if there may be several. */
   onlyHeadFor?(pool: string): ReadyEntry | undefined;
-  /** Notes that this task has got the permit of another at `revision`. */
-  passedTo?(entry: ReadyEntry, revision: Revision): void;
+  /** Whether an earlier task of this task's line, or another line, waits for the pool. */
+  hasRivalOf?(entry: ReadyEntry, pool: string): boolean;
   /** Whether tasks in it wait for a permit of any pool. */
   readonly lacksPermit?: boolean;
   /** The limits of those tasks that are not idle, in order. */
@@ -50,6 +50,8 @@ export interface TakingSource {
   readonly window: TakingWindow;
   /** The revision up to which it knows of changes. */
   readonly revision: Revision;
+  /** Resolves to whether it has reached `revision` within `ms`. */
+  reaches?(revision: Revision, ms: number): Promise<boolean>;
   /** Whether more is being read; the worker is notified when that is done. */
   readonly refilling: boolean;
   /** Reads on in the background if few tasks are left. */

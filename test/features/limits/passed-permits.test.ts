@@ -74,6 +74,14 @@ test("passed permits: an urgent task that the handler has just enqueued is next"
   expect(seen.ran).toEqual(["a", "urgent", "b", "c"]);
 });
 
+test("passed permits: an urgent task that the worker has not heard of yet is next", async () => {
+  await using world = createWorld();
+  const { task, seen, hooks } = await startBacklog(world);
+  hooks.first = (send) => task.delay(undefined, { id: "urgent", priority: 9 }).then(send);
+  await world.clock.advance(5_000);
+  expect(seen.ran).toEqual(["a", "urgent", "b", "c"]);
+});
+
 test.each([
   ["cancel", ["a", "c"]],
   ["pause", ["a"]],

@@ -8,8 +8,9 @@
  */
 import { onAbort } from "../../../base/async/aborted.ts";
 import { Breather } from "../../../base/async/breather.ts";
-import { createDeferred } from "../../../base/async/deferred.ts";
+import { createDeferred, type Deferred } from "../../../base/async/deferred.ts";
 import type { Runtime } from "../../../base/async/loop.ts";
+import { within } from "../../../base/async/within.ts";
 import { publish } from "../../../base/events/events.ts";
 import type { KeyRange } from "../../../store/range.ts";
 import { StoreSince } from "../../../store/read-since.ts";
@@ -46,6 +47,8 @@ export class LineFollower implements TakingSource {
   /** Ends the current read of all lines, with its watch and its check. */
   #following: AbortController | undefined;
   #isRetryDue = false;
+  /** Resolves after the next batch of the watch. */
+  #nextBatch: Deferred<true> | undefined;
 
   constructor(deps: LineFollowerDeps, queue: string) {
     this.queue = queue;
@@ -81,6 +84,17 @@ export class LineFollower implements TakingSource {
       unlisten();
       this.window.end();
     }
+  }
+
+  async reaches(revision: Revision, ms: number): Promise<boolean> {
+    const { clock } = this.#deps.runtime;
+    const until = clock.monotonic() + ms;
+    while (this.revision < revision) {
+      this.#nextBatch ??= createDeferred<true>();
+      const bounds = { ms: Math.max(1, until - clock.monotonic()), clock };
+      if (!(await within(this.#nextBatch.promise, bounds))) return false;
+    }
+    return true;
   }
 
   /** Reads all lines again. */
@@ -159,6 +173,8 @@ export class LineFollower implements TakingSource {
         this.window.apply(event);
       }
       if (events.length > 0) changed();
+      this.#nextBatch?.resolve(true);
+      this.#nextBatch = undefined;
     }
   }
 

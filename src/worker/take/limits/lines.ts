@@ -202,13 +202,12 @@ export class Lines implements TakingWindow {
     return this.#aside.only(pool)?.feed.window.head;
   }
 
-  passedTo(entry: ReadyEntry, revision: Revision): void {
-    const line = this.#lines.get(lineRange(entry.key).start);
-    // The watch may have been faster.
-    if (!line?.feed.window.remove(entry.key, revision)) return;
-    this.#turns.had(line, limitsOf(entry));
-    this.#file(line);
-    this.#deps.changed();
+  hasRivalOf({ key }: ReadyEntry, pool: string): boolean {
+    // This puts new lines aside.
+    this.#find();
+    const own = this.#lines.get(lineRange(key).start);
+    if ((own?.feed.window.head?.key ?? key) < key) return true;
+    return this.waitsFor(pool) && !(own && this.#aside.only(pool) === own);
   }
 
   /** Whether all lines have been read and checked, and this worker can start none of them. */

@@ -4,6 +4,10 @@
  * The permit is then never free, so no other task can compete for it. That is fair only if none
  * would: a single line waits for it, and no worker has tasks that this one does not see. In every
  * other case, the permit is freed and taken as usual.
+ *
+ * No guard can exclude a more urgent task that the worker has not heard of yet. But the watch
+ * delivers it before the take, which arrives with the store's answer. So the successor waits for
+ * that, and is given back unless it is still the first.
  */
 import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Part } from "../../../store/part.ts";
@@ -13,6 +17,8 @@ import { poolOf } from "../../../task/keys/limit-keys.ts";
 import type { TakingSource } from "../taking-source.ts";
 import type { Turns } from "../turns/turns.ts";
 import type { PermitView } from "./permit-view.ts";
+
+const WATCH_LAG_MS_MAX = 500;
 
 /** What {@link successorOf} needs of a worker. */
 export interface SuccessorDeps {
@@ -25,7 +31,8 @@ export interface SuccessorDeps {
 export interface Successor {
   /** With the permit. */
   readonly entry: ReadyEntry;
-  taken(revision: Revision): void;
+  /** Whether no task went before it when it was taken at `revision`. */
+  wasFirst(revision: Revision): Promise<boolean>;
 }
 
 /** The successor of an attempt that `end` ends; `undefined` if the permit must be freed. */
@@ -48,6 +55,8 @@ export function successorOf(
   if (!head || !passed) return undefined;
   return {
     entry: { ...head, permits: passed },
-    taken: (revision) => first?.window.passedTo?.(head, revision),
+    wasFirst: async (revision) =>
+      (await first?.reaches?.(revision, WATCH_LAG_MS_MAX)) === true &&
+      !followers().some(({ window }) => window.hasRivalOf?.(head, pool)),
   };
 }
