@@ -47,10 +47,10 @@ export class RecentKeys {
     );
   }
 
-  /** Whether a known revision above `after`, up to `until`, has a key in `range`. */
-  concerns(range: KeyRange, after: Revision, until: Revision): boolean {
+  /** Whether a known revision above `after`, up to `until`, has an unknown event in `range`. */
+  needsRead(range: KeyRange, after: Revision, until: Revision, withEntries: boolean): boolean {
     for (let revision = after + 1; revision <= until; revision += 1) {
-      if (this.#keysOf(revision)?.some(({ key }) => inRange(range, key))) return true;
+      if (this.has(revision) && !this.eventsAt(range, revision, withEntries)) return true;
     }
     return false;
   }

@@ -251,7 +251,7 @@ export class Watches implements SubscriptionOwner {
     }
     const isDue = ({ watch, position }: Behind) =>
       position < Math.max(wanted, seen - LATE_MAX.revisions) ||
-      this.#recent.concerns(watch.range, position, seen);
+      this.#recent.needsRead(watch.range, position, seen, this.#trust.holds);
     if (behind.some(isDue)) return logReadsFor(behind, seen);
     if (behind.length > 0) this.#awaitNotifications(seen);
     return [];
