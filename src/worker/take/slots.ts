@@ -89,6 +89,11 @@ export class Slots {
     return this.#room(this.takenMax);
   }
 
+  /** Whether a slot that becomes free is known to stay empty until the next take. */
+  get hasSlowHandlers(): boolean {
+    return this.#ahead.isSlow;
+  }
+
   /** Maximum number of unfinished tasks that the worker may hold. */
   get takenMax(): number {
     return this.#capacity + this.#ahead.count;

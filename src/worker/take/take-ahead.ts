@@ -23,6 +23,7 @@ const TAKE_MS_MAX = 50;
 export class TakeAhead {
   readonly #clock: Clock;
   #count = 0;
+  #isSlow = false;
   /** Handlers that have ended, and the time in which any ran; both are halved at each take. */
   #ended = 0;
   #busyMs = 0;
@@ -34,6 +35,11 @@ export class TakeAhead {
 
   get count(): number {
     return this.#count;
+  }
+
+  /** Whether handlers were measured to be too slow to take ahead. False until one has ended. */
+  get isSlow(): boolean {
+    return this.#isSlow;
   }
 
   /** Notes that a handler starts while no other runs. */
@@ -64,6 +70,7 @@ export class TakeAhead {
       // Rises at once and falls slowly, because takes differ in length.
       const down = Math.floor((3 * this.#count + meanwhile) / 4);
       this.#count = Math.max(meanwhile, down);
+      this.#isSlow = this.#ended > 0 && this.#count === 0;
       this.#ended /= 2;
       this.#busyMs /= 2;
     };

@@ -152,20 +152,16 @@ export class Taker {
     if (this.#takes.size === 0) this.#unusedSlots.look();
   }
 
-  /** Whether handlers end so quickly that tasks are taken ahead. */
-  get #isQuick(): boolean {
-    return this.#deps.slots.takenMax > this.#deps.slots.capacity;
-  }
-
   get #takesMax(): number {
-    return this.#isQuick ? TAKES_IN_FLIGHT.quick : TAKES_IN_FLIGHT.slow;
+    return this.#deps.slots.hasSlowHandlers ? TAKES_IN_FLIGHT.slow : TAKES_IN_FLIGHT.quick;
   }
 
-  /** While tasks are taken ahead, a few slots can wait: a small take costs like a large one. */
+  /** With quick handlers, a few slots can wait: a small take costs like a large one. */
   #isWorthTaking(): boolean {
     const wanted = Math.min(pickedMax(this.#deps.store), this.#deps.slots.takenMax / 4);
     const takeable = this.#takeable + this.#deps.batches.room;
-    return takeable > 0 && (this.#takes.size === 0 || !this.#isQuick || takeable >= wanted);
+    const mayWait = this.#takes.size > 0 && !this.#deps.slots.hasSlowHandlers;
+    return takeable > 0 && (!mayWait || takeable >= wanted);
   }
 
   get #takeable(): number {
@@ -230,7 +226,8 @@ export class Taker {
     const queues = fullQueues(this.#deps);
     const takesIdle = hasRoom() && hasSlotForIdle(this.#deps);
     // With quick handlers, slots are filled and freed faster than a mark reaches the others.
-    const joinsCommit = !this.#isQuick && (isTaking || slots.recording > 0);
+    const isQuick = slots.takenMax > slots.capacity;
+    const joinsCommit = !isQuick && (isTaking || slots.recording > 0);
     mark.set(mark.leavesIdleTasks(takesIdle) ? { queues, idle: 1 } : { queues }, joinsCommit);
   }
 
