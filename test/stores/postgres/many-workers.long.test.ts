@@ -59,16 +59,20 @@ async function logReadsOf(runTask: () => Promise<unknown>): Promise<number> {
     await runTask();
     counts.push(reads.take());
   }
-  const median = counts.sort((a, b) => a - b)[7] as number;
-  expect(median).toBeGreaterThan(0);
-  return median;
+  return counts.sort((a, b) => a - b)[7] as number;
 }
 
 test("twelve workers of another queue add fewer than three reads to a task", async () => {
   const url = newStoreIn(server().url);
   const { tasks } = await openProcess(url);
   const runPlain = async () => (await tasks.plain.delay(1)).result();
-  await startWorkers(url, 1, "default");
+  {
+    // A task may need no read at all, so the start of a worker shows that reads are counted.
+    using reads = countLogReads();
+    await startWorkers(url, 1, "default");
+    await runPlain();
+    expect(reads.take()).toBeGreaterThan(0);
+  }
   const alone = await logReadsOf(runPlain);
   await startWorkers(url, 12, "other");
   expect(await logReadsOf(runPlain)).toBeLessThan(alone + 3);
