@@ -31,7 +31,7 @@ export const SERVER_VERSION_MIN = 140_000;
 /** A table, function or type with one of our names exists. */
 const NAME_TAKEN = ["42P07", "42723", "42710"];
 /** These hold for the statements that follow in the same text. */
-export const SETTINGS = `set transaction isolation level read committed;
+export const SET_TRANSACTION = `set transaction isolation level read committed;
   set local statement_timeout = 0; set local lock_timeout = '2500ms';`;
 /** As an error, this is waited out like any other state of a failover. */
 const REQUIRE_WRITABLE = `do $$ begin if current_setting('transaction_read_only') = 'on' then
@@ -134,7 +134,8 @@ export async function requireInstalled(
 /** A {@link Run} that gives a server that is starting or failing over `connectTimeoutMs`. */
 export function runnerFor(statements: Statements, location: PostgresLocation): Run {
   const budgetMs = location.connectTimeoutMs;
-  return (text, ...columns) => statements.row({ text: `${SETTINGS} ${text}`, columns, budgetMs });
+  return (text, ...columns) =>
+    statements.row({ text: `${SET_TRANSACTION} ${text}`, columns, budgetMs });
 }
 
 /** What a server that can hold a store says of the schema and the role. */

@@ -13,7 +13,7 @@ import {
   needsUpgradeSql,
   requireInstalled,
   SERVER_VERSION_MIN,
-  SETTINGS,
+  SET_TRANSACTION,
 } from "./install.ts";
 import { type SchemaFacts, schemaFactsSql } from "./schema-warnings.ts";
 import { secretSql } from "./sql/hints.ts";
@@ -66,7 +66,7 @@ async function openIfReady(statements: Statements, schema: string): Promise<Data
 /** Asks for a {@link ReadySchema}. An error leaves no answer, and nothing in the server's log. */
 function greetingFor(schema: string): Greeting {
   const s = quoted(schema);
-  const before = `${SETTINGS} set local lock_timeout = ${LOCK_WAIT_MS}; do $ready$ begin
+  const before = `${SET_TRANSACTION} set local lock_timeout = ${LOCK_WAIT_MS}; do $ready$ begin
     if current_setting('server_version_num')::int < ${SERVER_VERSION_MIN}
       or current_setting('transaction_read_only') = 'on'
       or (select max(version) from ${s}.${MARKER_TABLE}) is distinct from ${TABLES_VERSION}
