@@ -39,7 +39,7 @@ export function planFailingNode(fleet: Fleet, operator: Operator, ms: number): v
  * Checks that no retry returns to a node that has failed it while another one is only busy. It
  * needs a world without faults, in which the workers know what the store knows.
  */
-export function checkRetries({ journal, network, nodes }: Fleet): void {
+export function checkRetries({ journal, network, nodes, wires }: Fleet): void {
   /** By node, since when it is registered and neither drained nor stopping. */
   const openSince = new Map<string, number>();
   const createdAt = new Map<string, number>();
@@ -58,9 +58,11 @@ export function checkRetries({ journal, network, nodes }: Fleet): void {
     if (!earlier.some((before) => hasFailedThere(before, run))) return;
     const knownAt = (createdAt.get(run.id) ?? 0) - NOTICE_MS;
     const untried = nodes.find(
-      ({ name, process }) =>
+      ({ name, address, process }) =>
         mayRunOn(run, name) &&
         process?.dead === false &&
+        // A machine that replaces a rebooting one registers while the address is still silent.
+        wires.silentUntil(address) <= knownAt &&
         (openSince.get(name) ?? Number.POSITIVE_INFINITY) <= knownAt &&
         !earlier.some(({ node }) => node === name),
     );

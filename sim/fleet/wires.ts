@@ -51,6 +51,11 @@ export class Wires {
     this.#silentUntil.set(address, this.#scheduler.now + ms);
   }
 
+  /** When the last silence of an address ends. */
+  silentUntil(address: string): number {
+    return this.#silentUntil.get(address) ?? 0;
+  }
+
   /** Breaks the connections to an address. */
   reset(address: string): void {
     for (const stream of this.#streams) if (stream.address === address) stream.break();
@@ -90,7 +95,7 @@ export class Wires {
     const { now } = this.#scheduler;
     const earliest = Math.max(
       this.#lastAt.get(`${way} ${address}`) ?? 0,
-      this.#silentUntil.get(address) ?? 0,
+      this.silentUntil(address),
     );
     const at = Math.max(now + this.#chance.between(0.1, 2), earliest + 0.001);
     this.#lastAt.set(`${way} ${address}`, at);
