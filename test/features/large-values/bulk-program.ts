@@ -29,7 +29,9 @@ subscribe("etask:loop:failed", (event) => failures.push(String(Object(event).err
 const setUp = (role: string) => promisify(execFile)(process.execPath, [setup, url, given, role]);
 await setUp("prepare");
 await using store = new InflatingStore(await openStore(url), measure);
-await using app = await createApp({ store, tasks: [fails, hangs], ...OPTIONS });
+// This thread renews the Beat's lease, and large values block it for seconds on a slow machine.
+const beat = { leaseTtl: "5m" } as const;
+await using app = await createApp({ store, tasks: [fails, hangs], ...OPTIONS, beat });
 const { tasks, queues } = app;
 const dashboard = createDashboard(app, { authorize: () => ["read", "payloads"] });
 
