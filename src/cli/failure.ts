@@ -19,7 +19,7 @@ const away = (hint: string): Remedy => ({ exit: EXIT.away, hint });
 
 const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   INVALID_OPTIONS: usage("Run etask help COMMAND for the valid options."),
-  PACKAGE_BUNDLED: failed("See docs/guides/bundlers.md for each bundler's settings."),
+  PACKAGE_BUNDLED: failed("See docs/guides/frameworks.md for each bundler's settings."),
   PACKAGE_REPLACED: failed("Run the command again when the installation has finished."),
   INVALID_INPUT: usage("Correct the input; nothing was written."),
   NOT_JSON: usage("Correct the input; nothing was written."),

@@ -30,7 +30,7 @@ export function restoreBody(parsed: unknown, raw: unknown, headers: Headers): st
     if (typeof raw === "string" || raw instanceof Uint8Array) return restoreBody(raw, raw, headers);
     throw new InvalidOptionsError(
       "The body has a number beyond 2^53, which the server's JSON parser may have rounded. Mount " +
-        "etask as in docs/reference/task-feed.md#mounting, or keep the body's bytes in " +
+        "etask as in docs/guides/task-feed.md#mounting, or keep the body's bytes in " +
         "request.rawBody: express.json({ verify: (request, _, b) => { request.rawBody = b; } }).",
     );
   }

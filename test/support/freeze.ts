@@ -8,7 +8,7 @@ const EMBEDDED = "embedded:";
  * Suspends a process with SIGSTOP, at a moment when it does not write to its store.
  *
  * A process that is suspended during a write to an embedded store keeps the write lock, and nobody
- * can even end its lease (`docs/operating/embedded.md`). So the lock is held here until all threads
+ * can even end its lease (`docs/operating/stores.md`). So the lock is held here until all threads
  * of the process have stopped.
  */
 export function freeze(pid: number, store: string): void {

@@ -1,5 +1,5 @@
 /**
- * Permits that stay taken after their task has given them up (`docs/reference/agent-rules.md`):
+ * Permits that stay taken after their task has given them up (`docs/guides/agents.md`):
  *
  * - while a call that the task or one of its steps made under the permit is open, or has left its
  *   node down, and while a step that was running at the end may still make such a call;

@@ -1,5 +1,5 @@
 /**
- * Gives a manual retry the calls that have outlasted its task (`docs/reference/agent-rules.md`).
+ * Gives a manual retry the calls that have outlasted its task (`docs/guides/agents.md`).
  *
  * The commit of the retry writes the new edition into each call's record, as `retriedAs`. If the
  * Beat has moved the result to the task already, the record is restored. So a worker reads only the

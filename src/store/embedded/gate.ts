@@ -19,7 +19,7 @@ import { lmdb } from "./lmdb.ts";
  *
  * LMDB identifies processes and threads by their ids. In containers with separate process ids two
  * may have the same one, and a lock may then be passed on while it is held. A second process with
- * the same id is detected and refused; `docs/operating/embedded.md` covers the rest.
+ * the same id is detected and refused; `docs/operating/stores.md` covers the rest.
  *
  * All this needs LMDB's environment itself, which the binding exports as an internal. Therefore its
  * version is pinned in `package.json`.

@@ -1,4 +1,4 @@
-/** The public types of streams; `docs/reference/stream-rules.md` has their rules. */
+/** The public types of streams; `docs/guides/streams.md` has their rules. */
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireNoOptions, shown } from "../../base/values/options.ts";
 import type { FinalState } from "../records/state.ts";

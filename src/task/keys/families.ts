@@ -3,7 +3,7 @@
  * fields hold user data and what removes the keys. Key builders take their prefixes from here, the
  * codec its fields, and `removal/` the families that it must delete.
  *
- * After a change, describe the keys in `docs/contributing/keyspace.md` and run
+ * After a change, describe the keys in `contributing/keyspace.md` and run
  * `npx vitest run docs/keyspace -u`.
  */
 import type { ShapeName } from "./user-shapes.ts";

@@ -3,7 +3,7 @@ import { MARKS } from "../apart.ts";
 import { type FamilyName, PREFIX } from "./families.ts";
 
 /**
- * The keys that etask writes, under the namespace of its store. `docs/contributing/keyspace.md`
+ * The keys that etask writes, under the namespace of its store. `contributing/keyspace.md`
  * describes them, and `families.ts` declares their prefixes. This file and those beside it whose
  * names end in `-keys` build and parse keys.
  *

@@ -16,7 +16,7 @@ export const TASK_STATES: readonly TaskState[] = [
 /** The states in which a task has ended. */
 export type FinalState = "succeeded" | "failed" | "cancelled" | "expired";
 
-/** What a task does or waits for, as its owner would put it. See docs/reference/task-feed.md. */
+/** What a task does or waits for, as its owner would put it. See docs/guides/task-feed.md. */
 export type TaskStatus =
   | "planned"
   | "queued"

@@ -1,5 +1,5 @@
 /**
- * The tasks whose streams a workflow shows (rule 7 of `docs/reference/stream-rules.md`).
+ * The tasks whose streams a workflow shows (rule 7 of `docs/guides/streams.md`).
  *
  * For each shown child, the workflow stores a link: a part of its stream {@link LINKS}. The child
  * knows nothing of that, and stays the only writer of its streams. The reset of a link resets all

@@ -1,6 +1,6 @@
 /**
  * Keeps the streams of a task free of duplicates when work is repeated
- * (`docs/reference/stream-rules.md`).
+ * (`docs/guides/streams.md`).
  *
  * Every chunk belongs to a *part*: what one piece of work has written to one stream. If that work
  * is repeated or discarded, its part is *reset*, which tells readers to drop the part's chunks. A

@@ -1,5 +1,5 @@
 /**
- * Finds the refused writes that a handler has not handled (`docs/reference/stream-rules.md`).
+ * Finds the refused writes that a handler has not handled (`docs/guides/streams.md`).
  *
  * The promise of such a write, and those derived from it, are followed here and never reach Node as
  * unhandled. Any other promise that rejects with the error, such as that of an async listener, is

@@ -109,7 +109,7 @@ interface Row {
   answer?: ai.UIMessage | undefined;
 }
 
-/** As docs/reference/chat.md says. Returns the index of the message's row. */
+/** As docs/guides/assistant.md says. Returns the index of the message's row. */
 function store(rows: Row[], { chat: { owner }, message, options, regenerate }: NewTurn): number {
   const row = { owner, task: options.id, question: message };
   const at = rows.findIndex((each) => each.owner === owner && each.question.id === message.id);

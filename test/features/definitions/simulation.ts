@@ -1,4 +1,4 @@
-/** Random deploys, compared after each step with a model of docs/reference/definitions.md. */
+/** Random deploys, compared after each step with a model of docs/operating/deployment.md. */
 import { expect } from "vitest";
 import type { Random } from "../../../src/base/values/random.ts";
 import { createSeededRandom } from "../../../src/testing/seeded-random.ts";

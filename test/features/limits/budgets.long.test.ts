@@ -1,4 +1,4 @@
-/** The rules of `docs/reference/limits.md#budgets`. */
+/** The rules of `docs/guides/limits.md#budgets`. */
 
 import { describe, expect, test } from "vitest";
 import { again, batched, defineTask, type TaskContext } from "../../../src/index.ts";

@@ -1,4 +1,4 @@
-/** The rules of `docs/reference/limits.md#steps`, and `largeResult`. */
+/** The rules of `docs/guides/limits.md#steps`, and `largeResult`. */
 import { expect, test } from "vitest";
 import { defineTask, type StepContext, type TaskContext } from "../../../src/index.ts";
 import type { LimitsOption } from "../../../src/task/define/limit-options.ts";

@@ -1,4 +1,4 @@
-/** Rule 7 of docs/reference/stream-rules.md. */
+/** Rule 7 of docs/guides/streams.md. */
 import { expect, onTestFinished, test } from "vitest";
 import {
   type AppOptions,

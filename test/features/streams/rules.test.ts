@@ -1,4 +1,4 @@
-/** The rules of docs/reference/stream-rules.md, in their order. */
+/** The rules of docs/guides/streams.md, in their order. */
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";

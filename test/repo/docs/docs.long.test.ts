@@ -16,7 +16,7 @@ import { SESSION_MS_MAX, start, typeAll } from "./terminal.ts";
 // say what it says.
 
 const GETTING_STARTED = "docs/guides/getting-started.md";
-const WATCHING = "docs/reference/watching.md";
+const WATCHING = "docs/guides/managing-tasks.md";
 const FLEET = "docs/guides/fleet.md";
 
 const ENQUEUE = `npx etask enqueue file.copy --input '{"parts":2}' --id-prefix copy/`;
@@ -27,7 +27,7 @@ const BESIDE = { "npx tsx follow.ts": ENQUEUE, "npx etask tasks watch --prefix c
 /** The blocks of other pages that are a session by themselves, by how they begin. */
 const SESSIONS = {
   "docs/cli.md": ["$ etask enqueue disk.format --input '{"],
-  "docs/reference/scheduling.md": [
+  "docs/guides/scheduling.md": [
     "$ etask schedules create bad",
     "$ etask schedules create nightly",
   ],
@@ -118,7 +118,7 @@ test("docs: the program of the README greets and stops, and why shows its sleep"
   expect(why).toContain(answer);
 });
 
-test.each(["docs/guides/testing.md", "docs/reference/testing.md"])(
+test.each(["docs/guides/testing.md", "docs/guides/testing.md"])(
   "docs: node --test passes in the project of the first page, as %s says",
   async (path) => {
     await using own = await writeProject([]);

@@ -13,7 +13,7 @@ import { SHAPES, type UserShape } from "../../../src/task/keys/user-shapes.ts";
 import { ROOT, textOf } from "../tidy/files.ts";
 import { regenerated } from "./reference-tables.ts";
 
-const PAGE = "docs/contributing/keyspace.md";
+const PAGE = "contributing/keyspace.md";
 const NAMES = Object.keys(FAMILIES) as FamilyName[];
 
 const REMOVERS: Record<Remover, string> = {

@@ -9,7 +9,7 @@ import { writeProject } from "./project.ts";
 import { SESSION_MS_MAX, start } from "./terminal.ts";
 
 // `docs.long.test.ts` compiles the programs of this page.
-const PAGE = "docs/operating/serverless.md";
+const PAGE = "docs/operating/deployment.md";
 
 /** Calls the function, and ends its process right after the last response, as a platform may. */
 async function invoke(folder: string, store: string, times: number): Promise<string[]> {

@@ -5,7 +5,7 @@ import { createApp, defineTask, snooze } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
 
 const ROOT = new URL("../../../", import.meta.url);
-const PAGE = new URL("docs/contributing/architecture.md", ROOT);
+const PAGE = new URL("contributing/architecture.md", ROOT);
 const text = readFileSync(PAGE, "utf8");
 /** The guides that are about no feature. */
 const INTRODUCTIONS = [

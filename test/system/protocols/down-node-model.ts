@@ -1,5 +1,5 @@
 /**
- * The rules for a node that is down and for late results (`docs/reference/agent-rules.md`), as a
+ * The rules for a node that is down and for late results (`docs/guides/agents.md`), as a
  * model that is small enough to check state by state.
  *
  * A workflow has the only permit of a limit, and its step reboots a node that may never return. An

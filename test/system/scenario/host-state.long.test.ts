@@ -11,7 +11,7 @@ import { extent } from "../../support/extent.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { openFolder } from "../../support/program.ts";
 
-/** What stays according to "What etask does to your process" in docs/operating/stopping.md. */
+/** What stays according to "What etask does to your process" in docs/operating/deployment.md. */
 const DOCUMENTED = /^globalThis\.(Symbol\(etask\.|__lmdb_)|^process\.on\(exit\)$/;
 
 const { exports: EXPORTS } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
