@@ -38,7 +38,7 @@ async function project(name: string, files: Section["files"]): Promise<string> {
   const shared = { "package.json": '{ "type": "module" }', ...sectionOf().files };
   await writeFiles(folder, { ...shared, ...files });
   await new Terminals(folder).run(["tsc", "--init"]);
-  await fillIn(join(folder, "tsconfig.json"), '"types": []', blockOf("reference/tasks", '"types"'));
+  await fillIn(join(folder, "tsconfig.json"), '"types": []', blockOf("guides/tasks", '"types"'));
   return folder;
 }
 
@@ -98,9 +98,9 @@ test(
   INSTALL_MS_MAX,
 );
 
-/** Adds the options that the guide on bundlers gives to those of create-next-app. */
+/** Adds the options that the section on bundlers gives to those of create-next-app. */
 async function configureStandalone(folder: string): Promise<void> {
-  const lines = blockOf("guides/bundlers", 'output: "standalone"').split("\n");
+  const lines = blockOf("guides/frameworks", 'output: "standalone"').split("\n");
   const options = lines.filter((line) => line.startsWith("  ")).join("\n");
   await fillIn(join(folder, "next.config.ts"), "/* config options here */", options);
 }

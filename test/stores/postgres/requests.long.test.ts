@@ -282,7 +282,8 @@ test("requests: a refused signal has the tags of its task, and is erased with it
 });
 
 test("requests: the guide's SQL, grants, trigger and Python work", async ({ skip }) => {
-  const { blocks = [] } = readPages().find(({ path }) => path.endsWith("/sql-enqueue.md")) ?? {};
+  const page = readPages().find(({ path }) => path === "docs/guides/sql.md");
+  const blocks = page?.blocks.filter(({ text }) => text.includes("etask.enqueue")) ?? [];
   const textIn = (wanted: string) =>
     blocks.flatMap(({ language, text }) => (language === wanted ? [text] : [])).join("\n");
   await using shop = await openShop({ store: server().url });

@@ -639,7 +639,8 @@ describe.each([...SETUPS.slice(0, 1), ...SETUPS.slice(-1)])("$name", (setup) => 
     await admin("revoke create on database shop from shop");
     await using shop = await open((ctx) => ctx.transaction("book", pool, book));
     await expect(shop.result()).rejects.toThrow("As an administrator");
-    const [, schema] = textOf("docs/guides/transactional-steps.md").split(/```\w*/);
+    const [, section = ""] = textOf("docs/guides/transactional-steps.md").split("## The schema\n");
+    const [, schema] = section.split(/```\w*/);
     expect(schema).toContain(STEP_ROWS_SCHEMA);
     await admin(schema);
     expect(await shop.result("order-7")).toBe("seat");

@@ -273,7 +273,8 @@ describe.each(POSTGRES_VERSIONS)("PostgreSQL %i", (version) => {
     });
     await db.job.delay(1, { id: "order-42" });
     const guide = await readFile(new URL("../../../docs/guides/sql.md", import.meta.url), "utf8");
-    const blocks = guide.match(/(?<=```sql\n)[^`]+/g) ?? [];
+    const [reading = ""] = guide.split("\n## Enqueue from SQL\n");
+    const blocks = reading.match(/(?<=```sql\n)[^`]+/g) ?? [];
     await db.sql(`insert into etask.entries select ('task/' || n || '#spec')::bytea, '{}', 0, 0, 1
       from generate_series(1, 5000) n; analyze etask.entries`);
     const rowsRead = async (from: string) => {
