@@ -24,7 +24,7 @@ const BODIES: [Record<string, string>, string | Buffer, unknown][] = [
 ];
 
 function mount(name: string, server: unknown, feed: TaskFeed): void {
-  const page = readPages().find(({ path }) => path.endsWith("reference/task-feed.md"));
+  const page = readPages().find(({ path }) => path.endsWith("guides/task-feed.md"));
   const lines = page?.blocks.find(({ text }) => text.startsWith(`// ${name}`))?.text ?? "";
   new Function("server", "feed", "express", lines)(server, feed, express);
 }

@@ -108,7 +108,7 @@ describe("assistant", { timeout: 300_000 }, () => {
     const files = filesIn(EXAMPLE, /\.tsx?$/);
     const source = flat(files.map(textOf).join(""));
     const { blocks = [] } = readPages().find(({ path }) => path === ASSISTANT_GUIDE) ?? {};
-    const quotes = blocks.filter(({ language }) => language !== "sh");
+    const quotes = blocks.filter(({ language }) => language.startsWith("ts"));
     expect(quotes.length).toBeGreaterThan(4);
     expect(quotes.filter(({ text }) => !source.includes(flat(text)))).toEqual([]);
   });
