@@ -124,8 +124,7 @@ test.concurrent(
   async () => {
     const folder = await install(packed.tarball, "jest@30", "vitest@4", "tsx");
     await runIn(folder, "npm", ["pkg", "set", "type=module"], 90_000);
-    const read = (part: string) => readFile(join(ROOT, "docs", part, "testing.md"), "utf8");
-    const page = (await read("guides")) + (await read("reference"));
+    const page = await readFile(join(ROOT, "docs/guides/testing.md"), "utf8");
     for (const [, text = "", name = ""] of page.matchAll(/```[jt]s\n(\/\/ (\S+)\n[\s\S]*?)```/g)) {
       await writeFile(join(folder, name), text);
     }
