@@ -4,7 +4,7 @@
 // The pages and the sidebar come from docs/README.md, the API reference from the comments of the
 // sources, without what is marked `@internal`. A broken link ends the run with an error.
 
-import { cp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { cp, readFile, rm, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { sourceOf } from "../build.mjs";
 import { ensureInstalled, installIn, Refusal, ROOT, runMain, runModule, say } from "../setup.mjs";
@@ -16,8 +16,8 @@ const DECLARATIONS = ".cache/reference";
 /** For agents, which read text rather than pages. */
 const INDEX = "llms.txt";
 const PROJECT_PAGES = ["CHANGELOG.md", "CONTRIBUTING.md"];
-/** Its pages are reached from CONTRIBUTING.md, and are in neither the sidebar nor the search. */
-const CONTRIBUTING = "docs/contributing";
+/** Its pages are about the source, and are not on the site. */
+const CONTRIBUTING = "contributing/";
 const LANGUAGES = ["console", "html", "http", "ini", "json", "mermaid", "nginx", "sh", "yaml"];
 
 async function build(site) {
@@ -28,10 +28,7 @@ async function build(site) {
   const { groupApi } = await import("./api-groups.mjs");
   const chapters = chaptersOf(await readFile(join(ROOT, CONTENTS), "utf8"));
   const pages = chapters.flatMap((chapter) => chapter.pages);
-  const unlisted = (await readdir(join(ROOT, CONTRIBUTING))).map((name) =>
-    join(CONTRIBUTING, name),
-  );
-  const paths = [CONTENTS, ...pages.map(({ path }) => path), ...PROJECT_PAGES, ...unlisted];
+  const paths = [CONTENTS, ...pages.map(({ path }) => path), ...PROJECT_PAGES];
   const app = await Application.bootstrapWithPlugins(optionsFor(paths, await declareModules()));
   const project = await app.convert();
   if (project === undefined) throw new Refusal("The sources have errors; they are above.");
@@ -40,6 +37,7 @@ async function build(site) {
   // TypeDoc numbers the documents in the order in which they were given.
   const inOrder = project.documents.toSorted((a, b) => a.id - b.id);
   const documents = new Map(paths.map((path, index) => [path, prepare(inOrder[index])]));
+  unlinkContributorPages(documents.get("CONTRIBUTING.md"));
   const documentOf = ({ path }) => documents.get(path);
   for (const page of pages) documentOf(page).name = page.title;
 
@@ -128,6 +126,17 @@ function prepare(document) {
     if (part.targetAnchor) part.targetAnchor = part.targetAnchor.replace(/-+/g, "-");
   }
   return document;
+}
+
+/** Turns `[title](contributing/page.md)` into the title, followed by the path as text. */
+function unlinkContributorPages({ content }) {
+  for (const [index, { kind, text }] of content.entries()) {
+    if (kind !== "relative-link" || !text.startsWith(CONTRIBUTING)) continue;
+    // TypeDoc keeps the brackets of a link in the texts around its target.
+    const before = content[index - 1];
+    before.text = before.text.replace(/\[([^[\]]+)\]\($/, "$1 (");
+    content[index] = { kind: "code", text: `\`${text.split("#")[0]}\`` };
+  }
 }
 
 /** The pages as text: separately, as the index links them, and all in one file. */

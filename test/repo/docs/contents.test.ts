@@ -4,19 +4,17 @@ import { CONTENTS, chaptersOf } from "../../../scripts/reference/contents.mjs";
 import { filesIn, ROOT, textOf } from "../tidy/files.ts";
 
 const chapters = chaptersOf(textOf(CONTENTS));
-const CONTRIBUTING = "docs/contributing/";
 
 test("contents: the README links the contents page, which lists every page once", () => {
   expect(textOf("README.md")).toContain(`](${CONTENTS})`);
-  const manual = filesIn("docs", /\.md$/).filter(
-    (path) => path !== CONTENTS && !path.startsWith(CONTRIBUTING),
-  );
+  const manual = filesIn("docs", /\.md$/).filter((path) => path !== CONTENTS);
   const listed = chapters.flatMap(({ pages }) => pages.map(({ path }) => path));
   expect(listed.sort()).toEqual(manual);
 });
 
 test("contents: CONTRIBUTING.md links the pages for contributors, and the manual does not", () => {
-  const pages = filesIn("docs", /\.md$/).filter((path) => path.startsWith(CONTRIBUTING));
+  const pages = filesIn("contributing", /\.md$/);
+  expect(pages).not.toEqual([]);
   expect(pages.filter((path) => !textOf("CONTRIBUTING.md").includes(`](${path}`))).toEqual([]);
   expect(textOf(CONTENTS)).not.toContain("contributing/");
 });

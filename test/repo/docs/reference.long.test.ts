@@ -61,6 +61,14 @@ test("site: it has every module, and no link that leads nowhere", async () => {
   expect(await readFile(join(site, "llms-full.txt"), "utf8")).toContain("# Workflows");
 });
 
+test("site: it names the pages for contributors, but does not contain them", async () => {
+  const files = await readdir(site, { recursive: true });
+  const pages = /^(docs|documents|media)\/.*(architecture|decisions|glossary|keyspace)/i;
+  expect(files.filter((path) => pages.test(path))).toEqual([]);
+  const page = await readFile(join(site, "documents/Contributing_to_etask.html"), "utf8");
+  expect(page).toContain("Architecture (<code>contributing/architecture.md</code>)");
+});
+
 describe("site, in a browser", () => {
   let browser: Browser;
   beforeAll(async () => {
@@ -93,17 +101,20 @@ describe("site, in a browser", () => {
     await page.click("#tsd-search-trigger");
     const first = async () =>
       (await page.locator("#tsd-search-results li").allTextContents()).slice(0, 3).join("|");
+    const pages = chaptersOf(textOf(CONTENTS)).flatMap((chapter) => chapter.pages);
+    const titleOf = (name: string) => pages.find(({ path }) => path === `docs/${name}.md`)?.title;
     for (const [words, found] of [
-      ["pgbouncer", "Running on PostgreSQL"],
-      ["graceful shutdown", "Stopping workers"],
+      ["pgbouncer", titleOf("operating/postgres")],
+      ["graceful shutdown", titleOf("operating/deployment")],
       // Only in the page's text.
-      ["NTP", "Guarantees"],
-      ["how do I set a time zone?", "Delays and cron"],
-      ["etask:task:finished", "Telemetry"],
+      ["NTP", titleOf("reliability")],
+      ["how do I set a time zone?", titleOf("guides/scheduling")],
+      ["etask:task:finished", titleOf("telemetry")],
       ["defineTask", "etask.defineTask"],
       // The guide comes before the many options of this name.
-      ["timeout", "Retries, timeouts and cancellation"],
+      ["timeout", titleOf("guides/failure")],
     ] as const) {
+      expect(found, words).toBeDefined();
       await page.fill("#tsd-search-input", words);
       await expect.poll(first, SOON).toContain(found);
     }

@@ -1,12 +1,13 @@
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { Session } from "node:inspector/promises";
 import { expect, test } from "vitest";
 import { createApp, defineTask, snooze } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
+import { textOf } from "../tidy/files.ts";
 
 const ROOT = new URL("../../../", import.meta.url);
-const PAGE = new URL("contributing/architecture.md", ROOT);
-const text = readFileSync(PAGE, "utf8");
+const text = textOf("contributing/architecture.md");
+const tour = textOf("src/README.md");
 /** The guides that are about no feature. */
 const INTRODUCTIONS = [
   "getting-started.md",
@@ -21,10 +22,6 @@ function section(heading: string): string {
 
 function matches(within: string, pattern: RegExp): string[] {
   return Array.from(within.matchAll(pattern), ([, found = ""]) => found);
-}
-
-function walkOf(heading: string): string[] {
-  return matches(section(heading), /^\| \d+ \| `([^`]+)` \|/gm);
 }
 
 /** Those of `files` in which a function is called during `work`. */
@@ -46,19 +43,23 @@ async function passed(files: readonly string[], work: () => Promise<void>): Prom
   }
 }
 
-test("architecture: every path and every link on the page exists", () => {
-  const paths = matches(text, /`([\w./-]+(?:\.ts|\.md|\/))`/g);
-  const links = matches(text, /\]\(([^)#]+)[^)]*\)/g);
-  expect(paths.length).toBeGreaterThan(200);
+test.each([
+  ["contributing/architecture.md", 200],
+  ["contributing/decisions.md", 20],
+  ["src/README.md", 20],
+])("%s: every path and every link on the page exists", (page, pathsMin) => {
+  const paths = matches(textOf(page), /`([\w./-]+(?:\.ts|\.md|\/))`/g);
+  const links = matches(textOf(page), /\]\(([^)#]+)[^)]*\)/g);
+  expect(paths.length).toBeGreaterThan(pathsMin);
   const exists = (path: string) => ["src/", ""].some((at) => existsSync(new URL(at + path, ROOT)));
   expect(paths.filter((path) => !exists(path))).toEqual([]);
-  expect(links.filter((link) => !existsSync(new URL(link, PAGE)))).toEqual([]);
+  expect(links.filter((link) => !existsSync(new URL(link, new URL(page, ROOT))))).toEqual([]);
 });
 
-test("architecture: the table of features has every guide", () => {
-  const named = [...INTRODUCTIONS, ...matches(section("Features"), /\(\.\.\/guides\/([^)]+)\)/g)];
+test("architecture: the table of features has every guide once", () => {
+  const linked = matches(section("Features"), /\(\.\.\/docs\/guides\/([^)#]+)/g);
   const guides = readdirSync(new URL("docs/guides", ROOT)).filter((name) => name.endsWith(".md"));
-  expect(guides.filter((guide) => !named.includes(guide))).toEqual([]);
+  expect([...INTRODUCTIONS, ...linked].sort()).toEqual(guides.sort());
 });
 
 test("architecture: the table of features names every folder of test/features/", () => {
@@ -76,8 +77,14 @@ test("architecture: the floors name every folder of src/ and of task/", () => {
   expect(folders.filter((folder) => !section("Floors").includes(`\`${folder}\``))).toEqual([]);
 });
 
-test("architecture: one task passes the files of its walk, and they are at most 25", async () => {
-  const named = walkOf("One task through the files");
+test("tour: the glossary defines every word in bold", () => {
+  const cells = matches(textOf("contributing/glossary.md"), /^\| ([^|]+) \|/gm);
+  const defined = cells.flatMap((cell) => cell.split(", ")).flatMap((word) => [word, `${word}s`]);
+  expect(matches(tour, /\*\*(.+?)\*\*/g).filter((word) => !defined.includes(word))).toEqual([]);
+});
+
+test("tour: one task passes the numbered files, and they are at most 25", async () => {
+  const named = matches(tour, /^\d+\. `([^`]+)`/gm);
   expect(named.length).toBeLessThanOrEqual(25);
   expect(named.length).toBeGreaterThan(20);
 
@@ -92,7 +99,7 @@ test("architecture: one task passes the files of its walk, and they are at most 
 });
 
 test("architecture: one workflow passes the files of its walk", async () => {
-  const named = walkOf("One workflow through the files");
+  const named = matches(section("One workflow through the files"), /^\| \d+ \| `([^`]+)` \|/gm);
   expect(named.length).toBeGreaterThan(15);
 
   const ends = [2, snooze("1h")];
