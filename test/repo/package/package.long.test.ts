@@ -57,7 +57,15 @@ describe("what is in the package", () => {
     const paths = [...(await files()).keys()];
     const top = [...new Set(paths.map((path) => path.split("/")[0]))].sort();
     const texts = ["CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "README.md"];
-    const folders = ["dist", "docs", "examples", "llms.txt", "package.json", "proto"];
+    const folders = [
+      "contributing",
+      "dist",
+      "docs",
+      "examples",
+      "llms.txt",
+      "package.json",
+      "proto",
+    ];
     expect(top).toEqual([...texts, ...folders]);
     const compiled =
       /^dist\/.+\.(c?js|js\.map|d\.c?ts)$|^dist\/dashboard\/page\/.+\.(html|css|svg)$/;

@@ -30,6 +30,8 @@ const LATE_LOADS: Readonly<Record<string, string>> = {
   "store/open-store.ts": "when the store is opened",
   "store/postgres/connection.ts": "once, when the store is opened",
   "store/postgres/tls-options.ts": "once, for the first connection",
+  "task/define/compiler.ts": "at the start of a command or runner",
+  "task/define/module-tsconfig.ts": "with the user's module",
   "task/define/server-only.ts": "with the user's module",
   "task/define/task-module.ts": "at the start of a command or runner",
   "worker/isolation/origin-modules.ts": "reads no file",
@@ -55,6 +57,7 @@ test("late loads: each is listed, and reports a missing module as PACKAGE_REPLAC
   // These load libraries and users' modules, or run in a process that has just started.
   expect(bare.map(([path]) => path).sort()).toEqual([
     "kinds/http/http-client.ts",
+    "task/define/compiler.ts",
     "task/define/task-module.ts",
     "worker/isolation/runner-process.ts",
   ]);

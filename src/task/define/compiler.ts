@@ -1,0 +1,68 @@
+/** Registers tsx, which compiles users' TypeScript and JSX while it is loaded. */
+import { accessSync, constants, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type * as Cjs from "tsx/cjs/api";
+import type * as Esm from "tsx/esm/api";
+import { type ModuleTsconfig, tsconfigFor } from "./module-tsconfig.ts";
+
+const COMPILERS = ["tsx/esm/api", "tsx/cjs/api"];
+
+let registering: Promise<void> | undefined;
+
+/**
+ * Registers the compiler for the whole process, not for one module as `tsImport` would. So the
+ * module gets the same copy of etask, and modules that handlers load later are compiled, too. The
+ * first module decides the tsconfig, unless `TSX_TSCONFIG_PATH` names one.
+ */
+export function registerCompiler(module: string): Promise<void> {
+  registering ??= registerFor(module);
+  return registering;
+}
+
+async function registerFor(module: string): Promise<void> {
+  // The compiler would fail otherwise, also in threads and processes started from here.
+  if (!isWritable(tmpdir())) process.env.TSX_DISABLE_CACHE = "1";
+  // No literal in `import()`, so that bundlers do not include the compiler.
+  const load = (name: string) => import(/* webpackIgnore: true */ name);
+  const [esm, cjs] = (await Promise.all(COMPILERS.map(load))) as [typeof Esm, typeof Cjs];
+  const register = (tsconfig?: string) => {
+    // The half for CommonJS has no option. Programs that handlers start must not inherit this.
+    if (tsconfig) process.env.TSX_TSCONFIG_PATH = tsconfig;
+    try {
+      esm.register(tsconfig ? { tsconfig } : {});
+      cjs.register();
+    } finally {
+      if (tsconfig) delete process.env.TSX_TSCONFIG_PATH;
+    }
+  };
+  if (process.env.TSX_TSCONFIG_PATH) register();
+  else withFileOf(tsconfigFor(realpathSync(module), await load("get-tsconfig")), register);
+}
+
+/** tsx takes a tsconfig only as a file, which it reads at once. */
+function withFileOf({ path, extended }: ModuleTsconfig, use: (file?: string) => void): void {
+  // A container with a read-only file system still has the second.
+  const parent = extended && [tmpdir(), "/dev/shm"].find(isWritable);
+  if (!parent) {
+    use(path);
+    return;
+  }
+  const folder = mkdtempSync(join(parent, "etask-tsconfig-"));
+  try {
+    const file = join(folder, "tsconfig.json");
+    writeFileSync(file, JSON.stringify(extended));
+    use(file);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+function isWritable(folder: string): boolean {
+  try {
+    accessSync(folder, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
