@@ -26,6 +26,7 @@ import {
   type EnqueueCall,
   type Middleware,
 } from "../task/define/middleware.ts";
+import { warnOfFieldAsKey } from "../task/enqueue/call-warnings.ts";
 import { TaskCancellingError } from "../task/enqueue/cancelling.ts";
 import type { LayoutMonitor } from "../task/processes/layout-monitor.ts";
 import { isBeingRemoved, readTask } from "../task/read/task-reader.ts";
@@ -116,7 +117,7 @@ export class Producer {
    *   with its `id` is safe.
    */
   async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<EnqueueReceipt> {
-    const taken = takenRequest(request, this.#payloadBytesMax);
+    const taken = this.#taken(request);
     const pending = this.#pending;
     if (taken.tx !== undefined) {
       const deposit = this.#sending(wait, ({ store }) => this.#deposit([taken], store));
@@ -165,7 +166,7 @@ export class Producer {
       requireSource(requests, Symbol.iterator);
       for (const coming of requests) {
         const request = coming instanceof Promise ? await coming : coming;
-        checked.push(takenRequest(request, this.#payloadBytesMax, `[${checked.length}]`));
+        checked.push(this.#taken(request, `[${checked.length}]`));
         requireTimes(request, createdAt);
         const { limits } = request.options.settings;
         if (limits && request.tx === undefined) await store.until(() => this.#limits.use(limits));
@@ -205,7 +206,7 @@ export class Producer {
   ): Promise<EnqueuedCount> {
     requireSource(requests, "next");
     const encode = (added: Additions) => (request: EnqueueRequest, index: number) => {
-      const taken = takenRequest(request, this.#payloadBytesMax, `[${index}]`);
+      const taken = this.#taken(request, `[${index}]`);
       refuseTransaction(taken);
       const facts = { createdAt: this.#runtime.clock.now(), sequence: this.#nextSequence() };
       return encodeSpec(withAdditions(taken, added), facts);
@@ -257,6 +258,12 @@ export class Producer {
     const earlier = this.#pending;
     this.#pending = new PendingCalls();
     return earlier.drained();
+  }
+
+  #taken(request: EnqueueRequest, at?: string): EnqueueRequest {
+    const taken = takenRequest(request, this.#payloadBytesMax, at);
+    warnOfFieldAsKey(this.#store, taken);
+    return taken;
   }
 
   async *#limited(requests: AsyncIterator<EnqueueRequest>): AsyncGenerator<EnqueueRequest, void> {

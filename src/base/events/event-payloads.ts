@@ -168,6 +168,10 @@ export interface Events {
   "etask:task:never-retried": { name: string };
   /** A call by name lacks options of the task's definition. Once for each app and type. */
   "etask:task:options-missing": { name: string; missing: object; message: string };
+  /** A call with another input has joined a task by its id. Once for each type. */
+  "etask:task:input-ignored": { id: string; name: string };
+  /** A fixed key is the name of a field of the input. Once for each type. */
+  "etask:task:key-names-field": { name: string; option: string; field: string };
   /** A call with another input has joined a cancelled task by its id, so nothing runs. */
   "etask:task:joined-cancelled": { id: string; name: string };
   /** A handler has enqueued with the `unique` key of its own task, so no task was created. */
@@ -295,7 +299,7 @@ export interface Events {
   "etask:task:input-changed": { id: string; name: string; field: string };
   /** In `testApp`: a replay has enqueued a task of the type `enqueued` again, outside of a step. */
   "etask:task:enqueue-repeated": { id: string; name: string; enqueued: string };
-  /** This Beat ended a task: it expired, exceeded its total time, or ignored a cancel. */
+  /** This Beat ended a task: it expired, took too long, ignored a cancel, or replaced too late. */
   "etask:task:overdue": { id: string; state: string; why: string };
   /** A thread or process for isolated tasks was started; `runner` is its id. */
   "etask:runner:started": { kind: "thread" | "process"; runner: number };

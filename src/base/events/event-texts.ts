@@ -128,6 +128,17 @@ export const LOG_LINES: {
     "warn",
     `${message} With declareTask, a program gets all options without the handler.`,
   ],
+  "etask:task:input-ignored": ({ id, name }) => [
+    "warn",
+    `${name} was enqueued with the id of the existing task ${id}, but with another input. That ` +
+      "input will not run, and the caller gets the result of the existing task. Give each input " +
+      "its own id, or omit the id.",
+  ],
+  "etask:task:key-names-field": ({ name, option, field }) => [
+    "warn",
+    `${option} of ${name} is the fixed key "${field}", not the value of that field, so all calls ` +
+      `share one key. For a key per value, pass a function: (input) => String(input.${field})`,
+  ],
   "etask:task:joined-cancelled": ({ id, name }) => [
     "warn",
     `${name} was enqueued with the id of the cancelled task ${id}, so its new input will not ` +
@@ -254,7 +265,7 @@ export const LOG_LINES: {
     `the workflow ${name} enqueues ${enqueued} outside of a step, so each replay enqueues it ` +
       "again; move the call into ctx.step",
   ],
-  "etask:task:overdue": ["warn", "a task was ended because it missed a deadline"],
+  "etask:task:overdue": ({ why }) => ["warn", `a task was ended because ${why}`],
   "etask:runner:started": ["debug", "a runner for isolated tasks started"],
   "etask:runner:ended": ["debug", "a runner for isolated tasks exited"],
   "etask:schedule:ticked": ["debug", "a schedule enqueued a task"],

@@ -9,6 +9,7 @@ import { StoreError } from "../../store/store-errors.ts";
 import { claimOf } from "../../task/define/claim.ts";
 import type { MissingTask } from "../../task/define/enqueuer.ts";
 import type { WaitOptions } from "../../task/define/handle.ts";
+import { warnOfOtherInput } from "../../task/enqueue/call-warnings.ts";
 import { mayRefuseJoin, TaskCancellingError } from "../../task/enqueue/cancelling.ts";
 import { requireSameName, tagMismatch } from "../../task/enqueue/same-name.ts";
 import { TagMismatchError } from "../../task/tags.ts";
@@ -103,6 +104,7 @@ export class EnqueueBatch {
       const error =
         first !== spec && (await tagMismatch(deps.store, spec, first).catch((thrown) => thrown));
       if (error) return { error };
+      if (first !== spec) warnOfOtherInput(deps.store, spec, first);
     }
     const send = async (store: BoundedStore) =>
       (await this.#sendTogether(store, deps.extras)) ??

@@ -108,7 +108,7 @@ export async function depositTasks(
     if (!there || !mayRefuseJoin(spec, [there, known.get(removingKey(spec.id))])) continue;
     const own = (["state", "cancel", "progress"] as const).map((part) => taskKey(spec.id, part));
     const records = await reader.read(own);
-    requireOtherJoinable(joinTask([there, ...records], 0));
+    requireOtherJoinable(store, spec, joinTask([there, ...records], 0));
   }
   const fresh = new Set<DepositedSpec>();
   for (const task of tasks) {

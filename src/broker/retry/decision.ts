@@ -223,7 +223,7 @@ function isRerunBy(retry: ManualRetry, { key, generation, isCollected }: Failure
 
 /**
  * Chooses which failed steps keep their failure, and which run again (rule 10 of
- * `docs/guides/workflows.md`). `run` lacks the steps that the retry forgets.
+ * `src/worker/steps/engine/README.md`). `run` lacks the steps that the retry forgets.
  *
  * A failure normally stays if the handler caught it and then completed other steps, because those
  * steps may depend on it. But a retry that changes nothing would only fail again. So if nothing

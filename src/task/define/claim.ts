@@ -143,6 +143,32 @@ export function resolveClaim(
   return claim;
 }
 
+/** A fixed key that is the name or path of a field of the input, as in `unique: "userId"`. */
+export interface FieldAsKey {
+  readonly option: string;
+  readonly field: string;
+}
+
+/** Finds that mistake in a call for which {@link resolveClaim} has returned a claim. */
+export function fieldAsKeyOf(
+  definition: ClaimOptions,
+  given: ClaimOptions,
+  input: unknown,
+): FieldAsKey | undefined {
+  const from = kindOf(given) === undefined ? definition : given;
+  const kind = kindOf(from) as ClaimKind;
+  const { key: field } = settingsOf(from, kind);
+  if (typeof field !== "string" || field.split(".").reduce(ownField, input) === undefined) return;
+  // The key of `delay({ by: "email", email }, { unique: input.by })` is data.
+  if (Object.values(input as object).includes(field)) return undefined;
+  return { option: optionOf(from, kind), field };
+}
+
+function ownField(value: unknown, name: string): unknown {
+  if (value === null || typeof value !== "object" || Array.isArray(value)) return undefined;
+  return Object.hasOwn(value, name) ? Reflect.get(value, name) : undefined;
+}
+
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) when a definition's claim is not allowed. */
 export function checkClaims(definition: ClaimOptions): void {
   const kind = kindOf(definition);

@@ -1,7 +1,7 @@
 import { EtaskError, messageOf } from "../../base/errors.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import type { ParentRecord } from "../records/records.ts";
-import type { ResolvedClaim } from "./claim.ts";
+import type { FieldAsKey, ResolvedClaim } from "./claim.ts";
 import type { ResolvedDelayOptions } from "./enqueue-options.ts";
 import type { TaskHandle, WaitOptions } from "./handle.ts";
 import type { Signal } from "./signal.ts";
@@ -12,6 +12,8 @@ export interface EnqueueRequest {
   readonly input: unknown;
   /** @internal */ readonly options: ResolvedDelayOptions;
   /** @internal */ readonly claim?: ResolvedClaim | undefined;
+  /** @internal For a warning; it is not stored. */
+  readonly fieldAsKey?: FieldAsKey;
   /** The schedule that creates the task, and for which instant. */
   readonly schedule?: { readonly name: string; readonly tick: number };
   /** @internal The task of which it is a step. */

@@ -10,6 +10,7 @@ import { isUndoing, loopRound } from "../records/current.ts";
 import { decodeSpec } from "../records/decode.ts";
 import type { SpecRecord } from "../records/records.ts";
 import { isFinal } from "../records/state.ts";
+import { warnOfOtherInput } from "./call-warnings.ts";
 
 /** The request would have joined a task that is being cancelled or undone. Nothing was written. */
 export class TaskCancellingError extends EtaskError {
@@ -34,10 +35,15 @@ export function requireNotCancelling(task: StoredTask | undefined, advice: strin
 }
 
 /** Checks the task that a request with another input would join by its id. */
-export function requireOtherJoinable(task: StoredTask | undefined): void {
+export function requireOtherJoinable(
+  store: Store,
+  call: SpecRecord,
+  task: StoredTask | undefined,
+): void {
   requireNotCancelling(task, ID_ADVICE);
-  if (task?.state?.state !== "cancelled") return;
-  publish("etask:task:joined-cancelled", { id: task.id, name: task.spec.name });
+  if (!task) return;
+  if (task.state?.state !== "cancelled") warnOfOtherInput(store, call, task.spec);
+  else publish("etask:task:joined-cancelled", { id: task.id, name: task.spec.name });
 }
 
 /** The advice for a request that is refused because of its id. */
@@ -73,6 +79,6 @@ export async function requireJoinableById(
 ): Promise<void> {
   if (!mayRefuseJoin(spec, reads)) return;
   const task = await readTask(store, spec.id);
-  if (task) requireOtherJoinable(task);
+  if (task) requireOtherJoinable(store, spec, task);
   else if (isRemoving(spec, reads)) throw beingRemoved(spec.id);
 }

@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
+import { logEvents } from "../../../src/base/events/event-log.ts";
 import { listen } from "../../../src/base/events/events.ts";
 import { operate } from "../../../src/dashboard/operate.ts";
 import type { Part } from "../../../src/store/part.ts";
@@ -143,6 +144,16 @@ test.each([2_000, 500])("replace: calls every %d ms do not extend a doubt", asyn
   for (const call of calls) ends.push(await t.end(call));
   expect(ends.map((end) => end?.error?.code)).toContain("REPLACED_TOO_LATE");
   expect(ends.at(-1)?.state).toBe("succeeded");
+});
+
+test("replace: the log says why the Beat has failed a task", async () => {
+  await using t = await setUp();
+  const said: string[] = [];
+  onTestFinished(logEvents({ warn: (text) => void said.push(text) }));
+  await t.begin("deaf");
+  await t.end(await t.call({ text: "B" }, { in: "3d" }));
+  await t.world.until(() => said.some((text) => text.startsWith("a task was ended")));
+  expect(said).toContain("a task was ended because a task that it replaces may have done the work");
 });
 
 test("replace: a refused task that is due at once does not shorten a doubt", async () => {

@@ -1,0 +1,59 @@
+import { expect, test } from "vitest";
+import { encrypt } from "../../../src/codec/index.ts";
+import { type AppOptions, createApp, defineTask } from "../../../src/index.ts";
+
+/** The app is not awaited, because even the call that opens it must warn. */
+function setUp(definition: object = {}, options: AppOptions = {}) {
+  const said: string[] = [];
+  const task = defineTask({ name: "mail", run(_input: unknown) {}, ...definition });
+  const warn = (text: string, { event }: { event?: unknown }) => {
+    if (event !== "etask:task:unattended") said.push(text);
+  };
+  const app = createApp({ store: "memory:", tasks: [task], logger: { warn }, ...options });
+  return { said, task, app, [Symbol.asyncDispose]: () => app.close() };
+}
+
+const codec = encrypt({ keys: [Buffer.alloc(32, 1).toString("base64")] });
+
+test.each([{}, { codec }])("an id with another input warns once, case %#", async (options) => {
+  await using t = setUp({}, options);
+  await t.task.delay({ month: "May", at: new Date(0), none: undefined }, { id: "a" });
+  await t.task.delay({ at: new Date(0), month: "May", none: undefined }, { id: "a" });
+  expect(t.said).toEqual([]);
+  for (const month of ["June", "July"]) await t.task.delay({ month }, { id: "a" });
+  expect(t.said).toEqual([expect.stringContaining("existing task a, but with another input")]);
+});
+
+test("so does an id that occurs twice in one list", async () => {
+  await using t = setUp();
+  await (await t.app).tasks.enqueueMany(
+    "mail",
+    [1, 2].map((input) => ({ id: "a", input })),
+  );
+  expect(t.said).toEqual([expect.stringContaining("with another input")]);
+});
+
+const INPUT = { userId: 1, shop: { id: 2 }, by: "email", email: "" };
+
+test.each([
+  [{ unique: "userId" }, {}, /^unique of mail is the fixed key "userId".*input\.userId/],
+  [{}, { unique: "userId" }, /^unique of mail/],
+  [{ unique: { key: "shop.id" } }, {}, /^unique\.key .*input\.shop\.id/],
+  [{ throttle: { key: "userId", per: "1m" } }, {}, /^throttle\.key/],
+  [{ debounce: { key: "userId", wait: "1m" } }, {}, /^debounce\.key/],
+])("a key that names a field warns once: %j %j", async (definition, call, text) => {
+  await using t = setUp(definition);
+  await t.task.delay(INPUT, call);
+  expect(t.said).toEqual([expect.stringMatching(text)]);
+  await t.task.delay(INPUT, call);
+  expect(t.said).toHaveLength(1);
+});
+
+test.each(["nightly", "constructor", "email", () => "userId"])(
+  "%s does not warn",
+  async (unique) => {
+    await using t = setUp({ unique });
+    for (const input of [INPUT, null, "text"]) await t.task.delay(input);
+    expect(t.said).toEqual([]);
+  },
+);
