@@ -2,6 +2,10 @@ import type { File, Suite, Task } from "@vitest/runner";
 import { VitestTestRunner } from "vitest/runners";
 import { recordCoverage } from "./test/support/coverage.ts";
 
+// The programs that tests start stand for those of users, and must not count as tests themselves.
+delete process.env.NODE_ENV;
+delete process.env.VITEST;
+
 /**
  * Runs tests as Vitest does, but leaves out those that need a program which this system neither has
  * nor can install: `MissingProgram` in scripts/debian.mjs. `npm test` names these programs.

@@ -3,6 +3,7 @@
 export type { Agents } from "./app/agents.ts";
 export type { AlertOptions, AlertPost, AlertSender } from "./app/alerts/alert-options.ts";
 export { App, type AppOptions, createApp, DEFAULT_STORE, type Telemetry } from "./app/app.ts";
+export type { AppPromise } from "./app/app-promise.ts";
 export type { Callbacks } from "./app/callbacks.ts";
 export type { EraseOptions, EraseReport, LeftItem, LeftReason } from "./app/erase/report.ts";
 export type { Findings, LastingFinding } from "./app/findings.ts";

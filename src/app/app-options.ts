@@ -24,6 +24,7 @@ import type { LayoutNeed } from "../task/records/meta.ts";
 import { STREAM_BYTES_DEFAULT } from "../task/steps/stream-records.ts";
 import { type AlertOptions, type AlertTarget, alertTargetOf } from "./alerts/alert-options.ts";
 import { programStoreWarning, storeOfEnvironment } from "./default-store.ts";
+import type { Site } from "./hot-reload.ts";
 import { payloadLimitOf } from "./payload-limit.ts";
 
 /** Options of {@link createApp}. */
@@ -77,6 +78,7 @@ export interface AppOptions {
   readonly random?: Random;
   /** @internal */ readonly [WATCHED]?: boolean;
   /** @internal */ readonly [DRY]?: boolean;
+  /** @internal */ readonly [FOR_COMMAND]?: boolean;
   /** @internal The options of the app that a test has moved. */
   readonly [DEFINITION]?: AppOptions | undefined;
 }
@@ -86,6 +88,9 @@ export const WATCHED: unique symbol = Symbol.for("etask.watched");
 
 /** @internal The option of an app that is opened for a replay, and whose writes are discarded. */
 export const DRY: unique symbol = Symbol.for("etask.dry");
+
+/** @internal The option of an app that only serves a command: it declares and runs nothing. */
+export const FOR_COMMAND: unique symbol = Symbol.for("etask.for-command");
 
 /** The `telemetry` option: the outermost middleware, which may also observe the app. */
 export interface Telemetry extends Middleware {
@@ -135,6 +140,10 @@ export interface AppPlan {
   readonly coder: Coder;
   readonly alertTarget: AlertTarget | undefined;
   readonly watched: boolean;
+  /** See {@link FOR_COMMAND}. */
+  readonly isForCommand?: boolean;
+  /** In development: where it was created. */
+  readonly site?: Site | undefined;
   /** Its writes are discarded. */
   readonly isDry?: boolean;
   /** It serves replayed handlers in place of another app, so no task is bound to it. */
@@ -196,7 +205,9 @@ export function appPlanOf(options: AppOptions): AppPlan {
     watched,
     layoutNeeds,
   };
-  return options[DRY] ? dryPlanOf(plan) : plan;
+  if (options[DRY]) return dryPlanOf(plan);
+  if (!options[FOR_COMMAND]) return plan;
+  return { ...plan, isForCommand: true, schedules: [], alertTarget: undefined };
 }
 
 /** The plan for a replay, which stores, reports and measures nothing. */

@@ -3,7 +3,7 @@ import { within } from "../base/async/within.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
 import { publish } from "../base/events/events.ts";
-import { type Clock, systemClock } from "../base/time/clock.ts";
+import { type Clock, nextTurn, systemClock } from "../base/time/clock.ts";
 import { requireNoOptions } from "../base/values/options.ts";
 import { PAYLOAD_BYTES_MAX } from "../base/values/payload.ts";
 import { type Random, systemRandom } from "../base/values/random.ts";
@@ -54,7 +54,7 @@ import {
   dryPlanOf,
   type Telemetry,
 } from "./app-options.ts";
-import { onceOpen, promiseOnFirstUse } from "./app-promise.ts";
+import { type AppPromise, onceOpen, promiseOnFirstUse } from "./app-promise.ts";
 import { Callbacks } from "./callbacks.ts";
 import { declareApp, definitionsOf, reviewForWorker } from "./declare-app.ts";
 import { DEFAULT_STORE, fallbackWarning } from "./default-store.ts";
@@ -62,6 +62,7 @@ import { AppHost, enqueuerOnFirstUse } from "./enqueuers.ts";
 import { ERASURE } from "./erase/on-demand.ts";
 import type { EraseOptions, EraseReport } from "./erase/report.ts";
 import { Findings } from "./findings.ts";
+import { developmentSite, replaceReloaded, type Site } from "./hot-reload.ts";
 import { Backend, Broker } from "./model.ts";
 import { Tasks, Workers } from "./nouns.ts";
 import { type OpenTest, testFor } from "./open-tests.ts";
@@ -71,6 +72,7 @@ import { OPERATIONS, type TaskOperations } from "./operations/table.ts";
 import { REPLAY, STAND_INS } from "./replay/on-demand.ts";
 import type { ReplayedApp } from "./replay/replay.ts";
 import { TaskServices } from "./task-services.ts";
+import { testStoreWarner } from "./test-store.ts";
 import { Workforce } from "./workforce.ts";
 
 export { type AppOptions, DEFAULT_STORE, type Telemetry };
@@ -102,6 +104,10 @@ const CODEC_PATIENCE_MS = 9_000;
 const NO_WORKER_IN_REPLAY =
   "A worker cannot start during a replay. Start it in another module than the one that exports " +
   "the app.";
+const NO_WORKER_IN_COMMAND =
+  "The app module creates a worker, which would take tasks during this command. Create it in " +
+  "another module than the one that exports the app, or run: etask worker";
+const CLOSED_UNUSED = "The app is closed. Use it before app.close(), or call createApp() again.";
 
 /** The members of an app that reach its store. */
 const ON_STORE = [
@@ -191,7 +197,7 @@ export class App implements AsyncDisposable {
     this.services = new TaskServices(decoded, this.#runtime, payloadBytesMax, {
       codec: { coder: plan.coder, stored: store },
       registry,
-      middleware,
+      middleware: [...testStoreWarner(store, plan.logger), ...middleware],
       begin: workforce.enqueue,
       writer: sameView(decoded, refusingOnceMoved(workforce.store, layout)),
       layout,
@@ -297,6 +303,7 @@ export class App implements AsyncDisposable {
   createWorker(options?: WorkerOptions): Worker {
     const test = testFor(this.#plan);
     if (test) return test.app.createWorker(options);
+    if (this.#plan.isForCommand) throw new InvalidOptionsError(NO_WORKER_IN_COMMAND);
     const registry = this.registry.runnable;
     if (registry.names.length === 0) {
       const what =
@@ -306,6 +313,7 @@ export class App implements AsyncDisposable {
     if (this.#closed)
       throw new InvalidOptionsError("The app is closed. Call createWorker() before app.close().");
     let startedAt = 0;
+    const site = developmentSite(App.prototype.createWorker);
     const parts = {
       store: this.store,
       coder: this.#plan.coder,
@@ -321,6 +329,7 @@ export class App implements AsyncDisposable {
       neglected: (id: string) => this.#own.services.parts.attendance.notice(id),
       starting: async () => {
         if (this.#plan.isDry) throw new InvalidOptionsError(NO_WORKER_IN_REPLAY);
+        if (site) await this.#replaceReloaded(worker, site, options);
         const loading = loadAll([WHY, ERASURE, ...(this.#plan.beat ? [LEADER, DIAGNOSIS] : [])]);
         if (loading) await loading;
         if (this.#alerter) await this.#alerter.prepare();
@@ -346,6 +355,14 @@ export class App implements AsyncDisposable {
         ),
       );
     return worker;
+  }
+
+  #replaceReloaded(worker: Worker, site: Site, options?: WorkerOptions): Promise<void> {
+    const { site: appSite, definition, clock } = this.#plan;
+    const { tasks = [] } = definition;
+    const stop = () => worker.stop().then(() => this.#workforce.dismissCompanion());
+    const { place } = this.host;
+    return replaceReloaded({ worker, place, site, appSite, tasks, options, stop }, clock);
   }
 
   #requestDeps(stored: Store = this.store): RequestDeps {
@@ -451,32 +468,56 @@ export class App implements AsyncDisposable {
  * @throws SchemaVersionError (`SCHEMA_VERSION`) when the store's layout is too new for this etask,
  *   or too old for a feature of the app.
  */
-export function createApp(options: AppOptions = {}): Promise<App> {
+export function createApp(options?: AppOptions): AppPromise<App>;
+/** The same; `ReturnType<typeof createApp>` accepts any promise of an app. */
+export function createApp(options?: AppOptions): Promise<App>;
+export function createApp(options: AppOptions = {}): AppPromise<App> {
   try {
     const plan = appPlanOf(APP_OVERRIDE.change?.(options) ?? options);
-    let hasOpened = false;
-    const openOwn = onceOpen(async () => {
-      const app = await openApp(plan);
-      hasOpened = true;
-      for (const unbind of unbinds) unbind();
-      return app;
-    });
-    const open = (): Promise<App> => {
-      const test = testFor(plan);
-      if (test) return openInTest(test, plan);
-      const standIns = hasOpened ? undefined : STAND_INS.getStore();
-      if (standIns) return standIns.forUnopened(plan, () => openApp(standInPlanOf(plan)));
-      return openOwn().catch((error) => (testFor(plan) ? open() : Promise.reject(error)));
-    };
-    const enqueuer = enqueuerOnFirstUse(open, plan);
-    const unbinds = plan.registry.served.map((task) => bindComing(task, enqueuer));
-    const app = promiseOnFirstUse(plan.schedules.length > 0 ? openForSchedules(open, plan) : open);
+    const app = promiseOf({ ...plan, site: developmentSite(createApp) });
     return Object.defineProperty(app, DEFINITION, { value: plan.definition });
   } catch (error) {
     // Nobody awaits the app of a module that is still loading, so its loader has to get the error.
     if (APP_OVERRIDE.change) throw error;
-    return Object.defineProperty(Promise.reject(error), DEFINITION, { value: options });
+    const refused = Promise.reject(error);
+    const app = Object.assign(refused, { close: () => refused });
+    return Object.defineProperty(app, DEFINITION, { value: options });
   }
+}
+
+function promiseOf(plan: AppPlan): AppPromise<App> {
+  let hasOpened = false;
+  const closed = new AbortController();
+  const openOwn = onceOpen(async () => {
+    if (closed.signal.aborted) throw new StoreClosedError(CLOSED_UNUSED);
+    const app = await openApp(plan);
+    hasOpened = true;
+    for (const unbind of unbinds) unbind();
+    return app;
+  });
+  const open = (): Promise<App> => {
+    const test = testFor(plan);
+    if (test) return openInTest(test, plan);
+    const standIns = hasOpened ? undefined : STAND_INS.getStore();
+    if (standIns) return standIns.forUnopened(plan, () => openApp(standInPlanOf(plan)));
+    return openOwn().catch((error) => (testFor(plan) ? open() : Promise.reject(error)));
+  };
+  const close = async (...extra: []): Promise<void> => {
+    requireNoOptions("app.close", extra);
+    if (testFor(plan)) return (await open()).close();
+    // Schedules and calls that were made just before may not have begun to open the app.
+    if (!hasOpened) await nextTurn(plan.clock);
+    closed.abort();
+    const app = await open().catch(() => undefined);
+    await app?.close();
+  };
+  const enqueuer = enqueuerOnFirstUse(open, plan);
+  const unbinds = plan.registry.served.map((task) => bindComing(task, enqueuer));
+  const hasSchedules = plan.schedules.length > 0;
+  return promiseOnFirstUse(
+    hasSchedules ? openForSchedules(open, plan, closed.signal) : open,
+    close,
+  );
 }
 
 /** Connects the tasks to their app. Returns the functions that disconnect them. */

@@ -27,8 +27,8 @@ export interface AppDefinitions {
 
 /** Makes the checks that need no store. @throws what `createApp` says of limits and schedules. */
 export async function definitionsOf(plan: AppPlan): Promise<AppDefinitions> {
-  const { name, registry, schedules, isDry } = plan;
-  if (isDry) return { limits: [], schedules: [] };
+  const { name, registry, schedules, isDry, isForCommand } = plan;
+  if (isDry || isForCommand) return { limits: [], schedules: [] };
   return {
     limits: limitsOfTasks(registry.tasks),
     schedules: await resolveDeclared(name, schedules, (task) => registry.find(task)),

@@ -103,7 +103,8 @@ function storeOfModule(module: string): string | undefined {
   return projectRoot(folder) !== undefined || existsSync(directoryOf(url)) ? url : undefined;
 }
 
-function directoryOf(embeddedUrl: string): string {
+/** The directory in the URL of an embedded store. */
+export function directoryOf(embeddedUrl: string): string {
   return embeddedUrl.slice("embedded:".length);
 }
 

@@ -21,10 +21,14 @@ const PAUSE_MAX_MS = 10_000;
  * Calls `open` in the next turn of the event loop, unless the app is awaited by then. Returns the
  * function by which the app's promise calls it.
  */
-export function openForSchedules<App>(open: () => Promise<App>, plan: AppPlan): () => Promise<App> {
+export function openForSchedules<App>(
+  open: () => Promise<App>,
+  plan: AppPlan,
+  closed: AbortSignal,
+): () => Promise<App> {
   let isAwaited = false;
   plan.clock.nextTurn(() => {
-    if (!isAwaited) open().catch((error: unknown) => keepOpening(open, plan, error));
+    if (!isAwaited) open().catch((error: unknown) => keepOpening(open, plan, closed, error));
   });
   return () => {
     isAwaited = true;
@@ -32,17 +36,23 @@ export function openForSchedules<App>(open: () => Promise<App>, plan: AppPlan): 
   };
 }
 
-async function keepOpening(open: () => Promise<unknown>, plan: AppPlan, first: unknown) {
+async function keepOpening(
+  open: () => Promise<unknown>,
+  plan: AppPlan,
+  closed: AbortSignal,
+  first: unknown,
+) {
   const { clock, random } = plan;
   let error = first;
   let reported: string | undefined;
   for (let failures = 0; ; failures += 1) {
     const code = isEtaskError(error) ? error.code : "";
-    const retrying = mayPass(code);
+    const retrying = mayPass(code) && !closed.aborted;
     if (!retrying || code !== reported) report(plan, error, retrying);
     if (!retrying) return;
     reported = code;
     await new Wakeup().waitFor(backoffMs(failures, PAUSE_FIRST_MS, PAUSE_MAX_MS, random), clock);
+    if (closed.aborted) return;
     try {
       await open();
       return;

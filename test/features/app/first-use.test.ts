@@ -4,7 +4,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
-import { type App, createApp, defineTask } from "../../../src/index.ts";
+import { type App, createApp, defineSchedule, defineTask } from "../../../src/index.ts";
 import { noteEvents } from "../../support/events.ts";
 
 /** What a module of a server holds, as often as it is evaluated. */
@@ -146,4 +146,32 @@ test("reloads: in development a worker runs what the newest app lists", {
       expect(await (await again.delay()).result()).toBe(expected);
     }
   });
+});
+
+test("close: the promise closes its app, after the calls that were made before", async () => {
+  const greet = define(1);
+  const app = createApp({ store: "memory:", tasks: [greet] });
+  const enqueued = greet.delay();
+  await Promise.all([app.close(), app.close()]);
+  expect((await enqueued).created).toBe(true);
+  await expect(async () => greet.delay()).rejects.toThrow("closed app");
+});
+
+test("close: an unused app is not opened, then or later", async () => {
+  await inFolder(async (folder) => {
+    const greet = define(1);
+    const app = createApp({ store: `embedded:${join(folder, "store")}`, tasks: [greet] });
+    await app.close();
+    await expect(greet.delay()).rejects.toMatchObject({ code: "STORE_CLOSED" });
+    expect(await readdir(folder)).toEqual([]);
+  });
+});
+
+test("close: schedules are stored first, and wrong options are reported", async () => {
+  await using other = await createApp({ store: "memory:" });
+  const task = define(1);
+  const schedules = [defineSchedule({ name: "hourly", task, every: "1h" })];
+  await createApp({ store: other.store, tasks: [task], schedules }).close();
+  expect((await other.schedules.list()).items).toHaveLength(1);
+  await expect(createApp({ task } as never).close()).rejects.toThrow("task");
 });
