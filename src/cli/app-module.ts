@@ -41,6 +41,8 @@ export interface StoreChoice {
   readonly store?: string;
   /** The app module. */
   readonly app?: string;
+  /** The `package.json` that names `app`, if no flag does. */
+  readonly recordedIn?: string;
 }
 
 /** The URL of a command's store, unless its app names one and `--store` does not. */
@@ -57,12 +59,12 @@ export function usualStore({ store, app }: StoreChoice, env: NodeJS.Dict<string>
  */
 export async function loadApp(
   file: string,
-  store: string | undefined,
+  { store, recordedIn }: StoreChoice,
   flags: AppFlags = (options) => options,
   env: NodeJS.Dict<string> = process.env,
 ): Promise<AppModule> {
   const path = resolve(file);
-  await requireFile(path);
+  await requireFile(path, recordedIn);
   const usual = () => usualStore({ app: file }, env);
   // The command logs events itself, so the default logger would repeat them.
   const change: AppFlags = (own) =>
@@ -110,11 +112,11 @@ function appIn(exported: Record<string, unknown>): AppModule["app"] {
  * Checks that the module is a file in UTF-8. Node runs some other encodings, and its errors for the
  * rest do not name the cause.
  */
-async function requireFile(path: string): Promise<void> {
+async function requireFile(path: string, recordedIn?: string): Promise<void> {
   const found = await stat(path).catch(() => undefined);
   if (!found) {
     throw new InvalidOptionsError(
-      `The app module ${path} does not exist. Check the path in --app.`,
+      `The app module ${path} does not exist. Check the path in ${recordedIn ?? "--app"}.`,
     );
   }
   if (!found.isFile()) {

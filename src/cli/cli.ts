@@ -1,5 +1,6 @@
 import { readdirSync } from "node:fs";
 import { type App, createApp } from "../app/app.ts";
+import { FOR_COMMAND } from "../app/app-options.ts";
 import { fallbackWarning, otherStoreWarning } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
@@ -7,7 +8,12 @@ import type { Clock } from "../base/time/clock.ts";
 import type { Random } from "../base/values/random.ts";
 import type { Codec, Store } from "../index.ts";
 import { openStore } from "../store/open-store.ts";
-import { isStoreConfig, parseStoreUrl, type StoreConfig } from "../store/store-url.ts";
+import {
+  isStoreConfig,
+  parseStoreUrl,
+  redactStoreUrl,
+  type StoreConfig,
+} from "../store/store-url.ts";
 import { type MissingOptions, missingText } from "../task/enqueue/missing-options.ts";
 import {
   type AppFlags,
@@ -18,11 +24,22 @@ import {
 } from "./app-module.ts";
 import type { Output } from "./output.ts";
 
+/** What to do about a store that does not exist. */
+export const MISSING_STORE_ADVICE =
+  "The first worker or task creates it. If you expected data, check --store or ETASK_STORE.";
+
+const NOTED_EVENTS = [
+  "etask:task:unattended",
+  "etask:task:input-ignored",
+  "etask:task:key-names-field",
+];
+
 /** The environment of a command. */
 export interface Cli {
   readonly stdin: AsyncIterable<Uint8Array | string> & { readonly isTTY?: boolean };
   readonly output: Output;
-  readonly env: Readonly<Record<string, string | undefined>>;
+  /** `--env-file` adds to it. */
+  readonly env: NodeJS.Dict<string>;
   readonly clock: Clock;
   readonly random: Random;
   /** The program's exit code. If the command throws, the code for its error is used if higher. */
@@ -30,7 +47,9 @@ export interface Cli {
 }
 
 /** The options of every command. */
-export type GlobalOptions = StoreChoice;
+export interface GlobalOptions extends StoreChoice {
+  readonly envFile?: readonly string[];
+}
 
 /**
  * The options of a command that needs only the store and codec of `--app`. Opening the app would
@@ -39,12 +58,41 @@ export type GlobalOptions = StoreChoice;
 export async function storeAlone<T extends StoreChoice>(cli: Cli, given: T): Promise<T> {
   const { app: file, ...others } = given;
   if (file === undefined) return given;
-  const bare: AppFlags = (options) => ({ ...options, tasks: [], schedules: [] });
-  const { store, codec } = (await loadApp(file, given.store, bare, cli.env)).options;
+  const bare: AppFlags = (options) => ({ ...options, tasks: [], [FOR_COMMAND]: true });
+  const { store, codec } = (await loadForCommand(cli, file, given, bare)).options;
   const rest = { ...others, ...(codec && { codec }) };
   if (typeof store !== "object") return { ...rest, store } as T;
   const storeConfig = isStoreConfig(store) ? store : store.config;
   return { ...rest, store: store.url, ...(storeConfig && { storeConfig }) } as T;
+}
+
+/**
+ * Loads the app module for a command that runs no tasks. If the user has not asked for the module,
+ * what it prints meanwhile goes to stderr, so that the command's output can still be parsed.
+ */
+async function loadForCommand(
+  cli: Cli,
+  file: string,
+  choice: StoreChoice,
+  flags: AppFlags,
+): Promise<AppModule> {
+  if (choice.recordedIn === undefined) return loadApp(file, choice, flags, cli.env);
+  const { stdout, stderr } = process;
+  const { write } = stdout;
+  stdout.write = stderr.write.bind(stderr);
+  const module = await loadApp(file, choice, flags, cli.env).finally(() => {
+    stdout.write = write;
+  });
+  const { store } = module.options;
+  const url = typeof store === "object" ? store.url : store;
+  const { ETASK_STORE } = cli.env;
+  if (ETASK_STORE && url && redactStoreUrl(url) !== redactStoreUrl(ETASK_STORE)) {
+    cli.output.note(
+      `Using the store of ${file}, ${redactStoreUrl(url)}. To use ETASK_STORE instead, add: ` +
+        '--store "$ETASK_STORE"',
+    );
+  }
+  return module;
 }
 
 /**
@@ -68,10 +116,10 @@ function storeWarningOf(url: string, { store, app }: StoreChoice): string | unde
   return store === undefined && app !== undefined ? otherStoreWarning(url, app) : undefined;
 }
 
-/** The store that a command opens, and whether it only reads. */
+/** The store that a command opens. */
 export interface StoreUse extends StoreChoice {
-  /** The command only reads: a missing store counts as empty and is not created. */
-  readonly reads?: boolean;
+  /** The command adds nothing: a missing store counts as empty and is not created. */
+  readonly addsNothing?: boolean;
   /** The configuration behind `store`, if that is the store of `--app`. */
   readonly storeConfig?: StoreConfig;
   /** The codec of `--app`. */
@@ -90,6 +138,13 @@ export function isMissing(url: string): boolean {
   }
 }
 
+/** Whether an empty store in memory takes the place of a missing one. If so, prints a note. */
+function staysMissing({ output }: Cli, { addsNothing }: StoreUse, url: string): boolean {
+  if (!addsNothing || !isMissing(url)) return false;
+  output.note(`The store ${url} does not exist yet. ${MISSING_STORE_ADVICE}`);
+  return true;
+}
+
 /** Opens the store, calls `use`, and closes the store. */
 export async function withStore<T>(
   cli: Cli,
@@ -101,7 +156,7 @@ export async function withStore<T>(
   if (warning !== undefined) cli.output.note(warning);
   // No separate thread for writes: it takes time to start, and a command waits for them anyway.
   const store = await openStore(
-    options.reads && isMissing(url) ? "memory:" : (options.storeConfig ?? url),
+    staysMissing(cli, options, url) ? "memory:" : (options.storeConfig ?? url),
     {
       inline: true,
     },
@@ -126,7 +181,7 @@ export async function openApp(
   const { options, app, isWhole }: AppModule =
     choice.app === undefined
       ? { options: flags({ logger: false }) }
-      : await loadApp(choice.app, choice.store, flags, cli.env);
+      : await loadApp(choice.app, choice, flags, cli.env);
   const { store = usualStore(choice, cli.env) } = options;
   const exported = isWhole ? app : undefined;
   if (typeof store === "object") return exported ?? createApp(options);
@@ -136,7 +191,7 @@ export async function openApp(
   const isUnnamed = choice.store === undefined && url === usualStore(choice, cli.env);
   const fallback = isUnnamed ? fallbackWarning(url, cli.env) : undefined;
   if (fallback !== undefined) warn(fallback);
-  if (choice.reads && isMissing(url)) return createApp({ ...options, store: "memory:" });
+  if (staysMissing(cli, choice, url)) return createApp({ ...options, store: "memory:" });
   return exported ?? createApp({ ...options, store: url });
 }
 
@@ -147,14 +202,14 @@ export async function withApp<T>(
   use: (app: App) => Promise<T>,
 ): Promise<T> {
   const note = (text: string) => cli.output.note(text);
+  // The code at hand may not be the deployed one, so only `--app` stores its limits and schedules.
+  const flags: AppFlags = (own) => ({ ...own, [FOR_COMMAND]: options.recordedIn !== undefined });
   const module =
-    options.app === undefined
-      ? undefined
-      : await loadApp(options.app, options.store, undefined, cli.env);
+    options.app === undefined ? undefined : await loadForCommand(cli, options.app, options, flags);
   const stopLogging = logEvents({
     warn: (message, facts) => {
       // All other events show in the command's result or error.
-      if (facts.event === "etask:task:unattended") cli.output.note(message, facts);
+      if (NOTED_EVENTS.includes(String(facts.event))) cli.output.note(message, facts);
       if (facts.event === "etask:task:options-missing") {
         const { name, missing } = facts as { name: string; missing: MissingOptions };
         cli.output.note(missingFlagsText(name, missing), { name, missing });
@@ -165,7 +220,7 @@ export async function withApp<T>(
     await using app = await opening;
     return await use(app);
   };
-  if (module?.app) return run(openApp(cli, options, (own) => own, note)).finally(stopLogging);
+  if (module?.app) return run(openApp(cli, options, flags, note)).finally(stopLogging);
   // Schedules that belong to no app are stored only by workers and Beats.
   const own = { codec: options.codec, ...module?.options, schedules: [] };
   const onStore = (store: Store) => run(createApp({ ...own, store, logger: false }));

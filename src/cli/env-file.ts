@@ -22,6 +22,36 @@ const NAME = /(?:export[ \t]+)?([\p{L}\p{N}_.-]+)(?:[^\S\n]*=|:[ \t])([^\S\n]*)/
 const QUOTED = /("[^"]*"|'[^']*'|`[^`]*`)[^\S\n]*(?=#|\n|$)/y;
 const UNQUOTED = /(?!["'`])([^#\n]*)/y;
 
+/**
+ * Adds the variables of the files to `env`, and returns warnings. A variable that is set already
+ * stays, so the first file wins, unlike in Node; compat(api).
+ *
+ * @throws InvalidOptionsError (`INVALID_OPTIONS`) when a file cannot be read.
+ */
+export async function loadEnvFiles(
+  paths: readonly string[],
+  env: NodeJS.Dict<string>,
+): Promise<string[]> {
+  const loaded = new Set<string>();
+  const warnings: string[] = [];
+  for (const path of paths) {
+    const file = await readEnvFile(path);
+    warnings.push(...file.warnings);
+    const ignored: string[] = [];
+    for (const [name, value] of file.variables) {
+      if (env[name] === undefined) loaded.add(name);
+      else if (loaded.has(name) && env[name] !== value) ignored.push(name);
+      env[name] ??= value;
+    }
+    if (ignored.length === 0) continue;
+    warnings.push(
+      `The --env-file ${path} and an earlier one set different values for ${ignored.join(", ")}. ` +
+        `The first file wins, unlike in Node. To use the values of ${path}, name it first.`,
+    );
+  }
+  return warnings;
+}
+
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless the whole file can be read. */
 export async function readEnvFile(path: string): Promise<EnvFile> {
   const what = `The --env-file ${path}`;

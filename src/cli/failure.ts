@@ -19,13 +19,13 @@ const away = (hint: string): Remedy => ({ exit: EXIT.away, hint });
 
 const REMEDIES: Readonly<Record<ErrorCode, Remedy>> = {
   INVALID_OPTIONS: usage("Run etask help COMMAND for the valid options."),
-  PACKAGE_BUNDLED: failed("See docs/guides/frameworks.md for each bundler's settings."),
+  PACKAGE_BUNDLED: failed("See docs/guides/frameworks.md#bundlers for each bundler's settings."),
   PACKAGE_REPLACED: failed("Run the command again when the installation has finished."),
   INVALID_INPUT: usage("Correct the input; nothing was written."),
   NOT_JSON: usage("Correct the input; nothing was written."),
   PAYLOAD_TOO_LARGE: usage("Store large data elsewhere and pass a reference."),
   INVALID_COMMIT: failed("Raise the limit named in the error, or store large data elsewhere."),
-  UNKNOWN_TASK: usage("Check the task name and the module passed to --app."),
+  UNKNOWN_TASK: usage("Check the task name, and the module that --app or package.json names."),
   TASK_UNBOUND: usage("The app module must export tasks, not call them at import time."),
   TASK_DUPLICATE: usage("Rename one of the two tasks in the app module."),
   TAG_MISMATCH: usage("Run etask tasks get ID to see the tags of the existing task."),

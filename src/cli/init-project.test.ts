@@ -36,11 +36,12 @@ test("init: a folder without code becomes a package of ES modules in TypeScript"
     "package.json": "changed",
     ".gitignore": "created",
   });
-  expect(next).toEqual(["npm install", "npx etask worker --app tasks.ts", "npx tsx producer.ts"]);
+  expect(next).toEqual(["npm install", "npx etask worker", "npx tsx producer.ts"]);
   expect(JSON.parse(await place.read("package.json"))).toMatchObject({
     name: "shop",
     type: "module",
-    scripts: { worker: "etask worker --app tasks.ts", producer: "tsx producer.ts" },
+    etask: { app: "tasks.ts" },
+    scripts: { worker: "etask worker", producer: "tsx producer.ts" },
     dependencies: { etask: `file:${relative(place.folder, ROOT)}` },
     devDependencies: { tsx: expect.stringMatching(/^\^\d/) },
   });
@@ -79,11 +80,12 @@ test("init: a project keeps its files, its format, its language and its kind of 
     "package.json": "changed",
     ".gitignore": "changed",
   });
-  expect(next).toEqual(["npx etask worker --app etask-tasks.mjs", "node etask-producer.mjs"]);
+  expect(next).toEqual(["npx etask worker", "node etask-producer.mjs"]);
   expect(await place.read("package.json")).toBe(
     manifest.replace(
       '{ "worker": "mine" }',
-      '{\r\n\t\t"worker": "mine",\r\n\t\t"producer": "node etask-producer.mjs"\r\n\t}',
+      '{\r\n\t\t"worker": "mine",\r\n\t\t"producer": "node etask-producer.mjs"\r\n\t},' +
+        '\r\n\t"etask": {\r\n\t\t"app": "etask-tasks.mjs"\r\n\t}',
     ),
   );
   expect(await place.read(".gitignore")).toBe("dist\n.etask/\n");
@@ -100,7 +102,7 @@ test("init: in a CommonJS project in TypeScript, files are ES modules that any c
   });
   const { files, next } = await initProject(place.folder);
   expect(files["tsconfig.json"]).toBe("kept");
-  expect(next).toEqual(["npx etask worker --app src/tasks.mts", "npx tsx src/producer.mts"]);
+  expect(next).toEqual(["npx etask worker", "npx tsx src/producer.mts"]);
   const producer = await place.read("src/producer.mts");
   expect(producer).toContain('from "./tasks.mjs"');
   expect(producer).not.toMatch(/^(await|const)/m);
@@ -112,14 +114,21 @@ test("init: in the other language it mends the scripts that it wrote, and no oth
   await initProject(place.folder, "js");
   const scripts = async () => JSON.parse(await place.read("package.json")).scripts;
   expect(await scripts()).toEqual({
-    worker: "etask worker --app tasks.js",
+    worker: "etask worker",
     producer: "node producer.js",
   });
   await initProject(place.folder, "ts");
   expect(await scripts()).toEqual({
-    worker: "etask worker --app tasks.ts",
+    worker: "etask worker",
     producer: "tsx producer.ts",
   });
+  expect(JSON.parse(await place.read("package.json")).etask).toEqual({ app: "tasks.ts" });
+});
+
+test("init: another recorded module stays", async () => {
+  await using place = await makeFolder({ "package.json": '{ "etask": { "app": "queue.ts" } }' });
+  expect((await initProject(place.folder)).next).toContain("npx etask worker --app tasks.ts");
+  expect(JSON.parse(await place.read("package.json")).etask).toEqual({ app: "queue.ts" });
 });
 
 test("init: a project that depends on typescript gets TypeScript", async () => {

@@ -18,6 +18,7 @@ import {
   sourceOfThis,
   withMember,
 } from "./package-json.ts";
+import { appOf } from "./recorded-app.ts";
 import { type ProjectStyle, producerFile, TSCONFIG, taskFile } from "./starter-files.ts";
 
 /** The files that were written or kept, and the commands to run next. */
@@ -37,7 +38,8 @@ const NO_CODE =
   /^(\..*|node_modules|package(-lock)?\.json|(pnpm-|yarn\.)lock.*|(readme|license)(\..*)?)$/i;
 const TYPESCRIPT = /^tsconfig.*\.json$|\.[cm]?tsx?$/;
 /** Scripts that an earlier `etask init` wrote, perhaps for the other language. */
-const OWN_SCRIPT = /^(etask worker --app|node|tsx) (src\/)?(etask-)?(tasks|producer)\.m?[jt]s$/;
+const OWN_SCRIPT =
+  /^etask worker$|^(etask worker --app|node|tsx) (src\/)?(etask-)?(tasks|producer)\.m?[jt]s$/;
 
 /**
  * Writes a task, a program that enqueues it, and what they need.
@@ -61,7 +63,9 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
   const code = names.includes("src") ? "src/" : "";
   const [tasks, producer] = freePaths(folder, code, style.extension);
 
-  const worker = `etask worker --app ${tasks}`;
+  // An earlier `etask init` may have recorded this file in the other language.
+  const isTheApp = stemOf(appOf(manifest, "package.json") ?? tasks) === stemOf(tasks);
+  const worker = isTheApp ? "etask worker" : `etask worker --app ${tasks}`;
   const handOver = `${typescript ? "tsx" : "node"} ${producer}`;
   const missing = await missingPackages(folder, typescript);
   const members: readonly Member[] = [
@@ -70,6 +74,7 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
     ...missing,
   ];
   const wanted = members.filter(([group, name]) => isOurs(group, manifest[group]?.[name]));
+  if (isTheApp) wanted.push(["etask", "app", tasks]);
   const files: Readonly<Record<string, Wanted>> = {
     [tasks]: (before) => before ?? taskFile(style),
     [producer]: (before) => before ?? producerFile(style, tasks.slice(code.length)),
@@ -90,6 +95,10 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
       typescript ? `npx ${handOver}` : handOver,
     ],
   };
+}
+
+function stemOf(path: string): string {
+  return join(path).replace(/\.\w+$/, "");
 }
 
 function usesTypeScript(

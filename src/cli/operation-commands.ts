@@ -20,6 +20,15 @@ import type { Page } from "../index.ts";
 import { type Cli, storeAlone, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
 
+/** The operations that have an effect on an empty store, and so create one that is missing. */
+const CREATING = [
+  "tasks.enqueue",
+  "schedules.create",
+  "queues.set",
+  "queues.pause",
+  "queues.drain",
+];
+
 /** A run of a command, with the open app. */
 export interface CommandRun {
   readonly cli: Cli;
@@ -98,7 +107,9 @@ export async function runWithApp(
 ): Promise<void> {
   const reads = onlyReads(operationOf(name));
   const chosen = reads ? await storeAlone(cli, given) : given;
-  await withApp(cli, { ...chosen, reads }, (app) => use({ cli, app, given: chosen, input }));
+  await withApp(cli, { ...chosen, addsNothing: !CREATING.includes(name) }, (app) =>
+    use({ cli, app, given: chosen, input }),
+  );
 }
 
 /** Prints a result. */

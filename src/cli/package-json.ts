@@ -8,6 +8,7 @@ import { applyEdits, modify } from "jsonc-parser";
 /** The members of `package.json` that etask reads. */
 export interface Manifest {
   readonly type?: string;
+  readonly etask?: Readonly<Record<string, string>>;
   readonly scripts?: Readonly<Record<string, string>>;
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly devDependencies?: Readonly<Record<string, string>>;
@@ -15,7 +16,7 @@ export interface Manifest {
 
 /** An entry of one of these groups of `package.json`. */
 export type Member = readonly [
-  group: "scripts" | "dependencies" | "devDependencies",
+  group: "etask" | "scripts" | "dependencies" | "devDependencies",
   name: string,
   value: string,
 ];

@@ -1,6 +1,7 @@
 import { Command, CommanderError } from "commander";
 import { isEtaskError } from "../base/errors.ts";
 import { VERSION } from "../base/version.ts";
+import { collectOption } from "./arguments.ts";
 import type { Cli } from "./cli.ts";
 import { addAgent } from "./commands/agent.ts";
 import { addAgents } from "./commands/agents.ts";
@@ -22,6 +23,7 @@ import { addWorker } from "./commands/worker.ts";
 import { addWorkers } from "./commands/workers.ts";
 import { ConfigFileError } from "./config-file.ts";
 import { EXIT, reportFailure } from "./failure.ts";
+import { allowListOfEnvFiles, applyGlobalOptions } from "./global-options.ts";
 import { impliedUnits } from "./implied-units.ts";
 import { usageOf } from "./usage.ts";
 
@@ -47,8 +49,10 @@ export async function runCli(args: readonly string[], cli: Cli): Promise<number>
       command = next;
     });
   }
+  allowListOfEnvFiles(program, args);
   program.hook("preAction", (_, action) => {
     for (const note of impliedUnits(action)) cli.output.note(note);
+    return applyGlobalOptions(cli, program, action);
   });
   try {
     await program.parseAsync(spelledOut(program, args), { from: "user" });
@@ -98,7 +102,16 @@ export function createProgram(cli: Cli): Command {
       "embedded:DIRECTORY, postgres://HOST:PORT/DATABASE or etcd://HOST:PORT/NAMESPACE " +
         "(default: that of --app, else ETASK_STORE, else .etask in the project)",
     )
-    .option("--app <file>", "module that exports the app, for its store, tasks and options")
+    .option(
+      "--app <file>",
+      "module that exports the app, for its store, tasks and options " +
+        "(default without --store: etask.app in package.json)",
+    )
+    .option(
+      "--env-file <file>",
+      "load environment variables; repeatable; the environment wins, then the first file",
+      collectOption,
+    )
     .option("--json", "print everything as JSON, one value per line")
     .helpOption("-h, --help", "show this help")
     .helpCommand("help [command...]", "show help for a command")

@@ -33,7 +33,9 @@ export async function runRpcAgent(
   const sources = new AgentSources(flags, config);
   for (const note of sources.unitNotes()) cli.output.note(note);
   const options = await agentOptionsOf(cli, sources);
-  const choice = await storeAlone(cli, given);
+  // Like `--store`, a store in the file keeps the module in package.json from being loaded.
+  const hasOwnStore = given.recordedIn !== undefined && config?.settings.store !== undefined;
+  const choice: StoreUse = hasOwnStore ? {} : await storeAlone(cli, given);
   const named = choice.store ?? config?.settings.store;
   const urlOf = () => storeUrlOf(cli, named === undefined ? given : { store: named });
   const url = choice.store === undefined ? await sources.check(["store"], urlOf) : urlOf();

@@ -22,7 +22,7 @@ export const greet = defineTask({
   run: (${input}) => \`Hello, \${name}!\`,
 });
 
-// The one definition for your program, "etask worker --app" and testApp({ app }).
+// The one definition for your program, the etask commands and testApp({ app }).
 // Strict replay pauses a workflow if a deploy would make it repeat or skip a step.
 export const app = createApp({ tasks: [greet], replay: "strict" });
 `;
@@ -36,7 +36,7 @@ export function producerFile(style: ProjectStyle, tasks: string): string {
     'const task = await greet.delay({ name: "World" });',
     `console.log(\`enqueued as \${task.id}\`);`,
     'console.log(await task.result({ timeout: "1m" }));',
-    "await (await app).close();",
+    "await app.close();",
   ];
   const indented = lines.map((line) => `  ${line}`);
   const program = awaits ? lines : ["async function main() {", ...indented, "}", "", "main();"];

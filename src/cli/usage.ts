@@ -9,7 +9,9 @@ import { remedyOf, type Usage } from "./failure.ts";
 export function usageOf(error: Error, command: Command): Usage {
   if (error instanceof ModuleFailedError) {
     const hint = remedyOf(error.cause)?.hint ?? "Set ETASK_DEBUG=1 to see the stack trace.";
-    return { message: error.message, hint };
+    const { recordedIn } = command.optsWithGlobals();
+    const origin = recordedIn ? ` ${recordedIn} names the module; --store URL skips it.` : "";
+    return { message: error.message, hint: hint + origin };
   }
   if (error instanceof ConfigFileError) {
     const hint = "See docs/guides/agents-in-other-languages.md for the fields of the file.";

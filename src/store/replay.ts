@@ -34,7 +34,15 @@ export async function replay(
   // Nothing follows that a watch could deliver.
   if (after >= until) return { after, events };
   const silence = new AbortController();
-  const listen = () => clock.after(silenceMs, () => silence.abort());
+  // Unlike a timer, a sleep keeps the process alive, which a watch on a store in memory does not.
+  const listen = () => {
+    const heard = new AbortController();
+    clock.sleep(silenceMs, heard.signal).then(
+      () => silence.abort(),
+      () => {},
+    );
+    return () => heard.abort("heard");
+  };
   let cancel = listen();
   try {
     for await (const batch of store.watch(range, { after, signal: silence.signal })) {

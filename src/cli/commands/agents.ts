@@ -77,7 +77,7 @@ async function list(cli: Cli, options: ListArguments): Promise<void> {
   const labels = labelsOf(options.label ?? []);
   const [{ items: agents }, { items: nodes }, failures] = await withApp(
     cli,
-    { ...(await storeAlone(cli, options)), reads: true },
+    { ...(await storeAlone(cli, options)), addsNothing: true },
     (app) =>
       Promise.all([
         app.agents.list(tlsOf(options)),

@@ -17,6 +17,7 @@ import {
   type Cli,
   type GlobalOptions,
   isMissing,
+  MISSING_STORE_ADVICE,
   type StoreUse,
   storeAlone,
   storeUrlOf,
@@ -73,9 +74,10 @@ async function doctor(cli: Cli, { selftest: tried, ...given }: DoctorOptions): P
   const url = storeUrlOf(cli, options);
   if (!output.json) output.line(`store ${redactStoreUrl(url)}`);
   if (!tried && isMissing(url)) {
-    const advice =
-      "The first worker or task creates it. If you expected data, check --store or ETASK_STORE.";
-    printFinding(cli, warning("store-missing", "the store does not exist yet", advice));
+    printFinding(
+      cli,
+      warning("store-missing", "the store does not exist yet", MISSING_STORE_ADVICE),
+    );
     return;
   }
   let opened = false;

@@ -5,7 +5,8 @@ import { initProject } from "../init-project.ts";
 
 const EXAMPLES = `
 Never overwrites a file; it only adds missing entries to package.json and .gitignore. The
-language is detected from existing files; an empty folder gets TypeScript.
+language is detected from existing files; an empty folder gets TypeScript. package.json then
+names the app module, so that commands need no --app.
 
 Examples:
   $ etask init

@@ -62,8 +62,8 @@ export function addRestoreCommands(group: Command, cli: Cli): void {
     const options = await storeAlone(cli, command.optsWithGlobals<RestoreOptions>());
     const url = storeUrlOf(cli, options);
     if (await isEmptySchema(cli, url)) throw emptyStore(url);
-    // With `reads`, a mistyped directory does not become a store.
-    await withStore(cli, { ...options, reads: true }, async (store) => {
+    // With `addsNothing`, a mistyped directory does not become a store.
+    await withStore(cli, { ...options, addsNothing: true }, async (store) => {
       if (!(await new RestoredStore(store, cli).wasUsed())) throw emptyStore(url);
       await run(cli, store, options);
     });

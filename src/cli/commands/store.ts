@@ -61,8 +61,10 @@ export function addStore(program: Command, cli: Cli): void {
       .addHelpText("after", help)
       .action(async (_options, command: Command) => {
         const options = await storeAlone(cli, command.optsWithGlobals<StoreOptions>());
-        // With `reads`, a mistyped directory does not become a store.
-        await withStore(cli, { ...options, reads: true }, (store) => run(cli, store, options));
+        // With `addsNothing`, a mistyped directory does not become a store.
+        await withStore(cli, { ...options, addsNothing: true }, (store) =>
+          run(cli, store, options),
+        );
       });
   add("upgrade", "Raises the store's layout to the newest one.", UPGRADE_HELP, upgrade);
   addStoreCopy(group, cli);

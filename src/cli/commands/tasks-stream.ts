@@ -47,7 +47,7 @@ async function show(cli: Cli, id: string, named: string | undefined, given: Stre
   const { output } = cli;
   using stop = catchStopSignals(cli.clock);
   const { signal } = stop;
-  await withApp(cli, { ...global, reads: true }, async (app) => {
+  await withApp(cli, { ...global, addsNothing: true }, async (app) => {
     const name = named ?? (await onlyStream(cli, app, id, follow ? signal : AbortSignal.abort()));
     let ended: string | undefined;
     if (name === undefined) {

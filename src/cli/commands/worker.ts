@@ -7,8 +7,8 @@ import type { WorkerOptions } from "../../index.ts";
 import { usualStore } from "../app-module.ts";
 import { wholeNumber } from "../arguments.ts";
 import { type Cli, type GlobalOptions, openApp } from "../cli.ts";
-import { readEnvFile } from "../env-file.ts";
 import { addFlags, type FlagFields, type FlagReader } from "../flags.ts";
+import { missingAppAdvice } from "../recorded-app.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
@@ -24,7 +24,6 @@ interface Options extends GlobalOptions {
   readonly statistics: boolean;
   readonly http?: string;
   readonly logLevel: WorkerLogLevel;
-  readonly envFile?: readonly string[];
   readonly watch?: true;
 }
 
@@ -36,6 +35,7 @@ SIGTERM, SIGINT and SIGHUP stop the worker: it takes no new tasks, waits for run
 returns the rest to their queues and exits with code 0. A second signal forces an exit.
 
 Examples:
+  $ etask worker
   $ etask worker --app tasks.ts
   $ etask worker --app dist/tasks.js --concurrency 20 --queue mail --queue default
   $ etask worker --app tasks.ts --concurrency 2..16
@@ -75,7 +75,6 @@ export function addWorker(program: Command, cli: Cli): void {
     .option("--no-statistics", "do not write per-minute statistics")
     .option("--no-beat", "do not run the Beat (scheduler) in this worker")
     .option("--http <address>", "serve health checks and metrics on PORT (localhost) or HOST:PORT")
-    .option("--env-file <file...>", "load environment variables; those already set take precedence")
     .option("--watch", "restart when a loaded file changes; running tasks start over")
     .addOption(new Option("--log-level <level>", "log level").choices(LOG_LEVELS).default("info"))
     .addHelpText("after", EXAMPLES)
@@ -86,7 +85,7 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
   const { envFile = [], watch, drain } = options;
   if (options.app === undefined) {
     throw new InvalidOptionsError(
-      "--app is required: the module that exports the app or its tasks.",
+      `--app is required: the module that exports the app or its tasks. ${missingAppAdvice(options)}`,
     );
   }
   if (watch) {
@@ -94,7 +93,6 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
     await watchFiles(cli, [options.app, ...envFile], drain === undefined ? ["--drain", "0"] : []);
     return;
   }
-  for (const file of envFile) await loadVariables(cli, file);
   // Apps that handlers create later without naming a store get that of the worker's flags, too.
   shareStore(usualStore(options, cli.env));
   const workerOptions = { ...(await read({ ...options }, cli)), ...workerOptionsOf(options) };
@@ -107,13 +105,6 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
   const worker = app.createWorker(workerOptions);
   await using _http = await serveHttp(app, address, log);
   await worker.run({ signal: stop.signal });
-}
-
-/** @throws InvalidOptionsError (`INVALID_OPTIONS`) when the file cannot be read. */
-async function loadVariables({ output }: Cli, file: string): Promise<void> {
-  const { variables, warnings } = await readEnvFile(file);
-  for (const warning of warnings) output.note(warning);
-  for (const [name, value] of variables) process.env[name] ??= value;
 }
 
 function workerOptionsOf({ queue = [], queues = [], statistics, idle }: Options): WorkerOptions {

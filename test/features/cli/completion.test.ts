@@ -20,7 +20,7 @@ test.each([
   ["limits re", "resume remove"],
   ["limits set stripe --re", "--ready --reset"],
   ["completion ", "bash zsh fish"],
-  ["workers list ", "--at --help --version --store --app --json"],
+  ["workers list ", "--at --help --version --store --app --env-file --json"],
   ["worker --app ", ""],
 ])("completion: after 'etask %s' may come %s", async (typed, expected) => {
   const { stdout } = await within("completion", "bash", "--", ...typed.split(" "));

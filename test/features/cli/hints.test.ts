@@ -14,7 +14,7 @@ const REFUSED: readonly (readonly [args: string, message: string, hint: string])
   ["doctor --fix", "unknown option '--fix'", "Run etask doctor --help to list its options."],
   [
     "worker",
-    "--app is required: the module that exports the app or its tasks.",
+    "--app is required: the module that exports the app or its tasks. With --store, the module in package.json is not loaded.",
     "For example: etask worker --app tasks.ts",
   ],
   [

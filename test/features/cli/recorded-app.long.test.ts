@@ -1,0 +1,70 @@
+import { existsSync, readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { makeProject } from "./project.ts";
+
+const MANIFEST = { "package.json": { type: "module", etask: { app: "src/tasks.js" } } };
+const TASKS = `import { createApp, defineSchedule, defineTask } from "etask";
+  import { encrypt } from "etask/codec";
+  console.log("LOADED");
+  const task = defineTask({ name: "echo", run: (text) => text });
+  export const app = createApp({
+    store: "embedded:" + import.meta.dirname + "/own",
+    tasks: [task, defineTask({ name: "limited", limit: { running: 1 }, run() {} })],
+    schedules: [defineSchedule({ name: "daily", task, every: "1d" })],
+    codec: encrypt({ keys: [Buffer.alloc(32, 1).toString("base64")] }),
+  });`;
+
+test("recorded app: commands use its store and codec, and only a worker declares", async () => {
+  await using project = await makeProject({ ...MANIFEST, "src/tasks.js": TASKS });
+  const enqueued = await project.etask('enqueue echo --id a --input "confidential"', {}, "src");
+  expect(enqueued).toMatchObject({ code: 0, stdout: "a" });
+  expect(readFileSync(project.path("src/own/etask.mdb")).includes("confidential")).toBe(false);
+  expect((await project.etask("schedules list")).stdout).toBe("");
+  expect((await project.etask("limits list")).stdout).toBe("");
+
+  project.start("worker");
+  const ended = await project.etask("tasks wait a --json");
+  expect(JSON.parse(ended.stdout)).toMatchObject({ result: "confidential" });
+  expect(await project.etask("schedules list", { ETASK_STORE: "embedded:other" })).toMatchObject({
+    stdout: expect.stringContaining("daily"),
+    stderr: expect.stringContaining("Using the store of src/tasks.js"),
+  });
+  expect(existsSync(project.path(".etask"))).toBe(false);
+});
+
+test("recorded app: --store and the commands without a store do not load it", async () => {
+  await using project = await makeProject({ ...MANIFEST, "src/tasks.js": 'throw "LOADED";' });
+  const commands = ["--version", "tasks -h", "completion bash", "metrics alerts", "init"];
+  for (const command of [...commands, "enqueue echo --store embedded:other"]) {
+    expect(await project.etask(command), command).toMatchObject({ code: 0, stderr: "" });
+  }
+  expect((await project.etask("worker --store embedded:other")).stderr).toContain("not loaded");
+  expect((await project.etask("tasks list")).stderr).toMatch(/LOADED.*--store URL skips it/s);
+});
+
+test.each([
+  [{ "package.json": { etask: "tasks.js" } }, /"etask" in .*package.json must name the app/],
+  [MANIFEST, /does not exist. Check the path in .*package.json/],
+  [{ ...MANIFEST, "src/tasks.js": `${TASKS} (await app).createWorker();` }, /creates a worker/],
+])("recorded app: a mistake is named, case %#", async (files, text) => {
+  await using project = await makeProject(files);
+  expect(await project.etask("enqueue echo")).toMatchObject({
+    code: 2,
+    stderr: expect.stringMatching(text),
+  });
+});
+
+test("--env-file: works anywhere in any command, and names the variables that conflict", async () => {
+  await using project = await makeProject({
+    "a.env": "ETASK_STORE=embedded:first\nSAME=1\nSET=1",
+    "b.env": "ETASK_STORE=embedded:second\nSAME=1\nSET=2",
+    "tasks.js": TASKS,
+  });
+  const command = "--env-file a.env enqueue --env-file b.env echo";
+  const { stdout: id, stderr } = await project.etask(command, { SET: "0" });
+  expect(stderr).toContain("different values for ETASK_STORE. The first file wins");
+  expect(stderr).not.toContain("second");
+  expect((await project.etask(`tasks get --env-file a.env ${id}`)).code).toBe(0);
+  const worker = project.start("--app tasks.js worker --queue mail --env-file a.env b.env");
+  expect(await worker.line("stderr", Boolean)).toContain("for ETASK_STORE, SET.");
+});
