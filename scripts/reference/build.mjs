@@ -128,7 +128,7 @@ function prepare(document) {
   return document;
 }
 
-/** Turns `[title](contributing/page.md)` into the title, followed by the path as text. */
+/** Turns `[title](contributing/glossary.md)` into the title, followed by the path as text. */
 function unlinkContributorPages({ content }) {
   for (const [index, { kind, text }] of content.entries()) {
     if (kind !== "relative-link" || !text.startsWith(CONTRIBUTING)) continue;

@@ -27,10 +27,7 @@ const BESIDE = { "npx tsx follow.ts": ENQUEUE, "npx etask tasks watch --prefix c
 /** The blocks of other pages that are a session by themselves, by how they begin. */
 const SESSIONS = {
   "docs/cli.md": ["$ etask enqueue disk.format --input '{"],
-  "docs/guides/scheduling.md": [
-    "$ etask schedules create bad",
-    "$ etask schedules create nightly",
-  ],
+  "docs/guides/scheduling.md": ["$ etask schedules create bad", "$ etask schedules create nightly"],
 };
 
 /** What programs have in them that do not run by themselves. */
@@ -81,7 +78,8 @@ test(
   async () => {
     const alone = project.programs.filter(
       ({ page, text }) =>
-        ![GETTING_STARTED, WATCHING].includes(page) &&
+        page !== GETTING_STARTED &&
+        !text.includes("// follow.ts") &&
         !NOT_ALONE.some((pattern) => pattern.test(text)),
     );
     const paths = alone.map(({ path }) => `./${path}`);
@@ -116,25 +114,29 @@ test("docs: the program of the README greets and stops, and why shows its sleep"
   const [, answer = ""] = shown.exec(textOf("README.md")) ?? [];
   expect(answer).toContain("3d");
   expect(why).toContain(answer);
+
+  const advised = start(["etask", "worker", "--app", "welcome.ts", "--queue", "default"], cwd, env);
+  for await (const line of advised.lines) if (line.includes("worker started")) advised.child.kill();
+  expect(await advised.ended).toBe(0);
+  const after = await within("tasks", "list", "--store", store);
+  expect(after.stdout.match(/ welcome /g)).toHaveLength(1);
 });
 
-test.each(["docs/guides/testing.md", "docs/guides/testing.md"])(
-  "docs: node --test passes in the project of the first page, as %s says",
-  async (path) => {
-    await using own = await writeProject([]);
-    const folder = join(own.folder, "shop");
-    expect(await within("init", folder)).toMatchObject({ code: 0 });
-    for (const { text } of [...blocksOf(GETTING_STARTED), ...blocksOf(path)]) {
-      const [, name] = /^\/\/ (\S+)\n/.exec(text) ?? [];
-      if (name) await writeFile(join(folder, name), text);
-    }
-    const command = blocksOf(path).find(({ text }) => /^node .*--test /.test(text));
-    const [words = []] = wordsOf(command?.text ?? "");
-    const { code, said } = await run(words, {}, folder);
-    expect(code, said).toBe(0);
-    expect(said).toMatch(/ pass 1$/m);
-  },
-);
+test("docs: node --test passes in the project of the first page", async () => {
+  const path = "docs/guides/testing.md";
+  await using own = await writeProject([]);
+  const folder = join(own.folder, "shop");
+  expect(await within("init", folder)).toMatchObject({ code: 0 });
+  for (const { text } of [...blocksOf(GETTING_STARTED), ...blocksOf(path)]) {
+    const [, name] = /^\/\/ (\S+)\n/.exec(text) ?? [];
+    if (name) await writeFile(join(folder, name), text);
+  }
+  const command = blocksOf(path).find(({ text }) => /^node .*--test /.test(text));
+  const [words = []] = wordsOf(command?.text ?? "");
+  const { code, said } = await run(words, {}, folder);
+  expect(code, said).toBe(0);
+  expect(said).toMatch(/ pass 1$/m);
+});
 
 test(
   "docs: tests pass",
@@ -162,6 +164,7 @@ test.concurrent.each([GETTING_STARTED, WATCHING, FLEET])(
   "docs: %s goes as it says",
   async (path) => {
     const folder = join(project.folder, path);
+    if (path === GETTING_STARTED) expect(await within("init", folder)).toMatchObject({ code: 0 });
     const { shown, said } = await typeAll(blocksOf(path), folder, BESIDE);
     expect(said).toEqual(shown);
   },

@@ -5,6 +5,10 @@ import { filesIn, ROOT, textOf } from "../tidy/files.ts";
 
 const PAGES = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ...filesIn("docs", /\.md$/)];
 
+const FOR_CONTRIBUTORS = ["contributing", "src", "sim", "chaos"].flatMap((folder) =>
+  filesIn(folder, /\.md$/),
+);
+
 function anchorsOf(path: string): string[] {
   const headings = [...textOf(path).matchAll(/^#+ (.+)$/gm)].map(([, heading = ""]) => heading);
   return headings.map((each) =>
@@ -15,22 +19,35 @@ function anchorsOf(path: string): string[] {
   );
 }
 
+function leads(path: string, anchor: string | undefined): boolean {
+  return existsSync(join(ROOT, path)) && (!anchor || anchorsOf(path).includes(anchor));
+}
+
+test("manual: every page that a message or a comment names exists, with its heading", () => {
+  const folders = ["src", "web", "examples", "proto", "scripts", "sim", "chaos", "test"];
+  const page = /\b((?:docs|contributing)\/[\w/-]+\.md)(?:#([\w-]+))?/g;
+  const named = folders
+    .flatMap((folder) => filesIn(folder, /\.(tsx?|mjs|py|proto|ya?ml|md)$|Dockerfile$/))
+    .flatMap((file) =>
+      Array.from(textOf(file).matchAll(page), ([, path = "", anchor]) => ({ file, path, anchor })),
+    );
+  expect(named.length).toBeGreaterThan(50);
+  expect(named.filter(({ path, anchor }) => !leads(path, anchor))).toEqual([]);
+});
+
 test("manual: every link leads to a file, and to a heading in it", () => {
-  const others = ["llms.txt", "examples/README.md", "src/README.md", "bench/README.md"];
+  const others = ["llms.txt", "examples/README.md", "bench/README.md", ...FOR_CONTRIBUTORS];
   const dead = [...PAGES, ...others].flatMap((page) =>
     [...textOf(page).matchAll(/\]\(([^):]*?)(?:#([^)]+))?\)/g)].flatMap(([link, file, anchor]) => {
       const path = file ? join(dirname(page), file) : page;
-      const leads = existsSync(join(ROOT, path)) && (!anchor || anchorsOf(path).includes(anchor));
-      return leads ? [] : [`${page}: ${link}`];
+      return leads(path, anchor) ? [] : [`${page}: ${link}`];
     }),
   );
   expect(dead).toEqual([]);
 });
 
 /** The pages that users read, except the one about earlier releases. */
-const MANUAL = filesIn("docs", /\.md$/).filter(
-  (path) => !path.startsWith("docs/contributing/") && path !== "docs/operating/upgrading.md",
-);
+const MANUAL = filesIn("docs", /\.md$/).filter((path) => path !== "docs/operating/upgrading.md");
 
 function linesWith(pattern: RegExp, pages: readonly string[]): string[] {
   return pages.flatMap((page) =>

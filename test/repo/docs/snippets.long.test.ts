@@ -25,9 +25,7 @@ const MISTAKES = [
   "limit: { runing: 1 }",
 ];
 
-const snippets = readPages()
-  .filter(({ path }) => !path.startsWith("docs/contributing/"))
-  .flatMap(snippetsOf);
+const snippets = readPages().flatMap(snippetsOf);
 let failures: { page?: string; text?: string; error: string }[];
 
 beforeAll(async () => {

@@ -232,7 +232,11 @@ test(`tidy: a line of code has at most ${LINE_LENGTH_MAX} characters, also in th
   const inCode = everything.flatMap(({ path, lines }) =>
     lines.flatMap((line, index) => tooLong(path, index, line)),
   );
-  const inDocs = ["README.md", ...filesIn("docs", /\.md$/)].flatMap((path) => {
+  const inDocs = [
+    "README.md",
+    ...filesIn("docs", /\.md$/),
+    ...filesIn("contributing", /\.md$/),
+  ].flatMap((path) => {
     let fenced = false;
     return textOf(path)
       .split("\n")
@@ -377,7 +381,12 @@ function leaves(value: unknown): readonly string[] {
 test("tidy: what is left to do has an issue", () => {
   // Put together, so that this line is not found itself.
   const marker = new RegExp(`\\b(${["TO", "FIX", "XX"].join("|")})(DO|ME|X)\\b(?!.*#\\d)`);
-  const docs = ["README.md", "CONTRIBUTING.md", ...filesIn("docs", /\.md$/)];
+  const docs = [
+    "README.md",
+    "CONTRIBUTING.md",
+    ...filesIn("docs", /\.md$/),
+    ...filesIn("contributing", /\.md$/),
+  ];
   const texts = [
     ...everything.map(({ path, lines }) => ({ path, lines })),
     ...docs.map((path) => ({ path, lines: textOf(path).split("\n") })),

@@ -11,7 +11,7 @@ import type { Setting } from "./play-engine.ts";
 import type { Node, Program } from "./program.ts";
 
 export interface KnownBug {
-  /** Its number in docs/guides/workflows.md. */
+  /** Its number in src/worker/steps/engine/README.md. */
   readonly rule: number;
   readonly bug: string;
   readonly edits: readonly Edit[];

@@ -1,4 +1,4 @@
-/** The rules of docs/guides/workflows.md as a simulation, without a store or a worker. */
+/** The rules of src/worker/steps/engine/README.md as a simulation, without store or worker. */
 
 import { isDeepStrictEqual } from "node:util";
 import { keyOfStep } from "../../../src/task/steps/step-names.ts";

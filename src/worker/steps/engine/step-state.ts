@@ -1,6 +1,6 @@
 /**
  * The states of a step. `next-action.ts` decides from them what happens next, and `loop.ts` does
- * it. The rules are in `docs/guides/workflows.md`.
+ * it. The rules are in `src/worker/steps/engine/README.md`.
  */
 import type { Revision } from "../../../store/store.ts";
 import type { FailingStep } from "../../../task/records/records.ts";
