@@ -82,12 +82,13 @@ export class WriteLoop {
     this.#options = options;
   }
 
-  /** Starts to end leases and to trim history. */
+  /**
+   * Starts to end leases and to trim history. The first check runs now, or a short command would
+   * see the leases of dead processes.
+   */
   start(): void {
-    this.#cancelTending = this.#options.clock.after(TEND_MS, () => {
-      this.#tend();
-      this.start();
-    });
+    this.#tend();
+    this.#cancelTending = this.#options.clock.after(TEND_MS, () => this.start());
   }
 
   /** Accepts requests; they are answered later, in order. */
@@ -202,7 +203,8 @@ export class WriteLoop {
       return;
     }
     if (due.leases) this.#endLeases();
-    if (due.history) this.#trim();
+    // Opening does not wait for this.
+    if (due.history && this.#turns > 1) this.#trim();
   }
 
   #endLeases(): void {

@@ -76,6 +76,7 @@ export class StoreWriter {
 
   /** Takes the answers to the oldest requests. */
   settle(answers: readonly Answer[]): void {
+    if (answers.length === 0) return;
     for (const [index, pending] of this.#pending.splice(0, answers.length).entries()) {
       const answer = answers[index];
       this.#bytes -= pending.bytes;

@@ -267,6 +267,15 @@ describe("embedded store, commits and history", () => {
     assert.equal((await store.get("b"))?.version, 1_500);
   });
 
+  test.each([true, false])("opening ends expired leases, inline: %s", async (inline) => {
+    await using before = await setup();
+    await write(before.store, put("a", ONE, (await before.store.grant(2_000)).id));
+    await before.store.close();
+    // The virtual clock began at 0, so by the real one the lease has expired.
+    await using store = await openEmbeddedStore({ directory: before.directory, inline });
+    assert.equal(await store.get("a"), undefined);
+  });
+
   test("a lease of an earlier boot of the machine is over", async () => {
     await using place = await makeDirectory();
     const open = async (upMs: number) => {
