@@ -8,7 +8,7 @@ type Hour = Awaited<ReturnType<typeof idleHour>>;
 /** More than a page of each periodic read. */
 const N = extent(40, 200);
 /** Indexes hold a copy of the first size, but not of the second. */
-const LARGE_BYTES = extent([3_000], [3_000, 20_000]);
+const LARGE_BYTES = extent([3_000], [3_000, 16_000]);
 const TASKS = (Object.keys(THINGS) as Thing[]).filter(
   (thing) => thing !== "nothing" && thing !== "queues",
 );
