@@ -8,7 +8,7 @@ import { remedyOf, type Usage } from "./failure.ts";
 /** Message and hint for an error about the arguments of `command`. */
 export function usageOf(error: Error, command: Command): Usage {
   if (error instanceof ModuleFailedError) {
-    const hint = remedyOf(error.cause)?.hint ?? "Set ETASK_DEBUG=1 to see the stack trace.";
+    const hint = loadingHint(error.cause);
     const { recordedIn } = command.optsWithGlobals();
     const origin = recordedIn ? ` ${recordedIn} names the module; --store URL skips it.` : "";
     return { message: error.message, hint: hint + origin };
@@ -29,6 +29,14 @@ export function usageOf(error: Error, command: Command): Usage {
       suggestion?.replace(/^\(|\)$/g, "") ??
       hintFor(error.code, message, command),
   };
+}
+
+function loadingHint(cause: unknown): string {
+  const { code, message } = Object(cause);
+  if (code === "ERR_UNKNOWN_FILE_EXTENSION" && /"\.(jsx|[cm]?tsx?)"/.test(message)) {
+    return "An app module in plain JavaScript is not compiled. Rename it to .jsx or .ts.";
+  }
+  return remedyOf(cause)?.hint ?? "Set ETASK_DEBUG=1 to see the stack trace.";
 }
 
 /** Our flags for the words of other queues. */

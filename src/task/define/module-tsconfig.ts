@@ -21,14 +21,13 @@ export interface ModuleTsconfig {
 
 /**
  * The nearest tsconfig, extended so that JSX runs. That of the working directory still provides its
- * aliases, and its other options if it includes the module; compat(api).
+ * files, and the aliases and options that the nearest lacks; compat(api).
  */
 export function tsconfigFor(module: string, reader: Reader): ModuleTsconfig {
   const ofFolder = unlessBroken(() => reader.getTsconfig());
   const own = unlessBroken(() => nearestTo(module, reader)) ?? ofFolder;
   const outer = ofFolder?.path === own?.path ? undefined : ofFolder;
-  const base = outer && reader.createFilesMatcher(outer)(module) ? outer : undefined;
-  const options = { ...optionsOf(base), ...optionsOf(own) };
+  const options = { ...optionsOf(outer), ...optionsOf(own) };
   const jsx = jsxOptionsFor(module, options);
   if (!outer && !jsx) return { path: own?.path };
 
@@ -37,8 +36,8 @@ export function tsconfigFor(module: string, reader: Reader): ModuleTsconfig {
   const jsxFiles = jsx ? [join(root, "**/*.tsx"), join(root, "**/*.jsx")] : [];
   const extended = {
     compilerOptions: { ...options, ...jsx, paths },
-    files: [...listOf(base, "files"), ...listOf(own, "files")],
-    include: [...listOf(base, "include"), ...listOf(own, "include"), ...jsxFiles],
+    files: [...listOf(outer, "files"), ...listOf(own, "files")],
+    include: [...listOf(outer, "include"), ...listOf(own, "include"), ...jsxFiles],
     exclude: listOf(own, "exclude"),
   };
   return { path: own?.path, extended };

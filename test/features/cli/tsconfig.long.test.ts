@@ -7,6 +7,9 @@ const REACT = {
 };
 const PLAIN = 'export const text = "hello";';
 const JSX = "export const text = <p>hello</p>;";
+const DECORATED = `export let text;
+  const note = (_target, key) => void (text = String(key));
+  class Mail { @note hello() {} }`;
 const ALIAS = { compilerOptions: { paths: { "@/*": ["./lib/*"] } } };
 const OWN_ALIAS = { "web/tsconfig.json": ALIAS, "web/lib/text.ts": PLAIN };
 const PRESERVE = { compilerOptions: { jsx: "preserve" } };
@@ -52,6 +55,18 @@ test.each<[string, string, ProjectFiles]>([
     "../mails/text",
     { ...REACT, "web/tsconfig.json": PRESERVE, "mails/text.tsx": JSX },
   ],
+  [
+    "the root's baseUrl and decorators",
+    "text",
+    {
+      "tsconfig.json": {
+        include: ["lib"],
+        compilerOptions: { baseUrl: "lib", experimentalDecorators: true },
+      },
+      "web/tsconfig.json": {},
+      "lib/text.ts": DECORATED,
+    },
+  ],
   ["JSX without a tsconfig", "./text.jsx", { ...REACT, "web/text.jsx": JSX }],
 ])("tsconfig: a worker and its runner compile %s", async (_what, specifier, files) => {
   await using project = await makeProject({
@@ -64,4 +79,9 @@ test.each<[string, string, ProjectFiles]>([
   const worker = project.start("worker --app web/tasks.ts");
   await worker.line("stdout", (line) => line.includes("worker started"));
   expect((await project.etask("enqueue greet --wait")).stdout).toContain('"hello"');
+});
+
+test("tsconfig: plain JavaScript that imports JSX is told how to get the compiler", async () => {
+  await using project = await makeProject({ "tasks.js": 'import "./a.jsx";', "a.jsx": JSX });
+  expect((await project.etask("worker --app tasks.js")).stderr).toContain("Rename it to .jsx");
 });
