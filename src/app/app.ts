@@ -106,7 +106,7 @@ const NO_WORKER_IN_REPLAY =
   "the app.";
 const NO_WORKER_IN_COMMAND =
   "The app module creates a worker, which would take tasks during this command. Create it in " +
-  "another module than the one that exports the app, or run: etask worker";
+  "another module than the one that exports the app.";
 const CLOSED_UNUSED = "The app is closed. Use it before app.close(), or call createApp() again.";
 
 /** The members of an app that reach its store. */

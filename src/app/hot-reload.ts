@@ -21,6 +21,8 @@ export interface Site {
   readonly position: number;
   /** Differs if the file was loaded again with another text, or with another query in its URL. */
   readonly version: string;
+  /** Whether it is at the top level of a module that a server such as Vite evaluates itself. */
+  readonly isEvaluated: boolean;
 }
 
 /** A worker, and the code that it was made from. */
@@ -45,7 +47,9 @@ export function developmentSite(callee: (...given: never[]) => unknown): Site | 
   // Only V8 has these methods.
   if (!url || !frame?.getScriptHash) return undefined;
   const version = `${url} ${frame.getScriptHash()}`;
-  return { file: url.replace(/\?.*/, ""), position: frame.getPosition(), version };
+  // Such a server wraps each module in a function that begins in the first line.
+  const isEvaluated = frame.isEval() && frame.getEnclosingLineNumber() === 1;
+  return { file: url.replace(/\?.*/, ""), position: frame.getPosition(), version, isEvaluated };
 }
 
 function callerOf(callee: (...given: never[]) => unknown): NodeJS.CallSite | undefined {
@@ -78,9 +82,16 @@ function replaces(next: DevelopmentWorker, old: DevelopmentWorker): boolean {
     next.site.position === old.site.position && isDeepStrictEqual(next.options, old.options);
   const isDefinedAgain = (task: Named) =>
     !old.tasks.includes(task) && old.tasks.some(({ name }) => name === task.name);
-  return isSameCall && next.tasks.some(isDefinedAgain);
+  return (
+    isSameCall && (isEvaluatedAgain(next.appSite, old.appSite) || next.tasks.some(isDefinedAgain))
+  );
 }
 
 function isLoadedAgain(next: Site | undefined, old: Site | undefined): boolean {
   return next?.file === old?.file && next?.version !== old?.version;
+}
+
+/** A module's text stays the same if only one of its imports has changed. */
+function isEvaluatedAgain(next: Site | undefined, old: Site | undefined): boolean {
+  return next !== old && next?.isEvaluated === true && isDeepStrictEqual(next, old);
 }

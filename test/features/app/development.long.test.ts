@@ -36,7 +36,7 @@ test("hot reload: under Vite, the manual's recipe leaves one worker, with the ne
       import { createServer } from "${createRequire(import.meta.url).resolve("vite")}";
       const server = { middlewareMode: true, ws: false, watch: null };
       const vite = await createServer({ server, ssr: { external: ["etask"] }, logLevel: "error" });
-      for (const names of ['["a"]', '["a", "b"]', '["a", "c"]']) {
+      for (const names of ['["a"]', '["a", "b"]', '["c"]']) {
         writeFileSync("tasks.ts", 'import { defineTask } from "etask"; export const tasks = ' +
           names + ".map((name) => defineTask({ name, run: () => name }));");
         vite.moduleGraph.invalidateAll();
