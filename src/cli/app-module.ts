@@ -8,7 +8,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { readFile, stat } from "node:fs/promises";
-import { resolve } from "node:path";
+import { dirname, isAbsolute, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { App, AppOptions, Telemetry } from "../app/app.ts";
 import { DEFAULT_STORE, defaultStoreFor } from "../app/default-store.ts";
@@ -16,6 +16,7 @@ import { InvalidOptionsError, messageOf } from "../base/errors.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shown } from "../base/values/options.ts";
 import type { DeclaredSchedule, Middleware } from "../index.ts";
+import { parseStoreUrl } from "../store/store-url.ts";
 import { APP_OVERRIDE, appDefinitionOf } from "../task/define/app-definition.ts";
 import { importModule, isTask } from "../task/define/task-module.ts";
 
@@ -68,7 +69,7 @@ export async function loadApp(
   const usual = () => usualStore({ app: file }, env);
   // The command logs events itself, so the default logger would repeat them.
   const change: AppFlags = (own) =>
-    flags({ logger: false, ...own, store: store ?? own.store ?? usual() });
+    flags({ logger: false, ...own, store: store ?? inPackage(own.store, recordedIn) ?? usual() });
   APP_OVERRIDE.change = change;
   const exported = await loadModule(path);
   const app = appIn(exported);
@@ -99,6 +100,17 @@ export async function loadApp(
     schedules.every((schedule) => own.schedules?.includes(schedule)) &&
     Object.keys(surroundingsIn(exported)).every((option) => option in own);
   return { options, app, isWhole };
+}
+
+/** A recorded app is found from any subfolder, so its relative store must not depend on that. */
+function inPackage(
+  store: AppOptions["store"],
+  recordedIn: string | undefined,
+): AppOptions["store"] {
+  if (recordedIn === undefined || typeof store !== "string") return store;
+  const location = parseStoreUrl(store);
+  if (location.driver !== "embedded" || isAbsolute(location.directory)) return store;
+  return `embedded:${resolve(dirname(recordedIn), location.directory)}`;
 }
 
 /** The export `app`, or else the default export, or else the only app among the exports. */

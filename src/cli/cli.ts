@@ -1,7 +1,8 @@
 import { readdirSync } from "node:fs";
+import { resolve } from "node:path";
 import { type App, createApp } from "../app/app.ts";
 import { FOR_COMMAND } from "../app/app-options.ts";
-import { fallbackWarning, otherStoreWarning } from "../app/default-store.ts";
+import { directoryOf, fallbackWarning, otherStoreWarning } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -86,13 +87,18 @@ async function loadForCommand(
   const { store } = module.options;
   const url = typeof store === "object" ? store.url : store;
   const { ETASK_STORE } = cli.env;
-  if (ETASK_STORE && url && redactStoreUrl(url) !== redactStoreUrl(ETASK_STORE)) {
+  if (ETASK_STORE && url && placeOf(url) !== placeOf(ETASK_STORE)) {
     cli.output.note(
       `Using the store of ${file}, ${redactStoreUrl(url)}. To use ETASK_STORE instead, add: ` +
         '--store "$ETASK_STORE"',
     );
   }
   return module;
+}
+
+/** Equal for two URLs that differ only in their password, or in how they spell a directory. */
+function placeOf(url: string): string {
+  return url.startsWith("embedded:") ? resolve(directoryOf(url)) : redactStoreUrl(url);
 }
 
 /**

@@ -18,7 +18,7 @@ import {
   sourceOfThis,
   withMember,
 } from "./package-json.ts";
-import { appOf } from "./recorded-app.ts";
+import { recordedModuleOf } from "./recorded-app.ts";
 import { type ProjectStyle, producerFile, TSCONFIG, taskFile } from "./starter-files.ts";
 
 /** The files that were written or kept, and the commands to run next. */
@@ -64,7 +64,7 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
   const [tasks, producer] = freePaths(folder, code, style.extension);
 
   // An earlier `etask init` may have recorded this file in the other language.
-  const isTheApp = stemOf(appOf(manifest, "package.json") ?? tasks) === stemOf(tasks);
+  const isTheApp = stemOf(recordedModuleOf(manifest, "package.json") ?? tasks) === stemOf(tasks);
   const worker = isTheApp ? "etask worker" : `etask worker --app ${tasks}`;
   const handOver = `${typescript ? "tsx" : "node"} ${producer}`;
   const missing = await missingPackages(folder, typescript);

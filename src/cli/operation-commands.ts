@@ -107,9 +107,10 @@ export async function runWithApp(
 ): Promise<void> {
   const reads = onlyReads(operationOf(name));
   const chosen = reads ? await storeAlone(cli, given) : given;
-  await withApp(cli, { ...chosen, addsNothing: !CREATING.includes(name) }, (app) =>
-    use({ cli, app, given: chosen, input }),
-  );
+  // With `--app`, its limits and schedules are stored first, and the operation may change them.
+  const declares = chosen.app !== undefined && chosen.recordedIn === undefined;
+  const addsNothing = !declares && !CREATING.includes(name);
+  await withApp(cli, { ...chosen, addsNothing }, (app) => use({ cli, app, given: chosen, input }));
 }
 
 /** Prints a result. */

@@ -18,7 +18,7 @@ const EXAMPLE = '"etask": { "app": "tasks.ts" }';
 export function findRecordedApp(): Required<Pick<StoreChoice, "app" | "recordedIn">> | undefined {
   for (const folder of projectFolders()) {
     const recordedIn = join(folder, "package.json");
-    const app = appOf(manifestAt(recordedIn), recordedIn);
+    const app = recordedModuleOf(manifestAt(recordedIn), recordedIn);
     if (app !== undefined) return { app: relative("", resolve(folder, app)), recordedIn };
   }
   return undefined;
@@ -46,7 +46,7 @@ function projectFolders(): string[] {
 }
 
 /** The module that the `package.json` at `path` names. @throws InvalidOptionsError */
-export function appOf(manifest: unknown, path: string): string | undefined {
+export function recordedModuleOf(manifest: unknown, path: string): string | undefined {
   const { etask } = Object(manifest);
   if (etask === undefined) return undefined;
   if (typeof etask?.app !== "string" || etask.app === "") {

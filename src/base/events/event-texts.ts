@@ -137,7 +137,7 @@ export const LOG_LINES: {
   "etask:task:key-names-field": ({ name, option, field }) => [
     "warn",
     `${option} of ${name} is the fixed key "${field}", not the value of that field, so all calls ` +
-      `share one key. For a key per value, pass a function: (input) => String(input.${field})`,
+      `share one key. For a key per value, pass a function: (input) => String(input${accessOf(field)})`,
   ],
   "etask:task:joined-cancelled": ({ id, name }) => [
     "warn",
@@ -323,6 +323,13 @@ export const LOG_LINES: {
   ],
   "etask:loop:failed": ["error", "a background loop failed and will continue"],
 };
+
+/** The code that reads a field by its path, such as `.user["first-name"]`. */
+function accessOf(path: string): string {
+  const access = (name: string) =>
+    /^[a-z_$][\w$]*$/i.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`;
+  return path.split(".").map(access).join("");
+}
 
 /** Severity of a message, lowest first. */
 export type LogLevel = "debug" | "info" | "warn" | "error";

@@ -11,7 +11,11 @@ const wipe = rpcTask({ name: "wipe", agent: "node-1", method: "wipe" });
 test("agents: without any, a remark says so", async () => {
   await using place = await makePlace();
   const ended = await place.etask("agents", "list");
-  expect(ended).toMatchObject({ code: 0, stdout: "", stderr: "No live agents." });
+  expect(ended).toMatchObject({
+    code: 0,
+    stdout: "",
+    stderr: expect.stringMatching(/\nNo live agents\.$/),
+  });
 });
 
 test("agents: list shows who serves what where, and what it runs", async () => {

@@ -8,7 +8,7 @@ const TASKS = `import { createApp, defineSchedule, defineTask } from "etask";
   console.log("LOADED");
   const task = defineTask({ name: "echo", run: (text) => text });
   export const app = createApp({
-    store: "embedded:" + import.meta.dirname + "/own",
+    store: "embedded:./own",
     tasks: [task, defineTask({ name: "limited", limit: { running: 1 }, run() {} })],
     schedules: [defineSchedule({ name: "daily", task, every: "1d" })],
     codec: encrypt({ keys: [Buffer.alloc(32, 1).toString("base64")] }),
@@ -18,7 +18,7 @@ test("recorded app: commands use its store and codec, and only a worker declares
   await using project = await makeProject({ ...MANIFEST, "src/tasks.js": TASKS });
   const enqueued = await project.etask('enqueue echo --id a --input "confidential"', {}, "src");
   expect(enqueued).toMatchObject({ code: 0, stdout: "a" });
-  expect(readFileSync(project.path("src/own/etask.mdb")).includes("confidential")).toBe(false);
+  expect(readFileSync(project.path("own/etask.mdb")).includes("confidential")).toBe(false);
   expect((await project.etask("schedules list")).stdout).toBe("");
   expect((await project.etask("limits list")).stdout).toBe("");
 
@@ -67,4 +67,10 @@ test("--env-file: works anywhere in any command, and names the variables that co
   expect((await project.etask(`tasks get --env-file a.env ${id}`)).code).toBe(0);
   const worker = project.start("--app tasks.js worker --queue mail --env-file a.env b.env");
   expect(await worker.line("stderr", Boolean)).toContain("for ETASK_STORE, SET.");
+});
+
+test("--app stores the limits, so a command can change one in a new store", async () => {
+  await using project = await makeProject({ "tasks.js": TASKS.replace(/schedules: .*/, "") });
+  expect((await project.etask("limits set limited --running 77 --app tasks.js")).code).toBe(0);
+  expect((await project.etask("limits list --app tasks.js")).stdout).toContain("77");
 });

@@ -199,8 +199,12 @@ test("workers list: says why a worker leaves a place free while a task waits", a
 test("workers and queues: show who works, what waits and what runs", async () => {
   await using place = await makePlace();
   const none = await place.etask("workers", "list");
-  expect(none).toMatchObject({ code: 0, stdout: "", stderr: "No live workers." });
-  expect((await place.etask("queues", "list")).stderr).toMatch(/^No queues/);
+  expect(none).toMatchObject({
+    code: 0,
+    stdout: "",
+    stderr: expect.stringMatching(/\nNo live workers\.$/),
+  });
+  expect((await place.etask("queues", "list")).stderr).toMatch(/^No queues/m);
 
   const { worker } = await holdOne(place, "--queue", "default", "mail", "--concurrency", "7");
   await place.within((app) => app.enqueue("x", undefined, { queue: "other" }));

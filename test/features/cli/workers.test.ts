@@ -8,7 +8,7 @@ vi.setConfig({ testTimeout: PROCESSES_MS });
 
 test("workers lost: who died, when, how, and with which tasks", async () => {
   await using place = await makePlace();
-  expect((await place.etask("workers", "lost")).stderr).toBe(
+  expect((await place.etask("workers", "lost")).stderr).toContain(
     "No workers died while running tasks.",
   );
   const worker = "media-1.4f5c0d2be1a87c36";

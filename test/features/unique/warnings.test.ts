@@ -33,11 +33,11 @@ test("so does an id that occurs twice in one list", async () => {
   expect(t.said).toEqual([expect.stringContaining("with another input")]);
 });
 
-const INPUT = { userId: 1, shop: { id: 2 }, by: "email", email: "" };
+const INPUT = { userId: 1, "user-id": 1, shop: { id: 2 }, by: "email", email: "" };
 
 test.each([
   [{ unique: "userId" }, {}, /^unique of mail is the fixed key "userId".*input\.userId/],
-  [{}, { unique: "userId" }, /^unique of mail/],
+  [{}, { unique: "user-id" }, /input\["user-id"\]/],
   [{ unique: { key: "shop.id" } }, {}, /^unique\.key .*input\.shop\.id/],
   [{ throttle: { key: "userId", per: "1m" } }, {}, /^throttle\.key/],
   [{ debounce: { key: "userId", wait: "1m" } }, {}, /^debounce\.key/],

@@ -25,6 +25,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "passing-store",
     "postgres/sql/install",
     "postgres/url",
+    "project-store",
     "range",
     "read-since",
     "store",

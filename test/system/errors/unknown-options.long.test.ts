@@ -86,6 +86,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ["runHandler", job, 1, BAD],
     ["verifySignature", secret, "header", "body", BAD],
   ],
+  AppPromise: [["close", BAD]],
   App: [
     ["close createBeat createWorker erase", BAD],
     ["handle", ID, BAD],
@@ -274,6 +275,7 @@ const remote = rpc.rpcTask({ name: "remote", agent: "a", method: "remote" });
 const SUBJECTS: Readonly<Record<string, (use: Use, app: etask.App) => Promise<void>>> = {
   exports: (use) => use(EXPORTS),
   App: (use, app) => use(app),
+  AppPromise: (use) => use(etask.createApp({ store: "memory:" })),
   TaskOperations: (use, app) => use(app.tasks),
   BaseTask: (use) => use(job),
   "declareTask()": (use) => use(etask.declareTask({ name: "declared" })),
