@@ -46,6 +46,8 @@ async function openShop(options: AppOptions = {}) {
   };
   const work = async () => {
     await app.store.inbox?.requests?.takeIn();
+    // Otherwise takes may overtake each other, and `ran` would not show the order of the queue.
+    await app.queues.set("default", { order: "strict" });
     await app.createWorker({ concurrency: 1 }).start();
   };
   /** One pass of a process that believes that it leads. */
