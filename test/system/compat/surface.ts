@@ -62,11 +62,16 @@ function isOurs({ name, declarations = [] }: ts.Symbol): boolean {
   return !/^(#|__)/.test(name) && files.some((file) => file.startsWith(join(root, "dist")));
 }
 
+/** A command also accepts the options of those above it. */
+function optionsOf({ options, parent }: Command): Command["options"] {
+  return parent ? [...options, ...optionsOf(parent)] : options;
+}
+
 function* commands(command: Command, name: string): Generator<string> {
   yield name;
   for (const alias of command.aliases()) yield `${name} (${alias})`;
   for (const at of command.registeredArguments.keys()) yield `${name} <${at}>`;
-  for (const { long, short, argChoices = [] } of command.options) {
+  for (const { long, short, argChoices = [] } of optionsOf(command)) {
     for (const flag of [long, short]) if (flag) yield `${name} ${flag}`;
     for (const choice of argChoices) yield `${name} ${long} ${choice}`;
   }
