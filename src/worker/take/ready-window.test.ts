@@ -86,6 +86,25 @@ test("window: what could not be taken comes back, unless it is newer already", (
   expect(window.size).toBe(2);
 });
 
+test("window: an entry that was deleted during its take does not come back", () => {
+  const window = windowOf(entryOf(keyOf(0), 7));
+  const taken = window.takeHead() as ReadyEntry;
+  window.remove(taken.key, 8);
+  window.putBack(taken);
+  expect(window.size).toBe(0);
+});
+
+test("window: an entry comes back however many were taken after it", () => {
+  const window = windowOf(entryOf(keyOf(0), 7));
+  const taken = window.takeHead() as ReadyEntry;
+  for (let at = 0; at < 5_000; at += 1) {
+    window.insert(entryOf(`${keyOf(1)}${at}`, 8));
+    window.takeHead();
+  }
+  window.putBack(taken);
+  expect(window.head).toBe(taken);
+});
+
 test("window: what comes back after a restart waits for the scan", () => {
   const window = windowOf(entryOf(keyOf(0), 7));
   const taken = window.takeHead() as ReadyEntry;

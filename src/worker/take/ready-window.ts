@@ -3,9 +3,9 @@ import { inRange, type KeyRange } from "../../store/range.ts";
 import type { Revision } from "../../store/store.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { idlePrefix, readyOrder } from "../../task/keys/ready-keys.ts";
+import { type EntryVersion, PickedEntries } from "./picked-entries.ts";
 import type { TakingWindow } from "./taking-source.ts";
 
-const TAKEN_MAX = 4_096;
 const SIZE_MIN = 32;
 const SIZE_MAX = 512;
 
@@ -22,8 +22,8 @@ export function windowSize(concurrency: number, tasks: readonly RegisteredTask[]
  * is beyond the horizon is unknown, and is read when the window runs low. So memory does not grow
  * with the backlog, and a change beyond the horizon costs nothing.
  *
- * A stale entry is harmless, because the guard of its take fails. If a task returns to the key from
- * which it was taken, its revision distinguishes it from a late event of its earlier stay.
+ * A stale entry starts nothing, because the guard of its take fails. If a task returns to the key
+ * from which it was taken, its revision distinguishes it from a late event of its earlier stay.
  */
 export class ReadyWindow implements TakingWindow {
   readonly range: KeyRange;
@@ -37,9 +37,9 @@ export class ReadyWindow implements TakingWindow {
   #ordered: ReadyEntry | undefined;
   /**
    * Entries taken lately, so that an event from before the take does not bring them back. Most
-   * windows belong to lines from which nothing is taken for long, so they have no map.
+   * windows belong to lines from which nothing is taken for long, so they have none.
    */
-  #taken: Map<string, Revision> | undefined;
+  #picked: PickedEntries | undefined;
 
   constructor(range: KeyRange, capacity: number) {
     this.range = range;
@@ -106,19 +106,24 @@ export class ReadyWindow implements TakingWindow {
 
   /** Puts back an entry that was taken out but could not be taken from the store. */
   putBack(entry: ReadyEntry): void {
+    if (!this.#picked?.wasDeleted(entry)) this.restore(entry);
+  }
+
+  /** The same for an entry that may have been taken out of an earlier window of this range. */
+  restore(entry: ReadyEntry): void {
     this.pass(entry);
     if (this.wants(entry)) this.insert(entry);
   }
 
   /** The entry may return when the shard is read afresh: its obstacle may be gone by then. */
-  pass({ key, modRevision }: ReadyEntry): void {
-    if (this.#taken?.get(key) === modRevision) this.#taken.delete(key);
+  pass(entry: ReadyEntry): void {
+    this.#picked?.forget(entry);
   }
 
   /** Whether an entry belongs in the window. */
-  wants({ key, modRevision }: { readonly key: string; readonly modRevision: Revision }): boolean {
-    if (!inRange(this.range, key) || key >= this.#horizon) return false;
-    return (this.#taken?.get(key) ?? 0) < modRevision;
+  wants(entry: EntryVersion): boolean {
+    if (!inRange(this.range, entry.key) || entry.key >= this.#horizon) return false;
+    return !this.#picked?.has(entry);
   }
 
   /** Inserts an entry that {@link wants} has accepted. */
@@ -134,7 +139,7 @@ export class ReadyWindow implements TakingWindow {
 
   /** Applies a deletion at `revision`. Returns the entry if it was in the window. */
   remove(key: string, revision: Revision): ReadyEntry | undefined {
-    if ((this.#taken?.get(key) ?? revision) < revision) this.#taken?.delete(key);
+    this.#picked?.deleted(key, revision);
     const at = this.#find(key);
     const entry = this.#entries[at];
     if (entry?.key !== key || entry.modRevision >= revision) return undefined;
@@ -156,12 +161,8 @@ export class ReadyWindow implements TakingWindow {
   takeAt(index: number): ReadyEntry | undefined {
     const entry = index === 0 ? this.#entries.shift() : this.#entries.splice(index, 1)[0];
     if (!entry) return undefined;
-    this.#taken ??= new Map();
-    this.#taken.set(entry.key, entry.modRevision);
-    if (this.#taken.size > TAKEN_MAX) {
-      const [oldest] = this.#taken.keys();
-      if (oldest !== undefined) this.#taken.delete(oldest);
-    }
+    this.#picked ??= new PickedEntries();
+    this.#picked.add(entry);
     return entry;
   }
 

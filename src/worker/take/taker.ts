@@ -244,10 +244,8 @@ export class Taker {
     // An idle task that is given back frees one slot, also in a queue that is at its limit.
     const freeable = canPreempt() ? 1 : 0;
     const isOpen = (queue: string) => roomIn(queue, this.#deps) + freeable >= 1;
-    this.#asks.update(Math.max(slots.free, freeable), function* (pool) {
-      for (const { queue, window } of followers()) {
-        if (window.neededOf && isOpen(queue)) yield* window.neededOf(pool);
-      }
-    });
+    this.#asks.update(Math.max(slots.free, freeable), () =>
+      followers().flatMap(({ queue, window }) => (window.neededOf && isOpen(queue) ? window : [])),
+    );
   }
 }

@@ -42,6 +42,8 @@ export interface TakingWindow {
   readonly lacksPermit?: boolean;
   /** The limits of those tasks that are not idle, in order. */
   neededOf?(pool: string): Iterable<readonly LimitRecord[]>;
+  /** The limits of such tasks whose permits are free by now, while it is another worker's turn. */
+  awaitingTurn?(): Iterable<readonly LimitRecord[]>;
 }
 
 /** Tasks of one queue that this worker follows. */

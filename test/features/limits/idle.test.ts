@@ -1,11 +1,12 @@
 import { expect, test } from "vitest";
 import { put } from "../../../src/store/part.ts";
-import type { Entry } from "../../../src/store/store.ts";
+import type { Entry, Store } from "../../../src/store/store.ts";
 import type { LimitsOption } from "../../../src/task/define/limit-options.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { noteEvents } from "../../support/events.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";
+import { Meter } from "../../system/cost/meter.ts";
 import { permitsIn } from "./support.ts";
 
 const OF_NODE = { key: (node: string) => node, across: "node", running: 1 } as const;
@@ -83,6 +84,51 @@ test("limits: if an idle handler does not stop, another idle task gives way", as
   await world.clock.advance(5_000);
   expect([scrub.log, format.running()]).toEqual([["n1 begins", "n1 stops"], 1]);
   for (const { end } of [...deaf.calls, ...format.calls]) end.resolve("done");
+});
+
+test.each([0, 1])("limits: an idle task stops once although worker %i stalls", async (stalls) => {
+  await using world = createWorld();
+  const scrub = defineScrub(world);
+  const format = defineHeldTask<string>("format", { limit: OF_NODE });
+  const tasks = [scrub.task, format.task];
+  // One of the two is the first candidate for the task, and the other waits for its turn.
+  const latencies = [0, 0];
+  for (const at of latencies.keys()) {
+    const travel = () => world.clock.sleep(latencies[at] as number);
+    const decorate = (store: Store) => new Meter(store, { travel });
+    const app = await world.app(tasks, { beat: false, decorate });
+    await world.drive(app.createWorker({ queues: ["default"] }).start());
+  }
+  await (await world.app(tasks)).createWorker({ queues: ["idle"] }).start();
+  await scrub.task.delay("n1");
+  await world.until(() => scrub.log.length === 1);
+  latencies[stalls] = 2_000;
+  await format.task.delay("n1");
+  await world.clock.advance(1_000);
+  latencies[stalls] = 0;
+  expect([format.running(), ...scrub.log]).toEqual([1, "n1 begins", "n1 stops"]);
+  format.calls[0]?.end.resolve("formatted");
+  await world.until(() => scrub.log.length === 3);
+});
+
+test("limits: a permit that was given back stays free until the task has its other one", async () => {
+  await using world = createWorld();
+  const scrub = defineScrub(world);
+  const image = { across: "image", running: 1 };
+  const idle = { queue: "idle", when: "idle", preempt: true, limit: image } as const;
+  const slow = defineHeldTask<void>("slow", idle);
+  const format = defineHeldTask<string>("format", { limit: [OF_NODE, image] });
+  await startTwo(world, [scrub.task, slow.task, format.task]);
+  await scrub.task.delay("n1");
+  await slow.task.delay();
+  await world.until(() => scrub.log.length + slow.running() === 2);
+  await format.task.delay("n1");
+  await world.clock.advance(2_000);
+  slow.calls[0]?.end.resolve("done");
+  await world.until(() => format.running() === 1);
+  expect(scrub.log).toEqual(["n1 begins", "n1 stops"]);
+  format.calls[0]?.end.resolve("formatted");
+  await world.until(() => scrub.log.length === 3);
 });
 
 test("limits: with one place alone the idle task gives back both", async () => {

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import { createMemoryStorage } from "../../../store/memory/index.ts";
 import { del, put } from "../../../store/part.ts";
 import type { Entry } from "../../../store/store.ts";
@@ -85,6 +86,18 @@ test("lines: a refused take does not cost its line a turn", () => {
   for (const refused of [lines.takeHead(), lines.takeHead()]) if (refused) lines.putBack(refused);
   const served = Array.from({ length: 5 }, () => lines.takeHead()?.record.id);
   expect(served).toEqual(["a", "b", "c", "a", "b"]);
+});
+
+test.each([1, 2])("lines: a task deleted during its take stays out of a line of %i", (count) => {
+  const { lines } = createLines();
+  const entries = Array.from({ length: count }, (_, at) => waiting("a", 5, at + 1));
+  for (const entry of entries) {
+    lines.apply({ type: "put", key: entry.key, modRevision: entry.modRevision, entry });
+  }
+  const refused = lines.takeHead() as ReadyEntry;
+  lines.apply({ type: "delete", key: refused.key, modRevision: 3 });
+  lines.putBack(refused);
+  expect(lines.head?.key).toBe(entries[1]?.key);
 });
 
 test("lines: far lines have one turn in a round, whoever takes", { tags: "long" }, async () => {

@@ -30,6 +30,7 @@ import { lineRange, poolOf } from "../../../task/keys/limit-keys.ts";
 import { readyOrder } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
+import { PickedEntries } from "../picked-entries.ts";
 import { readReady } from "../read-ready.ts";
 import { type FeedDeps, ReadyFeed } from "../ready-feed.ts";
 import type { TakingWindow } from "../taking-source.ts";
@@ -85,6 +86,8 @@ export class Lines implements TakingWindow {
   readonly #turns: LineTurns;
   /** For each take under way, by its permits. */
   readonly #undoTurn = new WeakMap<object, () => void>();
+  /** Kept here, because a line is forgotten with its window when its last task is picked. */
+  readonly #picked = new PickedEntries();
   /** Lines that may have a task to take. */
   readonly #open = new OrderedMap<Line>();
   /** Lines that wait for a permit. */
@@ -164,6 +167,7 @@ export class Lines implements TakingWindow {
     const { line, entry } = next;
     const { window } = line.feed;
     window.takeAt(window.entries.indexOf(entry));
+    this.#picked.add(entry);
     this.#undoTurn.set(permits, this.#turns.tries(line, limitsOf(entry)));
     this.#file(line);
     const { key, modRevision, record, bytes, position } = entry;
@@ -173,6 +177,7 @@ export class Lines implements TakingWindow {
   /** Puts back a task that was not taken. Its line has not had its turn. */
   putBack({ permits, ...entry }: ReadyEntry): void {
     this.#deps.permits.release(permits);
+    if (this.#picked.wasDeleted(entry)) return;
     if (permits) this.#undoTurn.get(permits)?.();
     if (this.#isFar(entry.key)) return;
     const known = this.#lines.get(lineRange(entry.key).start);
@@ -180,7 +185,7 @@ export class Lines implements TakingWindow {
     if (!line) return;
     // The line was forgotten when this task was removed, because nothing else was in it.
     if (!known) this.#noteEmpty(line);
-    line.feed.window.putBack(entry);
+    line.feed.window.restore(entry);
     this.#file(line);
   }
 
@@ -224,6 +229,12 @@ export class Lines implements TakingWindow {
     for (const { feed } of this.#aside.ordinary(pool)) {
       const { entries, ordinary } = feed.window;
       for (let at = 0; at < ordinary; at += 1) yield limitsOf(entries[at] as ReadyEntry);
+    }
+  }
+
+  *awaitingTurn(): Iterable<readonly LimitRecord[]> {
+    for (const [{ lacked }, { entry }] of this.#choice.left) {
+      if (lacked !== undefined && !entry.position.idle) yield limitsOf(entry);
     }
   }
 
@@ -336,6 +347,7 @@ export class Lines implements TakingWindow {
   #applyDeletion({ key, modRevision }: WatchEvent, start: string): void {
     const line = this.#lines.get(start);
     const gone = line?.feed.window.remove(key, modRevision);
+    this.#picked.deleted(key, modRevision);
     this.#deps.permits.deleted(key, gone);
     if (!line) {
       const far = this.#far.get(start);

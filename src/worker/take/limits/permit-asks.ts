@@ -10,8 +10,9 @@
  *
  * A worker requests only as many permits as it has slots for, and only for tasks that could then
  * start under all their limits. Otherwise idle tasks would be stopped for nothing, again and again.
- * The need is computed afresh after every change. A request that is no longer needed is withdrawn
- * after a moment, because the take that needs it may be under way.
+ * The need is computed afresh after every change. A request stays after its permit was given back,
+ * while the task waits for its other permits or for this worker's turn. Then it is withdrawn after
+ * a moment, because the take that needs it may be under way.
  *
  * Correctness does not depend on requests: a permit moves from one task to the next in the commits
  * that end the one and take the other, as always. If two workers want the same permit, the guards
@@ -25,7 +26,9 @@ import type { PartResult, Store } from "../../../store/store.ts";
 import { poolOf, wantKey } from "../../../task/keys/limit-keys.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { encodeRecord } from "../../../task/records/records.ts";
+import type { TakingWindow } from "../taking-source.ts";
 import type { PermitView } from "./permit-view.ts";
+import { poolIn } from "./permit-wants.ts";
 
 /** Time until a request that is no longer needed is withdrawn. */
 const LEAVE_MS = 100;
@@ -45,13 +48,16 @@ interface PermitAsksDeps {
   wake(): void;
 }
 
-/** The limits of tasks that wait for a pool, are not idle and could run here, in order. */
-export type NeededOf = (pool: string) => Iterable<readonly LimitRecord[]>;
+/** What a pool has to offer, and the number of waiting tasks that would get a permit of it. */
+interface Demand extends Supply {
+  tasks: number;
+}
 
 /** The requests of one worker. */
 export class PermitAsks {
   readonly #deps: PermitAsksDeps;
-  #needed: ReadonlyMap<string, GivenBack> = new Map();
+  /** The pools of the tasks that are about to start. Their requests stay. */
+  readonly #needed = new Set<string>();
   /** Permits requested a moment ago, whose request may not be in the view yet. */
   readonly #asking = new Set<string>();
   /** Permits for which this worker may have a request in the store. */
@@ -68,26 +74,36 @@ export class PermitAsks {
     });
   }
 
-  /** Requests the permits that `places` more tasks need, and no others. */
-  update(places: number, neededOf: NeededOf): void {
+  /** Requests the permits that `places` more tasks from the open windows need, and no others. */
+  update(places: number, openWindows: () => readonly TakingWindow[]): void {
     const { preemptible, wants } = this.#deps.permits;
+    if (this.#needed.size > 0) this.#needed.clear();
     if (this.#own.size === 0 && (preemptible.size === 0 || places === 0)) return;
-    this.#needed = this.#reckon(places, neededOf);
-    for (const [permit, given] of this.#needed) {
-      if (!wants.has(permit) && !this.#asking.has(permit)) this.#ask(given);
+    const windows = places === 0 ? [] : openWindows();
+    for (const [pool, demand] of this.#demands(places, windows)) {
+      if (demand.tasks === 0) continue;
+      this.#needed.add(pool);
+      for (const given of this.#lacking(demand)) {
+        if (!wants.has(given.key) && !this.#asking.has(given.key)) this.#ask(given);
+      }
+    }
+    if (this.#own.size > 0) {
+      const awaitingTurn = windows.flatMap((window) => [...(window.awaitingTurn?.() ?? [])]);
+      for (const limit of awaitingTurn.flat()) this.#needed.add(poolOf(limit));
     }
     this.#leaveLater();
   }
 
   /** Withdraws all requests. */
   end(): void {
-    this.#needed = new Map();
+    this.#needed.clear();
     this.#leave();
   }
 
-  #reckon(places: number, neededOf: NeededOf): ReadonlyMap<string, GivenBack> {
+  /** By pool. Only tasks count that could start once idle tasks have given their permits back. */
+  #demands(places: number, windows: readonly TakingWindow[]): ReadonlyMap<string, Demand> {
     const { permits } = this.#deps;
-    const supplies = new Map<string, Supply & { tasks: number }>();
+    const supplies = new Map<string, Demand>();
     const supplyOf = (limit: LimitRecord) => {
       const pool = poolOf(limit);
       const supply = supplies.get(pool) ?? { ...permits.supply(limit), tasks: 0 };
@@ -97,7 +113,7 @@ export class PermitAsks {
     let left = places;
     for (const pool of permits.preemptible) {
       let looked = 0;
-      for (const limits of neededOf(pool)) {
+      for (const limits of waitingFor(pool, windows)) {
         if (left === 0 || looked === SCANNED_MAX) break;
         looked += 1;
         const its = limits.map(supplyOf);
@@ -106,14 +122,16 @@ export class PermitAsks {
         left -= 1;
       }
     }
-    const needed = [...supplies.values()].flatMap(({ free, givenBack, tasks }) => {
-      if (tasks === 0 || tasks <= free) return [];
-      const isWanted = ({ key }: GivenBack) => permits.wants.has(key);
-      const rest = givenBack.filter((given) => !isWanted(given));
-      // Requested permits come first: other workers may want them for the same tasks.
-      return [...givenBack.filter(isWanted), ...rest].slice(0, tasks - free);
-    });
-    return new Map(needed.map((given) => [given.key, given]));
+    return supplies;
+  }
+
+  /** The permits that idle tasks must give back to meet a demand. */
+  #lacking({ free, givenBack, tasks }: Demand): readonly GivenBack[] {
+    if (tasks <= free) return [];
+    const isWanted = ({ key }: GivenBack) => this.#deps.permits.wants.has(key);
+    const rest = givenBack.filter((given) => !isWanted(given));
+    // Requested permits come first: other workers may want them for the same tasks.
+    return [...givenBack.filter(isWanted), ...rest].slice(0, tasks - free);
   }
 
   #ask({ key, revision }: GivenBack): void {
@@ -142,7 +160,7 @@ export class PermitAsks {
   }
 
   #left(): string[] {
-    return [...this.#own].filter((permit) => !this.#needed.has(permit));
+    return [...this.#own].filter((permit) => !this.#needed.has(poolIn(permit)));
   }
 
   #leave(): void {
@@ -158,4 +176,11 @@ export class PermitAsks {
       });
     }
   }
+}
+
+function* waitingFor(
+  pool: string,
+  windows: readonly TakingWindow[],
+): Iterable<readonly LimitRecord[]> {
+  for (const window of windows) yield* window.neededOf?.(pool) ?? [];
 }

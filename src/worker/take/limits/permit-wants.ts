@@ -52,6 +52,7 @@ export class PermitWants {
   }
 }
 
-function poolIn(permit: string): string {
+/** The pool of the permit with this key. */
+export function poolIn(permit: string): string {
   return parsePermitKey(permit)?.pool ?? "";
 }

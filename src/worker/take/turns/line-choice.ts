@@ -76,6 +76,11 @@ export class LineChoice<Line extends SharedLine> {
     this.#deps = deps;
   }
 
+  /** The lines that are left to other workers, each with the task that this one would take. */
+  get left(): ReadonlyMap<Line, ChosenTask> {
+    return this.#left;
+  }
+
   /** The task to take now from a line whose `head` may start; `undefined`: the line is left. */
   choose(line: Line, head: ReadyEntry): ChosenTask | undefined {
     const { turns, runtime, permits, isStrict } = this.#deps;
