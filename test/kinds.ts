@@ -26,6 +26,7 @@ const SMOKE = [
   "test/stores/postgres/first.test.ts",
   "test/features/agents/routing.test.ts",
   "test/features/ai/first.test.ts",
+  "test/features/cli/global-options.test.ts",
   "test/features/cli/queues.test.ts",
   "test/features/commands/command.test.ts",
   "test/features/dashboard/acts.test.ts",

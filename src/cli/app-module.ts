@@ -61,8 +61,8 @@ export function usualStore({ store, app }: StoreChoice, env: NodeJS.Dict<string>
 export async function loadApp(
   file: string,
   { store, recordedIn }: StoreChoice,
-  flags: AppFlags = (options) => options,
-  env: NodeJS.Dict<string> = process.env,
+  flags: AppFlags,
+  env: NodeJS.Dict<string>,
 ): Promise<AppModule> {
   const path = resolve(file);
   await requireFile(path, recordedIn);

@@ -1,6 +1,6 @@
 import { readdirSync } from "node:fs";
 import { resolve } from "node:path";
-import { type App, createApp } from "../app/app.ts";
+import { type App, type AppOptions, createApp } from "../app/app.ts";
 import { FOR_COMMAND } from "../app/app-options.ts";
 import { directoryOf, fallbackWarning, otherStoreWarning } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
@@ -24,6 +24,7 @@ import {
   usualStore,
 } from "./app-module.ts";
 import type { Output } from "./output.ts";
+import type { RecordedApp } from "./recorded-app.ts";
 
 /** What to do about a store that does not exist. */
 export const MISSING_STORE_ADVICE =
@@ -45,6 +46,8 @@ export interface Cli {
   readonly random: Random;
   /** The program's exit code. If the command throws, the code for its error is used if higher. */
   exitCode: number;
+  /** Set by a command that loads the recorded app without storing its limits and schedules. */
+  recordedApp?: RecordedApp;
 }
 
 /** The options of every command. */
@@ -78,12 +81,18 @@ async function loadForCommand(
   flags: AppFlags,
 ): Promise<AppModule> {
   if (choice.recordedIn === undefined) return loadApp(file, choice, flags, cli.env);
+  const definitions: AppOptions[] = [];
+  const collecting: AppFlags = (own) => {
+    definitions.push(own);
+    return flags(own);
+  };
   const { stdout, stderr } = process;
   const { write } = stdout;
   stdout.write = stderr.write.bind(stderr);
-  const module = await loadApp(file, choice, flags, cli.env).finally(() => {
+  const module = await loadApp(file, choice, collecting, cli.env).finally(() => {
     stdout.write = write;
   });
+  cli.recordedApp = { file, definitions: [...definitions, module.options] };
   const { store } = module.options;
   const url = typeof store === "object" ? store.url : store;
   const { ETASK_STORE } = cli.env;
@@ -145,7 +154,7 @@ export function isMissing(url: string): boolean {
 }
 
 /** Whether an empty store in memory takes the place of a missing one. If so, prints a note. */
-function staysMissing({ output }: Cli, { addsNothing }: StoreUse, url: string): boolean {
+export function staysMissing({ output }: Cli, { addsNothing }: StoreUse, url: string): boolean {
   if (!addsNothing || !isMissing(url)) return false;
   output.note(`The store ${url} does not exist yet. ${MISSING_STORE_ADVICE}`);
   return true;
@@ -184,10 +193,19 @@ export async function openApp(
   flags: AppFlags,
   warn: (text: string) => void,
 ): Promise<App> {
-  const { options, app, isWhole }: AppModule =
+  const module =
     choice.app === undefined
       ? { options: flags({ logger: false }) }
       : await loadApp(choice.app, choice, flags, cli.env);
+  return openLoaded(cli, choice, module, warn);
+}
+
+async function openLoaded(
+  cli: Cli,
+  choice: StoreUse,
+  { options, app, isWhole }: AppModule,
+  warn: (text: string) => void,
+): Promise<App> {
   const { store = usualStore(choice, cli.env) } = options;
   const exported = isWhole ? app : undefined;
   if (typeof store === "object") return exported ?? createApp(options);
@@ -226,7 +244,7 @@ export async function withApp<T>(
     await using app = await opening;
     return await use(app);
   };
-  if (module?.app) return run(openApp(cli, options, flags, note)).finally(stopLogging);
+  if (module?.app) return run(openLoaded(cli, options, module, note)).finally(stopLogging);
   // Schedules that belong to no app are stored only by workers and Beats.
   const own = { codec: options.codec, ...module?.options, schedules: [] };
   const onStore = (store: Store) => run(createApp({ ...own, store, logger: false }));
@@ -241,7 +259,9 @@ function missingFlagsText(name: string, missing: MissingOptions): string {
     priority !== undefined && `--priority ${priority}`,
     unique && "--unique KEY (or --no-unique)",
     (throttle ?? debounce) && "--no-unique to do without a key",
-    codec && "--allow-plain to store the input unencoded",
+    codec && "--allow-plain if that is intended",
   ];
-  return `${missingText(name, missing)}. Pass --app FILE, or ${flags.filter(Boolean).join(", ")}.`;
+  const effect = codec ? ", so its input is stored unencoded" : "";
+  const advice = `Next time, pass --app FILE, or ${flags.filter(Boolean).join(", ")}`;
+  return `${missingText(name, missing)}${effect}. ${advice}.`;
 }

@@ -74,16 +74,15 @@ export async function initProject(where: string, given?: "ts" | "js"): Promise<I
     ...missing,
   ];
   const wanted = members.filter(([group, name]) => isOurs(group, manifest[group]?.[name]));
-  if (isTheApp) wanted.push(["etask", "app", tasks]);
   const files: Readonly<Record<string, Wanted>> = {
     [tasks]: (before) => before ?? taskFile(style),
     [producer]: (before) => before ?? producerFile(style, tasks.slice(code.length)),
     ...(typescript && { "tsconfig.json": (before) => before ?? TSCONFIG }),
-    "package.json": () =>
-      wanted.reduce(
-        (text, [group, name, value]) => withMember(text, [group, name], value),
-        fresh ? withMember(packageText, ["type"], "module") : packageText,
-      ),
+    "package.json": () => {
+      let text = fresh ? withMember(packageText, ["type"], "module") : packageText;
+      for (const [group, name, value] of wanted) text = withMember(text, [group, name], value);
+      return isTheApp ? withMember(text, ["etask", "app"], tasks) : text;
+    },
     ".gitignore": withStoreIgnored,
   };
   return {

@@ -53,6 +53,11 @@ export function decodeText(what: string, bytes: Uint8Array): string {
   }
 }
 
+/** Like {@link decodeText}, but replaces invalid bytes with U+FFFD, as npm does. */
+export function decodeLeniently(bytes: Uint8Array): string {
+  return new TextDecoder(encodingOf(bytes)).decode(bytes);
+}
+
 function notUtf8(what: string, bytes: Uint8Array): InvalidOptionsError {
   let [line, start] = [1, 0];
   for (;;) {

@@ -19,15 +19,7 @@ import { shellOption } from "../base/text/shell-word.ts";
 import type { Page } from "../index.ts";
 import { type Cli, storeAlone, withApp } from "./cli.ts";
 import { addFlags, type FlagNames, type FlagReader, type GivenFlags } from "./flags.ts";
-
-/** The operations that have an effect on an empty store, and so create one that is missing. */
-const CREATING = [
-  "tasks.enqueue",
-  "schedules.create",
-  "queues.set",
-  "queues.pause",
-  "queues.drain",
-];
+import { unstoredAdvice } from "./recorded-app.ts";
 
 /** A run of a command, with the open app. */
 export interface CommandRun {
@@ -96,7 +88,12 @@ export function perform<Result>(
   const operation = operationOf(name);
   const known = knownInput(name, operation, input);
   const checked = withAuthor(name, operation, known, (by) => by ?? systemUser(cli)) as never;
-  return operation.run(app, checked, { clock: cli.clock, ...caller }) as Promise<Result>;
+  const result = operation.run(app, checked, { clock: cli.clock, ...caller }) as Promise<Result>;
+  return result.catch((error) => {
+    const advice = cli.recordedApp && unstoredAdvice(cli.recordedApp, error, input.name);
+    if (advice) cli.output.note(advice);
+    throw error;
+  });
 }
 
 /** Opens the app for an operation, with the module of `--app` if that is given. */
@@ -109,7 +106,7 @@ export async function runWithApp(
   const chosen = reads ? await storeAlone(cli, given) : given;
   // With `--app`, its limits and schedules are stored first, and the operation may change them.
   const declares = chosen.app !== undefined && chosen.recordedIn === undefined;
-  const addsNothing = !declares && !CREATING.includes(name);
+  const addsNothing = !declares && !operationOf(name).createsStore;
   await withApp(cli, { ...chosen, addsNothing }, (app) => use({ cli, app, given: chosen, input }));
 }
 

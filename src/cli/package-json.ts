@@ -8,7 +8,6 @@ import { applyEdits, modify } from "jsonc-parser";
 /** The members of `package.json` that etask reads. */
 export interface Manifest {
   readonly type?: string;
-  readonly etask?: Readonly<Record<string, string>>;
   readonly scripts?: Readonly<Record<string, string>>;
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly devDependencies?: Readonly<Record<string, string>>;
@@ -16,7 +15,7 @@ export interface Manifest {
 
 /** An entry of one of these groups of `package.json`. */
 export type Member = readonly [
-  group: "etask" | "scripts" | "dependencies" | "devDependencies",
+  group: "scripts" | "dependencies" | "devDependencies",
   name: string,
   value: string,
 ];

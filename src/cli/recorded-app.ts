@@ -1,12 +1,15 @@
 /** The app module that `package.json` names, as in `"etask": { "app": "tasks.ts" }`. */
 import { readFileSync } from "node:fs";
-import { dirname, join, relative, resolve } from "node:path";
+import { join, relative, resolve } from "node:path";
 import { parse } from "jsonc-parser";
-import { InvalidOptionsError } from "../base/errors.ts";
+import type { AppOptions } from "../app/app.ts";
+import { InvalidOptionsError, isEtaskError } from "../base/errors.ts";
 import { requireKnownKeys, shown } from "../base/values/options.ts";
-import { projectRoot } from "../store/project-store.ts";
+import { projectFolders } from "../store/project-store.ts";
+import { declaredLimits } from "../task/define/limit-options.ts";
+import { isTask } from "../task/define/task-module.ts";
 import type { StoreChoice } from "./app-module.ts";
-import { decodeText } from "./json-text.ts";
+import { decodeLeniently } from "./json-text.ts";
 
 const EXAMPLE = '"etask": { "app": "tasks.ts" }';
 
@@ -16,7 +19,7 @@ const EXAMPLE = '"etask": { "app": "tasks.ts" }';
  * @throws InvalidOptionsError (`INVALID_OPTIONS`) when the field is malformed.
  */
 export function findRecordedApp(): Required<Pick<StoreChoice, "app" | "recordedIn">> | undefined {
-  for (const folder of projectFolders()) {
+  for (const folder of foldersToSearch()) {
     const recordedIn = join(folder, "package.json");
     const app = recordedModuleOf(manifestAt(recordedIn), recordedIn);
     if (app !== undefined) return { app: relative("", resolve(folder, app)), recordedIn };
@@ -30,19 +33,45 @@ export function missingAppAdvice({ store }: StoreChoice): string {
   return `To omit the flag, add this to package.json: ${EXAMPLE}`;
 }
 
-/** The working directory, and those above it in its project. */
-function projectFolders(): string[] {
-  let folder: string;
+/** The recorded module, once a command has loaded it. */
+export interface RecordedApp {
+  readonly file: string;
+  /** The options of its apps before a command changed them, and those from its other exports. */
+  readonly definitions: readonly AppOptions[];
+}
+
+/** What to do if `error` says that a schedule or limit is missing, although the app declares it. */
+export function unstoredAdvice(
+  app: RecordedApp,
+  error: unknown,
+  name: unknown,
+): string | undefined {
+  if (!isEtaskError(error)) return undefined;
+  const adviceFor = (kind: string, declared: readonly { name: string }[]) => {
+    if (!declared.some((each) => each.name === name)) return undefined;
+    const problem = `${app.file} declares the ${kind} ${name}, but it is not stored`;
+    return `${problem}. To store it, run: etask worker`;
+  };
+  if (error.code === "SCHEDULE_NOT_FOUND") {
+    const schedules = app.definitions.flatMap((each) => each.schedules ?? []);
+    return adviceFor("schedule", schedules);
+  }
+  if (error.code === "LIMIT_NOT_FOUND") {
+    const tasks = app.definitions.flatMap((each) => each.tasks ?? []).filter(isTask);
+    const limits = tasks.flatMap((task) => declaredLimits(task.name, task.limit));
+    return adviceFor("limit", limits);
+  }
+  return undefined;
+}
+
+function foldersToSearch(): readonly string[] {
   try {
-    folder = process.cwd();
+    const folder = process.cwd();
+    return projectFolders(folder) ?? [folder];
   } catch {
-    // It was deleted.
+    // The working directory was deleted.
     return [];
   }
-  const root = projectRoot(folder) ?? folder;
-  const folders = [folder];
-  for (; folder !== root; folder = dirname(folder)) folders.push(dirname(folder));
-  return folders;
 }
 
 /** The module that the `package.json` at `path` names. @throws InvalidOptionsError */
@@ -61,7 +90,7 @@ export function recordedModuleOf(manifest: unknown, path: string): string | unde
 /** Tolerant, because a mistake elsewhere in the file must not stop a command or hide the field. */
 function manifestAt(path: string): unknown {
   try {
-    return parse(decodeText(path, readFileSync(path)));
+    return parse(decodeLeniently(readFileSync(path)));
   } catch {
     return undefined;
   }

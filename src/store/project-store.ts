@@ -12,11 +12,17 @@ const DIRECTORY = ".etask";
  * `folder` itself. An `.etask` above the root belongs to another project.
  */
 export function projectStoreUrl(folder: string): string {
+  const start = resolve(folder);
+  const own = projectFolders(start);
+  const found = (own ?? upwards(start)).map((each) => join(each, DIRECTORY)).find(isDirectory);
+  return `embedded:${found ?? join(own?.at(-1) ?? start, DIRECTORY)}`;
+}
+
+/** `folder` and those above it, up to the root of its project; `undefined` outside a project. */
+export function projectFolders(folder: string): readonly string[] | undefined {
   const folders = upwards(resolve(folder));
   const root = rootOf(folders);
-  const own = root === undefined ? folders : folders.slice(0, folders.indexOf(root) + 1);
-  const found = own.map((each) => join(each, DIRECTORY)).find(isDirectory);
-  return `embedded:${found ?? join(root ?? resolve(folder), DIRECTORY)}`;
+  return root === undefined ? undefined : folders.slice(0, folders.indexOf(root) + 1);
 }
 
 /** The root of the project around `folder`; `undefined` if there is no `package.json` above it. */

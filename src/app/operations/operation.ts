@@ -45,6 +45,8 @@ export interface CallContext {
 export interface Operation<Args extends string = string, Result = unknown> {
   readonly help: string;
   readonly right: Right;
+  /** @internal It has an effect on an empty store, so its command creates one that is missing. */
+  readonly createsStore?: true;
   /** The required fields, which are the first arguments of the method and of the command. */
   readonly args?: Readonly<Record<Args, InputFields[string]>>;
   readonly options?: InputFields;

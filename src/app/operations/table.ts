@@ -130,6 +130,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "tasks.enqueue": operation({
     help: "Enqueues a task. It is on disk when this returns.",
     right: "enqueue",
+    createsStore: true,
     args: KIND,
     options: ENQUEUE,
     returns: "{ id, created, enqueued, revision }, and a warning if the call lacks options.",
@@ -451,6 +452,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "queues.pause": operation({
     help: "Pauses a queue: no new tasks start, and running tasks continue.",
     right: "pause",
+    createsStore: true,
     args: QUEUE,
     options: { ...NOTED, ...SEEN },
     returns: CHANGED,
@@ -467,6 +469,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "queues.drain": operation({
     help: "Pauses a queue and waits for its running tasks to finish. It stays paused.",
     right: "pause",
+    createsStore: true,
     args: QUEUE,
     options: { ...NOTED, timeout: field("duration", "maximum time to wait (default: no limit)") },
     returns: CHANGED,
@@ -490,6 +493,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "queues.set": operation({
     help: "Changes a queue's settings; omitted ones stay unchanged.",
     right: "configure",
+    createsStore: true,
     args: QUEUE,
     options: {
       ...eachWith(
@@ -606,6 +610,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "schedules.create": operation({
     help: "Creates a cron, interval or one-time schedule.",
     right: "schedules",
+    createsStore: true,
     args: {
       name: textField("name", "schedule name, also the prefix of its tasks' ids"),
       task: textField("name", "the task to run", { right: "enqueue" }),

@@ -7,7 +7,7 @@ import { counted } from "../../base/text/counted.ts";
 import type { ReplayCheckOptions, ReplayGroup, ReplayProgress, ReplayReport } from "../../index.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import type { AppFlags } from "../app-module.ts";
-import { type Cli, type GlobalOptions, isMissing, openApp } from "../cli.ts";
+import { type Cli, type GlobalOptions, openApp, staysMissing } from "../cli.ts";
 import { EXIT } from "../failure.ts";
 import { addFlags } from "../flags.ts";
 import type { Output } from "../output.ts";
@@ -68,9 +68,11 @@ async function replay(
   if (given.app === undefined) {
     throw new InvalidOptionsError("A replay needs the code to check. Add: --app FILE");
   }
+  // The store is replaced while the module loads, because an app that it awaits opens at once.
   const dry: AppFlags = (own) => {
-    if (typeof own.store !== "string" || !isMissing(own.store)) return { ...own, [DRY]: true };
-    output.note(`The store ${own.store} does not exist. Name another with --store.`);
+    const isMissing =
+      typeof own.store === "string" && staysMissing(cli, { addsNothing: true }, own.store);
+    if (!isMissing) return { ...own, [DRY]: true };
     return { ...own, [DRY]: true, store: createMemoryStorage().open() };
   };
   await using app = await openApp(cli, given, dry, (text) => output.note(text));

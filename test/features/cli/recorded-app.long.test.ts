@@ -74,3 +74,33 @@ test("--app stores the limits, so a command can change one in a new store", asyn
   expect((await project.etask("limits set limited --running 77 --app tasks.js")).code).toBe(0);
   expect((await project.etask("limits list --app tasks.js")).stdout).toContain("77");
 });
+
+test.each([
+  ["schedules get", "daily", "schedule"],
+  ["schedules trigger", "daily", "schedule"],
+  ["limits get", "limited", "limit"],
+  ["limits pause", "limited", "limit"],
+])("recorded app: %s says how to store what is only declared", async (command, name, kind) => {
+  await using project = await makeProject({ ...MANIFEST, "src/tasks.js": TASKS });
+  const { code, stderr } = await project.etask(`${command} ${name}`);
+  expect(code).toBe(1);
+  expect(stderr).toContain(`${kind.toUpperCase()}_NOT_FOUND`);
+  expect(stderr).toContain(
+    `src/tasks.js declares the ${kind} ${name}, but it is not stored. To store it, run: etask worker`,
+  );
+  expect((await project.etask(`${command} echo`)).stderr).not.toContain("declares");
+});
+
+test("recorded app: with --store, enqueue says that it stored the input unencoded", async () => {
+  await using project = await makeProject({ ...MANIFEST, "src/tasks.js": TASKS });
+  await project.etask("enqueue echo --id a");
+  project.start("worker");
+  await project.etask("tasks wait a");
+  const enqueue = () => project.etask('enqueue echo --input "readable" --store embedded:own');
+  await expect.poll(enqueue).toMatchObject({ code: 0, stderr: expect.stringContaining("codec") });
+  expect(readFileSync(project.path("own/etask.mdb")).includes("readable")).toBe(true);
+  expect((await enqueue()).stderr).toBe(
+    "echo was enqueued without the codec of its definition, so its input is stored unencoded. " +
+      "Next time, pass --app FILE, or --allow-plain if that is intended.",
+  );
+});

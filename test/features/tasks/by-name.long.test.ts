@@ -34,8 +34,8 @@ test("the command line says on stderr which flags to pass", async () => {
   expect(await enqueue()).toMatchObject({
     code: 0,
     stderr:
-      "export was enqueued without the priority and unique of its definition. Pass --app FILE, " +
-      "or --priority 8, --unique KEY (or --no-unique).",
+      "export was enqueued without the priority and unique of its definition. " +
+      "Next time, pass --app FILE, or --priority 8, --unique KEY (or --no-unique).",
   });
   const file = join(place.directory, "all.json");
   await writeFile(file, "[1, 2]");
