@@ -130,9 +130,9 @@ export const LOG_LINES: {
   ],
   "etask:task:input-ignored": ({ id, name }) => [
     "warn",
-    `${name} was enqueued with the id of the existing task ${id}, but with another input. That ` +
-      "input will not run, and the caller gets the result of the existing task. Give each input " +
-      "its own id, or omit the id.",
+    `${subjectOf(name)} was enqueued with the id of the existing task ${id}, but with another ` +
+      "input. That input will not run, and the caller gets the result of the existing task. Give " +
+      "each input its own id, or omit the id.",
   ],
   "etask:task:key-names-field": ({ name, option, field }) => [
     "warn",
@@ -141,8 +141,9 @@ export const LOG_LINES: {
   ],
   "etask:task:joined-cancelled": ({ id, name }) => [
     "warn",
-    `${name} was enqueued with the id of the cancelled task ${id}, so its new input will not ` +
-      'run. To replace a task, use unique: { key, replace: "always" } and a new id, or none.',
+    `${subjectOf(name)} was enqueued with the id of the cancelled task ${id}, so its new input ` +
+      'will not run. To replace a task, use unique: { key, replace: "always" } and a new id, or ' +
+      "none.",
   ],
   "etask:task:joined-itself": ({ id, name }) => [
     "warn",
@@ -323,6 +324,11 @@ export const LOG_LINES: {
   ],
   "etask:loop:failed": ["error", "a background loop failed and will continue"],
 };
+
+/** What the user has enqueued. A canvas runs as a built-in task, whose name would say little. */
+function subjectOf(name: string): string {
+  return name === "etask.canvas" ? "a canvas" : name;
+}
 
 /** The code that reads a field by its path, such as `.user["first-name"]`. */
 function accessOf(path: string): string {

@@ -20,6 +20,7 @@ import {
 import { del, keyAbsent, keyUnchanged, type Part, put } from "../../store/part.ts";
 import type { Entry, PartResult, Store } from "../../store/store.ts";
 import type { EnqueueRequest } from "../../task/define/enqueuer.ts";
+import { warnOfOtherInput } from "../../task/enqueue/call-warnings.ts";
 import { mayRefuseJoin, requireOtherJoinable } from "../../task/enqueue/cancelling.ts";
 import { clashWith, depositedCall, requireSameName } from "../../task/enqueue/same-name.ts";
 import { failureOf } from "../../task/failure.ts";
@@ -110,25 +111,29 @@ export async function depositTasks(
     const records = await reader.read(own);
     requireOtherJoinable(store, spec, joinTask([there, ...records], 0));
   }
-  const fresh = new Set<DepositedSpec>();
+  const fresh = new Map<string, DepositedSpec>();
   for (const task of tasks) {
     const key = taskKey(task.spec.id, "spec");
     const there = known.get(key);
-    if (there) await requireSameName(reader, task.spec, there);
-    else {
-      fresh.add(task);
+    if (there) {
+      await requireSameName(reader, task.spec, there);
+      const first = fresh.get(task.spec.id);
+      if (first) warnOfOtherInput(store, task.spec, first.spec);
+    } else {
+      fresh.set(task.spec.id, task);
       known.set(key, unwritten({ key, value: task.bytes }));
     }
   }
-  const deposited = store.until(() => inbox.put(tx, [...fresh].map(depositOf)));
+  const deposited = store.until(() => inbox.put(tx, [...fresh.values()].map(depositOf)));
   const revision = await deposited.catch((error: unknown) => {
     // The statement cannot be taken back, so only a rollback makes sure that there is no task.
     throw store.signal?.aborted ? givenUp(store.signal, "unknown") : error;
   });
   return tasks.map((task) => {
-    const joined = fresh.has(task) ? undefined : known.get(taskKey(task.spec.id, "spec"));
+    const created = fresh.get(task.spec.id) === task;
+    const joined = created ? undefined : known.get(taskKey(task.spec.id, "spec"));
     const deposited = depositedCall(task.spec, joined && readOr(joined, decodeSpec));
-    return { id: deposited.id, revision, created: fresh.has(task), deposited };
+    return { id: deposited.id, revision, created, deposited };
   });
 }
 
