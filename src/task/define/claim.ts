@@ -127,12 +127,35 @@ export function resolveClaim(
   given: ClaimOptions,
   input: unknown,
 ): ResolvedClaim | undefined {
-  const kind = kindOf(given) ?? kindOf(definition);
+  return examineClaim(definition, given, input)?.claim;
+}
+
+/** The claim of one enqueue, and what to warn its caller of. */
+interface ExaminedClaim {
+  readonly claim: ResolvedClaim;
+  readonly fieldAsKey: FieldAsKey | undefined;
+}
+
+/** Like {@link resolveClaim}, but also finds a key that is probably a mistake. */
+export function examineClaim(
+  definition: ClaimOptions,
+  given: ClaimOptions,
+  input: unknown,
+): ExaminedClaim | undefined {
+  const ownKind = kindOf(given);
+  const kind = ownKind ?? kindOf(definition);
   if (kind === undefined) return undefined;
-  const from = kindOf(given) === undefined ? definition : given;
+  const from = ownKind === undefined ? definition : given;
   if (from.unique === false) return undefined;
-  const claim = keyed(from, kind, input);
-  if (claim?.kind !== "debounce") return claim;
+  const settings = settingsOf(from, kind);
+  const option = optionOf(from, kind);
+  const claim = keyed(settings, option, input);
+  if (!claim) return undefined;
+  if (claim.kind === "debounce") requireNoIdOrTime(given, claim);
+  return { claim, fieldAsKey: fieldAsKeyOf(option, settings.key, input) };
+}
+
+function requireNoIdOrTime(given: ClaimOptions, claim: ResolvedDebounce): void {
   for (const option of AGAINST_DEBOUNCE) {
     if ((given as Record<string, unknown>)[option] === undefined) continue;
     throw new InvalidOptionsError(
@@ -140,7 +163,6 @@ export function resolveClaim(
         "determines the task's id and due time. Remove one of them.",
     );
   }
-  return claim;
 }
 
 /** A fixed key that is the name or path of a field of the input, as in `unique: "userId"`. */
@@ -149,19 +171,11 @@ export interface FieldAsKey {
   readonly field: string;
 }
 
-/** Finds that mistake in a call for which {@link resolveClaim} has returned a claim. */
-export function fieldAsKeyOf(
-  definition: ClaimOptions,
-  given: ClaimOptions,
-  input: unknown,
-): FieldAsKey | undefined {
-  const from = kindOf(given) === undefined ? definition : given;
-  const kind = kindOf(from) as ClaimKind;
-  const { key: field } = settingsOf(from, kind);
+function fieldAsKeyOf(option: string, field: unknown, input: unknown): FieldAsKey | undefined {
   if (typeof field !== "string" || field.split(".").reduce(ownField, input) === undefined) return;
   // The key of `delay({ by: "email", email }, { unique: input.by })` is data.
   if (Object.values(input as object).includes(field)) return undefined;
-  return { option: optionOf(from, kind), field };
+  return { option, field };
 }
 
 function ownField(value: unknown, name: string): unknown {
@@ -217,9 +231,8 @@ export function replaces(options: ClaimOptions, option: string): boolean {
   return CLAIM_KINDS.some((kind) => kind === option) && kindOf(options) !== undefined;
 }
 
-function keyed(options: ClaimOptions, kind: ClaimKind, input: unknown): ResolvedClaim | undefined {
-  const { key: wanted, ...settings } = settingsOf(options, kind);
-  const option = optionOf(options, kind);
+function keyed(given: Settings, option: string, input: unknown): ResolvedClaim | undefined {
+  const { key: wanted, ...settings } = given;
   requireKeyOfCall(option, wanted);
   const key = typeof wanted === "function" ? wanted(input as never) : wanted;
   if (key === undefined && typeof wanted === "function") return undefined;

@@ -3,7 +3,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import type { BytesMax } from "../../base/values/payload.ts";
 import { inputOf } from "../read/task-payloads.ts";
 import { tagsOfDefinition, withTags } from "../tags.ts";
-import { fieldAsKeyOf, resolveClaim } from "./claim.ts";
+import { examineClaim } from "./claim.ts";
 import { type DelayOptions, resolveDelayOptions, type TaskOptions } from "./enqueue-options.ts";
 import type { EnqueueRequest } from "./enqueuer.ts";
 import { parseWith } from "./input.ts";
@@ -60,7 +60,8 @@ export function requestsOf(
   }
   const requested = (input: unknown, checked: unknown): EnqueueRequest => {
     const stored = task.wrap ? task.wrap(input, delay) : input;
-    const claim = resolveClaim(task, delay, checked);
+    const examined = examineClaim(task, delay, checked);
+    const claim = examined?.claim;
     const scope = claim && task.claimScope;
     const scoped = scope ? { ...claim, key: `${scope}/${claim.key}` } : claim;
     const own = resolveLimits(name, task.limit, delay.limit, checked);
@@ -70,7 +71,7 @@ export function requestsOf(
     const settings = delay.limit === undefined ? limited : { ...limited, limitsGiven: 1 };
     const resolved = settings === options.settings ? options : { ...options, settings };
     const plain = { name, input: stored, options: resolved, claim: scoped };
-    const fieldAsKey = claim && fieldAsKeyOf(task, delay, checked);
+    const fieldAsKey = examined?.fieldAsKey;
     const alone = fieldAsKey ? { ...plain, fieldAsKey } : plain;
     const request = delay.tx === undefined ? alone : { ...alone, tx: delay.tx };
     const agent = task.agentOf?.(checked as never);
