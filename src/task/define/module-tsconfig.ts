@@ -10,6 +10,9 @@ import { projectRoot } from "../../store/project-store.ts";
 type Reader = typeof GetTsconfig;
 type Tsconfig = GetTsconfig.TsConfigResult;
 type Options = GetTsconfig.TsConfigJson.CompilerOptions;
+type Cache = GetTsconfig.Cache<string>;
+
+const FILE_NAME = "tsconfig.json";
 
 /** The tsconfig of a module. */
 export interface ModuleTsconfig {
@@ -23,9 +26,10 @@ export interface ModuleTsconfig {
  * The nearest tsconfig, extended so that JSX runs. That of the working directory still provides its
  * files, and the aliases and options that the nearest lacks; compat(api).
  */
-export function tsconfigFor(module: string, reader: Reader): ModuleTsconfig {
-  const ofFolder = unlessBroken(() => reader.getTsconfig());
-  const own = unlessBroken(() => nearestTo(module, reader)) ?? ofFolder;
+export function tsconfigFor(module: string, reader: Reader, cwd = "."): ModuleTsconfig {
+  const cache: Cache = new Map();
+  const ofFolder = unlessBroken(() => reader.getTsconfig(resolve(cwd), FILE_NAME, cache));
+  const own = unlessBroken(() => nearestTo(module, reader, cache)) ?? ofFolder;
   const outer = ofFolder?.path === own?.path ? undefined : ofFolder;
   const options = { ...optionsOf(outer), ...optionsOf(own) };
   const jsx = jsxOptionsFor(module, options);
@@ -53,14 +57,14 @@ function unlessBroken<T>(read: () => T | null): T | undefined {
 }
 
 /** A tsconfig may only refer to others, as Vite's does. Then the one with the module counts. */
-function nearestTo(module: string, reader: Reader): Tsconfig | null {
-  const nearest = reader.getTsconfig(dirname(module));
+function nearestTo(module: string, reader: Reader, cache: Cache): Tsconfig | null {
+  const nearest = reader.getTsconfig(dirname(module), FILE_NAME, cache);
   const hasModule = (each: Tsconfig | undefined) => each && reader.createFilesMatcher(each)(module);
   if (!nearest || hasModule(nearest)) return nearest;
   const referenced = (nearest.config.references ?? []).map((reference) => {
     const named = resolve(dirname(nearest.path), reference.path);
-    const path = named.endsWith(".json") ? named : join(named, "tsconfig.json");
-    return unlessBroken(() => ({ path, config: reader.parseTsconfig(path) }));
+    const path = named.endsWith(".json") ? named : join(named, FILE_NAME);
+    return unlessBroken(() => ({ path, config: reader.parseTsconfig(path, cache) }));
   });
   return referenced.find(hasModule) ?? nearest;
 }
@@ -79,7 +83,11 @@ function jsxOptionsFor(module: string, options: Options): Options | undefined {
 }
 
 function optionsOf(tsconfig: Tsconfig | undefined): Options {
-  const options = tsconfig?.config.compilerOptions ?? {};
+  // A tsconfig unsets an option of its base with `null`.
+  const given = Object.entries(tsconfig?.config.compilerOptions ?? {});
+  const options: Options = Object.fromEntries(
+    given.map(([name, value]) => [name, value ?? undefined]),
+  );
   if (!tsconfig || options.baseUrl === undefined) return options;
   return { ...options, baseUrl: resolve(dirname(tsconfig.path), options.baseUrl) };
 }
