@@ -1,14 +1,16 @@
 /** `--watch`: starts the command again whenever a file that it has loaded changes. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { statSync } from "node:fs";
-import { isAbsolute, resolve } from "node:path";
+import { readdirSync, statSync } from "node:fs";
+import { dirname, isAbsolute, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Clock } from "../base/time/clock.ts";
 import type { Cli } from "./cli.ts";
 import { catchStopSignals } from "./stop-signal.ts";
 
 const POLL_MS = 200;
+/** The name of a module or, without a dot, probably of a folder. Excludes logs and swap files. */
+const IMPORTABLE = /^[^.]+$|\.([cm]?[jt]sx?|json)$/;
 
 const VARIABLES = {
   // Makes Node report loaded modules to the parent process, as under `node --watch`.
@@ -48,6 +50,7 @@ export async function watchFiles(
     });
     child.once("exit", () => {
       if (!child.killed && !stop.signal.aborted) {
+        watched.includeNewFiles();
         cli.output.note("The worker exited. It will restart when a file changes.");
       }
     });
@@ -89,6 +92,8 @@ class WatchedFiles {
   readonly #clock: Clock;
   /** Each path's last status change; `undefined` while it does not exist. */
   readonly #changedAt = new Map<string, number | undefined>();
+  /** What has been seen in the folders of those paths; set only while new files count. */
+  #neighbors: Set<string> | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -101,6 +106,14 @@ class WatchedFiles {
     this.#changedAt.set(path, at === undefined ? undefined : Math.min(at, since));
   }
 
+  /**
+   * Until the next change, a new file beside a watched one counts, too. It may be an import that
+   * was missing, which Node 20 does not report once the compiler is registered.
+   */
+  includeNewFiles(): void {
+    this.#neighbors = new Set(this.#listNeighbors());
+  }
+
   /** Resolves when files have changed and then stayed the same for one poll, or `signal` aborts. */
   async changed(signal: AbortSignal): Promise<void> {
     const poll = () =>
@@ -110,6 +123,7 @@ class WatchedFiles {
       );
     while (!signal.aborted && !(await poll()));
     while (await poll());
+    this.#neighbors = undefined;
   }
 
   /** Whether any file has changed since the last call. */
@@ -120,7 +134,31 @@ class WatchedFiles {
       changed ||= at !== before;
       this.#changedAt.set(path, at);
     }
-    return changed;
+    return this.#refreshNeighbors() || changed;
+  }
+
+  /** Whether a file that counts has appeared since the last call. */
+  #refreshNeighbors(): boolean {
+    const known = this.#neighbors;
+    if (!known) return false;
+    const added = this.#listNeighbors().filter((path) => !known.has(path));
+    for (const path of added) known.add(path);
+    return added.length > 0;
+  }
+
+  #listNeighbors(): string[] {
+    const folders = new Set([...this.#changedAt.keys()].map(dirname));
+    return [...folders].flatMap(importablesIn);
+  }
+}
+
+function importablesIn(folder: string): string[] {
+  try {
+    const names = readdirSync(folder).filter((name) => IMPORTABLE.test(name));
+    return names.map((name) => join(folder, name));
+  } catch {
+    // The folder of a missing import may be missing, too.
+    return [];
   }
 }
 

@@ -67,6 +67,24 @@ test("worker --watch: runs the new code after each build that recreates its fold
   expect(await worker.ended).toMatchObject({ code: 0 });
 });
 
+test.each(["module", "commonjs"])(
+  "worker --watch: restarts when a missing import is created, in a package of type %s",
+  async (type) => {
+    await using place = await makePlace();
+    const tasks = `import { defineTask } from "${INDEX}";
+      import { run } from "./lib/run";
+      export const job = defineTask({ name: "job", run });`;
+    await save(place, "package.json", JSON.stringify({ type }));
+    await save(place, "tasks.ts", tasks);
+    const worker = place.start("worker", "--app", "tasks.ts", "--watch");
+    await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
+    await save(place, "lib/run.ts", "export function run() {}");
+    await worker.line("stdout", (line) => line.includes("worker started"));
+    worker.signal("SIGTERM");
+    expect(await worker.ended).toMatchObject({ code: 0 });
+  },
+);
+
 test("worker --watch: an undone change of a limit or a schedule applies", async () => {
   await using place = await makePlace();
   const worker = place.start("worker", "--app", "tasks.mjs", "--watch");
