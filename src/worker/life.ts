@@ -56,7 +56,7 @@ import { Unattended } from "./peers/unattended.ts";
 import { reclaimTasks } from "./reclaim.ts";
 import { Executor } from "./run/executor.ts";
 import { MinuteStatistics } from "./run/minute-statistics.ts";
-import { preempt } from "./run/preempt.ts";
+import { canPreemptIn, preempt } from "./run/preempt.ts";
 import { witnessStrays } from "./run/strays.ts";
 import { StepNews } from "./steps/step-news.ts";
 import { passSurvivors } from "./survivors.ts";
@@ -368,6 +368,7 @@ export class Incarnation {
       hasRoom: () => room.idle,
       obstacle: (obstacle) => this.#presence.change({ obstacle }),
       canPreempt: () => this.#preemptible.running > 0,
+      canPreemptIn: (queue) => canPreemptIn(queue, this.#executor.attempts),
       preempt: (pressure) => this.#preempt(pressure),
       run: this.#run,
       giveBack: (attempt, reservation) => this.#executor.giveBack(attempt, reservation),

@@ -202,9 +202,15 @@ export class PermitBook {
     const { count, perMs } = this.numberOf(limit);
     const permits = this.#pools.get(pool) ?? this.#untouched;
     const givenBack = permits.preemptible === 0 ? [] : [...permits.held].filter(isPreemptible);
+    const free = count - permits.count(0, perMs, now);
+    // After the limit was lowered, no permit is issued while a blocked one is held.
+    const above = permits.count(count, perMs, now);
+    const usable = count - above;
+    const isBlocked = free > 0 && above > 0 && permits.count(usable, perMs, now) > above;
     return {
-      free: count - permits.count(0, perMs, now),
+      free: isBlocked ? 0 : free,
       givenBack: givenBack
+        .filter(([number]) => !isBlocked || number >= usable)
         .sort(([, a], [, b]) => b.revision - a.revision)
         .map(([number, { revision }]) => ({ key: permitKey(pool, number), revision })),
     };

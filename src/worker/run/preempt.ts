@@ -11,6 +11,11 @@ function canBePreempted({ attempt }: AttemptRun): boolean {
   return givesBack({ position: attempt.position, record: attempt.ready });
 }
 
+/** Whether an idle task of this queue would give its slot back. */
+export function canPreemptIn(queue: string, runs: Iterable<AttemptRun>): boolean {
+  return [...runs].some((run) => run.attempt.position.queue === queue && canBePreempted(run));
+}
+
 /**
  * Tells idle tasks to stop until `count` slots will be free, in one queue or in all. The youngest
  * go first, because they lose the least work. If permits are wanted, only tasks that hold one of

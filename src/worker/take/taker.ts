@@ -47,6 +47,8 @@ export interface TakerDeps extends Omit<PartsDeps, Created> {
   eventLoopDelayMs(): number;
   /** The revision at which this worker's app last put a task into a queue. */
   enqueuedAt(): Revision;
+  /** Whether an idle task of this queue would give its slot back. */
+  canPreemptIn(queue: string): boolean;
   /** Gives back as many idle tasks as these tasks need slots. */
   preempt(pressure: Pressure): void;
 }
@@ -57,7 +59,7 @@ export class Taker {
   readonly next: NextTaker;
   readonly #deps: TakerDeps & PartsDeps;
   readonly #wakeup = new Wakeup();
-  readonly #takes = new Set<Promise<void>>();
+  readonly #takes = new Map<Promise<void>, readonly Reservation[]>();
   readonly #picker: Picker;
   /** Queues with strict order from which a take is under way. */
   readonly #strictTakes = new Set<string>();
@@ -78,7 +80,8 @@ export class Taker {
     this.#deps = { ...deps, ...own, helping: this.#helping };
     this.#picker = new Picker(this.#deps);
     this.#unusedSlots = new UnusedSlots(this.#deps);
-    this.#asks = new PermitAsks({ ...deps, clock: deps.runtime.clock, wake });
+    const taking = () => [...this.#takes.values()].flat().map(({ entry }) => entry);
+    this.#asks = new PermitAsks({ ...deps, clock: deps.runtime.clock, taking, wake });
     deps.permits.listen((pool) => {
       if (deps.permits.wants.any(pool)) this.wake();
     });
@@ -126,7 +129,7 @@ export class Taker {
       this.#deps.probation.end();
       this.#asks.end();
       this.#unusedSlots.end();
-      await Promise.all(this.#takes);
+      await Promise.all(this.#takes.keys());
       // After an error, this loop begins again.
       if (signal.aborted) await this.next.close();
       this.#deps.slots.clear();
@@ -216,7 +219,7 @@ export class Taker {
       for (const queue of strict) this.#strictTakes.delete(queue);
       this.wake();
     });
-    this.#takes.add(take);
+    this.#takes.set(take, reservations);
   }
 
   /** Tells the other workers whether this one has room. `isTaking`: a take has just begun. */
@@ -241,9 +244,12 @@ export class Taker {
   /** Asks idle tasks for the permits of tasks that have a slot here, or would get one. */
   #askForPermits(): void {
     const { followers, slots, canPreempt } = this.#deps;
-    // An idle task that is given back frees one slot, also in a queue that is at its limit.
+    // An idle task that is given back frees one slot, also of its own queue's limit.
     const freeable = canPreempt() ? 1 : 0;
-    const isOpen = (queue: string) => roomIn(queue, this.#deps) + freeable >= 1;
+    const isOpen = (queue: string) => {
+      const room = roomIn(queue, this.#deps);
+      return room > 0 || (room === 0 && freeable > 0 && this.#deps.canPreemptIn(queue));
+    };
     this.#asks.update(Math.max(slots.free, freeable), () =>
       followers().flatMap(({ queue, window }) => (window.neededOf && isOpen(queue) ? window : [])),
     );

@@ -3,6 +3,7 @@ import { put } from "../../../src/store/part.ts";
 import type { Entry, Store } from "../../../src/store/store.ts";
 import type { LimitsOption } from "../../../src/task/define/limit-options.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { decodePermit } from "../../../src/task/records/decode-limit.ts";
 import { noteEvents } from "../../support/events.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -10,6 +11,8 @@ import { Meter } from "../../system/cost/meter.ts";
 import { permitsIn } from "./support.ts";
 
 const OF_NODE = { key: (node: string) => node, across: "node", running: 1 } as const;
+const IMAGE = { across: "image", running: 1 } as const;
+const IDLE = { queue: "idle", when: "idle", preempt: true } as const;
 
 /** Idle work that stops when it is told to; `queue` is its own. */
 function defineScrub(world: World, limit: LimitsOption<string> = OF_NODE, preempt = true) {
@@ -114,10 +117,8 @@ test.each([0, 1])("limits: an idle task stops once although worker %i stalls", a
 test("limits: a permit that was given back stays free until the task has its other one", async () => {
   await using world = createWorld();
   const scrub = defineScrub(world);
-  const image = { across: "image", running: 1 };
-  const idle = { queue: "idle", when: "idle", preempt: true, limit: image } as const;
-  const slow = defineHeldTask<void>("slow", idle);
-  const format = defineHeldTask<string>("format", { limit: [OF_NODE, image] });
+  const slow = defineHeldTask<void>("slow", { ...IDLE, limit: IMAGE });
+  const format = defineHeldTask<string>("format", { limit: [OF_NODE, IMAGE] });
   await startTwo(world, [scrub.task, slow.task, format.task]);
   await scrub.task.delay("n1");
   await slow.task.delay();
@@ -129,6 +130,110 @@ test("limits: a permit that was given back stays free until the task has its oth
   expect(scrub.log).toEqual(["n1 begins", "n1 stops"]);
   format.calls[0]?.end.resolve("formatted");
   await world.until(() => scrub.log.length === 3);
+});
+
+test("limits: an idle task restarts if the holder of the other permit never stops", async () => {
+  await using world = createWorld();
+  const scrub = defineScrub(world);
+  const deaf = defineHeldTask<void>("deaf", { ...IDLE, limit: IMAGE });
+  const format = defineHeldTask<string>("format", { limit: [OF_NODE, IMAGE] });
+  await startTwo(world, [scrub.task, deaf.task, format.task]);
+  await scrub.task.delay("n1");
+  await deaf.task.delay();
+  await world.until(() => scrub.log.length + deaf.running() === 2);
+  await format.task.delay("n1");
+  await world.clock.advance(10_000);
+  expect(scrub.log).toEqual(["n1 begins", "n1 stops", "n1 begins"]);
+  deaf.calls[0]?.end.resolve("done");
+  await world.until(() => format.running() === 1);
+  format.calls[0]?.end.resolve("formatted");
+  await world.until(() => deaf.calls.length === 2);
+  deaf.calls[1]?.end.resolve("done");
+});
+
+test("limits: two idle tasks that stop slowly do not take turns to block a task", async () => {
+  await using world = createWorld();
+  const stopsAfter = (ms: number, limit: LimitsOption<string>) =>
+    defineTask<string>({
+      ...IDLE,
+      name: `stops-after-${ms}`,
+      limit,
+      run: (_, { signal }) =>
+        world.clock.sleep(3_600_000, signal).finally(() => world.clock.sleep(ms)),
+    });
+  const both = [stopsAfter(200, OF_NODE), stopsAfter(6_000, IMAGE)];
+  const format = defineHeldTask<string>("format", { limit: [OF_NODE, IMAGE] });
+  await startTwo(world, [...both, format.task]);
+  for (const task of both) await task.delay("n1");
+  await world.until(() => permitsIn(world).length === 2);
+  await format.task.delay("n1");
+  await world.clock.advance(10_000);
+  expect(format.running()).toBe(1);
+  format.calls[0]?.end.resolve("formatted");
+});
+
+test("limits: a permit stays free while a distant worker charges a budget", async () => {
+  await using world = createWorld();
+  const scrub = defineScrub(world);
+  const budget = { across: "tokens", starts: "1000/1m", cost: 1 } as const;
+  const format = defineHeldTask<string>("format", { limit: [OF_NODE, budget] });
+  const tasks = [scrub.task, format.task];
+  let latency = 0;
+  const decorate = (store: Store) => new Meter(store, { travel: () => world.clock.sleep(latency) });
+  const distant = await world.app(tasks, { beat: false, decorate });
+  await world.drive(distant.createWorker({ queues: ["default"] }).start());
+  await (await world.app(tasks)).createWorker({ queues: ["idle"] }).start();
+  await scrub.task.delay("n1");
+  await world.until(() => scrub.log.length === 1);
+  latency = 80;
+  await format.task.delay("n1");
+  await world.clock.advance(5_000);
+  latency = 0;
+  expect(format.running()).toBe(1);
+  format.calls[0]?.end.resolve("formatted");
+});
+
+test("limits: no idle task stops for a task of another queue that is at its limit", async () => {
+  await using world = createWorld();
+  const scrub = defineScrub(world);
+  const format = defineHeldTask<string>("format", { limit: OF_NODE });
+  const busy = defineHeldTask<void>("busy");
+  const app = await world.app([scrub.task, format.task, busy.task]);
+  await app.queues.set("default", { concurrency: 1 });
+  await app.createWorker({ queues: ["idle", "default"], concurrency: 4 }).start();
+  await scrub.task.delay("n1");
+  await busy.task.delay();
+  await world.until(() => scrub.log.length + busy.running() === 2);
+  await format.task.delay("n1");
+  await world.clock.advance(5_000);
+  expect(scrub.log).toEqual(["n1 begins"]);
+  busy.calls[0]?.end.resolve("done");
+  await world.until(() => format.running() === 1);
+  format.calls[0]?.end.resolve("formatted");
+});
+
+test("limits: an idle task gives way if its permit blocks a lowered limit", async () => {
+  await using world = createWorld();
+  const limit = { across: "disks", running: 4 };
+  const scrub = defineScrub(world, limit);
+  const format = defineHeldTask<string>("format", { limit });
+  const app = await world.app([scrub.task, format.task]);
+  await app.createWorker({ queues: ["idle", "default"], concurrency: 8 }).start();
+  await scrub.task.delayMany(["a", "b", "c", "d"]);
+  await world.until(() => scrub.log.length === 4);
+  // The permits 2 and 3 stay held.
+  for (const key of permitsIn(world).slice(0, 2)) {
+    const { value } = (await world.store.get(key)) as Entry;
+    const { id } = decodePermit(value);
+    await world.drive(app.tasks.cancel(id as string));
+  }
+  await world.until(() => permitsIn(world).length === 2);
+  await world.drive(app.limits.set("disks", { running: 3 }));
+  await format.task.delay("x");
+  await world.clock.advance(1_000);
+  expect(format.running()).toBe(1);
+  expect(scrub.log.slice(6).filter((line) => line.endsWith("stops"))).toHaveLength(1);
+  format.calls[0]?.end.resolve("formatted");
 });
 
 test("limits: with one place alone the idle task gives back both", async () => {

@@ -10,9 +10,10 @@
  *
  * A worker requests only as many permits as it has slots for, and only for tasks that could then
  * start under all their limits. Otherwise idle tasks would be stopped for nothing, again and again.
- * The need is computed afresh after every change. A request stays after its permit was given back,
- * while the task waits for its other permits or for this worker's turn. Then it is withdrawn after
- * a moment, because the take that needs it may be under way.
+ * The need is computed afresh after every change. A request stays until the tasks that wait for its
+ * pool are taken, or can no longer start here. So the permit remains free while a task waits for
+ * other idle tasks, for this worker's turn or for a slow store. The request is withdrawn a moment
+ * later, because another worker's take may be under way.
  *
  * Correctness does not depend on requests: a permit moves from one task to the next in the commits
  * that end the one and take the other, as always. If two workers want the same permit, the guards
@@ -20,6 +21,7 @@
  */
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import type { GivenBack, Supply } from "../../../broker/limits/permit-book.ts";
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Session } from "../../../coordination/session.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../../store/part.ts";
 import type { PartResult, Store } from "../../../store/store.ts";
@@ -44,6 +46,8 @@ interface PermitAsksDeps {
   readonly worker: string;
   readonly session: Session;
   readonly permits: PermitView;
+  /** The tasks whose takes are under way. */
+  taking(): readonly ReadyEntry[];
   /** Called when {@link PermitAsks.update} is due. */
   wake(): void;
 }
@@ -56,7 +60,7 @@ interface Demand extends Supply {
 /** The requests of one worker. */
 export class PermitAsks {
   readonly #deps: PermitAsksDeps;
-  /** The pools of the tasks that are about to start. Their requests stay. */
+  /** The pools whose requests stay. */
   readonly #needed = new Set<string>();
   /** Permits requested a moment ago, whose request may not be in the view yet. */
   readonly #asking = new Set<string>();
@@ -87,10 +91,7 @@ export class PermitAsks {
         if (!wants.has(given.key) && !this.#asking.has(given.key)) this.#ask(given);
       }
     }
-    if (this.#own.size > 0) {
-      const awaitingTurn = windows.flatMap((window) => [...(window.awaitingTurn?.() ?? [])]);
-      for (const limit of awaitingTurn.flat()) this.#needed.add(poolOf(limit));
-    }
+    if (this.#own.size > 0) for (const pool of this.#awaited(windows)) this.#needed.add(pool);
     this.#leaveLater();
   }
 
@@ -123,6 +124,20 @@ export class PermitAsks {
       }
     }
     return supplies;
+  }
+
+  /** The pools of tasks that wait for a requested permit, for their turn, or for their take. */
+  *#awaited(windows: readonly TakingWindow[]): Iterable<string> {
+    for (const pool of [...this.#own].map(poolIn)) {
+      const [first] = waitingFor(pool, windows);
+      if (first) yield pool;
+    }
+    for (const window of windows) {
+      for (const limits of window.awaitingTurn?.() ?? []) yield* limits.map(poolOf);
+    }
+    for (const { permits } of this.#deps.taking()) {
+      for (const { pool } of permits?.wanted ?? []) yield pool;
+    }
   }
 
   /** The permits that idle tasks must give back to meet a demand. */

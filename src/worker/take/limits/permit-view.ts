@@ -334,8 +334,8 @@ export class PermitView {
   #taken(permit: Entry): void {
     const pool = this.#book.taken(permit) ?? "";
     this.#lent.fills(pool);
-    // A task that waits for the pool may request this permit.
-    if (this.preemptible.has(pool)) this.#notify(pool);
+    // A task that waits for the pool may request this permit, or no longer count on it.
+    if (this.preemptible.has(pool) || this.wants.any(pool)) this.#notify(pool);
   }
 
   #notifyWanted({ wanted }: Permits): void {
