@@ -119,6 +119,8 @@ export class Journal {
   #passed: PassedSteps = { steps: {} };
   #hasNewFindings = false;
   #hasForgottenTasks = false;
+  /** The revision of the latest read of signals, until {@link confirmSignals} has checked it. */
+  #signalsReadAt: Revision = 0;
 
   constructor(host: StepsHost) {
     this.#host = host;
@@ -236,7 +238,23 @@ export class Journal {
     return { revision: entry.modRevision, state: readOr(entry, decodeState) };
   }
 
-  /** A failure may be due to a later attempt, and this one must not act on it. */
+  /** Notes that a wait has read its unread signals as of a revision. */
+  sawSignals(revision: Revision): void {
+    this.#signalsReadAt = Math.max(this.#signalsReadAt, revision);
+  }
+
+  /** Whether a later attempt may have consumed signals before this one read them. */
+  get mayMissSignals(): boolean {
+    return this.#signalsReadAt > this.revision && !this.#host.isDry;
+  }
+
+  /** Rules out {@link mayMissSignals}. Rejects if the attempt has lost its task. */
+  async confirmSignals(): Promise<void> {
+    await this.patiently(() => this.#requireHeld(this.#signalsReadAt));
+    this.#signalsReadAt = 0;
+  }
+
+  /** What was read may be due to a later attempt, and then this one must not act on it. */
   async #requireHeld(since: Revision): Promise<void> {
     const { store, attempt } = this.#host;
     const entry = await getSince(store, taskKey(attempt.id, "state"), since);

@@ -298,8 +298,11 @@ export class Loop implements StepLoop {
   }
 
   async #deliver(step: Step, event: StepEvent): Promise<void> {
+    const { journal } = this.#flow;
+    // The end of a child needs no fenced write, which would prove that no signal came before it.
+    if (step.kind === "task" && journal.mayMissSignals) return journal.confirmSignals();
     const isSafe = () =>
-      this.#flow.journal.state === "saved" &&
+      journal.state === "saved" &&
       ![...this.#flow.open].some(({ state }) => state.is === "working");
     if (step.kind !== "race" && this.#flow.host.replays?.(event.revision, isSafe)) return;
     this.#flow.host.policy.runs(true);

@@ -100,6 +100,7 @@ export class WaitWork implements StepWork {
     const signal = this.#signal as string;
     const read = () => journal.patiently(() => this.#mailbox.unread(host, signal, since));
     const { entries, revision } = await once(signal, read);
+    journal.sawSignals(revision);
     const [mail] = inOrder(entries);
     this.#mail = mail;
     this.step.state = mail
