@@ -69,12 +69,7 @@ test("limits: if an idle handler does not stop, another idle task gives way", as
   await using world = createWorld();
   const limit = { ...OF_NODE, running: 2 };
   const scrub = defineScrub(world, limit);
-  const deaf = defineHeldTask<string>("deaf", {
-    queue: "idle",
-    when: "idle",
-    preempt: true,
-    limit,
-  });
+  const deaf = defineHeldTask<string>("deaf", { ...IDLE, limit });
   const format = defineHeldTask<string>("format", { limit });
   await startTwo(world, [scrub.task, deaf.task, format.task]);
   await scrub.task.delay("n1");
@@ -317,9 +312,8 @@ test.each<[why: string, limit: LimitsOption<string>, preempt: boolean]>([
 test("limits: no idle task is stopped for one that could not start all the same", async () => {
   await using world = createWorld();
   const scrub = defineScrub(world);
-  const image = { across: "image", running: 1 };
-  const format = defineHeldTask<string>("format", { limit: [OF_NODE, image] });
-  const load = defineHeldTask<void>("load", { limit: image });
+  const format = defineHeldTask<string>("format", { limit: [OF_NODE, IMAGE] });
+  const load = defineHeldTask<void>("load", { limit: IMAGE });
   const busy = defineHeldTask<void>("busy");
   const [, app] = await startTwo(world, [scrub.task, format.task, load.task, busy.task]);
   await scrub.task.delay("n1");
@@ -367,8 +361,7 @@ test("limits: of a wide limit, too, an idle task gives back what others wait for
 
 test("limits: what is wanted goes with the worker that asked, or when nobody waits any more", async () => {
   await using world = createWorld();
-  const idle = { queue: "idle", when: "idle", preempt: true, limit: OF_NODE } as const;
-  const deaf = defineHeldTask<string>("deaf", idle);
+  const deaf = defineHeldTask<string>("deaf", { ...IDLE, limit: OF_NODE });
   const format = defineHeldTask<string>("format", { limit: OF_NODE });
   const [, app] = await startTwo(world, [deaf.task, format.task]);
   await deaf.task.delay("n1");
