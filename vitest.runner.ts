@@ -1,6 +1,7 @@
 import type { File, Suite, Task } from "@vitest/runner";
 import { VitestTestRunner } from "vitest/runners";
 import { recordCoverage } from "./test/support/coverage.ts";
+import { cpuSecondsWithChildren } from "./test/support/cpu-time.ts";
 
 // The programs that tests start stand for those of users, and must not count as tests themselves.
 delete process.env.NODE_ENV;
@@ -12,8 +13,11 @@ delete process.env.VITEST;
  */
 export default class Runner extends VitestTestRunner {
   #writeCoverage: ((file: string) => Promise<void>) | undefined;
+  /** Only with `npm test -- --measure`. */
+  #cpuSecondsBefore: number | undefined;
 
   async onBeforeCollect(): Promise<void> {
+    if (process.env.ETASK_TESTS_MEASURE) this.#cpuSecondsBefore = cpuSecondsWithChildren();
     const folder = process.env.ETASK_TESTS_COVERAGE;
     if (folder) this.#writeCoverage = await recordCoverage(folder);
   }
@@ -30,6 +34,9 @@ export default class Runner extends VitestTestRunner {
 
   override async onAfterRunSuite(suite: Suite): Promise<void> {
     leaveOut(suite);
+    if (suite === suite.file && this.#cpuSecondsBefore !== undefined) {
+      Object.assign(suite.meta, { cpuSeconds: cpuSecondsWithChildren() - this.#cpuSecondsBefore });
+    }
     await super.onAfterRunSuite(suite);
   }
 }
