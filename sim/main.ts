@@ -36,6 +36,7 @@ import { STORY as OPERATOR_STORY } from "./operator/scene.ts";
 import { findingText } from "./oracle/finding.ts";
 import {
   addCounts,
+  MODES,
   nothing,
   otherWorld,
   planFor,
@@ -78,19 +79,6 @@ const { values, number } = readOptions(import.meta.url, {
   only: { type: "string" },
 });
 
-const MODES = [
-  "cluster",
-  "replace",
-  "deploys",
-  "operator",
-  "fleet",
-  "hooks",
-  "requests",
-  "codec",
-  "tags",
-  "large",
-  "restores",
-] as const;
 const TIMELINE_MS_MAX = 3_600_000;
 const RUNS_MAX = 1_000_000;
 const SEED_MAX = 2 ** 32;

@@ -16,6 +16,21 @@ import { taggedPlanOf } from "./world/tags.ts";
 
 type Counts = Omit<Report, "plan">;
 
+/** The flags that choose another kind of world, or change the usual one. */
+export const MODES = [
+  "cluster",
+  "replace",
+  "deploys",
+  "operator",
+  "fleet",
+  "hooks",
+  "requests",
+  "codec",
+  "tags",
+  "large",
+  "restores",
+] as const;
+
 /** The seeds to run: `count` of them, starting with `first`. */
 export interface SeedsTask extends WorldOptions {
   readonly first: number;
