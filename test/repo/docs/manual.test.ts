@@ -3,7 +3,13 @@ import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { filesIn, ROOT, textOf } from "../tidy/files.ts";
 
-const PAGES = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ...filesIn("docs", /\.md$/)];
+const PAGES = [
+  "README.md",
+  "CHANGELOG.md",
+  "CONTRIBUTING.md",
+  "SECURITY.md",
+  ...filesIn("docs", /\.md$/),
+];
 
 const FOR_CONTRIBUTORS = ["contributing", "src", "sim", "chaos"].flatMap((folder) =>
   filesIn(folder, /\.md$/),

@@ -56,7 +56,7 @@ describe("what is in the package", () => {
   test("only what users need, and all of that", async () => {
     const paths = [...(await files()).keys()];
     const top = [...new Set(paths.map((path) => path.split("/")[0]))].sort();
-    const texts = ["CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "README.md"];
+    const texts = ["CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "README.md", "SECURITY.md"];
     const folders = [
       "contributing",
       "dist",
