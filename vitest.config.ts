@@ -3,6 +3,7 @@ import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { defineConfig, type ViteUserConfig } from "vitest/config";
 import { BROWSER, CHECKS, LONG, QUICK, TAGGED } from "./test/kinds.ts";
+import { HANG_MS } from "./test/support/hang.ts";
 
 /** What depends on how busy the machine is runs when all other tests have ended. */
 const ALONE = /\/idle\/hog\.long/;
@@ -97,10 +98,10 @@ function long(group: ReturnType<typeof groupOf>, options: object) {
 export default defineConfig({
   plugins: [seededProperties],
   test: {
-    // For what hangs: on a busy machine anything else may take ten times as long as it should.
-    testTimeout: 120_000,
-    hookTimeout: 120_000,
-    expect: { poll: { timeout: 30_000 } },
+    testTimeout: HANG_MS,
+    hookTimeout: HANG_MS,
+    // Shorter, so that a poll can report what it has seen.
+    expect: { poll: { timeout: HANG_MS * 0.75 } },
     retry: 0,
     sequence: JSON.parse(process.env.ETASK_TESTS_SEQUENCE ?? "{}"),
     // What was compiled already is for Node to load.

@@ -9,7 +9,7 @@ delete process.env.VITEST;
 
 /**
  * Runs tests as Vitest does, but leaves out those that need a program which this system neither has
- * nor can install: `MissingProgram` in scripts/debian.mjs. `npm test` names these programs.
+ * nor can install: `MissingProgram` in scripts/debian.mjs. scripts/tests/missing.mjs judges them.
  */
 export default class Runner extends VitestTestRunner {
   #writeCoverage: ((file: string) => Promise<void>) | undefined;
@@ -46,5 +46,6 @@ function leaveOut(task: Task): void {
   const missing = result?.errors?.find(({ name }) => name === "MissingProgram");
   if (result === undefined || missing === undefined) return;
   task.mode = "skip";
+  Object.assign(task.meta, { missing: { program: missing.program, message: missing.message } });
   Object.assign(result, { state: "skip", note: missing.message, errors: undefined });
 }

@@ -5,7 +5,7 @@ import { existsSync } from "node:fs";
 import { mkdir, mkdtemp, realpath, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, delimiter, join } from "node:path";
-import { Refusal, run, runMain } from "./setup.mjs";
+import { exitCodeOf, Refusal, run, runMain } from "./setup.mjs";
 
 const OURS = ["node", "npm", "npx", "git"];
 /** In addition to priority `required`: apt, and what it needs to check signatures. */
@@ -25,8 +25,8 @@ await runMain(async () => {
     }
     const own = /^(PATH|HOME|ETASK_.*|XDG_.*)$/;
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !own.test(name)));
-    process.exitCode =
-      Number(await run(program, args, { env: { ...env, PATH: bin, HOME: home } })) || 0;
+    const end = await run(program, args, { env: { ...env, PATH: bin, HOME: home } });
+    process.exitCode = exitCodeOf(end);
   } finally {
     await rm(folder, { recursive: true, force: true });
   }

@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { buildIfStale } from "./build.mjs";
-import { ensureInstalled, ROOT, run, runMain } from "./setup.mjs";
+import { ensureInstalled, exitCodeOf, ROOT, run, runMain } from "./setup.mjs";
 
 await runMain(async () => {
   await ensureInstalled();
@@ -14,5 +14,5 @@ await runMain(async () => {
   const program = named
     ? [`bench/${first}.ts`, ...rest]
     : ["bench/bench.ts", ...process.argv.slice(2)];
-  process.exitCode = Number(await run(process.execPath, ["--import", "tsx", ...program])) || 0;
+  process.exitCode = exitCodeOf(await run(process.execPath, ["--import", "tsx", ...program]));
 });

@@ -1,4 +1,4 @@
-// Installs programs from Debian's packages without root.
+// Installs programs from Debian's packages, without root where possible.
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
@@ -9,17 +9,31 @@ import { promisify } from "node:util";
 const run = promisify(execFile);
 
 /**
- * A program is missing on a system without Debian's packages, or is not to be used. That is no
- * fault there: `vitest.runner.ts` leaves out the tests that need it.
+ * A test needs a program, a commit or a right that is missing here. `vitest.runner.ts` omits that
+ * test, and tests/missing.mjs decides whether the run fails.
  */
 export class MissingProgram extends Error {
   name = "MissingProgram";
+
+  /** `program` is the name that waives it in `ETASK_WAIVE`. The message says how to get it. */
+  constructor(program, message) {
+    super(message);
+    this.program = program;
+  }
 }
 
 /** Whether this system has Debian's packages. */
 export function hasPackages() {
   const folders = (process.env.PATH ?? "").split(delimiter);
   return folders.some((folder) => existsSync(join(folder, "apt-get")));
+}
+
+/** Installs packages with their dependencies into the system, which requires root. */
+export async function installPackages(packages) {
+  const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
+  const options = { env, timeout: 600_000, maxBuffer: 2 ** 26 };
+  await run("apt-get", ["update"], options);
+  await run("apt-get", ["install", "-y", ...packages], options);
 }
 
 /**

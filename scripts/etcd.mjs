@@ -122,6 +122,7 @@ async function standIn(line) {
 function missing(line) {
   const how = line === "3.4" ? "put" : "install etcd (brew install etcd), or put";
   return new MissingProgram(
+    `etcd-${line}`,
     `etcd ${line} is missing; ${how} the path of one into ${variable(line)}`,
   );
 }

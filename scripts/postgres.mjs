@@ -1,27 +1,24 @@
 // Finds the programs of PostgreSQL and its poolers for the tests. ETASK_POSTGRES names a folder
 // with `postgres`, `initdb` and the others, to try another version instead of Debian's 15;
 // ETASK_POSTGRES_18 names that of version 18.
-import { execFile, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, realpathSync } from "node:fs";
 import { chmod, mkdir, mkdtemp, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
+import { fromConda } from "./conda.mjs";
 import { fromDebian, hasPackages, keep, MissingProgram } from "./debian.mjs";
 
 const CACHE = fileURLToPath(new URL("../.cache/postgres", import.meta.url));
 const CACHE_18 = `${CACHE}-18`;
 const CACHE_PGPOOL = fileURLToPath(new URL("../.cache/pgpool", import.meta.url));
-const INSTALL_MS_MAX = 600_000;
 const DEBIAN = "usr/lib/postgresql";
 /** The servers, and the libraries that a minimal Debian 12 lacks. */
 const PACKAGES = [
   ...["postgresql-15", "postgresql-client-15", "pgbouncer", "libpq5", "libicu72", "libxml2"],
   ...["libldap-2.5-0", "libsasl2-2", "libgssapi-krb5-2", "libkrb5-3", "libk5crypto3", "libssl3"],
   ...["libkrb5support0", "libkeyutils1", "libreadline8", "libevent-2.1-7", "libc-ares2"],
-  // For the example in Python.
-  "python3-psycopg2",
 ];
 const PGPOOL_PACKAGES = ["pgpool2", "libpgpool2", "libmemcached11", "libhashkit2"];
 /** The name and the package of each pooler, by its program. */
@@ -46,10 +43,14 @@ export function findPostgres(name = "postgres", version = 15) {
   }
   if (version === 18) {
     const how = "set ETASK_POSTGRES_18 to its bin folder, or run npm test -- --all with micromamba";
-    throw new MissingProgram(`PostgreSQL 18 is missing; ${how}`);
+    throw new MissingProgram("postgres-18", `PostgreSQL 18 is missing; ${how}`);
   }
   const [what, how] = POOLERS[name] ?? ["PostgreSQL", "postgresql"];
-  throw new MissingProgram(`${what} is missing; apt-get install ${how}, or run npm test -- --long`);
+  const program = name in POOLERS ? name : "postgres";
+  throw new MissingProgram(
+    program,
+    `${what} is missing; apt-get install ${how}, or run npm test -- --long`,
+  );
 }
 
 function usualPlaces() {
@@ -100,10 +101,7 @@ export async function ensurePostgres18() {
     findPostgres("postgres", 18);
   } catch {
     if (process.env.ETASK_POSTGRES_18 || spawnSync("micromamba", ["--version"]).error) return;
-    const args = ["create", "-qy", "--override-channels", "-c", "conda-forge", "postgresql=18"];
-    await installAt(CACHE_18, (to) =>
-      promisify(execFile)("micromamba", [...args, "-p", to], { timeout: INSTALL_MS_MAX }),
-    );
+    await installAt(CACHE_18, (to) => fromConda(["postgresql=18"], to));
   }
 }
 

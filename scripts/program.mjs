@@ -1,7 +1,7 @@
 // `npm run sim [-- …]`, `npm run chaos [-- …]`: runs NAME/main.ts with the remaining arguments; see
 // there.
 import { buildIfStale } from "./build.mjs";
-import { ensureInstalled, run, runMain } from "./setup.mjs";
+import { ensureInstalled, exitCodeOf, run, runMain } from "./setup.mjs";
 
 await runMain(async () => {
   await ensureInstalled();
@@ -9,5 +9,5 @@ await runMain(async () => {
   await buildIfStale();
   const [name, ...rest] = process.argv.slice(2);
   const program = ["--import", "tsx", `${name}/main.ts`, ...rest];
-  process.exitCode = Number(await run(process.execPath, program)) || 0;
+  process.exitCode = exitCodeOf(await run(process.execPath, program));
 });

@@ -19,7 +19,9 @@ export async function findPrometheus() {
     ["prometheus", "promtool"].every((program) => existsSync(join(folder, program))),
   );
   if (found) return found;
-  if (!hasPackages()) throw new MissingProgram("prometheus and promtool are missing in PATH");
+  if (!hasPackages()) {
+    throw new MissingProgram("prometheus", "prometheus and promtool are missing in PATH");
+  }
   try {
     await fromDebian(["bookworm", "trixie"], ["prometheus"], (root) => keep(root, CACHE));
     return own;

@@ -26,5 +26,5 @@ export async function findRedis() {
     const unpacked = { file: join(CACHE, "usr/bin/redis-server"), env };
     if (runs(unpacked)) return unpacked;
   }
-  throw new MissingProgram("There is no redis-server in PATH. Install it to run this test.");
+  throw new MissingProgram("redis", "Redis is missing; put redis-server into PATH");
 }

@@ -107,6 +107,11 @@ export function run(program, args, options = {}) {
   });
 }
 
+/** The exit code that passes on a result of {@link run}. A killed program has failed. */
+export function exitCodeOf(end) {
+  return typeof end === "number" ? end : 1;
+}
+
 /** Runs a program of a package in node_modules with this version of Node. */
 export function runModule(script, args, options) {
   return run(process.execPath, [join("node_modules", script), ...args], options);

@@ -1,58 +1,81 @@
 // `npm test`: the quick tests. test/kinds.ts says which tests are of which kind.
 //
 //   npm test -- PATH…          only the tests there, of any kind
-//   npm test -- --long         the tests that neither this run nor `npm run check` has
-//   npm test -- --chaos        two storms of real faults, and one of maintenance
-//   npm test -- --all          the quick and the long tests, with all seeds and server versions
+//   npm test -- --long         the long tests of CI; tests/ci-set.mjs chooses them
+//   npm test -- --chaos        a storm of real faults
+//   npm test -- --all          the quick and all long tests, with all seeds and server versions
 //   npm test -- --all --chaos  all storms
+//   npm test -- --resume       omits what an earlier run with this flag has passed
+//   npm test -- --measure      all long tests, or those of PATH…; records their CPU time
 //   npm test -- --coverage     also reports which lines have run
 //
 // Other arguments go to Vitest. `--reporter=default` shows the output of failed tests.
 import { mkdirSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
-import { findBrowser } from "./browser.mjs";
 import { buildIfStale } from "./build.mjs";
 import { reportCoverage } from "./coverage.mjs";
-import { ROOT } from "./setup.mjs";
+import { Refusal, ROOT } from "./setup.mjs";
+import { recordCpuSeconds, runsInCi } from "./tests/ci-set.mjs";
+import { judgeMissing } from "./tests/missing.mjs";
+import { NO_PASSES, readPasses } from "./tests/passes.mjs";
 import { runAndReport, timed } from "./tests/report.mjs";
 import { prepareLong, prepareQuick } from "./tests/servers.mjs";
 import { runStorms } from "./tests/storms.mjs";
 import { runVitest } from "./tests/vitest.mjs";
 
-const FLAGS = ["--all", "--long", "--chaos", "--coverage"];
+const FLAGS = ["--all", "--long", "--chaos", "--coverage", "--resume", "--measure"];
 const COVERAGE = join(ROOT, "coverage");
-const LEFT_OUT = "lint and types (npm run check); browsers and the long tests (npm test -- --long)";
+const NOT_QUICK =
+  "lint and types (npm run check); browsers and the long tests (npm test -- --long)";
+const NOT_IN_CI = "the heaviest test files (npm test -- FOLDER, or .ci/run release)";
 
 await runAndReport(async () => {
   const plan = await planOf(process.argv.slice(2));
-  const untried = plan.needsBuild ? await timed("setup", () => prepare(plan)) : [];
-  if (!plan.hasLong) untried.push(LEFT_OUT);
-  const result = plan.hasStorms
-    ? await timed("storms", () => runStorms(plan))
-    : await timed("tests", () => runTests(plan));
-  return [{ untried }, result];
+  const missing = plan.needsBuild ? await timed("setup", () => prepare(plan)) : [];
+  // Read by test/support/extent.ts.
+  if (plan.isRelease && !plan.hasStorms) process.env.ETASK_TESTS = "all";
+  const passes = plan.resume ? readPasses() : NO_PASSES;
+  const results = plan.hasStorms
+    ? await timed("storms", () => runStorms(plan, passes))
+    : [await timed("tests", () => runTests(plan, passes))];
+  missing.push(...results.flatMap((each) => each.missing ?? []));
+  return [judgeMissing(missing, { isStrict: plan.isStage }), ...results];
 });
 
 /** What the arguments ask for. */
 async function planOf(args) {
-  const [all, long, chaos, coverage] = FLAGS.map((flag) => args.includes(flag));
+  const [all, long, chaos, coverage, resume, measure] = FLAGS.map((flag) => args.includes(flag));
   const { parseCLI } = await import("vitest/node");
   const rest = args.filter((arg) => !FLAGS.includes(arg));
   const { filter, options } = parseCLI(["vitest", "run", ...rest]);
+  if (resume || measure) refuseOptions(resume ? "--resume" : "--measure", rest);
+  if (measure && all) throw new Refusal("--measure records what a file costs in CI. Omit --all.");
   const hasPaths = filter.length > 0;
   const isOfSources = (path) => /^(src|test\/repo\/tidy)(\/|$)/.test(relative(ROOT, path));
+  const isStage = all || long || chaos || measure;
+  const hasQuick = !long && !measure;
   return {
     filter,
     options,
     coverage,
+    resume,
+    measure,
     isRelease: all,
-    installs: all || long || chaos,
-    hasChecks: hasPaths && !long,
-    hasQuick: !long,
-    hasLong: all || long || chaos || hasPaths,
+    // A long stage installs what it needs, and fails without it.
+    isStage,
+    isCiSet: long && !all && !measure && !hasPaths,
+    hasChecks: hasPaths && hasQuick,
+    hasQuick,
+    hasLong: isStage || hasPaths,
     hasStorms: chaos,
     needsBuild: chaos || coverage || !hasPaths || !filter.every(isOfSources),
   };
+}
+
+/** With an option such as `-t`, a part of a file would be recorded as the whole. */
+function refuseOptions(flag, args) {
+  const option = args.find((arg) => arg.startsWith("-") && !arg.startsWith("--reporter"));
+  if (option) throw new Refusal(`${flag} records whole test files. Omit ${option}.`);
 }
 
 /** Returns what is missing on this system, so that not everything can be tried. */
@@ -64,9 +87,10 @@ async function prepare(plan) {
   return missing;
 }
 
-async function runTests({ filter, options, coverage, isRelease, hasChecks, hasQuick, hasLong }) {
-  // Read by test/support/extent.ts.
-  if (isRelease) process.env.ETASK_TESTS = "all";
+async function runTests(plan, passes) {
+  const { filter, options, coverage, measure, isCiSet, hasChecks, hasQuick, hasLong } = plan;
+  // Read by vitest.runner.ts.
+  if (measure) process.env.ETASK_TESTS_MEASURE = "1";
   if (coverage) {
     rmSync(COVERAGE, { recursive: true, force: true });
     mkdirSync(COVERAGE);
@@ -75,11 +99,13 @@ async function runTests({ filter, options, coverage, isRelease, hasChecks, hasQu
   const projects = [
     ...(hasChecks ? ["check"] : []),
     ...(hasQuick ? ["quick*"] : []),
-    ...(hasLong ? ["long*"] : []),
-    ...(hasLong && findBrowser() ? ["browser"] : []),
+    ...(hasLong ? ["long*", "browser"] : []),
   ];
   const listsSlowest = hasLong && filter.length === 0;
-  const result = await runVitest({ projects, filter, options, listsSlowest });
+  const selects = isCiSet ? runsInCi : undefined;
+  const result = await runVitest({ projects, filter, selects, passes, options, listsSlowest });
   if (coverage) reportCoverage(COVERAGE);
-  return result;
+  if (measure) recordCpuSeconds(result.cpuSeconds ?? []);
+  const untried = [...(hasLong ? [] : [NOT_QUICK]), ...(isCiSet ? [NOT_IN_CI] : [])];
+  return { ...result, untried };
 }

@@ -1,9 +1,8 @@
 /**
- * Sorts the test files by kind. Each file has exactly one, so CI runs each test once: checks with
- * `npm run check`, quick tests with `npm test`, and all others with `npm test -- --long`.
+ * Sorts the test files by kind: checks run with `npm run check`, quick tests with `npm test`, and
+ * all others with `npm test -- --all`. scripts/tests/ci-set.mjs chooses those for CI.
  */
 import { readdirSync, readFileSync } from "node:fs";
-import { extent } from "./support/extent.ts";
 
 const ROOT = new URL("..", import.meta.url);
 
@@ -12,12 +11,6 @@ const CHECKING = /^test\/(repo\/tidy\/|repo\/docs\/(manual|contents)\.|system\/c
 const UNIT_OR_FEATURE = /^(src|test\/features)\//;
 /** Features whose tests need processes or sockets. Only their smoke tests are quick. */
 const NOT_IN_MEMORY = /^test\/features\/(agents|ai|cli|commands|dashboard|grpc|http|isolation)\//;
-
-/** They repeat other tests on a further server or system, so they run only with `--all`. */
-const FOR_RELEASE = [
-  "test/stores/conformance/etcd-3.4.long.test.ts",
-  "test/repo/mac/mac.long.test.ts",
-];
 
 const SMOKE = [
   // The stores. The first two run the example of Concepts, embedded and on etcd.
@@ -39,7 +32,6 @@ const SMOKE = [
 ];
 
 function kindOf(path: string) {
-  if (FOR_RELEASE.includes(path)) return extent("none", "long");
   if (path.endsWith(".browser.test.ts")) return "browser";
   if (path.endsWith(".long.test.ts")) return "long";
   if (CHECKING.test(path)) return "check";

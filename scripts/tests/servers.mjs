@@ -1,11 +1,13 @@
 // Installs the servers once for all test files, because apt locks its package lists.
-import { ensureBrowser, findBrowser } from "../browser.mjs";
+import { ensureBrowser } from "../browser.mjs";
 import { hasPackages, MissingProgram } from "../debian.mjs";
 import { findEtcd, variable } from "../etcd.mjs";
 import { ensurePgpool, ensurePostgres, ensurePostgres18, findPostgres } from "../postgres.mjs";
+import { ensurePython } from "../python.mjs";
 import { Refusal, say } from "../setup.mjs";
+import { isWaived } from "./missing.mjs";
 
-/** The servers of the smoke tests. Returns a text for each one that this system cannot get. */
+/** The servers of the smoke tests. Returns a `MissingProgram` for each that this system lacks. */
 export async function prepareQuick() {
   const [missing] = await Promise.all([
     missingEtcd("3.5"),
@@ -14,28 +16,37 @@ export async function prepareQuick() {
   return [...missing, ...missingPostgres()];
 }
 
-/** The same for the other tests. A few of them are about one particular version of etcd. */
-export async function prepareLong({ installs, isRelease }) {
-  if (installs && hasPackages()) await ensureBrowser();
-  if (installs) await ensurePostgres();
-  if (installs) await ensurePgpool().catch(sayWhy);
-  if (isRelease) await ensurePostgres18().catch(sayWhy);
-  return [
-    ...(await Promise.all(["3.4", "3.5", "next"].map(missingEtcd))).flat(),
-    ...missingPostgres(),
-    ...missingPostgres("pgbouncer"),
-    ...missingPostgres("pgpool"),
-    ...(isRelease ? missingPostgres("postgres", 18) : []),
-    ...missingBrowser(),
-  ];
+/**
+ * The same for the other tests. A few of them are about one particular version of etcd. Each test
+ * reports the other programs that it lacks.
+ */
+export async function prepareLong({ isStage, isRelease, hasStorms }) {
+  if (isStage) await install("postgres", ensurePostgres);
+  if (isStage && !hasStorms) {
+    await install("pgpool", ensurePgpool);
+    if (hasPackages()) await install("chromium", ensureBrowser);
+    if (hasPackages()) await install("python", () => ensurePython((need) => !isWaived(need)));
+  }
+  if (isRelease) await install("postgres-18", ensurePostgres18);
+  return missingEtcds();
 }
 
-/** After a failed download the run goes on, and lists the server as not tried. */
+async function install(program, ensure) {
+  if (!isWaived(program)) await ensure().catch(sayWhy);
+}
+
+/** After a failed download the run goes on, and reports the program as missing. */
 function sayWhy(error) {
   say(error.message);
 }
 
+/** A `MissingProgram` for each release line of etcd that this system lacks. */
+export async function missingEtcds() {
+  return (await Promise.all(["3.4", "3.5", "next"].map(missingEtcd))).flat();
+}
+
 async function missingEtcd(line) {
+  if (isWaived(`etcd-${line}`)) process.env[variable(line)] ??= "none";
   try {
     await findEtcd(line);
     return [];
@@ -45,22 +56,16 @@ async function missingEtcd(line) {
     }
     // So that no test looks again, and those on any store take another one.
     process.env[variable(line)] = "none";
-    return [error.message];
+    return [error];
   }
 }
 
-/** Says how to get a program of PostgreSQL; empty if it is there. */
-export function missingPostgres(program, version) {
+/** A `MissingProgram` if this system lacks PostgreSQL; otherwise empty. */
+export function missingPostgres() {
   try {
-    findPostgres(program, version);
+    findPostgres();
     return [];
   } catch (error) {
-    return [error.message];
+    return [error];
   }
-}
-
-function missingBrowser() {
-  if (findBrowser()) return [];
-  const how = hasPackages() ? "apt-get install chromium" : "install Chrome or Chromium";
-  return [`a browser is missing; ${how}`];
 }

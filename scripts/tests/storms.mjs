@@ -1,60 +1,63 @@
 // Runs chaos/main.ts: real processes and faults on each kind of store.
+import { MissingProgram } from "../debian.mjs";
 import { run, say } from "../setup.mjs";
 import { listen } from "./report.mjs";
-import { missingPostgres } from "./servers.mjs";
+import { missingEtcds, missingPostgres } from "./servers.mjs";
 
 /** Lines of a storm's findings that are repeated at the end. */
 const FINDINGS_MAX = 20;
 const FINDING_LENGTH_MAX = 300;
-/** The commit of 0.6.0, whose processes share a store with ours during a deploy. */
-const PREVIOUS_RELEASE = "7ab7035f";
+/** The commit of 0.7.0, whose processes share a store with ours during a deploy. */
+const PREVIOUS_RELEASE = "4a27ab9f";
 /** Half of the processes run the `older` version. */
-const USUAL = [
-  { members: "1", older: PREVIOUS_RELEASE },
-  { members: "postgres", older: PREVIOUS_RELEASE },
-  { members: "postgres", kind: ["maintenance"] },
-];
+const USUAL = [{ members: "postgres", older: PREVIOUS_RELEASE }];
 const FOR_RELEASE = [
+  { members: "1", older: PREVIOUS_RELEASE },
   { members: "embedded", older: PREVIOUS_RELEASE },
   { members: "3" },
   { members: "postgres-managed" },
   { members: "postgres", kind: ["restores", "--times", "10"] },
   { members: "1", kind: ["restores", "--times", "5"] },
+  { members: "postgres", kind: ["maintenance"] },
   { members: "3", kind: ["maintenance"] },
 ];
 const STORM = ["--duration", "60s", "--seed", "9"];
 
 /** Continues after a failure, because the other kinds of store may be fine. */
-export async function runStorms({ isRelease }) {
-  const untried = [];
-  const failures = [];
-  let passed = 0;
-  for (const { members, older, kind = STORM } of isRelease ? [...USUAL, ...FOR_RELEASE] : USUAL) {
-    const storm = ["--members", members];
-    const missing = missingFor(members);
-    if (missing) {
-      untried.push(`the storm with ${storm.join(" ")}; ${missing}`);
-      continue;
-    }
-    const known = older && (await run("git", ["cat-file", "-e", `${older}^{commit}`])) === 0;
-    if (older && !known) say(`This clone lacks commit ${older}: a storm has no older processes.`);
-    const beside = known ? ["--beside", older] : [];
-    const program = ["chaos/main.ts", ...storm, ...beside, ...kind];
-    const show = (text) => process.stdout.write(text);
-    const { code, said } = await listen(["--import", "tsx", ...program], show);
-    if (code === 0) passed += 1;
-    else failures.push(`${program.join(" ")}\n${findingsIn(said)}`);
+export async function runStorms({ isRelease }, passes) {
+  const results = [];
+  for (const storm of isRelease ? [...USUAL, ...FOR_RELEASE] : USUAL) {
+    results.push(await runStorm(storm, passes));
   }
-  return { passed, failures, untried };
+  return results;
 }
 
-/** Says which server a storm needs that is not here, if any. */
-function missingFor(members) {
-  if (members === "embedded") return undefined;
-  if (members.startsWith("postgres")) return missingPostgres()[0];
-  // The others use several release lines of etcd.
-  const lines = Object.entries(process.env).filter(([name]) => name.startsWith("ETASK_ETCD_"));
-  return lines.some(([, path]) => path === "none") ? "an etcd is missing" : undefined;
+async function runStorm({ members, older, kind = STORM }, passes) {
+  const beside = older ? ["--beside", older] : [];
+  const program = ["chaos/main.ts", "--members", members, ...beside, ...kind];
+  const pass = passes.ofCommand(program);
+  if (pass.exists()) {
+    say(`passed earlier: ${program.join(" ")}`);
+    return {};
+  }
+  const missing = [...(await missingServers(members)), ...(await missingCommit(older))];
+  if (missing.length > 0) return { missing };
+  const show = (text) => process.stdout.write(text);
+  const { code, said } = await listen(["--import", "tsx", ...program], show);
+  if (code !== 0) return { failures: [`${program.join(" ")}\n${findingsIn(said)}`] };
+  pass.record();
+  return { passed: 1 };
+}
+
+/** The storms on etcd use several of its release lines. */
+async function missingServers(members) {
+  if (members === "embedded") return [];
+  return members.startsWith("postgres") ? missingPostgres() : missingEtcds();
+}
+
+async function missingCommit(commit) {
+  if (!commit || (await run("git", ["cat-file", "-e", `${commit}^{commit}`])) === 0) return [];
+  return [new MissingProgram(commit, `commit ${commit} is missing; run git fetch --unshallow`)];
 }
 
 /** The findings of a storm, or its last output: a log may keep only its end, in short lines. */

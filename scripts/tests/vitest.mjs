@@ -1,33 +1,87 @@
 // Runs projects of vitest.config.ts, with a short output.
 import { relative } from "node:path";
 import { ROOT, say } from "../setup.mjs";
+import { NO_PASSES } from "./passes.mjs";
 
 /** Test files between two progress messages. */
 const PROGRESS_STEP = 100;
 const SLOWEST = 10;
+const SKIPS_ITSELF = "This test calls skip(). Throw a MissingProgram, which a caller must waive.";
 
-/** `options` are Vitest's. With `listsSlowest`, it ends with the files that took longest. */
-export async function runVitest({ projects, filter = [], options = {}, listsSlowest }) {
+/**
+ * Runs the files of `projects` that match `filter` and `selects`, unless they are among `passes`.
+ * `options` are Vitest's. With `listsSlowest`, it ends with the files that took longest.
+ */
+export async function runVitest(run) {
+  const { projects, filter = [], selects = () => true, passes = NO_PASSES, options = {} } = run;
   // As an option, it would replace the phases of the projects. Read by vitest.config.ts.
   const { sequence = {}, reporter = [], ...others } = options;
   process.env.ETASK_TESTS_SEQUENCE = JSON.stringify(sequence);
-  const { startVitest } = await import("vitest/node");
-  const vitest = await startVitest("test", filter, {
+  process.env.NODE_ENV ??= "test";
+  const passOf = (file) => passes.ofTestFile(file.project.name, nameOf(file));
+  const recorder = createRecorder(passOf);
+  const { createVitest } = await import("vitest/node");
+  const vitest = await createVitest("test", {
     project: projects,
-    reporters: [createProgress(), ...[reporter].flat()],
+    reporters: [recorder, createProgress(), ...[reporter].flat()],
+    onUnhandledError: recorder.onUnhandledError,
     ...others,
+    watch: false,
   });
-  const files = vitest.state.getTestModules();
-  const results = files.flatMap((file) => [...file.children.allTests()].map((it) => it.result()));
-  const failures = [
-    ...files.flatMap(failuresOf),
-    ...vitest.state.getUnhandledErrors().map((error) => `outside of all tests: ${error.stack}`),
-  ];
-  await vitest.close();
-  if (files.length === 0) failures.push("vitest: there are no such tests");
-  if (listsSlowest) listSlowest(files);
-  const passed = results.filter(({ state }) => state === "passed").length;
-  return { passed, failures, untried: files.flatMap(untriedOf) };
+  try {
+    await vitest.standalone();
+    const found = await vitest.getRelevantTestSpecifications(filter);
+    const selected = found.filter((file) => selects(nameOf(file)));
+    if (selected.length === 0) return { failures: ["vitest: there are no such tests"] };
+    const due = selected.filter((file) => !passOf(file).exists());
+    const earlier = selected.length - due.length;
+    if (earlier > 0) say(`passed earlier: ${earlier} of ${selected.length} test files`);
+    // With their sizes, Vitest starts the largest files first.
+    await vitest.cache.stats.populateStats(vitest.config.root, due);
+    if (due.length > 0) await vitest.runTestSpecifications(due, true);
+    if (run.listsSlowest) listSlowest(vitest.state.getTestModules());
+    return resultOf(vitest.state);
+  } finally {
+    await vitest.close();
+  }
+}
+
+function resultOf(state) {
+  const files = state.getTestModules();
+  const unhandled = state.getUnhandledErrors();
+  return {
+    passed: files.flatMap((file) => [...file.children.allTests("passed")]).length,
+    failures: [
+      ...files.flatMap(failuresOf),
+      ...unhandled.map((error) => `outside of all tests: ${error.stack ?? error.message}`),
+    ],
+    missing: files.flatMap(missingOf),
+    cpuSeconds: files.filter(hasPassed).map((file) => [nameOf(file), file.meta().cpuSeconds]),
+  };
+}
+
+/** Records each file that passes at once, because the run may be interrupted. */
+function createRecorder(passOf) {
+  const recorded = [];
+  /** The files that ran during an unhandled error. Vitest still reports them as passed. */
+  const blamed = new Set();
+  return {
+    onTestModuleEnd: (file) => {
+      if (!hasPassed(file) || blamed.has(file.moduleId)) return;
+      passOf(file).record();
+      recorded.push(file);
+    },
+    onUnhandledError: ({ VITEST_TEST_PATH: path }) => {
+      blamed.add(path);
+      for (const file of recorded) if (file.moduleId === path) passOf(file).forget();
+    },
+  };
+}
+
+/** In a file with tags, all tests may belong to the other project. */
+function hasPassed(file) {
+  const hasEnded = ["passed", "skipped"].includes(file.state());
+  return hasEnded && failuresOf(file).length === 0 && missingOf(file).length === 0;
 }
 
 /** For people who watch the log: prints failures at once, and now and then the progress. */
@@ -50,18 +104,18 @@ function failuresOf(file) {
   const tests = [...file.children.allTests("failed")];
   const suites = [file, ...file.children.allSuites()].filter((each) => each.errors().length > 0);
   const describe = ({ fullName = "" }, errors) => `${nameOf(file)}: ${fullName}\n${textOf(errors)}`;
+  const skipping = [...file.children.allTests()].filter(({ task }) => task.result?.pending);
   return [
+    ...skipping.map((test) => describe(test, [{ message: SKIPS_ITSELF }])),
     ...tests.map((test) => describe(test, test.result().errors)),
     ...suites.map((suite) => describe(suite, suite.errors())),
   ];
 }
 
 /** vitest.runner.ts notes the program that a test or a suite lacks. */
-function untriedOf(file) {
-  return [file, ...file.children.allSuites(), ...file.children.allTests()]
-    .map(({ task }) => task.result?.note)
-    .filter(Boolean)
-    .map((note) => `${nameOf(file)}; ${note}`);
+function missingOf(file) {
+  const tasks = [file, ...file.children.allSuites(), ...file.children.allTests()];
+  return tasks.flatMap((task) => task.meta().missing ?? []);
 }
 
 /** Errors with their differences, and with the part of their stacks that is in our code. */

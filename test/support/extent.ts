@@ -5,7 +5,7 @@ const IS_FOR_RELEASE = process.env.ETASK_TESTS === "all";
 
 /**
  * Chooses the seeds, repetitions or server versions of a test: `usual`, or `release` with
- * `npm test -- --all`. Never use it to choose cases, because CI must run each of them.
+ * `npm test -- --all`. Never use it to choose cases, because each run of a file must have them all.
  */
 export function extent<T>(usual: T, release: T): T {
   return IS_FOR_RELEASE ? release : usual;

@@ -23,7 +23,7 @@ const run = promisify(execFile);
  * Builds a release, once for each clone, and returns the folder of the package: it has
  * `dist/index.js` and `dist/cli/main.js`, and runs its own threads.
  *
- * @throws MissingProgram if the clone lacks the commit, which skips the test.
+ * @throws MissingProgram if the clone lacks the commit.
  */
 export async function buildRelease(version: keyof typeof COMMITS): Promise<string> {
   const commit = COMMITS[version];
@@ -31,7 +31,7 @@ export async function buildRelease(version: keyof typeof COMMITS): Promise<strin
   const folder = join(ROOT, ".cache/programs", `release-${commit}`);
   if (existsSync(folder)) return folder;
   await run("git", ["cat-file", "-e", commit], { cwd: ROOT }).catch(() => {
-    throw new MissingProgram(`commit ${commit} is missing; run git fetch --unshallow`);
+    throw new MissingProgram(commit, `commit ${commit} is missing; run git fetch --unshallow`);
   });
   await mkdir(dirname(folder), { recursive: true });
   const draft = await mkdtemp(`${folder}.`);

@@ -1,18 +1,11 @@
-import { execFileSync, spawn, spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { execFileSync, spawn } from "node:child_process";
 import { dirname } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { MissingProgram } from "../../../scripts/debian.mjs";
+import { findPython, GRPC_PLUGIN } from "../../../scripts/python.mjs";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { openBundle } from "./support/bundle.ts";
 
-const PYTHON = ["python3", "/usr/bin/python3"].find(
-  (program) => spawnSync(program, ["-c", "import grpc, google.protobuf"]).status === 0,
-);
-/** Debian's `python3-grpc-tools` is too old for optional fields, so `protoc` writes the stubs. */
-const PLUGIN = "/usr/bin/grpc_python_plugin";
-const PACKAGES = "python3-grpcio python3-protobuf protobuf-compiler protobuf-compiler-grpc";
 const WAIT = { timeout: "80s" } as const;
 
 const format = rpcTask<{ device: string; seconds: number }, string>({
@@ -22,15 +15,15 @@ const format = rpcTask<{ device: string; seconds: number }, string>({
 });
 
 test("python agent: a quiet call, a queue of calls and a cancel work", async () => {
-  if (!PYTHON || !existsSync(PLUGIN)) throw new MissingProgram(`apt-get install ${PACKAGES}`);
+  const python = findPython("python-grpc");
   const etcd = await startEtcd();
   await using bundle = await openBundle(etcd, [format]);
   const stubs = dirname(etcd.dataDir);
   const outputs = [`--python_out=${stubs}`, `--grpc_python_out=${stubs}`];
-  const plugin = `--plugin=protoc-gen-grpc_python=${PLUGIN}`;
+  const plugin = `--plugin=protoc-gen-grpc_python=${GRPC_PLUGIN}`;
   execFileSync("protoc", [plugin, "-Iproto/etask", ...outputs, "agent.proto"]);
   const args = [`http://127.0.0.1:${etcd.endpoint.port}`, "etask", "node-py"];
-  const agent = spawn(PYTHON, ["test/features/agents/support/foreign-agent.py", ...args], {
+  const agent = spawn(python, ["test/features/agents/support/foreign-agent.py", ...args], {
     env: { ...process.env, PYTHONPATH: stubs },
     stdio: "inherit",
   });

@@ -1,9 +1,11 @@
 /** The real providers against the mock, and a workflow that runs an agent. */
+
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { LanguageModel, UIMessage } from "ai";
 import { beforeAll, beforeEach } from "vitest";
+import { MissingProgram } from "../../../scripts/debian.mjs";
 import { installIn } from "../../../scripts/setup.mjs";
 import { type RunAgentOptions, runAgent } from "../../../src/ai/index.ts";
 import { chatChunks } from "../../../src/client/chat-stream.ts";
@@ -20,7 +22,9 @@ export const PROMPT = "The secret prompt";
 export function withProviders(): void {
   const isOld = Number.parseInt(process.versions.node, 10) < 22;
   Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
-  beforeEach(({ skip }) => skip(isOld, "The AI SDK needs Node 22."));
+  beforeEach(() => {
+    if (isOld) throw new MissingProgram("node-22", "the AI SDK needs Node 22; run .ci/run long");
+  });
   if (!isOld) beforeAll(() => installIn(PACKAGES, "the providers", "--ignore-scripts"), 600_000);
 }
 

@@ -1,9 +1,8 @@
-import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { expect, test } from "vitest";
-import { MissingProgram } from "../../../scripts/debian.mjs";
+import { findPython } from "../../../scripts/python.mjs";
 import { createApp } from "../../../src/index.ts";
 import { type RpcTlsOptions, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { CERTIFICATES } from "../../support/certificates.ts";
@@ -46,11 +45,6 @@ async function openNode(script: string, tls?: RpcTlsOptions, options = {}) {
   };
 }
 
-function requirePython(): void {
-  if (spawnSync("python3", ["-V"]).status !== 0)
-    throw new MissingProgram("apt-get install python3");
-}
-
 async function expectReboot(script: string): Promise<void> {
   await using node = await openNode(script);
   const agent = await node.start();
@@ -80,7 +74,7 @@ test("agent: a program that its own shutdown kills succeeds when the agent is ba
   expectReboot("echo reboot 15m >&3; read -r ok <&3 && echo rebooting; echo run >>runs; kill $$"));
 
 test("agent: the same in Python, which need not flush its output", async () => {
-  requirePython();
+  findPython();
   await expectReboot(`#!/usr/bin/env python3
 import os
 os.write(3, b"reboot 15m\\n")
@@ -186,7 +180,7 @@ test("agent: --keys-file reads one key per line, and never prints a bad one", as
 });
 
 test("agent: the Python example formats one disk and refuses another", async () => {
-  requirePython();
+  findPython();
   await using node = await openNode("");
   await node.start(["--config", resolve("examples/python-agent/agent.json"), "--port", "0"]);
   const format = async (device: string) => (await node.task.delay({ device })).result();

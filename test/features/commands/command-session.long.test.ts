@@ -18,7 +18,9 @@ const LINGER = "while [ $((ticks += 1)) -lt 1200 ]; do sleep 0.05; done";
 const JSON_LINES = { progress: "json-lines" } as const;
 
 function bash(script: string): string[] {
-  if (process.platform !== "linux") throw new MissingProgram("/proc is missing; use Linux");
+  if (process.platform !== "linux") {
+    throw new MissingProgram("linux", "/proc is missing; use Linux");
+  }
   return ["bash", "-c", script];
 }
 

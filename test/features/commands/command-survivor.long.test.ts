@@ -9,7 +9,7 @@ const WORKER = compiledProgram(new URL("./support/command-survivor.ts", import.m
 
 test("stop: an attempt lasts as long as a process that outlives SIGKILL, and names it", async () => {
   if (process.getuid?.() !== 0 || process.platform !== "linux") {
-    throw new MissingProgram("a second user is missing; run this test as root on Linux");
+    throw new MissingProgram("root", "a second user is missing; run the tests as root on Linux");
   }
   const worker = fork(WORKER, { execArgv: [] });
   const closed = once(worker, "close");

@@ -1,8 +1,8 @@
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
-import { MissingProgram } from "../../../scripts/debian.mjs";
+import { findPython } from "../../../scripts/python.mjs";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { makePlace, type Place, PROCESSES_MS } from "../cli/command.ts";
@@ -13,9 +13,9 @@ const APP = ["--app", join(FOLDER, "tasks.ts")];
 
 /** `-S`: nothing but the standard library can be imported. */
 async function python(...args: string[]): Promise<string[]> {
-  if (spawnSync("python3", ["-V"]).status !== 0)
-    throw new MissingProgram("apt-get install python3");
-  const { stdout } = await promisify(execFile)("python3", ["-S", "-B", ...args], { cwd: FOLDER });
+  const { stdout } = await promisify(execFile)(findPython(), ["-S", "-B", ...args], {
+    cwd: FOLDER,
+  });
   return stdout.trim().split("\n");
 }
 

@@ -2,7 +2,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { expect } from "vitest";
-import { findBrowser } from "../../../scripts/browser.mjs";
+import { requireBrowser } from "../../../scripts/browser.mjs";
 import { type App, type AppOptions, createApp } from "../../../src/app/app.ts";
 import { createDashboard, type DashboardOptions } from "../../../src/dashboard/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
@@ -67,8 +67,7 @@ const FLAGS = [
 
 /** Starts a browser without a window. */
 export async function startBrowser(flags: readonly string[] = []): Promise<Browser> {
-  const executablePath = findBrowser();
-  if (!executablePath) throw new Error("There is no Chromium here: apt-get install chromium");
+  const executablePath = requireBrowser();
   return chromium.launch({ executablePath, args: [...FLAGS, ...flags] });
 }
 

@@ -9,7 +9,9 @@ import { MissingProgram } from "../../../scripts/debian.mjs";
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 
 beforeEach(() => {
-  if (process.platform !== "linux") throw new MissingProgram("/proc is missing; use Linux");
+  if (process.platform !== "linux") {
+    throw new MissingProgram("linux", "/proc is missing; use Linux");
+  }
 });
 
 function node(args: readonly string[], env = process.env) {

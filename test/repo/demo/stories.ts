@@ -1,6 +1,5 @@
-import { spawnSync } from "node:child_process";
 import { expect } from "vitest";
-import { MissingProgram } from "../../../scripts/debian.mjs";
+import { findPython } from "../../../scripts/python.mjs";
 import type { Program } from "../../support/program.ts";
 
 /** Fails unless the demo told its whole story and ended well. */
@@ -30,9 +29,7 @@ export async function expectDemo(demo: Program): Promise<void> {
 
 /** Fails unless the run told its whole story and all checks passed. */
 export async function expectFleet(run: Program): Promise<void> {
-  if (spawnSync("python3", ["-V"]).status !== 0) {
-    throw new MissingProgram("apt-get install python3");
-  }
+  findPython();
   expect(await run.ended, run.text).toBe(0);
   expect(run.lines.at(-1)).toMatch(/all checks passed$/);
   expect(run.lines.filter((line) => line.includes("✓")).length, run.text).toBe(24);

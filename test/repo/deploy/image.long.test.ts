@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { expect, test } from "vitest";
 import { initProject } from "../../../src/cli/init-project.ts";
 import { pack, runIn } from "../package/installed.ts";
-import { BUILD_MS_MAX, Image, whyNoImages } from "./image.ts";
+import { BUILD_MS_MAX, Image, requireRoot } from "./image.ts";
 
 const TASKS = `
   import { setTimeout as sleep } from "node:timers/promises";
@@ -42,9 +42,8 @@ async function makeProject(): Promise<string> {
 
 test(
   "deploy: an image of the Dockerfile runs without rights, and ends its tasks before it stops",
-  async ({ skip }) => {
-    const why = whyNoImages();
-    if (why !== undefined) skip(why);
+  async () => {
+    requireRoot();
     const folder = await makeProject();
     try {
       await using image = await Image.build(folder);

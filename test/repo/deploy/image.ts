@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { MissingProgram } from "../../../scripts/debian.mjs";
 import { runIn } from "../package/installed.ts";
 
 /** For what npm installs on a busy machine. */
@@ -36,10 +37,10 @@ const ENTER = `
   exec chroot --userspec="$user" . /bin/sh -c 'cd "$0" && exec "$@"' "$@"
 `;
 
-/** Why images can be neither built nor run here; `undefined` if they can. */
-export function whyNoImages(): string | undefined {
-  const able = process.platform === "linux" && process.getuid?.() === 0;
-  return able ? undefined : "only root on Linux can do what Docker does";
+/** Throws `MissingProgram` unless this process can do what Docker does. */
+export function requireRoot(): void {
+  if (process.platform === "linux" && process.getuid?.() === 0) return;
+  throw new MissingProgram("root", "an image cannot be built; run the tests as root on Linux");
 }
 
 /** What a Dockerfile makes, without Docker. Instructions that have no effect here are ignored. */

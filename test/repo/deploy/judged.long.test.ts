@@ -9,7 +9,6 @@ import { findJudges, startKubernetesApi } from "./judges.ts";
 // Docker Compose and Kubernetes themselves read the files of examples/deploy.
 
 const FOLDER = join(ROOT, "examples/deploy");
-const WHY_NOT = "put docker-compose, kube-apiserver and kubectl into one folder of PATH";
 const JUDGED_MS_MAX = 900_000;
 
 const TEXT = { type: "string" };
@@ -51,9 +50,8 @@ function objectOf(properties: object): object {
 
 test(
   "deploy: Docker Compose takes its file",
-  async ({ skip }) => {
+  async () => {
     const programs = await findJudges();
-    if (programs === undefined) return skip(WHY_NOT);
     const judged = await runIn(FOLDER, join(programs, "docker-compose"), ["config", "--quiet"]);
     expect(judged).toEqual({ code: 0, stdout: "", stderr: "" });
   },
@@ -62,9 +60,8 @@ test(
 
 test(
   "deploy: Kubernetes takes the manifests, and knows every word of them",
-  async ({ skip }) => {
+  async () => {
     const programs = await findJudges();
-    if (programs === undefined) return skip(WHY_NOT);
     const place = await mkdtemp(join(tmpdir(), "etask-judged-"));
     try {
       await using api = await startKubernetesApi(programs);

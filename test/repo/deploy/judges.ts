@@ -1,34 +1,21 @@
 import { spawn } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
+import { findInConda } from "../../../scripts/conda.mjs";
 import { freePort } from "../../../scripts/etcd.mjs";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { runIn } from "../package/installed.ts";
-import { ROOT } from "../tidy/files.ts";
 
 /** They say of a file what is wrong with it. */
 const PROGRAMS = ["docker-compose", "kube-apiserver", "kubectl"];
 const PACKAGES = ["docker-compose", "kubernetes-server", "kubernetes-client"];
-const INSTALL_MS_MAX = 600_000;
 
-/**
- * The folder with {@link PROGRAMS}: one of PATH, or `.cache/deploy/`, into which micromamba puts
- * them. `undefined` if it cannot.
- */
-export async function findJudges(): Promise<string | undefined> {
-  const cache = join(ROOT, ".cache/deploy");
-  const folders = [...(process.env.PATH ?? "").split(delimiter), join(cache, "bin")];
-  const find = () =>
-    folders.find((folder) => PROGRAMS.every((program) => existsSync(join(folder, program))));
-  const found = find();
-  if (found !== undefined) return found;
-  const args = ["create", "--yes", "--prefix", cache, "--channel", "conda-forge", ...PACKAGES];
-  await runIn(ROOT, "micromamba", args, INSTALL_MS_MAX);
-  return find();
+/** The folder with {@link PROGRAMS}. Throws `MissingProgram` if they cannot be installed. */
+export function findJudges(): Promise<string> {
+  return findInConda("kubernetes", PROGRAMS, PACKAGES);
 }
 
 /** The part of Kubernetes that checks and stores what it is told to run. It runs nothing. */

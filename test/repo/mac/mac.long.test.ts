@@ -32,7 +32,10 @@ test("a Mac's tests pass: no /proc, bash as sh, tools without GNU's options, /tm
   timeout: MS_MAX,
 }, async () => {
   if (spawnSync("unshare", ["--mount", "true"]).status !== 0) {
-    throw new MissingProgram("a namespace for mounts is missing; run this test as root on Linux");
+    throw new MissingProgram(
+      "root",
+      "a namespace for mounts is missing; run the tests as root on Linux",
+    );
   }
   const place = await mkdtemp(join(tmpdir(), "etask-mac-"));
   try {

@@ -1,4 +1,4 @@
-/** The smoke test of PostgreSQL; the files beside it run with `npm test -- --long`. */
+/** The smoke test of PostgreSQL; the files beside it run with `npm test -- --all`. */
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";

@@ -1,7 +1,7 @@
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { describe, expect, test } from "vitest";
-import { findPostgres } from "../../../scripts/postgres.mjs";
+import { findPython } from "../../../scripts/python.mjs";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import { carryOutRequests } from "../../../src/broker/requests/carry-out.ts";
@@ -10,7 +10,6 @@ import { type AppOptions, createApp, defineSignal, defineTask } from "../../../s
 import { countIn, prefixRange } from "../../../src/store/range.ts";
 import { optionsFor } from "../../../src/task/define/enqueue-options.ts";
 import { readPages } from "../../repo/docs/pages.ts";
-import { ROOT } from "../../repo/tidy/files.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { SETUPS } from "./setups.ts";
 import { connect } from "./support.ts";
@@ -283,7 +282,7 @@ test("requests: a refused signal has the tags of its task, and is erased with it
   expect((await shop.app.tasks.list()).items).toEqual([]);
 });
 
-test("requests: the guide's SQL, grants, trigger and Python work", async ({ skip }) => {
+test("requests: the guide's SQL, grants, trigger and Python work", async () => {
   const page = readPages().find(({ path }) => path === "docs/guides/sql.md");
   const blocks = page?.blocks.filter(({ text }) => text.includes("etask.enqueue")) ?? [];
   const textIn = (wanted: string) =>
@@ -297,17 +296,8 @@ test("requests: the guide's SQL, grants, trigger and Python work", async ({ skip
   await shop.tx.query("reset role; insert into orders values (1, 'pen')");
   await shop.work();
   await expect.poll(() => shop.ran, SOON).toEqual([1, { id: 1, item: "pen" }]);
-  const PYTHONPATH = `${ROOT}/.cache/postgres/usr/lib/python3/dist-packages`;
-  const env = {
-    ...process.env,
-    ...findPostgres().options.env,
-    PYTHONPATH,
-    DATABASE_URL: server().url,
-  };
-  const python = ["python3", "/usr/bin/python3"].find(
-    (program) => spawnSync(program, ["-c", "import psycopg2"], { env }).status === 0,
-  );
-  if (!python) return skip("Python with psycopg2 is not installed.");
+  const env = { ...process.env, DATABASE_URL: server().url };
+  const python = findPython("python-psycopg2");
   const { stdout } = await promisify(execFile)(python, ["-c", textIn("python")], { env });
   expect(await shop.app.tasks.handle(stdout.trim()).result()).toEqual({ to: "sales" });
 });

@@ -1,0 +1,40 @@
+// Chooses the long test files that CI runs: the cheap ones, and a core of heavy ones. The release
+// run has all files.
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { ROOT } from "../setup.mjs";
+
+/** The CPU seconds of each file's long tests, with their servers, on a 2 GHz core. */
+const TABLE = join(ROOT, "test/cpu-seconds.json");
+/** Chosen so that `.ci/run` takes less than 30 minutes on two such cores. */
+const CPU_SECONDS_MAX = 8;
+
+/** CI runs these whatever they cost. */
+export const CORE = [];
+
+/** CI omits these whatever they cost. */
+export const ONLY_FOR_RELEASE = [
+  // They repeat other tests on a further server or system.
+  "test/stores/conformance/etcd-3.4.long.test.ts",
+  "test/repo/mac/mac.long.test.ts",
+  // They need programs that neither Debian nor npm has.
+  "test/repo/ci/actionlint.test.ts",
+  "test/repo/deploy/judged.long.test.ts",
+];
+
+const measured = JSON.parse(readFileSync(TABLE, "utf8"));
+
+/** A new file runs in CI until it is measured. */
+export function runsInCi(path) {
+  if (CORE.includes(path)) return true;
+  return !ONLY_FOR_RELEASE.includes(path) && (measured[path] ?? 0) <= CPU_SECONDS_MAX;
+}
+
+/** Updates the table with `[path, seconds]` pairs, and removes the files that are gone. */
+export function recordCpuSeconds(pairs) {
+  const rows = Object.entries({ ...measured, ...Object.fromEntries(pairs) })
+    .filter(([path]) => existsSync(join(ROOT, path)))
+    .map(([path, seconds]) => [path, Number(seconds.toFixed(1))])
+    .sort();
+  writeFileSync(TABLE, `${JSON.stringify(Object.fromEntries(rows), null, 2)}\n`);
+}
