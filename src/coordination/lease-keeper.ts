@@ -23,7 +23,7 @@ import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { publish } from "../base/events/events.ts";
 import type { Part } from "../store/part.ts";
-import type { Lease, Store } from "../store/store.ts";
+import type { Lease, Revision, Store } from "../store/store.ts";
 import { LeaseLostError, StoreClosedError, StoreRefusedError } from "../store/store-errors.ts";
 import { type Renewer, renewInThread } from "./lease-thread-link.ts";
 
@@ -37,6 +37,8 @@ const OUTAGE_GAP = 0.5;
 export interface LeaseKeeper {
   /** Starts renewing `lease`, which was requested at the monotonic time `grantedAt`. */
   keep(lease: Lease, grantedAt: number, blockedKey?: string): void;
+  /** Lets renewals also look for the key with this create revision; see `Store.keepAlive`. */
+  requireKey(createRevision: Revision): void;
   /** Monotonic time at which the last successful renewal was sent. */
   lastAnsweredAt(): number;
   /** Time since the last outage ended: 0 during an outage, `Infinity` if there was none. */
@@ -52,28 +54,37 @@ export interface LeaseKeeper {
   stop(): Promise<void>;
 }
 
-/** The times shared by both threads. */
+/** The numbers shared by both threads. */
 export class LeaseBoard {
-  readonly #times: Float64Array;
+  readonly #numbers: Float64Array;
 
   constructor(shared: SharedArrayBuffer) {
-    this.#times = new Float64Array(shared);
+    this.#numbers = new Float64Array(shared);
   }
 
   get answeredAt(): number {
-    return this.#times[0] as number;
+    return this.#numbers[0] as number;
   }
 
   set answeredAt(ms: number) {
-    this.#times[0] = ms;
+    this.#numbers[0] = ms;
   }
 
   get recoveredAt(): number {
-    return this.#times[1] as number;
+    return this.#numbers[1] as number;
   }
 
   set recoveredAt(ms: number) {
-    this.#times[1] = ms;
+    this.#numbers[1] = ms;
+  }
+
+  /** 0 until the lease has a key that it needs. */
+  get keyCreatedAt(): Revision {
+    return this.#numbers[2] as number;
+  }
+
+  set keyCreatedAt(revision: Revision) {
+    this.#numbers[2] = revision;
   }
 
   /** Whether a renewal is overdue. */
@@ -94,7 +105,7 @@ export async function startLeaseKeeper(
   runtime: Runtime,
   here = false,
 ): Promise<LeaseKeeper> {
-  const shared = new SharedArrayBuffer(2 * Float64Array.BYTES_PER_ELEMENT);
+  const shared = new SharedArrayBuffer(3 * Float64Array.BYTES_PER_ELEMENT);
   const board = new LeaseBoard(shared);
   const source = here || store.url === undefined ? undefined : (store.config ?? store.url);
   const renewer = source
@@ -106,6 +117,9 @@ export async function startLeaseKeeper(
       board.answeredAt = grantedAt;
       board.recoveredAt = Number.NEGATIVE_INFINITY;
       renewer.keep(lease, blockedKey);
+    },
+    requireKey: (createRevision) => {
+      board.keyCreatedAt = createRevision;
     },
     lastAnsweredAt: () => board.answeredAt,
     sinceOutageMs: (lease) => {
@@ -155,7 +169,7 @@ export async function renewLease(
     const sentAt = runtime.clock.monotonic();
     let pauseMs = lease.ttlMs / 3;
     try {
-      await store.keepAlive(lease.id);
+      await store.keepAlive(lease.id, board.keyCreatedAt || undefined);
       const now = runtime.clock.monotonic();
       if (board.isInterrupted(lease, now)) board.recoveredAt = now;
       board.answeredAt = sentAt;

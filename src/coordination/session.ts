@@ -10,7 +10,8 @@
  * lease lives (as after somebody emptied the store), and when no renewal succeeded for 0.9 of the
  * lease's time. From then on others may rightly have taken over, and a process that is cut off
  * should stop its work instead of doing it twice. The key is read about once in that time, unless
- * a lossless watch shows that it has not changed since the last read.
+ * a lossless watch shows that it has not changed since the last read. No watch shows a deletion
+ * with SQL, so on PostgreSQL each renewal looks for the key (`store/postgres/deleted-keys.ts`).
  *
  * **The key keeps the last value that was put.** Its process writes only changes, and a write may
  * fail or be lost. The last value is put again {@link REPEAT_MS} after a failure, and whenever the
@@ -106,6 +107,7 @@ export class Session implements AsyncDisposable {
     this.#keeper = held.keeper;
     this.#value = held.value;
     this.#mayWatch = store.hasLosslessWatches === true && !pollsKey;
+    held.keeper.requireKey(held.createRevision);
     held.keeper.gone.then(() => this.#lose());
     this.#check();
     this.#forgetEnds = ends && onAbort(ends, () => this.#lose());
@@ -186,7 +188,8 @@ export class Session implements AsyncDisposable {
     this.#closing.abort();
     this.#forgetEnds?.();
     await this.#keeper.stop();
-    if (this.revokesLease) await this.#store.revoke(this.lease.id).catch(() => {});
+    const lostKey = this.lost.aborted ? this.key : undefined;
+    if (this.revokesLease) await this.#store.revoke(this.lease.id, lostKey).catch(() => {});
   }
 
   #silentMs(): number {

@@ -6,6 +6,7 @@ import { PassingStore } from "./passing-store.ts";
 import type { KeyRange } from "./range.ts";
 import type {
   Entry,
+  LeaseId,
   PartResult,
   RangeOptions,
   RangePage,
@@ -78,6 +79,10 @@ class NamespacedStore extends PassingStore {
       revision,
       events: events.map((event) => this.#innerEvent(event)),
     }));
+  }
+
+  override revoke(lease: LeaseId, lostKey?: string): Promise<void> {
+    return this.below.revoke(lease, lostKey && this.#prefix + lostKey);
   }
 
   // Both ends get the prefix: whatever follows it, the result sorts below the end of the namespace.

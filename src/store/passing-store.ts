@@ -9,6 +9,7 @@ import type {
   PartResult,
   RangeOptions,
   RangePage,
+  Revision,
   Store,
   StoreLimits,
   WatchBatch,
@@ -80,12 +81,12 @@ export class PassingStore implements Store {
     return this.below.grant(ttlMs);
   }
 
-  keepAlive(lease: LeaseId): Promise<void> {
-    return this.below.keepAlive(lease);
+  keepAlive(lease: LeaseId, keyCreatedAt?: Revision): Promise<void> {
+    return this.below.keepAlive(lease, keyCreatedAt);
   }
 
-  revoke(lease: LeaseId): Promise<void> {
-    return this.below.revoke(lease);
+  revoke(lease: LeaseId, lostKey?: string): Promise<void> {
+    return this.below.revoke(lease, lostKey);
   }
 
   close(): Promise<void> {

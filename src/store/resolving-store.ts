@@ -8,7 +8,7 @@ import type { Random } from "../base/values/random.ts";
 import { answeredIn, asSendable } from "./epochs.ts";
 import type { Part } from "./part.ts";
 import { PassingStore } from "./passing-store.ts";
-import type { Entry, LeaseId, PartResult, Store } from "./store.ts";
+import type { Entry, LeaseId, PartResult, Revision, Store } from "./store.ts";
 import { asUnknown, isUnavailable, mayHaveLanded, StoreClosedError } from "./store-errors.ts";
 
 /**
@@ -110,8 +110,8 @@ class ResolvingStore extends PassingStore {
     }
   }
 
-  override keepAlive(lease: LeaseId): Promise<void> {
-    const renewed = this.below.keepAlive(lease);
+  override keepAlive(lease: LeaseId, keyCreatedAt?: Revision): Promise<void> {
+    const renewed = this.below.keepAlive(lease, keyCreatedAt);
     return this.epochs ? renewed.then(() => this.#noteAnswer()) : renewed;
   }
 

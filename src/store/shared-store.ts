@@ -21,6 +21,7 @@ import type {
   PartResult,
   RangeOptions,
   RangePage,
+  Revision,
   Store,
   WatchBatch,
   WatchOptions,
@@ -144,12 +145,12 @@ class SharedStore extends PassingStore {
     return this.#open.grant(ttlMs);
   }
 
-  override async keepAlive(lease: LeaseId): Promise<void> {
-    return this.#open.keepAlive(lease);
+  override async keepAlive(lease: LeaseId, keyCreatedAt?: Revision): Promise<void> {
+    return this.#open.keepAlive(lease, keyCreatedAt);
   }
 
-  override async revoke(lease: LeaseId): Promise<void> {
-    return this.#open.revoke(lease);
+  override async revoke(lease: LeaseId, lostKey?: string): Promise<void> {
+    return this.#open.revoke(lease, lostKey);
   }
 
   override close(): Promise<void> {

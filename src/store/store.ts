@@ -125,14 +125,20 @@ export interface Store extends AsyncDisposable {
   /**
    * Renews the lease. Success does not prove that the lease still lives; only a guard does.
    *
+   * `keyCreatedAt` is the create revision of a key on the lease. If a store's keys can be deleted
+   * without an event, as with SQL, it treats the lease as lost without that key. Others ignore it.
+   *
    * @throws LeaseLostError (`LEASE_LOST`) when it has expired or was revoked.
    */
-  keepAlive(lease: LeaseId): Promise<void>;
+  keepAlive(lease: LeaseId, keyCreatedAt?: Revision): Promise<void>;
 
   /**
    * Ends a lease and deletes its keys at one revision. Does nothing if the lease is gone already.
+   *
+   * `lostKey` is a key of the lease that may have been deleted without an event. A store where that
+   * can happen reports the deletion to watches, perhaps a second time. Others ignore it.
    */
-  revoke(lease: LeaseId): Promise<void>;
+  revoke(lease: LeaseId, lostKey?: string): Promise<void>;
 
   /** Ends watches, refuses new calls, and waits for commits under way. Idempotent. */
   close(): Promise<void>;

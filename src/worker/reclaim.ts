@@ -18,7 +18,7 @@ import { keyUnchanged, put } from "../store/part.ts";
 import { getSince } from "../store/read-since.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
 import { isUnavailable, StoreBusyError } from "../store/store-errors.ts";
-import { reclaimedKey, taskKey } from "../task/keys/keyspace.ts";
+import { reclaimedKey, taskKey, workerKey } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeState } from "../task/records/decode.ts";
 import { encodeRecord } from "../task/records/records.ts";
@@ -67,7 +67,7 @@ async function holdReclaimed(own: ReclaimDeps, signal: AbortSignal): Promise<voi
   // A lease thread may be slow to start, so a first lease covers that time.
   await writeReclaimed(own, await store.grant(ttlMs));
   // From now on rescuers may return the worker's other tasks. A failure only delays that.
-  store.revoke(own.lease.id).catch(() => {});
+  store.revoke(own.lease.id, workerKey(own.worker)).catch(() => {});
   const keeper = await startLeaseKeeper(store, runtime);
   try {
     const askedAt = runtime.clock.monotonic();

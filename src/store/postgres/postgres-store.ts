@@ -29,6 +29,7 @@ import type { StoreUpkeep } from "../upkeep.ts";
 import { commitCall, leaseNumber, resultsIn, showsRequests, versionsIn } from "./commit.ts";
 import { loadPg, type Row } from "./connection.ts";
 import type { Database } from "./database.ts";
+import { logDeletion, renewWithKey } from "./deleted-keys.ts";
 import { sqlStateOf } from "./failure.ts";
 import { TickingInbox } from "./inbox.ts";
 import { openDatabase } from "./open-database.ts";
@@ -196,11 +197,13 @@ export class PostgresStore implements Store, StoreUpkeep {
     return { id, ttlMs };
   }
 
-  async keepAlive(lease: LeaseId): Promise<void> {
-    if (!(await this.#extend(lease, null))) throw new LeaseLostError(lease);
+  async keepAlive(lease: LeaseId, keyCreatedAt?: Revision): Promise<void> {
+    const hasKey = keyCreatedAt ? await renewWithKey(this.#use(), lease, keyCreatedAt) : undefined;
+    if (!(hasKey ?? (await this.#extend(lease, null)))) throw new LeaseLostError(lease);
   }
 
-  async revoke(lease: LeaseId): Promise<void> {
+  async revoke(lease: LeaseId, lostKey?: string): Promise<void> {
+    if (lostKey) await logDeletion(this.#use(), lease, lostKey);
     await this.#use().call({ procedure: "revoke", values: [leaseNumber(lease)], columns: [] });
   }
 

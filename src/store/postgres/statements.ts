@@ -56,6 +56,8 @@ export interface SqlRequest extends Statement, Shape {
   readonly isOnce?: boolean;
   /** If its answer is too large for the server, it is not repeated: its caller asks for less. */
   readonly canShrink?: boolean;
+  /** If the server answers with an error, it is not repeated: its caller sends another. */
+  readonly hasFallback?: boolean;
   /** For how long it is tried. Default {@link BUDGET_MS}. */
   readonly budgetMs?: number;
 }
@@ -210,6 +212,7 @@ export class Statements {
         const isLate = clock.monotonic() >= Math.max(endsAt, this.#wakesUntil);
         if (!again || request.isOnce || isLate) throw error;
         if (request.canShrink && needsSmallerRead(error)) throw error;
+        if (request.hasFallback && sqlStateOf((error as Error).cause)) throw error;
         await pause(this.#runtime, backoffMs(tries, 25, 500, random), this.#closing.signal);
         if (this.#closing.signal.aborted) throw new StoreClosedError();
       }
