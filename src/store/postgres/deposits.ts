@@ -1,8 +1,10 @@
+import { within } from "../../base/async/within.ts";
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
+import type { Clock } from "../../base/time/clock.ts";
 import { type Deposit, FOLLOWS_REQUEST, type NewValue, REQUEST_PREFIX } from "../inbox.ts";
 import type { Revision } from "../store.ts";
-import { StoreRefusedError } from "../store-errors.ts";
+import { StoreRefusedError, StoreUnavailableError } from "../store-errors.ts";
 import { newestUpToSql, verdictOn } from "./continuity.ts";
 import type { Database } from "./database.ts";
 import { hasSqlState } from "./failure.ts";
@@ -16,6 +18,8 @@ import type { CallerTransaction } from "./transaction.ts";
 const NOT_INSTALLED = ["3F000", "42P01", "42883"];
 /** Maximum number of tries in one call if the server keeps restarting. */
 const SERVERS_MAX = 3;
+/** How long a call that would otherwise be refused waits for the store to name its server. */
+const IDENTIFY_MS = 5_000;
 
 type Identity = [server: string, formerName: string | null, newest: unknown, isSameTable: boolean];
 
@@ -31,23 +35,29 @@ export interface Inserted {
 /**
  * # The statements that run in the caller's transaction
  *
- * They wait for no other connection: behind a pooler, such transactions may hold all of them.
+ * They need no other connection: behind a pooler, such transactions may hold all of them.
  *
  * Each statement checks that it runs on the server of the last tick. If not, the store's server has
  * restarted, or the transaction is in another database. The transaction itself tells which: the
  * store's database has the same name, and passes the proof of `continuity.ts`. A deposit depends on
  * no history, so if the verdict is "unknown", the same table suffices. A physical copy then passes
  * too; the next tick reveals it.
+ *
+ * A database that has the same name but fails the proof is either another one, or the store's after
+ * a failover or restore with a loss. Only the store's own connection can tell, so the call waits
+ * briefly for it. Without an answer, it fails with an error that callers retry.
  */
 export class Deposits {
   readonly #database: Database;
   readonly #address: string;
+  readonly #clock: Clock;
   /** A server that was mistaken for the store's, but turned out to be a copy. */
   #copy: string | undefined;
 
-  constructor(database: Database, address: string) {
+  constructor(database: Database, address: string, clock: Clock) {
     this.#database = database;
     this.#address = address;
+    this.#clock = clock;
   }
 
   /**
@@ -86,11 +96,14 @@ export class Deposits {
     deposits: readonly Deposit[],
     isTicking: boolean,
   ): Promise<Inserted> {
-    const { s, seen } = this.#database;
+    const { s } = this.#database;
+    let seen: Revision = 0;
     const rows = JSON.stringify(deposits.map(rowOf));
     const isRequest = deposits[0]?.key.startsWith(REQUEST_PREFIX);
     if (isRequest && !this.#database.hasRequests) throw needsUpgrade(s.slice(1, -1));
     const text = () => {
+      // For each try, because a failover may have lost the revision of the previous one.
+      seen = this.#database.seen;
       const given = `($1::text, $2::text, ${tx.isSurelyOpen()})`;
       const call = isRequest
         ? `${s}.deposit_requests${given}`
@@ -114,7 +127,7 @@ export class Deposits {
       if (!answer.startsWith("elsewhere")) return { answer, server };
       server = await this.#identify(tx);
     }
-    throw this.#elsewhere();
+    throw this.#unconfirmed();
   }
 
   /** Returns the transaction's server if it holds this store's data, as after a restart. */
@@ -130,14 +143,18 @@ export class Deposits {
     if (formerName) throw new StoreRefusedError(renamedText(schema, formerName));
     const [theirs, ours] = [partsOf(server), partsOf(known)];
     const isSameRun = theirs.startedAt === ours.startedAt;
-    const isStore =
-      theirs.database === ours.database && (isSameRun || mayBeStore) && server !== this.#copy;
-    // Not awaited. It makes the next call exact, also after a restore that has lost `seen`.
-    void this.#database.identify().then((actual) => {
+    const hasSameName = theirs.database === ours.database;
+    const isStore = hasSameName && (isSameRun || mayBeStore) && server !== this.#copy;
+    // This also makes the next call exact.
+    const identified = this.#database.identify();
+    void identified.then((actual) => {
       if (isStore && !isSameRun && actual === known) this.#reportCopy(server);
     });
     if (isStore || server === this.#database.server) return server;
-    throw this.#elsewhere();
+    if (!hasSameName) throw this.#elsewhere();
+    const actual = await within(identified, { ms: IDENTIFY_MS, clock: this.#clock });
+    if (server === this.#database.server) return server;
+    throw actual === undefined ? this.#unconfirmed() : this.#elsewhere();
   }
 
   #reportCopy(server: string): void {
@@ -155,6 +172,14 @@ export class Deposits {
     } catch (error) {
       throw hasSqlState(error, ...NOT_INSTALLED) ? this.#elsewhere(error) : error;
     }
+  }
+
+  #unconfirmed(): StoreUnavailableError {
+    return new StoreUnavailableError(
+      `tx is a transaction on another server than before, as after a failover, and ${this.#address} ` +
+        "has not confirmed that it is the store's. Roll back, and repeat the transaction.",
+      "no",
+    );
   }
 
   #elsewhere(cause?: unknown): InvalidOptionsError {

@@ -76,7 +76,7 @@ export class TickingInbox implements StoreInbox {
 
   constructor(database: Database, address: string, clock: Clock, owner: TickOwner) {
     this.#database = database;
-    this.#deposits = new Deposits(database, address);
+    this.#deposits = new Deposits(database, address, clock);
     this.requests = new RequestIntake(database);
     this.#clock = clock;
     this.#owner = owner;

@@ -10,6 +10,8 @@ import { type Part, put } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { Statements } from "../../../src/store/postgres/statements.ts";
 import { startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
+import { proxyFor } from "./server-states.ts";
+import { begin } from "./support.ts";
 
 const WAIT = { timeout: 90_000 };
 const putting = (key: string): Part[] => [{ guards: [], writes: [put(key, Buffer.from("1"))] }];
@@ -46,6 +48,32 @@ test("failover: after a loss, only commits of the next epoch land", async () => 
   expect(await store.get("life")).toBeUndefined();
   expect(verdicts).toEqual(["lost"]);
 });
+
+test.each(["pass", "blackhole"] as const)(
+  "failover: after a loss, tx is accepted once the store answers (at first: %s)",
+  async (mode) => {
+    await using site = await postgresSite();
+    await using proxy = await proxyFor(site.url);
+    await using store = await openStore(proxy.url, { tend: false });
+    const mail = defineTask({ name: "mail", run: (n: number) => n });
+    await using app = await createApp({ store, tasks: [mail], logger: false });
+    await site.prepare?.();
+    await markAll(site);
+    await mail.delay(1);
+    proxy.mode = mode;
+    await site.back(0);
+    await using tx = await begin(site.url);
+    if (mode === "blackhole") {
+      const unavailable = { code: "STORE_UNAVAILABLE", applied: "no" };
+      await expect(mail.delay(2, { tx })).rejects.toMatchObject(unavailable);
+      proxy.mode = "pass";
+      proxy.reset();
+    }
+    const handle = await mail.delay(3, { tx });
+    await tx.query("COMMIT");
+    expect((await app.tasks.list()).items).toMatchObject([{ id: handle.id }]);
+  },
+);
 
 test("failover: a switch without loss ends no epoch", async () => {
   await using site = await postgresSite();
