@@ -2,7 +2,7 @@ import { throwReplaced } from "../base/package-folder.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { READ_ONLY_ADVICE } from "../store/postgres/failure.ts";
 import type { PostgresReport, PostgresState } from "../store/postgres/report.ts";
-import { schemaWarnings } from "../store/postgres/schema-warnings.ts";
+import { outdatedText, schemaWarnings } from "../store/postgres/schema-warnings.ts";
 import type { PostgresLocation } from "../store/postgres/url.ts";
 import { NO_WRITES } from "./causes.ts";
 import { error, FACTS, type Finding, ok, warning } from "./finding.ts";
@@ -24,9 +24,11 @@ function postgresFindings({ schema }: PostgresLocation, report: PostgresReport):
   const { version, bytes } = report;
   const used = connectionsText(report);
   const size = bytes === null ? "" : `schema ${schema} has ${mebibytes(bytes)}; `;
+  const outdated = outdatedText(schema, report);
   const found = [
     ok(CHECK, `PostgreSQL ${version}; ${size}${used}`),
-    ok(CHECK, `tasks may be changed by ${firstFew(["superusers", ...report.writers], ROLES_MAX)}`),
+    ...roleTexts(schema, report).map((text) => ok(CHECK, text)),
+    ...(outdated ? [ok(CHECK, outdated)] : []),
     ...postgresProblems(report),
     ...schemaWarnings(schema, report).map(({ problem, advice }) =>
       warning("postgres-setup", problem, advice),
@@ -45,6 +47,19 @@ function postgresFindings({ schema }: PostgresLocation, report: PostgresReport):
     );
   }
   return found;
+}
+
+function roleTexts(schema: string, { roles }: PostgresReport): string[] {
+  const ignored = "values in notifications are ignored, so starts and results take one more read";
+  if (!roles) {
+    const hidden = "this role may not read pg_roles";
+    return [`the roles that may change tasks are unknown: ${hidden}`, `${ignored}: ${hidden}`];
+  }
+  const { writers, secretReaders } = roles;
+  const changers = `tasks may be changed by ${firstFew(["superusers", ...writers], ROLES_MAX)}`;
+  if (secretReaders.length === 0) return [changers];
+  const readers = firstFew(secretReaders, ROLES_MAX);
+  return [changers, `${ignored}: ${readers} may read ${schema}.entries but not write it`];
 }
 
 function connectionsText({ connections, connectionsMax }: PostgresState): string {

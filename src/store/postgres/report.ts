@@ -1,16 +1,17 @@
 import { systemClock } from "../../base/time/clock.ts";
 import { clientConfig } from "./client-config.ts";
 import { Connection } from "./connection.ts";
-import { postgresError } from "./failure.ts";
+import { postgresError, sqlStateOf } from "./failure.ts";
 import { type SchemaFacts, schemaFactsSql, writersSql } from "./schema-warnings.ts";
+import { secretReadersSql } from "./sql/hints.ts";
 import { ALL_TABLES } from "./sql/tables.ts";
-import type { PostgresLocation } from "./url.ts";
+import { type PostgresLocation, quoted } from "./url.ts";
 
 /** What a server says about itself and the store's tables, for people. */
 export interface PostgresReport extends SchemaFacts {
   readonly version: string;
-  /** The roles that may change tasks. */
-  readonly writers: readonly string[];
+  /** `undefined` if the server hides them. */
+  readonly roles: StoreRoles | undefined;
   /** Whether the server flushes to disk at all. */
   readonly fsync: boolean;
   /** Whether it runs on Neon's storage service, which makes writes durable instead of `fsync`. */
@@ -34,11 +35,16 @@ export interface PostgresReport extends SchemaFacts {
   readonly oldest: OldestTransaction | null;
 }
 
+/** The roles with rights on a store. */
+export interface StoreRoles {
+  /** Those that may change tasks. */
+  readonly writers: readonly string[];
+  /** Those because of which the values in hints are ignored; see `hint-trust.ts`. */
+  readonly secretReaders: readonly string[];
+}
+
 /** The part of a report that needs no lock and no further connection. */
-export type PostgresState = Omit<
-  PostgresReport,
-  keyof SchemaFacts | "bytes" | "listens" | "writers"
->;
+export type PostgresState = Omit<PostgresReport, keyof SchemaFacts | "bytes" | "listens" | "roles">;
 
 /** A transaction that is still open. Only privileged roles see the age of another role's. */
 export interface OldestTransaction {
@@ -95,15 +101,31 @@ export async function reportPostgres(location: PostgresLocation): Promise<Postgr
     const connection = await open("statements");
     // Without this comment, Pgpool would let a replica answer, which is read-only.
     const text = `/*NO LOAD BALANCE*/ select ${STATE_SQL}::jsonb || ${SIZE}::jsonb
-      || ${schemaFactsSql(schema)}::jsonb || jsonb_build_object('writers', ${writersSql(schema)})`;
+      || ${schemaFactsSql(schema)}::jsonb`;
     const [row] = await connection.runWithin({ text, values: [schema] }, connectTimeoutMs);
+    const roles = await readRoles(connection, location);
     const listens = await (listener
       ? open("listening").then(Boolean, () => false)
       : connection.isDirect);
-    return { ...(JSON.parse(String(row?.[0])) as PostgresReport), listens };
+    return { ...(JSON.parse(String(row?.[0])) as PostgresReport), roles, listens };
   } catch (error) {
     throw postgresError(address, error, false);
   } finally {
     for (const connection of opened) void connection.close();
+  }
+}
+
+async function readRoles(
+  connection: Connection,
+  { schema, connectTimeoutMs }: PostgresLocation,
+): Promise<StoreRoles | undefined> {
+  const text = `/*NO LOAD BALANCE*/ select json_build_object('writers', ${writersSql(schema)},
+    'secretReaders', array(${secretReadersSql(quoted(schema))} order by 1))`;
+  try {
+    const [row] = await connection.runWithin({ text }, connectTimeoutMs);
+    return JSON.parse(String(row?.[0])) as StoreRoles;
+  } catch (error) {
+    if (sqlStateOf(error) === "42501") return undefined;
+    throw error;
   }
 }

@@ -91,6 +91,17 @@ export function renamedText(schema: string, formerName: string): string {
   );
 }
 
+/** What to say of functions that are outdated without a risk; `undefined` for all others. */
+export function outdatedText(schema: string, facts: SchemaFacts): string | undefined {
+  const { functionsVersion: version, missing } = facts;
+  const hasWarning = version < UNTIMED_VERSION || missing.length > 0;
+  if (version >= FUNCTIONS_VERSION || hasWarning) return undefined;
+  return (
+    `the SQL functions in schema ${schema} have version ${version}, and this role could not ` +
+    `upgrade them to ${FUNCTIONS_VERSION}. They work, but may be slower. ${mendAdvice(schema)}`
+  );
+}
+
 /** The warnings for a schema with these facts. */
 export function schemaWarnings(schema: string, facts: SchemaFacts): SchemaWarning[] {
   const warnings: SchemaWarning[] = [];

@@ -24,7 +24,7 @@ import { type Behind, type LogRead, logReadsFor } from "./log-reads.ts";
 import { ownEvents } from "./own-events.ts";
 import { RecentKeys } from "./recent-keys.ts";
 import { RAISED } from "./sql/common.ts";
-import { onlyWritersSignSql } from "./sql/hints.ts";
+import { secretReadersSql } from "./sql/hints.ts";
 import type { PostgresLocation } from "./url.ts";
 import { asBase64, boundsOf, eventsIn } from "./wire.ts";
 
@@ -290,17 +290,20 @@ export class Watches implements SubscriptionOwner {
 
   async #advance({ after, watches }: LogRead): Promise<void> {
     const { s, seen } = this.#database;
-    const roles = this.#trust.isDue ? onlyWritersSignSql(s) : "null";
+    const checksRoles = this.#trust.isDue;
+    const roles = checksRoles ? `not exists (${secretReadersSql(s)})` : "null";
     const text = `select reached, newest, ${asBase64("events")}, ${roles}
       from ${s}.changes($1, $2)`;
     const values = [after, boundsOf(watches.map(({ range }) => range))];
     const columns = ["integer", "integer", "text?", "boolean?"] as const;
     const read = this.#database.read({ text, prepared: text, values, columns, isOnce: true });
     const first = () => watches.filter((watch) => this.#places.get(watch)?.position === after);
+    const failed = (error: StoreError) =>
+      checksRoles && this.#trust.failed(error) ? undefined : this.#fail(first(), error);
     this.#isAsking = true;
-    const [row] = (await read.catch((error) => this.#fail(first(), error))) ?? [];
+    const [row] = (await read.catch(failed)) ?? [];
     this.#isAsking = false;
-    // The log may still have what the watches at later positions need.
+    // A read may still succeed without the check, or for the watches at later positions.
     if (!row) return this.#read(NEWEST);
     const [reached, newest, changes, onlyWritersSign] = row;
     if (onlyWritersSign) this.#trust.checked(onlyWritersSign === "t");

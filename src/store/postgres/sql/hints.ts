@@ -74,10 +74,10 @@ end $$;
 `;
 }
 
-/** The condition that every role that can read the secret may also write entries. */
-export function onlyWritersSignSql(s: string): string {
-  return `not exists (select from pg_roles r where r.rolname !~ '^pg_'
+/** Selects the roles that can read the secret, but may not write entries. A server may deny it. */
+export function secretReadersSql(s: string): string {
+  return `select r.rolname from pg_roles r where r.rolname !~ '^pg_'
     and (has_column_privilege(r.oid, '${s}.entries', 'value', 'select')
       or pg_has_role(r.oid, 'pg_read_all_data', 'member'))
-    and not has_table_privilege(r.oid, '${s}.entries', 'insert'))`;
+    and not has_table_privilege(r.oid, '${s}.entries', 'insert')`;
 }
