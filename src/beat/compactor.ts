@@ -12,7 +12,8 @@
  * That is still three periods of the heartbeat, and many times the interval at which readers poll.
  *
  * In an etcd that other programs may use, only that hurry compacts, unless `compaction` is set; see
- * `shared-history.ts`.
+ * `shared-history.ts`. Until then the leader only asks whether it may compact, so that a missing
+ * right is reported long before the store is full.
  *
  * Compacting twice, or to an older revision, changes nothing, so two leaders and an operator's own
  * compaction do not disturb each other. Ages are measured, so a new leader starts with an empty
@@ -31,7 +32,7 @@ import { currentRevision } from "../task/read/current-revision.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
 import { noteAllowed, noteDenied } from "./denied-compaction.ts";
 import type { BeatDeps } from "./leadership.ts";
-import { keepsHistory, noteChoice, whyHistoryIsKept } from "./shared-history.ts";
+import { noteChoice, noteKept, whyHistoryIsKept } from "./shared-history.ts";
 
 const SAMPLE_MS = 10_000;
 const HURRY_MS = 30_000;
@@ -68,8 +69,12 @@ export async function runCompactor(
     const keptMs = hurried ? Math.min(HURRY_MS, compactionMs) : compactionMs;
     const old = samples.findLast(({ at }) => at <= now - keptMs);
     if (old && (hurried || now - compactedAt >= compactionMs)) {
-      if (hurried || isCompactionSet || !(await keepsHistory(store))) {
-        await compactTo(beat, upkeep, old, hurried);
+      const otherKeys = hurried || isCompactionSet ? undefined : await whyHistoryIsKept(store);
+      if (!otherKeys) await compactTo(beat, upkeep, old, hurried);
+      else if ((await upkeep.mayCompact?.()) === false) await noteRefusal(beat, old, hurried);
+      else {
+        await noteAllowed(store);
+        await noteKept(store, otherKeys);
       }
       compactedAt = now;
       samples = samples.filter(({ at }) => at > old.at);
@@ -94,19 +99,28 @@ export async function historyMsMax(
 
 /** Compacts to a sample, and records whether that was allowed. */
 async function compactTo(
-  { store, clock }: BeatDeps,
+  beat: BeatDeps,
   upkeep: StoreUpkeep,
+  sample: Sample,
+  hurried: boolean,
+): Promise<void> {
+  const { revision } = sample;
+  if (await compact(upkeep, revision)) {
+    publish("etask:beat:compacted", { revision });
+    await noteAllowed(beat.store);
+  } else {
+    await noteRefusal(beat, sample, hurried);
+  }
+}
+
+function noteRefusal(
+  { store, clock }: BeatDeps,
   { revision, at }: Sample,
   hurried: boolean,
 ): Promise<void> {
-  if (await compact(upkeep, revision)) {
-    publish("etask:beat:compacted", { revision });
-    await noteAllowed(store);
-  } else {
-    const now = clock.now();
-    const ageMs = clock.monotonic() - at;
-    await noteDenied(store, { revision, at: Math.round(now - ageMs) }, { now, hurried });
-  }
+  const now = clock.now();
+  const ageMs = clock.monotonic() - at;
+  return noteDenied(store, { revision, at: Math.round(now - ageMs) }, { now, hurried });
 }
 
 /** Compacts; returns false if the user may not. */

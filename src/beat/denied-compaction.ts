@@ -11,7 +11,7 @@
  * is half full, a warning is published. If it is gone, others take care of it, and the record names
  * the next piece with a longer deadline: they may compact once a day, or somebody did it once by
  * hand. This record is the only state: a new leader continues where the last one stopped, and each
- * message appears once, not once per process. A successful compaction removes it.
+ * message appears once, not once per process. A leader that may compact removes it.
  */
 import { RecordMalformedError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";

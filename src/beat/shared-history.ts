@@ -52,15 +52,12 @@ export async function whyHistoryIsKept(
   return others === "none" ? undefined : others;
 }
 
-/** Like {@link whyHistoryIsKept}, and warns once for the namespace. */
-export async function keepsHistory(store: Store): Promise<boolean> {
-  const otherKeys = await whyHistoryIsKept(store);
-  if (otherKeys === undefined) return false;
+/** Warns that the history is kept, once for the namespace. */
+export async function noteKept(store: Store, otherKeys: Exclude<OtherKeys, "none">): Promise<void> {
   const policy = await readHistoryPolicy(store);
   if (policy.note !== "warned" && (await writeNote(store, policy, "warned"))) {
     publish("etask:beat:history-shared", { otherKeys });
   }
-  return true;
 }
 
 /** Records whether the leader has `compaction` set. */

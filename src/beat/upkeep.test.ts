@@ -2,6 +2,8 @@ import { channel } from "node:diagnostics_channel";
 import { expect, onTestFinished, test } from "vitest";
 import type { Events } from "../base/events/event-payloads.ts";
 import { enqueuePart, receiptOf } from "../broker/enqueue/enqueue.ts";
+import { checkSharing } from "../diagnosis/sharing.ts";
+import { checkSpace } from "../diagnosis/space.ts";
 import { createMemoryStorage } from "../store/memory/index.ts";
 import { put } from "../store/part.ts";
 import { prefixRange } from "../store/range.ts";
@@ -35,6 +37,7 @@ function setup() {
       compacted.push(revision);
       storage.compact(revision);
     },
+    mayCompact: async () => !denied,
     usage: async (): Promise<StoreUsage | undefined> =>
       quotaBytes === undefined
         ? undefined
@@ -167,6 +170,35 @@ test.each([
   expect(compacted).not.toEqual([]);
   expect(warnings).toEqual([]);
   expect(await historyMsMax(store, beat)).toBe(380_000);
+});
+
+test("compactor: a guest that may not compact warns, and doctor promises nothing", async () => {
+  const shared = heard("etask:beat:history-shared");
+  const denied = heard("etask:beat:compaction-denied");
+  const { clock, storage, store, compacted, deny, fill, loops, end } = await setupGuest("hidden");
+  const doctor = async () =>
+    JSON.stringify([await checkSpace(store, clock.now()), await checkSharing(store)]);
+  const promise = /the Beat compacts|is now compacted/;
+  deny(true);
+  expect(await doctor()).toMatch("this user may not compact");
+  await clock.advance(200_000);
+  expect(await doctor()).toMatch("not-compacted");
+  fill(0.6);
+  expect(await doctor()).not.toMatch(promise);
+  fill(0.1);
+  await clock.advance(900_000);
+  expect({ shared, denied }).toMatchObject({
+    shared: [],
+    denied: [{ overdue: false }, { overdue: true }],
+  });
+
+  storage.compact(storage.revision);
+  expect(await doctor()).toMatch("something else compacts it");
+  deny(false);
+  await clock.advance(200_000);
+  expect(await doctor()).toMatch(promise);
+  expect(compacted).toEqual([]);
+  await end(...loops);
 });
 
 test("compactor: two of them and an operator's do not disturb each other", async () => {

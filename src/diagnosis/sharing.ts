@@ -2,6 +2,7 @@
 import { readHistoryPolicy } from "../beat/shared-history.ts";
 import type { Store } from "../store/store.ts";
 import type { StoreSharing } from "../store/upkeep.ts";
+import { COMPACTION_KEY } from "../task/keys/diagnosis-keys.ts";
 import { META_KEY } from "../task/keys/keyspace.ts";
 import { findMixedNamespace } from "../task/records/mixed-namespaces.ts";
 import { error, type Finding, ok, warning } from "./finding.ts";
@@ -9,6 +10,11 @@ import { error, type Finding, ok, warning } from "./finding.ts";
 const CHOICES =
   'To compact after 3 minutes, set beat: { compaction: "3m" }. To keep their history, set ' +
   "beat: { compaction: false } and start etcd with --auto-compaction-retention.";
+
+/** No warning yet: the Beat may have another user, and finds out whether anybody else compacts. */
+const DENIED =
+  "this user may not compact, so etcd needs auto-compaction (--auto-compaction-retention=5m), or " +
+  "the Beat a user with the root role";
 
 /** Empty for other stores, and for a namespace that has its etcd to itself. */
 export async function checkSharing(store: Store): Promise<Finding[]> {
@@ -34,12 +40,15 @@ async function checkMixing(store: Store, { prefix }: StoreSharing): Promise<Find
 async function checkHistory(store: Store, sharing: StoreSharing): Promise<Finding[]> {
   const { guest, note } = await readHistoryPolicy(store);
   if (note === "chosen" || !(await store.get(META_KEY))) return [];
+  // The Beat may not compact, which `checkSpace` reports.
+  if (await store.get(COMPACTION_KEY)) return [];
   const others = await sharing.otherKeys();
   if (others === "none") return [];
   const cause =
     others === "some"
       ? `etcd has keys outside of ${sharing.prefix}`
       : `this user may not read outside of ${sharing.prefix}`;
+  if (guest && (await store.upkeep?.mayCompact?.()) === false) return [ok("sharing", DENIED)];
   if (guest) return [ok("sharing", `${cause}, so the Beat compacts only above half the quota`)];
   if (others === "hidden") return [];
   const headline = "by default, the Beat removes the history of other programs after 3 minutes";

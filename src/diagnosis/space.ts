@@ -8,12 +8,14 @@ const WATCHFUL_SHARE = 0.5;
 /** Below this share of the used space, removing all tasks would not help. */
 const MINOR_SHARE = 0.1;
 
+const FREED =
+  "Space is freed automatically as finished tasks are removed and history is compacted. To speed " +
+  "this up, raise the quota.";
+const NOT_FREED = "The Beat's user may not compact, so compact etcd as root, or raise the quota.";
 const ADVICE =
-  "Running tasks can finish. Space is freed automatically as finished tasks are removed and " +
-  "history is compacted. To speed this up, raise the quota. If tasks take the space, remove " +
-  "finished ones, shorten retention or set keep limits on queues, which deletes results, and " +
-  "failed tasks that could be retried. If the database file itself is at the quota, defragment " +
-  "each member.";
+  "If tasks take the space, remove finished ones, shorten retention or set keep limits on " +
+  "queues, which deletes results, and failed tasks that could be retried. If the database file " +
+  "itself is at the quota, defragment each member.";
 
 /** The advice for a store whose space is taken by something other than its tasks. */
 export const OTHERS_ADVICE: string =
@@ -28,8 +30,8 @@ export async function checkSpace(store: Store, now: number): Promise<Finding[]> 
   const usage = await store.upkeep?.usage();
   const hurried = usage !== undefined && usage.usedBytes > WATCHFUL_SHARE * usage.quotaBytes;
   const ownBytes = hurried || closed ? await store.upkeep?.sharing?.ownBytes() : undefined;
-  const space = spaceFindings(usage, closed !== undefined, ownBytes);
   const denied = await readDenied(store);
+  const space = spaceFindings(usage, closed !== undefined, ownBytes, denied !== undefined);
   if (!denied) return space;
   const neglected = denied.kept && (denied.by !== "others" || isOverdue(denied, { now, hurried }));
   return [...space, compactionFinding(neglected, denied.at, now)];
@@ -55,24 +57,28 @@ function compactionFinding(neglected: boolean, since: number, now: number): Find
 
 /**
  * The findings about the used space, and about whether new tasks are refused. `ownBytes` is the
- * size of the namespace, if it is known.
+ * size of the namespace, if it is known. `isDenied`: the Beat may not compact.
  */
 export function spaceFindings(
   usage: StoreUsage | undefined,
   closed: boolean,
   ownBytes?: number,
+  isDenied = false,
 ): Finding[] {
   const used = usage && `${mebibytes(usage.usedBytes)} of ${mebibytes(usage.quotaBytes)} in use`;
   const others = usage && takenByOthers(usage.usedBytes, ownBytes);
   if (closed) {
     const headline = `nearly full: new tasks are refused${used ? ` (${used})` : ""}`;
-    const advice = others ? `${OTHERS_ADVICE} Then defragment each member.` : ADVICE;
+    const advice = others
+      ? `${OTHERS_ADVICE} Then defragment each member.`
+      : `Running tasks can finish. ${isDenied ? NOT_FREED : FREED} ${ADVICE}`;
     return [error("store-full", { headline, ...others }, advice)];
   }
   if (!usage || !used) return [];
   if (usage.usedBytes < WATCHFUL_SHARE * usage.quotaBytes) return [ok("space", used)];
   const advice =
-    "History is now compacted after 30 s. At 80%, new tasks are refused. " +
+    (isDenied ? "" : "History is now compacted after 30 s. ") +
+    "At 80%, new tasks are refused. " +
     (others ? OTHERS_ADVICE : "If tasks take the space, check your retention settings.");
   return [warning("store-filling", { headline: used, ...others }, advice)];
 }

@@ -16,6 +16,9 @@ export interface StoreUpkeep {
   /** How full the store is; `undefined` if it has no quota. */
   usage(): Promise<StoreUsage | undefined>;
 
+  /** @internal Whether the user may compact; changes nothing. Absent if every writer may. */
+  mayCompact?(): Promise<boolean>;
+
   /** @internal Present if the store is a namespace among keys that share its history and quota. */
   readonly sharing?: StoreSharing | undefined;
 

@@ -23,7 +23,12 @@ import type {
   WatchBatch,
   WatchOptions,
 } from "../store.ts";
-import { HistoryLostError, LeaseLostError, StoreClosedError } from "../store-errors.ts";
+import {
+  HistoryLostError,
+  LeaseLostError,
+  StoreClosedError,
+  StoreDeniedError,
+} from "../store-errors.ts";
 import type { StoreSharing, StoreUpkeep, StoreUsage } from "../upkeep.ts";
 import { Caller } from "./caller.ts";
 import { Cluster } from "./cluster.ts";
@@ -222,6 +227,22 @@ export class EtcdStore implements Store, StoreUpkeep {
 
   async compact(revision: Revision): Promise<void> {
     requireInteger("revision", revision, 0, Number.MAX_SAFE_INTEGER);
+    await this.#compact(revision);
+  }
+
+  /** @internal */
+  async mayCompact(): Promise<boolean> {
+    try {
+      // etcd checks the right first. Even a new etcd counts -1 as compacted already, unlike 0.
+      await this.#compact(-1);
+      return true;
+    } catch (error) {
+      if (error instanceof StoreDeniedError) return false;
+      throw error;
+    }
+  }
+
+  async #compact(revision: Revision): Promise<void> {
     try {
       await this.#caller.call({
         method: "KV/Compact",

@@ -2,10 +2,12 @@ import { channel } from "node:diagnostics_channel";
 import { expect, onTestFinished, test } from "vitest";
 import { runLoop } from "../../../src/base/async/loop.ts";
 import type { Events } from "../../../src/base/events/event-payloads.ts";
+import { systemClock } from "../../../src/base/time/clock.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import { runCompactor } from "../../../src/beat/compactor.ts";
 import { runHeartbeat } from "../../../src/beat/heartbeat.ts";
 import { openStore } from "../../../src/store/open-store.ts";
+import { ensureLayout } from "../../../src/task/records/meta.ts";
 import { jsonLines, makePlace } from "../../features/cli/command.ts";
 import { type EtcdServer, type EtcdServerOptions, startEtcd } from "../../support/etcd-server.ts";
 import { createFastClock } from "../../support/fast-clock.ts";
@@ -85,6 +87,27 @@ test("roles: a Beat that may not compact says so once, and the doctor what to do
   await compactUntil(own, 600, () => compacted.length > 1);
   expect((await doctor(url)).filter(({ check }) => check === "history")).toEqual([]);
   expect({ denied: denied.length, failed }).toEqual({ denied: 2, failed: [] });
+});
+
+test("roles: a new namespace learns whether it may compact, and removes no history", async () => {
+  await using server = await startWithRole();
+  const url = urlOfRole(server);
+  await server.ctl("put", "other", "1");
+  await using store = await openStore(url);
+  await ensureLayout(store, systemClock, []);
+  const denied = heard("etask:beat:compaction-denied");
+  await compactUntil(url, 600, () => denied.length === 2);
+  const findings = await doctor(url);
+  expect(findings.filter(({ check }) => check === "history" || check === "sharing")).toMatchObject([
+    { level: "warning", code: "not-compacted" },
+  ]);
+
+  await server.ctl("user", "grant-role", "etask", "root");
+  const shared = heard("etask:beat:history-shared");
+  await compactUntil(url, 600, () => shared.length > 0);
+  expect(await store.get("beat/compaction")).toBeUndefined();
+  const [{ HashKV }] = JSON.parse(await server.ctl("endpoint", "hashkv", "--write-out=json"));
+  expect(HashKV.compact_revision).toBe(-1);
 });
 
 test("roles: where etcd compacts by itself, nobody complains that the Beat may not", async () => {
