@@ -176,7 +176,7 @@ export class Deposits {
 
   #unconfirmed(): StoreUnavailableError {
     return new StoreUnavailableError(
-      `tx is a transaction on another server than before, as after a failover, and ${this.#address} ` +
+      `tx is a transaction on a different server, as after a failover, and ${this.#address} ` +
         "has not confirmed that it is the store's. Roll back, and repeat the transaction.",
       "no",
     );
