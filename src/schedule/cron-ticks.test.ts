@@ -199,7 +199,7 @@ test("in every zone of the database no tick is missed, invented or repeated", ()
       compareWithBrute(zone, text, dst, day - 12 * HOUR, day + 2 * DAY);
     }
   }
-}, 120_000);
+});
 
 test("schedules: any expression, zone, policy and moment agrees with a scan of the minutes", () => {
   const odd = ["Australia/Lord_Howe", "Antarctica/Troll", "Africa/Casablanca", "Asia/Gaza"];
@@ -223,7 +223,7 @@ test("schedules: any expression, zone, policy and moment agrees with a scan of t
     ),
     { numRuns: extent(60, 300) },
   );
-}, 120_000);
+});
 
 test("schedules: a wall-clock time that a zone never repeats runs once a day, every day", () => {
   fc.assert(
@@ -241,4 +241,4 @@ test("schedules: a wall-clock time that a zone never repeats runs once a day, ev
     }),
     { numRuns: extent(20, 100) },
   );
-}, 120_000);
+});

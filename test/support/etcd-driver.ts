@@ -4,6 +4,7 @@ import { type Part, put } from "../../src/store/part.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Revision, Store, WatchBatch, WatchEvent } from "../../src/store/store.ts";
 import { parseStoreUrl } from "../../src/store/store-url.ts";
+import { HANG_MS } from "./hang.ts";
 
 /** The driver's options for a store URL. */
 export function optionsOf(url: string): EtcdOptions {
@@ -36,7 +37,7 @@ export async function putMany(store: Store, prefix: string, count: number): Prom
 export async function takeEvents(
   batches: AsyncIterable<WatchBatch>,
   count: number,
-  waitMs = 20_000,
+  waitMs: number = HANG_MS,
 ): Promise<WatchEvent[]> {
   const events: WatchEvent[] = [];
   const iterator = batches[Symbol.asyncIterator]();

@@ -22,13 +22,10 @@ export function etcdOpener(
   };
 }
 
-/** Long for a server beside us, and short where a case waits for a failure. */
-const OPERATION_MS = 2_500;
-
 /** A store on `server`. */
 export function openStoreOn(server: EtcdServer, namespace?: string): Promise<EtcdStore> {
   const { endpoint, url } = server;
-  return openEtcdStore({ endpoints: [endpoint], namespace, url, operationMs: OPERATION_MS });
+  return openEtcdStore({ endpoints: [endpoint], namespace, url });
 }
 
 /** A client that has the server or a namespace, emptied, for itself. Time is real. */

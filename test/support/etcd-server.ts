@@ -10,10 +10,10 @@ import { promisify } from "node:util";
 import { type EtcdPrograms, findEtcd, freePort } from "../../scripts/etcd.mjs";
 import { createDeferred } from "../../src/base/async/deferred.ts";
 import { CERTIFICATES, type Certificates } from "./certificates.ts";
+import { HANG_MS } from "./hang.ts";
 
 const run = promisify(execFile);
 const STARTS_MAX = 5;
-const START_MS_MAX = 30_000;
 
 /** The password of the user `root` when a server is started with `auth`. */
 export const ROOT_PASSWORD = "se/cr:et";
@@ -255,8 +255,8 @@ class ServerProcess implements EtcdServer {
     const said: string[] = [];
     const { promise, resolve, reject } = createDeferred<void>();
     const timer = setTimeout(() => {
-      reject(new Error(`etcd did not start within ${START_MS_MAX} ms:\n${said.join("\n")}`));
-    }, START_MS_MAX);
+      reject(new Error(`etcd did not start within ${HANG_MS} ms:\n${said.join("\n")}`));
+    }, HANG_MS);
     createInterface({ input: child.stderr }).on("line", (line) => {
       if (said.push(line) > 40) said.shift();
       if (line.includes("ready to serve client requests")) resolve();
@@ -366,13 +366,14 @@ class ServerProcess implements EtcdServer {
       const { ca, clientCert, clientKey } = this.certificates;
       flags.push("--cacert", ca, "--cert", clientCert, "--key", clientKey);
     }
+    flags.push(`--dial-timeout=${HANG_MS}ms`, `--command-timeout=${HANG_MS}ms`);
     if (this.usersOn) {
       flags.push("--user", "root", "--password", ROOT_PASSWORD);
     }
     const env = { ...process.env, ETCDCTL_API: "3" };
     const { stdout } = await run(this.#programs.etcdctl, [...flags, ...args], {
       env,
-      timeout: 30_000,
+      timeout: HANG_MS,
     });
     return stdout;
   }

@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { openGate } from "../../src/store/embedded/gate.ts";
+import { HANG_MS } from "./hang.ts";
 
 const EMBEDDED = "embedded:";
 
@@ -20,7 +21,7 @@ export function freeze(pid: number, store: string): void {
   try {
     gate.enter(() => {
       process.kill(pid, "SIGSTOP");
-      const until = performance.now() + 10_000;
+      const until = performance.now() + HANG_MS;
       while (!hasStopped(pid)) {
         if (performance.now() > until) throw new Error(`Process ${pid} did not stop.`);
       }

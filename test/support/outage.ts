@@ -3,10 +3,11 @@ import { createDeferred } from "../../src/base/async/deferred.ts";
 import { createApp, defineTask } from "../../src/index.ts";
 import { rpcTask, serveAgent } from "../../src/kinds/rpc/index.ts";
 import { RECLAIMED_RANGE } from "../../src/task/keys/keyspace.ts";
+import { HANG_MS } from "./hang.ts";
 import type { TcpProxy } from "./tcp-proxy.ts";
 
 const LEASE_MS = 15_000;
-const WAIT = { timeout: 60_000, interval: 100 };
+const WAIT = { timeout: HANG_MS, interval: 100 };
 
 /** Takes a store away, and brings it back. */
 interface Outage {

@@ -9,6 +9,7 @@ import pg from "pg";
 import { freePort } from "../../scripts/etcd.mjs";
 import { findPostgres, type PostgresVersion } from "../../scripts/postgres.mjs";
 import { ROOT } from "../../scripts/setup.mjs";
+import { HANG_MS } from "./hang.ts";
 import { type ServerProcess, startServer } from "./server-process.ts";
 
 /** The superuser, who needs no password. All other roles do. */
@@ -222,6 +223,6 @@ async function runProgram(
 ): Promise<string> {
   const { file, options } = findPostgres(name, server.version);
   const cwd = server.directory;
-  const { stdout } = await promisify(execFile)(file, args, { ...options, cwd, timeout: 120_000 });
+  const { stdout } = await promisify(execFile)(file, args, { ...options, cwd, timeout: HANG_MS });
   return stdout;
 }

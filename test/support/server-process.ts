@@ -3,9 +3,8 @@ import { once } from "node:events";
 import { access, constants, readdir, readFile } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
 import { delimiter, join } from "node:path";
+import { HANG_MS } from "./hang.ts";
 
-const START_MS_MAX = 30_000;
-const STOP_MS_MAX = 20_000;
 const LOOK_MS = 20;
 const LINES_KEPT = 40;
 
@@ -53,7 +52,7 @@ export async function startServer(options: ServerOptions): Promise<ServerProcess
     await end(child, signal);
     reaper.kill("SIGKILL");
   };
-  const until = performance.now() + START_MS_MAX;
+  const until = performance.now() + HANG_MS;
   while (!(await accepts(port)) || !(await isReady())) {
     if (child.exitCode === null && performance.now() < until) {
       await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
@@ -68,7 +67,7 @@ export async function startServer(options: ServerOptions): Promise<ServerProcess
 async function end(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const exited = once(child, "exit");
-  const timer = setTimeout(() => child.kill("SIGKILL"), STOP_MS_MAX);
+  const timer = setTimeout(() => child.kill("SIGKILL"), HANG_MS);
   child.kill(signal);
   await exited;
   clearTimeout(timer);

@@ -10,10 +10,11 @@ import {
   rpcTask,
 } from "../../../src/kinds/rpc/index.ts";
 import type { TaskFailedError } from "../../../src/task/failure.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { HELD_TIMEOUT_MS, holdTimeouts } from "../../support/held-timeout.ts";
 import { openFleet, stores } from "./support/fleet.ts";
 
-const WAIT = { timeout: "20s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 
 const format = rpcTask({
   name: "disk.format",

@@ -2,9 +2,10 @@ import { expect, test } from "vitest";
 import { checkWork } from "../../../src/diagnosis/diagnose.ts";
 import { type RpcTlsOptions, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { copiesOf, CERTIFICATES as files, STRANGERS } from "../../support/certificates.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openFleet } from "./support/fleet.ts";
 
-const WAIT = { timeout: "20s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 
 const ping = { ping: () => "pong" };
 const define = (tls: RpcTlsOptions) =>
@@ -20,12 +21,12 @@ test("tls: tasks wait for a node whose certificate has expired, and doctor says 
   expect(await codes()).toContain("certificate-expired");
   const handle = await task.delay();
   const why = async () => (await fleet.app.tasks.why(handle.id)).reasons[0]?.text;
-  await expect.poll(why, { timeout: 20_000 }).toContain("certificate has expired");
+  await expect.poll(why).toContain("certificate has expired");
   expect(await codes()).not.toContain("agents-unreachable");
   await own.replace({ cert: files.serverCert, key: files.serverKey });
   expect(await handle.result(WAIT)).toBe("pong");
   expect(await handle.state()).toMatchObject({ attempt: 1 });
-  await expect.poll(codes, { timeout: 20_000 }).not.toContain("certificate-expired");
+  await expect.poll(codes).not.toContain("certificate-expired");
 });
 
 test.each([
@@ -53,7 +54,7 @@ test("tls: tasks wait for a worker whose own certificate has expired, and why sa
   });
   const handle = await task.delay();
   const why = async () => (await fleet.app.tasks.why(handle.id)).reasons[0]?.text;
-  await expect.poll(why, { timeout: 20_000 }).toContain("The worker's certificate has expired");
+  await expect.poll(why).toContain("The worker's certificate has expired");
   await own.replace({ cert: files.clientCert, key: files.clientKey });
   expect(await handle.result(WAIT)).toBe("pong");
 });

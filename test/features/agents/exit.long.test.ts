@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { AgentChild } from "./support/agent-child.ts";
 import { openBundle } from "./support/bundle.ts";
@@ -17,10 +18,9 @@ test.each(scenarioStores.slice(0, 1))(
     await agent.seen("called");
     agent.signal("SIGTERM");
     expect(await agent.ended()).toBe(0);
-    expect(await handle.settle({ timeout: "40s" })).toMatchObject({
+    expect(await handle.settle({ timeout: HANG_MS })).toMatchObject({
       state: "failed",
       error: { code: "AGENT_GONE" },
     });
   },
-  120_000,
 );

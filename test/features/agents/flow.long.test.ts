@@ -5,6 +5,7 @@ import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { LOG_BYTES_MAX } from "../../../src/kinds/rpc/call-log.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import type { CallEvent } from "../../../src/kinds/rpc/protocol.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openFleet, openMemory } from "./support/fleet.ts";
 import { RawCaller } from "./support/raw-call.ts";
 
@@ -54,7 +55,7 @@ test("flow: a thousand calls at once to one agent all end well, in bounded memor
   // Worker, agent and store share this process; a call takes some tens of KiB with all of them.
   expect((await usedBytes()) - before).toBeLessThan(256 * MEBIBYTE);
   gate.resolve();
-  const results = await Promise.all(handles.map((handle) => handle.result({ timeout: "1m" })));
+  const results = await Promise.all(handles.map((handle) => handle.result({ timeout: HANG_MS })));
   expect(results).toEqual(Array.from({ length: CALLS }, (_, n) => n));
   expect(agent.running).toBe(0);
 });
@@ -66,7 +67,7 @@ test("flow: thousands of short calls share one connection, and none resets it", 
   // Servers end a connection on which more than a thousand streams are reset in a short time.
   const inputs = Array.from({ length: 3_000 }, (_, n) => n);
   const handles = await task.delayMany(inputs);
-  expect(await Promise.all(handles.map((handle) => handle.result({ timeout: "1m" })))).toEqual(
+  expect(await Promise.all(handles.map((handle) => handle.result({ timeout: HANG_MS })))).toEqual(
     inputs,
   );
 });

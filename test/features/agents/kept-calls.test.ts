@@ -2,10 +2,11 @@ import { expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type AgentCall, rpcTask } from "../../../src/kinds/rpc/index.ts";
 import type { CallRequest } from "../../../src/kinds/rpc/protocol.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openFleet } from "./support/fleet.ts";
 import { RawCaller } from "./support/raw-call.ts";
 
-const WAIT = { timeout: "20s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 const FIRST = { keep: true, edition: "1.1", outcomes: 1 } as const;
 
 /** An agent whose method ends when the test says so, and one that calls it by hand. */

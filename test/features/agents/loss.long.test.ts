@@ -7,6 +7,7 @@ import { agentKey } from "../../../src/task/keys/keyspace.ts";
 import { decodeAgent } from "../../../src/task/records/decode-members.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { AgentChild } from "./support/agent-child.ts";
@@ -14,9 +15,7 @@ import { openBundle } from "./support/bundle.ts";
 
 const TTL_MS = 2_000;
 const KILLS = extent(1, 3);
-const WAIT = { timeout: "40s" } as const;
-
-vi.setConfig({ testTimeout: 120_000 });
+const WAIT = { timeout: HANG_MS } as const;
 
 const define = (method: string) => rpcTask<void>({ name: method, agent: "node-1", method });
 const hold = define("hold");
@@ -136,7 +135,7 @@ describe.each(extent(stores.slice(-1), stores))("$name:", ({ open }) => {
     for (let cut = 0; cut < 3; cut += 1) {
       const { connections } = proxy;
       proxy.reset();
-      await vi.waitUntil(() => proxy.connections > connections, { timeout: 20_000 });
+      await vi.waitUntil(() => proxy.connections > connections, { timeout: HANG_MS });
     }
     agent.release();
     expect(await handle.result(WAIT)).toHaveProperty("pid");

@@ -4,9 +4,10 @@ import { expect, onTestFinished, test } from "vitest";
 import { findPython, GRPC_PLUGIN } from "../../../scripts/python.mjs";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openBundle } from "./support/bundle.ts";
 
-const WAIT = { timeout: "80s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 
 const format = rpcTask<{ device: string; seconds: number }, string>({
   name: "disk.format",
@@ -44,4 +45,4 @@ test("python agent: a quiet call, a queue of calls and a cancel work", async () 
   const { items } = await bundle.app.agents.nodes();
   expect(items).toMatchObject([{ name: "node-py", state: "open", recordsCalls: false }]);
   await expect(bundle.app.agents.drain("node-py")).rejects.toThrow("cannot be drained");
-}, 120_000);
+});

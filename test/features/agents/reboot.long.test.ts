@@ -1,13 +1,12 @@
 import { describe, expect, test, vi } from "vitest";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { AgentChild } from "./support/agent-child.ts";
 import { openBundle } from "./support/bundle.ts";
 
-const WAIT = { timeout: "40s" } as const;
-
-vi.setConfig({ testTimeout: 90_000 });
+const WAIT = { timeout: HANG_MS } as const;
 
 const reboot = rpcTask<{ how: string; within?: string }, string>({
   name: "reboot",
@@ -36,7 +35,7 @@ describe.each(scenarioStores.filter(({ name }) => name !== "etcd 3.4"))("$name:"
     expect(again.events.filter(({ event }) => event === "called")).toEqual([]);
     // Nothing is left of it, and the next reboot is one.
     const left = async () => (await bundle.app.store.range(prefixRange("restart/"))).entries;
-    await vi.waitUntil(async () => (await left()).length === 0, { timeout: 10_000 });
+    await vi.waitUntil(async () => (await left()).length === 0, { timeout: HANG_MS });
     await reboot.delay({ how });
     await again.seen("called");
   });

@@ -9,9 +9,10 @@ import { type KeyRange, keyRange } from "../../../src/store/range.ts";
 import type { WatchOptions } from "../../../src/store/store.ts";
 import { agentKey } from "../../../src/task/keys/keyspace.ts";
 import { restartWrite } from "../../../src/task/read/live-agents.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openFleet } from "./support/fleet.ts";
 
-const WAIT = { timeout: "20s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 const KEY = agentKey("node-1");
 
 /** A way to the store on which the answer to an agent's registration is late. */

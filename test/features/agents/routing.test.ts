@@ -7,9 +7,10 @@ import type { Store } from "../../../src/store/store.ts";
 import { agentKey } from "../../../src/task/keys/keyspace.ts";
 import type { AgentRecord } from "../../../src/task/records/member-records.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openFleet } from "./support/fleet.ts";
 
-const WAIT = { timeout: "20s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 
 function defineRouted(agent: AgentChoice, more: { attempts?: number } = {}) {
   const { attempts = 1 } = more;

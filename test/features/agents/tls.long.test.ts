@@ -8,9 +8,10 @@ import {
   serveAgent,
 } from "../../../src/kinds/rpc/index.ts";
 import { copiesOf, CERTIFICATES as files, STRANGERS } from "../../support/certificates.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openFleet, openMemory } from "./support/fleet.ts";
 
-const WAIT = { timeout: "20s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 
 const ping = { ping: () => "pong" };
 const define = (tls: RpcTlsOptions | undefined) =>

@@ -8,9 +8,10 @@ import { put } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
 import type { TaskHandle } from "../../../src/task/define/handle.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openFleet, openMemory, stores } from "./support/fleet.ts";
 
-const WAIT = { timeout: "20s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 /** Any host has room. */
 const ANY = { cpu: 1, memoryFree: 0, diskWait: 1, eventLoopDelay: "1m" } as const;
 
@@ -150,7 +151,7 @@ test("waiting: an idle task begins when its node has nothing else to do, and giv
   expect(await idle.state()).toMatchObject({ waitsFor: "room for idle work at agent node-1" });
   formats.resolve();
   await first.result(WAIT);
-  await vi.waitUntil(() => told.includes("scrub begins"), { timeout: 10_000 });
+  await vi.waitUntil(() => told.includes("scrub begins"), { timeout: HANG_MS });
   await (await format.delay()).result(WAIT);
   scrubs.resolve();
   await idle.result(WAIT);
@@ -165,7 +166,7 @@ test("waiting: an agent that takes one call at a time lets an idle one give way"
   await using fleet = await openFleet([scrub, format], openMemory, 10, { idle: ANY });
   await fleet.agent({ methods, idle: ANY, callsMax: 1 });
   const idle = await scrub.delay();
-  await vi.waitUntil(() => told.includes("scrub begins"), { timeout: 20_000 });
+  await vi.waitUntil(() => told.includes("scrub begins"), { timeout: HANG_MS });
   formats.resolve();
   await (await format.delay()).result(WAIT);
   scrubs.resolve();
@@ -182,7 +183,7 @@ test.each(stores)("waiting: on %s, tasks of a busy agent take nobody's place", a
   const end = createDeferred<number>();
   await fleet.agent({ callsMax: 1, methods: { touch: () => end.promise } });
   const handles = await touch.delayMany(Array.from({ length: 20 }, (_each, n) => ({ n })));
-  await vi.waitUntil(async () => (await callsIn(fleet.store)) === 19, { timeout: 20_000 });
+  await vi.waitUntil(async () => (await callsIn(fleet.store)) === 19, { timeout: HANG_MS });
   const states = await Promise.all(handles.map((handle) => handle.state()));
   // A few times, should the agent be slow to say that it has no room; not again and again.
   expect(Math.max(...states.map(({ snoozed = 0 }) => snoozed))).toBeLessThan(5);

@@ -2,9 +2,10 @@ import { expect, test, vi } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { redactionFor } from "../../../src/dashboard/redaction.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openFleet } from "./support/fleet.ts";
 
-const WAIT = { timeout: "20s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 
 const format = rpcTask<{ node: string }, string>({
   name: "format",
@@ -26,7 +27,7 @@ test("whereabouts: a task tells which agent has it, and had each attempt", async
   await fleet.agent({ name: "node-7", methods: { format: run } });
   const handle = await format.delay({ node: "node-7" });
   for await (const view of handle.watch()) if (view.attempt === 2 && view.agent) break;
-  await vi.waitUntil(async () => (await handle.state()).state === "running");
+  await vi.waitUntil(async () => (await handle.state()).state === "running", HANG_MS);
   const running = await handle.state();
   expect(running).toMatchObject({ agent: "node-7", progress: undefined });
   const [why] = (await fleet.app.tasks.why(handle.id)).reasons;
@@ -49,6 +50,7 @@ test("whereabouts: a task that waits for an agent tells since when that is away"
   await vi.waitUntil(
     async () =>
       (await fleet.app.agents.nodes()).items.filter(({ state }) => state === "off").length === 1,
+    HANG_MS,
   );
   const handle = await format.delay({ node: "node-7" });
   for await (const { waitsFor } of handle.watch()) if (waitsFor !== undefined) break;
@@ -64,6 +66,7 @@ test("whereabouts: a task that waits for an agent tells since when that is away"
   await vi.waitUntil(
     async () =>
       (await fleet.app.agents.nodes()).items.filter(({ state }) => state === "off").length === 0,
+    HANG_MS,
   );
 });
 

@@ -11,7 +11,7 @@ import { withProviders } from "./support.ts";
 type Served = Awaited<ReturnType<typeof serveChat>>;
 type Init = ai.ChatInit<ai.UIMessage>;
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 const whenComplete: Init["sendAutomaticallyWhen"] = (chat) =>
   ai.lastAssistantMessageIsCompleteWithToolCalls(chat) ||
   ai.lastAssistantMessageIsCompleteWithApprovalResponses(chat);
@@ -37,7 +37,7 @@ function open(served: Served, output?: string, sendAutomaticallyWhen = whenCompl
 
 withProviders();
 
-describe("browser tools in a page", { timeout: 60_000 }, () => {
+describe("browser tools in a page", () => {
   test("onToolCall answers, and the turn continues in the same message", async () => {
     await using served = await serveChat(browserAgent());
     const tab = open(served, "Bergen");

@@ -17,7 +17,7 @@ import { agent, modelOf } from "./mock-model.ts";
 import { type Answer, SECRET, serveChat } from "./served-chat.ts";
 import { withProviders } from "./support.ts";
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 
 async function post(url: string, body: unknown, headers: Record<string, string> = {}) {
   const all = { "content-type": "application/json", "x-user": "ada", ...headers };
@@ -41,7 +41,7 @@ async function removeSucceeded({ app, turns }: Awaited<ReturnType<typeof serveCh
 
 withProviders();
 
-describe("rights", { timeout: 60_000 }, () => {
+describe("rights", () => {
   test("a reader cannot approve: not in a page, with a token, or through another chat", async () => {
     const mails: string[] = [];
     const posts: string[] = [];
@@ -82,7 +82,7 @@ describe("rights", { timeout: 60_000 }, () => {
   });
 });
 
-describe("approvals and failures", { timeout: 60_000 }, () => {
+describe("approvals and failures", () => {
   const isAnswered = ({ messages }: { messages: ai.UIMessage[] }) =>
     JSON.stringify(messages.at(-1)).includes("approval-responded");
 
@@ -134,7 +134,7 @@ describe("approvals and failures", { timeout: 60_000 }, () => {
   );
 });
 
-describe("refusals", { timeout: 60_000 }, () => {
+describe("refusals", () => {
   const QUOTA = "<b>No</b> messages are left.";
 
   test.for(["new", "edited"])(
@@ -181,7 +181,7 @@ describe("refusals", { timeout: 60_000 }, () => {
   });
 });
 
-describe("edits", { timeout: 60_000 }, () => {
+describe("edits", () => {
   const handler = { allowEdits: true };
   /** Answers with the questions that it was given, and never ends one to "Slow". */
   const echo: Answer = (ctx, turn) => {
@@ -270,7 +270,7 @@ describe("edits", { timeout: 60_000 }, () => {
   });
 });
 
-describe("attachments", { timeout: 60_000 }, () => {
+describe("attachments", () => {
   const FILES = "https://files.example.invalid";
   const allowUrl = (url: URL) => url.origin === FILES && url.pathname.startsWith("/ada/");
   const file = (url: string) => ({ type: "file", mediaType: "image/png", url }) as const;

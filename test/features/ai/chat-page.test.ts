@@ -11,11 +11,11 @@ import { createPlainChat as createChat, serveChat } from "./served-chat.ts";
 type Served = Awaited<ReturnType<typeof serveChat>>;
 type Tab = ReturnType<Served["open"]>;
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 const edit = (tab: Tab, at: number, text: string) =>
   tab.sendMessage({ text, messageId: String(tab.messages[at]?.id) });
 
-describe("a tab that hears of no changes", { timeout: 60_000 }, () => {
+describe("a tab that hears of no changes", () => {
   const authorize: ChatHandlerOptions["authorize"] = ({ headers }, _, __, action) =>
     headers.get("x-user") === "stale" && action === "token" ? new Promise(() => {}) : "ada";
   const setup = { createChat, handler: { allowEdits: true, authorize } };
@@ -83,7 +83,7 @@ async function answer(tab: Tab, screen: string, tool = "locate") {
   await tab.addToolOutput({ tool, toolCallId: `${tool}0`, output: "here" });
 }
 
-describe("a new transport in each render", { timeout: 60_000 }, () => {
+describe("a new transport in each render", () => {
   test("shows an answer once in each of two chats with one id, which may edit it", async () => {
     const end = createDeferred<void>();
     const setup = { createChat, handler: { allowEdits: true } };
@@ -117,7 +117,7 @@ describe("a new transport in each render", { timeout: 60_000 }, () => {
   });
 });
 
-describe("a browser tool's output is sent beside a call", { timeout: 60_000 }, () => {
+describe("a browser tool's output is sent beside a call", () => {
   const WAITING = "|[input-available][output-denied]";
   const DONE = "|[here][output-denied]|execution-denied,here";
 

@@ -14,7 +14,7 @@ import { agent, modelOf, textChunks } from "./mock-model.ts";
 import { type Answer, SECRET, serveChat } from "./served-chat.ts";
 import { withProviders } from "./support.ts";
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 const gate = () => createDeferred<void>();
 
 async function write(ctx: TaskContext, ...chunks: readonly object[]): Promise<void> {
@@ -35,7 +35,7 @@ function post(url: string, body: unknown, headers: Record<string, string> = {}) 
 
 withProviders();
 
-describe("chat", { timeout: 60_000 }, () => {
+describe("chat", () => {
   test.for([
     ["the last step", "|Kept|Wrong", "|Kept|Right"],
     ["a part within the last step", "|KeptWrong", "|KeptRight"],

@@ -11,7 +11,7 @@ import { scriptedModel } from "./scripted-model.ts";
 import { createPlainChat as createChat, serveChat } from "./served-chat.ts";
 import { eventsOf } from "./support.ts";
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval: 10 });
+const poll = <T>(read: () => T) => expect.poll(read, { interval: 10 });
 const inputSchema = z.object({});
 const stopWhen = ai.isStepCount(9);
 const KINDS = ["plain", "raw", "flaky", "broken", "asks", "cut"];
@@ -56,7 +56,7 @@ function toolsOf(ctx: TaskContext, tried: Set<string>, kept: Set<string>, restar
 
 describe.each(SEEDS)("seed %i", (seed) => {
   const ending = ["end", "stop", "failure"][seed % 3];
-  test(`pages and the saved message agree after the ${ending}`, { timeout: 90_000 }, async () => {
+  test(`pages and the saved message agree after the ${ending}`, async () => {
     const random = createSeededRandom(seed);
     const upTo = (most: number) => Math.floor(random.next() * most);
     const some = <T>(make: () => T) => Array.from({ length: 1 + upTo(3) }, make);

@@ -28,7 +28,7 @@ const toolOf = (execute: (input: { to?: string | undefined }, call: never) => un
 const calls = (...names: string[]): Reply => ({ tools: names.map((name) => ({ name })) });
 const DONE = { text: "Done" };
 const ASKS = { toolApproval: { mail: "user-approval" } };
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 
 async function requestsOf(turn: Turn): Promise<string[]> {
   await turn.t.skip();
@@ -145,7 +145,7 @@ test("a result of 300 kB reaches the model, the stream and the message, on etcd"
   expect(mock.requests[1]?.text.includes(page)).toBe(true);
   const chunks = chatChunks(await eventsOf(app, task.id));
   expect(chunks.some(({ output }) => output === page)).toBe(true);
-}, 60_000);
+});
 
 test("generators, toModelOutput, dynamic tools and repairs work", async () => {
   const tools = {
@@ -411,4 +411,4 @@ test("an agent of 100 turns has records and replays of linear size", async () =>
   expect(many.bytes).toBeLessThan(few.bytes * 4.2);
   // A test app replays several times. Quadratic work would be 5,050 calls in one replay.
   expect(many.work).toBeLessThan(100 * 10);
-}, 120_000);
+});

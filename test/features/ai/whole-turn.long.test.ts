@@ -147,47 +147,43 @@ test.each(APIS)("%s: tool calls in a response that hit its length do not run", a
 
 const SLOW = ["onChunk", "onToolExecutionStart", "onToolExecutionEnd", "onStepEnd", "prepareStep"];
 
-test.each([...SLOW, "schema"])(
-  "replays show each chunk once, with a slow %s",
-  async (slow) => {
-    let count = 0;
-    // Its duration differs in each replay.
-    const pause = async () => void (count++ % 3 === 0 && (await sleep(25)));
-    const schema =
-      slow === "schema" ? inputSchema.refine(() => pause().then(() => true)) : inputSchema;
-    const nap = defineTask({ name: "nap", run: (_: object) => sleep(40, "rested") });
-    const tools = {
-      nap: taskTool(nap, { description: "Naps", inputSchema: schema }),
-      look: { ...look, inputSchema: schema },
-      wait: tool({ inputSchema: schema, execute: () => sleep(10, "waited") }),
-    };
-    const round = calls("nap", "look", "wait", "nap");
-    await using mock = await startMockApi([round, round, round, DONE]);
-    const call = { model: await modelAt(mock.url, "chat"), prompt: PROMPT, tools, [slow]: pause };
-    const ask = defineTask({
-      name: "ask",
-      async run(_: undefined, ctx) {
-        const { text } = await runAgent(ctx, { ...call, stopWhen: () => false });
-        await ctx.sleep("replay", 50);
-        return text;
-      },
-    });
-    await using app = await createApp({ store: "memory:", tasks: [ask, nap], logger: false });
-    await app.createWorker({ awake: 0 }).start();
-    const task = await ask.delay(undefined);
-    expect(await task.result()).toBe("Done");
-    const shown = chatChunks(await eventsOf(app, task.id));
-    const of = (id: string) => shown.filter((it) => it.toolCallId === id).map(({ type }) => type);
-    for (const id of [0, 1, 2].flatMap((at) => [0, 1, 2, 3].map((each) => `call_${at}_${each}`))) {
-      expect(of(id).slice(2), id).toEqual(["tool-input-available", "tool-output-available"]);
-    }
-    const step = ["start-step", "finish-step"];
-    expect(shown.map(({ type }) => type).filter((type) => /^(start|finish)/.test(type))).toEqual([
-      ...["start", ...step, ...step, ...step, ...step, "finish"],
-    ]);
-  },
-  20_000,
-);
+test.each([...SLOW, "schema"])("replays show each chunk once, with a slow %s", async (slow) => {
+  let count = 0;
+  // Its duration differs in each replay.
+  const pause = async () => void (count++ % 3 === 0 && (await sleep(25)));
+  const schema =
+    slow === "schema" ? inputSchema.refine(() => pause().then(() => true)) : inputSchema;
+  const nap = defineTask({ name: "nap", run: (_: object) => sleep(40, "rested") });
+  const tools = {
+    nap: taskTool(nap, { description: "Naps", inputSchema: schema }),
+    look: { ...look, inputSchema: schema },
+    wait: tool({ inputSchema: schema, execute: () => sleep(10, "waited") }),
+  };
+  const round = calls("nap", "look", "wait", "nap");
+  await using mock = await startMockApi([round, round, round, DONE]);
+  const call = { model: await modelAt(mock.url, "chat"), prompt: PROMPT, tools, [slow]: pause };
+  const ask = defineTask({
+    name: "ask",
+    async run(_: undefined, ctx) {
+      const { text } = await runAgent(ctx, { ...call, stopWhen: () => false });
+      await ctx.sleep("replay", 50);
+      return text;
+    },
+  });
+  await using app = await createApp({ store: "memory:", tasks: [ask, nap], logger: false });
+  await app.createWorker({ awake: 0 }).start();
+  const task = await ask.delay(undefined);
+  expect(await task.result()).toBe("Done");
+  const shown = chatChunks(await eventsOf(app, task.id));
+  const of = (id: string) => shown.filter((it) => it.toolCallId === id).map(({ type }) => type);
+  for (const id of [0, 1, 2].flatMap((at) => [0, 1, 2, 3].map((each) => `call_${at}_${each}`))) {
+    expect(of(id).slice(2), id).toEqual(["tool-input-available", "tool-output-available"]);
+  }
+  const step = ["start-step", "finish-step"];
+  expect(shown.map(({ type }) => type).filter((type) => /^(start|finish)/.test(type))).toEqual([
+    ...["start", ...step, ...step, ...step, ...step, "finish"],
+  ]);
+});
 
 test("each round of a loop is a turn with its own message", async () => {
   await using mock = await startMockApi(({ index }) => (index % 2 ? DONE : calls("look")));

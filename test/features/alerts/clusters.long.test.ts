@@ -120,7 +120,7 @@ test.each(["beside", "after"])(
   },
 );
 
-test("clusters: a node is named", { timeout: 60_000 }, async () => {
+test("clusters: a node is named", async () => {
   const task = rpcTask<string>({
     name: "probe",
     method: "work",

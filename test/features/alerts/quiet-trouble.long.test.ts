@@ -82,7 +82,7 @@ test.each([
   ["behind a crowd", "3h"],
   ["between two crowds", "130m"],
   ["behind all crowds", "40d"],
-])("a rare type %s is found, with bounded reads", { timeout: 60_000 }, async (_, due) => {
+])("a rare type %s is found, with bounded reads", async (_, due) => {
   await using world = createWorld();
   const task = mail();
   const app = await world.app([task]);

@@ -15,6 +15,7 @@ import { prefixRange } from "../../../src/store/range.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { testApp } from "../../../src/testing/index.ts";
 import { noteEvents } from "../../support/events.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { createWorld } from "../../support/world.ts";
 import { startReceiver } from "./receiver.ts";
 
@@ -168,7 +169,7 @@ test("a silent webhook is given up", async () => {
   await using s = await setup();
   s.hook.refusals.push("silence");
   const post = postTo(s.hook.alerts.webhook, "{}", s.world.clock);
-  await vi.waitUntil(() => s.hook.refusals.length === 0, 30_000);
+  await vi.waitUntil(() => s.hook.refusals.length === 0, HANG_MS);
   expect(await s.world.drive(post)).toEqual({ reason: "no answer within 10 s" });
 });
 

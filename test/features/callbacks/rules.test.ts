@@ -160,7 +160,7 @@ test("values that fill a page of the store are fewer than 100, and may wait", as
     const call = desk.sender.callbacks.complete(`${desk.tokens}`, value, { timeout: 1 });
     expect(await desk.drive(outcomeOf(call))).toBe("WAIT_TIMEOUT");
   }
-}, 60_000);
+});
 
 test("a sender whose commit is repeated after the worker has answered is told so", async () => {
   await using desk = await openDesk(once);

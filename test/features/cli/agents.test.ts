@@ -1,10 +1,8 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { openStore } from "../../../src/store/open-store.ts";
-import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { jsonLines, makePlace } from "./command.ts";
 
 const wipe = rpcTask({ name: "wipe", agent: "node-1", method: "wipe" });
 

@@ -1,10 +1,8 @@
 /** The global option `--app`. */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
-import { makePlace, type Place, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { makePlace, type Place } from "./command.ts";
 
 const LIBRARY = new URL("../../../dist/index.js", import.meta.url).href;
 

@@ -1,7 +1,5 @@
-import { expect, test, vi } from "vitest";
-import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { jsonLines, makePlace } from "./command.ts";
 
 const leads = (line: string) => line.includes("etask:beat:elected");
 

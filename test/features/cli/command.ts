@@ -9,9 +9,6 @@ import { type App, createApp, openStore } from "../../../src/index.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { type Said, withinAt } from "./within.ts";
 
-/** For tests of many processes, each of which takes seconds to start on a machine that is busy. */
-export const PROCESSES_MS = 90_000;
-
 /** The app module of these tests. */
 export const APP: string = compiledProgram(new URL("./app.ts", import.meta.url));
 

@@ -1,8 +1,6 @@
 import { request } from "node:http";
-import { expect, test, vi } from "vitest";
-import { jsonLines, makePlace, type Place, PROCESSES_MS, type Running } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { jsonLines, makePlace, type Place, type Running } from "./command.ts";
 
 async function addressOf(dashboard: Running): Promise<URL> {
   const line = await dashboard.line("stdout", (text) => text.includes("http://"));

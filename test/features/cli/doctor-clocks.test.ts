@@ -1,10 +1,9 @@
 import { expect, test, vi } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { type App, type AppOptions, createApp, defineTask } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
-import { jsonLines, makePlace, type Place, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { jsonLines, makePlace, type Place } from "./command.ts";
 
 const MINUTE = 60_000;
 const DAY = 24 * 60 * MINUTE;
@@ -93,7 +92,7 @@ test("doctor: it names a workflow that fell asleep on a clock that was ahead", a
     await using app = await createApp({ store, clock, tasks: [flow], beat: false, logger: false });
     const handle = await app.enqueue("flow", undefined, { id: "sleeper" });
     await app.createWorker({ awake: 0, leaseTtl: "5m" }).start();
-    await vi.waitUntil(async () => (await handle.state()).asleep, { timeout: PROCESSES_MS });
+    await vi.waitUntil(async () => (await handle.state()).asleep, { timeout: HANG_MS });
     // A worker that stops wakes what it has put to sleep in the last minute.
     laterMs = 2 * MINUTE;
   });

@@ -1,10 +1,8 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { put } from "../../../src/store/part.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { useSecondLayout } from "../../support/first-layout.ts";
-import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { jsonLines, makePlace } from "./command.ts";
 
 test("doctor: a new store is sound, and the code is 0", async () => {
   await using place = await makePlace();

@@ -3,11 +3,9 @@ import { existsSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
-import { APP, makePlace, type Place, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { APP, makePlace, type Place } from "./command.ts";
 
 /** A project `shop`, and a folder `home` in which a supervisor starts its worker. */
 async function makeShop({ directory }: Place) {

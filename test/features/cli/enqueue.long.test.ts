@@ -1,9 +1,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
-import { APP, jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { APP, jsonLines, makePlace } from "./command.ts";
 
 test("enqueue: prints the id alone, and the task is there with all that was said", async () => {
   await using place = await makePlace();

@@ -5,7 +5,7 @@ import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { until } from "../fleets/cluster.ts";
 import { jsonLines, makePlace } from "./command.ts";
 
-test("agents: list marks the node on which attempts fail", { timeout: 90_000 }, async () => {
+test("agents: list marks the node on which attempts fail", async () => {
   await using place = await makePlace();
   const trim = rpcTask<string>({ name: "trim", method: "trim", agent: (node) => node });
   await using app = await createApp({ store: place.store, tasks: [trim], logger: false });

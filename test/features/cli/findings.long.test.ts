@@ -4,10 +4,11 @@ import { createApp } from "../../../src/app/app.ts";
 import { missingHookWrite } from "../../../src/task/indexes/lasting-findings.ts";
 import { readTask, type StoredTask } from "../../../src/task/read/task-reader.ts";
 import { defineFailingRefund } from "../../support/failed-refund.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { makePlace } from "./command.ts";
 
 const MAIN = new URL("../../../dist/cli/main.js", import.meta.url).pathname;
-const SLOW = { timeout: 90_000 };
+const SLOW = { timeout: HANG_MS };
 
 test("findings: the commands list and dismiss a failed undo", SLOW, async () => {
   await using place = await makePlace();
@@ -44,11 +45,11 @@ test("findings: a worker is reported while its event loop is blocked", SLOW, asy
   const blocked = "the event loop of worker busy";
   let said = "";
   // Waiting for the command blocks this process, and so the worker.
-  for (const end = Date.now() + 60_000; !said.includes(blocked) && Date.now() < end; ) {
+  for (const end = Date.now() + HANG_MS; !said.includes(blocked) && Date.now() < end; ) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3_000);
     said = String(spawnSync(process.execPath, [MAIN, "doctor", "--store", place.store]).stdout);
   }
   expect(said).toContain(blocked);
   const doctor = async () => (await place.etask("doctor")).stdout;
-  await expect.poll(doctor, { timeout: 20_000, interval: 500 }).not.toContain(blocked);
+  await expect.poll(doctor, { interval: 500 }).not.toContain(blocked);
 });

@@ -1,9 +1,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
-import { APP, makePlace, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { APP, makePlace } from "./command.ts";
 
 test("idle: a task and a schedule are told that they are, and say so", async () => {
   await using place = await makePlace();
@@ -64,7 +62,7 @@ test("workers list: says whether idle work is taken, and between which bounds a 
   };
   // It is written right after it was logged; how busy the machine is may change at any time.
   await expect
-    .poll(list, { timeout: 30_000 })
+    .poll(list)
     .toEqual([
       expect.stringMatching(/ CONCURRENCY .* IDLE WORK$/),
       expect.stringMatching(/ [234] \(2\.\.4\) .* (yes: CPU \d+ % used, memory|no: )/),

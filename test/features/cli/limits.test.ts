@@ -1,9 +1,7 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
-import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
+import { jsonLines, makePlace } from "./command.ts";
 import { within } from "./within.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
 
 const report = defineTask({
   name: "report",

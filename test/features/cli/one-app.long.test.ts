@@ -1,10 +1,8 @@
 import { existsSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
-import { makePlace, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { makePlace } from "./command.ts";
 
 const LIBRARY = new URL("../../../dist/index.js", import.meta.url).href;
 

@@ -1,9 +1,8 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
-import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
+import { HANG_MS } from "../../support/hang.ts";
+import { jsonLines, makePlace } from "./command.ts";
 import { withinOn } from "./within.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
 
 test("queues pause, get and resume: say who did it and from when on it holds", async () => {
   await using place = await makePlace();
@@ -51,7 +50,7 @@ test("queues drain and purge: a purge needs the name once more", async () => {
     for (const n of [1, 2, 3]) await app.enqueue("x", n, { queue: "mail" });
     await app.enqueue("x", 4, { queue: "mail", in: "1h" });
   });
-  const drain = await place.etask("queues", "drain", "mail", "--timeout", "5s");
+  const drain = await place.etask("queues", "drain", "mail", "--timeout", `${HANG_MS}ms`);
   expect(drain).toMatchObject({ code: 0, stdout: "mail is paused and has no running tasks" });
   const none = await place.etask("queues", "purge", "mail");
   expect(none.code).toBe(2);

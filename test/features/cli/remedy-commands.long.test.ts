@@ -3,16 +3,14 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { shellOption } from "../../../src/base/text/shell-word.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { createApp, defineSignal, defineTask } from "../../../src/index.ts";
 import { createWorld } from "../../support/world.ts";
-import { makePlace, PROCESSES_MS } from "./command.ts";
+import { makePlace } from "./command.ts";
 import { allCommands, withinAt } from "./within.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
 
 const SOURCES = ["broker/why", "diagnosis", "app/erase"].map((folder) =>
   join(import.meta.dirname, "../../../src", folder),

@@ -5,10 +5,11 @@ import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
-import { jsonLines, makePlace, type Place, PROCESSES_MS } from "./command.ts";
+import { jsonLines, makePlace, type Place } from "./command.ts";
 
-vi.setConfig({ testTimeout: 2 * PROCESSES_MS });
+vi.setConfig({ testTimeout: 2 * HANG_MS });
 
 const LIBRARY = new URL("../../../dist/index.js", import.meta.url).href;
 const CLEAN = { code: 0, stdout: "Checked 2 workflows: none affected." };
@@ -49,7 +50,7 @@ async function fill({ store }: Place, count = 2): Promise<void> {
   await app.createWorker({ awake: 0, concurrency: 100 }).start();
   const asleep = async () =>
     (await app.tasks.list({ state: "scheduled", limit: count })).items.length;
-  await expect.poll(asleep, { timeout: PROCESSES_MS, interval: 300 }).toBe(count);
+  await expect.poll(asleep, { interval: 300 }).toBe(count);
 }
 
 async function replay(place: Place, env: Record<string, string> = {}, ...flags: string[]) {

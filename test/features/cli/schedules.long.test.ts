@@ -1,9 +1,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
-import { APP, jsonLines, makePlace, type Place, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { APP, jsonLines, makePlace, type Place } from "./command.ts";
 
 const schedules = (place: Place, ...args: string[]) => place.etask("schedules", ...args);
 

@@ -1,4 +1,4 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import { selftest } from "../../../src/cli/selftest.ts";
@@ -11,9 +11,7 @@ import type { Store } from "../../../src/store/store.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
 import { changed, wrongStores } from "../../support/wrong-stores.ts";
-import { jsonLines, makePlace, type Place, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { jsonLines, makePlace, type Place } from "./command.ts";
 
 const SHARED = Object.values(storeCases).filter(({ alone }) => !alone).length;
 

@@ -1,9 +1,7 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { del, put, type Write } from "../../../src/store/part.ts";
 import { useFirstLayout } from "../../support/first-layout.ts";
-import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { jsonLines, makePlace } from "./command.ts";
 
 const write = (place: Awaited<ReturnType<typeof makePlace>>, ...writes: Write[]) =>
   place.within((app) => app.store.commit([{ guards: [], writes }]));

@@ -1,14 +1,13 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
-import { APP, jsonLines, makePlace, type Place, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { HANG_MS } from "../../support/hang.ts";
+import { APP, jsonLines, makePlace, type Place } from "./command.ts";
 
 /** Lets a worker run until the tasks have ended. */
 async function runAll(place: Place, ids: readonly string[]): Promise<void> {
   const worker = place.start("worker", "--app", APP, "--queue", "default", "other");
   await place.within(async (app) => {
-    await Promise.all(ids.map((id) => app.handle(id).settle({ timeout: "30s" })));
+    await Promise.all(ids.map((id) => app.handle(id).settle({ timeout: HANG_MS })));
   });
   worker.signal("SIGTERM");
   await worker.ended;

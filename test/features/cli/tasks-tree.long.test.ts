@@ -1,7 +1,5 @@
-import { expect, test, vi } from "vitest";
-import { APP, makePlace, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { APP, makePlace } from "./command.ts";
 
 test("tasks tree and signal: show a workflow, what it waits for, and let it go on", async () => {
   await using place = await makePlace();

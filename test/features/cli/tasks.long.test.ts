@@ -1,9 +1,8 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
-import { APP, jsonLines, makePlace, type Place, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { HANG_MS } from "../../support/hang.ts";
+import { APP, jsonLines, makePlace, type Place } from "./command.ts";
 
 async function enqueueIn(place: Place, ...ids: readonly string[]): Promise<void> {
   await place.within(async (app) => {
@@ -11,7 +10,7 @@ async function enqueueIn(place: Place, ...ids: readonly string[]): Promise<void>
       await app.enqueue("disk.format", { device: "/dev/sdb" }, { id });
       // Tasks of the same millisecond are listed by id.
       const enqueuedAt = Date.now();
-      await vi.waitUntil(() => Date.now() > enqueuedAt, { interval: 1 });
+      await vi.waitUntil(() => Date.now() > enqueuedAt, { timeout: HANG_MS, interval: 1 });
     }
   });
 }

@@ -1,18 +1,9 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { VERSION } from "../../../src/base/version.ts";
-import {
-  APP,
-  type CommandOptions,
-  jsonLines,
-  makePlace,
-  type Place,
-  PROCESSES_MS,
-} from "./command.ts";
+import { APP, type CommandOptions, jsonLines, makePlace, type Place } from "./command.ts";
 import { allCommands, within } from "./within.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
 
 for (const command of allCommands().keys()) {
   test(`help: ${command} --help has an example`, async () => {

@@ -3,9 +3,10 @@ import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, test, vi } from "vitest";
 import { freePort } from "../../../scripts/etcd.mjs";
-import { makePlace, type Place, PROCESSES_MS } from "./command.ts";
+import { HANG_MS } from "../../support/hang.ts";
+import { makePlace, type Place } from "./command.ts";
 
-vi.setConfig({ testTimeout: 2 * PROCESSES_MS });
+vi.setConfig({ testTimeout: 2 * HANG_MS });
 
 const INDEX = pathToFileURL(join(import.meta.dirname, "../../../dist/index.js")).href;
 
@@ -29,14 +30,14 @@ test("worker --watch: runs the tasks of a Next project, and each new version of 
   const worker = place.start("worker", "--app", "tasks.ts", "--env-file", ".env.local", "--watch");
   await worker.line("stdout", (line) => line.includes("worker started"));
   const runs = () =>
-    place.within(async (app) => (await app.enqueue("city")).result({ timeout: PROCESSES_MS }));
+    place.within(async (app) => (await app.enqueue("city")).result({ timeout: HANG_MS }));
   expect(await runs()).toBe("Rome1");
   await save(place, "lib/version.ts", "export const version = (;");
   await worker.line("stderr", (line) => line.includes("will restart when a file changes"));
   await save(place, "lib/version.ts", "export const version = 2;");
   expect(await runs()).toBe("Rome2");
   await save(place, ".env.local", "CITY=Oslo\n");
-  await expect.poll(runs, { timeout: PROCESSES_MS }).toBe("Oslo2");
+  await expect.poll(runs).toBe("Oslo2");
   worker.signal("SIGTERM");
   expect(await worker.ended).toMatchObject({ code: 0 });
 });
@@ -110,7 +111,7 @@ test("worker --watch: an undone change of a limit or a schedule applies", async 
         name: "often", task, every: ${every}, version: ${version},
       });`,
     );
-    await expect.poll(stored, { interval: 200, timeout: PROCESSES_MS }).toEqual({ running, every });
+    await expect.poll(stored, { interval: 200 }).toEqual({ running, every });
   }
   worker.signal("SIGTERM");
   expect((await worker.ended).stdout).not.toContain("superseded");

@@ -2,10 +2,9 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { expect, test, vi } from "vitest";
-import { APP, jsonLines, makePlace, type Place, PROCESSES_MS, type Running } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { HANG_MS } from "../../support/hang.ts";
+import { APP, jsonLines, makePlace, type Place, type Running } from "./command.ts";
 
 const INDEX = pathToFileURL(join(import.meta.dirname, "../../../dist/index.js")).href;
 
@@ -104,7 +103,7 @@ test("worker: it goes on when nobody reads its log any more, and stops when its 
     const said = [];
     for (const text of ["one", "two", "three"]) {
       const handle = await app.enqueue("say", text);
-      said.push(await handle.result({ timeout: "20s" }));
+      said.push(await handle.result({ timeout: HANG_MS }));
     }
     return said;
   });
@@ -188,7 +187,7 @@ test("workers list: says why a worker leaves a place free while a task waits", a
   const last = async () =>
     (await place.etask("workers", "list")).stdout.trimEnd().split("\n").at(-1);
   await expect
-    .poll(last, { timeout: 30_000 })
+    .poll(last)
     .toMatch(
       /^Worker \w{16} has a free slot and starts no tasks from queue default, which is paused, for \d+s\.$/,
     );

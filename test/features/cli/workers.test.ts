@@ -1,10 +1,8 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { put } from "../../../src/store/part.ts";
 import { lostKey } from "../../../src/task/keys/keyspace.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
-import { jsonLines, makePlace, PROCESSES_MS } from "./command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { jsonLines, makePlace } from "./command.ts";
 
 test("workers lost: who died, when, how, and with which tasks", async () => {
   await using place = await makePlace();

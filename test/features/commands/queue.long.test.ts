@@ -7,13 +7,14 @@ import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import { taskKey } from "../../../src/task/keys/keyspace.ts";
 import { decodeProgress } from "../../../src/task/records/decode.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { HttpServer, json } from "../http/http-server.ts";
 import { Witness } from "./support/witness.ts";
 
 // The tasks as a user has them: on a queue, with retries, cancel, limits and log.
 
-const WAIT = { timeout: "20s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 
 const stores = [
   {

@@ -1,5 +1,5 @@
 /** The feed reads the end of a removed task from the history, unless its tenant was erased. */
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { defineStream, defineTask } from "../../../src/index.ts";
 import { sharedStores } from "../../system/scenario/stores.ts";
 import { serveFeed } from "./served-feed.ts";
@@ -12,8 +12,6 @@ const task = defineTask({
     return "private";
   },
 });
-
-vi.setConfig({ testTimeout: 120_000 });
 
 test.each(sharedStores)("feed: the history shows no erased task, on $name", async ({ open }) => {
   await using place = await open();

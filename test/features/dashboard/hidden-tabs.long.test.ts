@@ -9,6 +9,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { createDashboard, createTaskFeed } from "../../../src/dashboard/index.ts";
 import { createApp, defineStream, defineTask } from "../../../src/index.ts";
 import { createVirtualClock } from "../../../src/testing/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { defineTeller } from "../../support/teller.ts";
 import { SECRET, serveFeed } from "./served-feed.ts";
 import { startBrowser } from "./support.ts";
@@ -74,6 +75,7 @@ async function serveSite() {
     await Promise.all([app.close(), own[Symbol.asyncDispose]()]);
   });
   const context = await browser.newContext();
+  context.setDefaultTimeout(HANG_MS);
   await context.addInitScript(`{${TAB}}`);
   const tab = async (script = "", path = "/") => {
     const page = await context.newPage();

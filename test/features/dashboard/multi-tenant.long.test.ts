@@ -12,7 +12,7 @@ import { openPage, startBrowser } from "./support.ts";
 
 const GUIDE = "docs/guides/multi-tenant.md";
 const WAITING = "ingest: Waiting for a response, 44 % Cancel";
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 60_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 
 /** Writes the guide's files, and starts its server. */
 async function serveGuide() {

@@ -33,7 +33,7 @@ test.each([1_280, 390])("tasks and steps name their nodes at %i px", async (widt
   if (width < 400) await page.getByRole("button", { name: "Filters" }).click();
   await page.getByRole("searchbox", { name: "Node", exact: true }).fill("b1");
   await page.keyboard.press("Enter");
-  await expect.poll(() => page.locator("tr[data-id]").count(), { timeout: 30_000 }).toBe(1);
+  await expect.poll(() => page.locator("tr[data-id]").count()).toBe(1);
   await sees("waits for b1");
   await goTo(page, "task/r%2Fnode.renew.00003");
   await sees("reboot b1");

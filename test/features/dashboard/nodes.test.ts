@@ -14,12 +14,13 @@ import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { agentKey, listLiveAgents } from "../../../src/task/read/live-agents.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 import { openCluster, WAIT } from "../fleets/cluster.ts";
 import { writeNodes } from "./many-nodes.ts";
 import { serveDashboard } from "./support.ts";
 
-const POLL = { timeout: 30_000 };
+const POLL = { timeout: HANG_MS };
 const work = rpcTask<string>({ name: "work", agent: (node) => node, method: "work" });
 
 async function read<Answer = NodeList>(

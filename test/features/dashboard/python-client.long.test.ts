@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { findPython } from "../../../scripts/python.mjs";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { startEtcd } from "../../support/etcd-server.ts";
-import { makePlace, type Place, PROCESSES_MS } from "../cli/command.ts";
+import { makePlace, type Place } from "../cli/command.ts";
 import { serveDashboard } from "./support.ts";
 
 const FOLDER = join(ROOT, "examples/python");
@@ -43,41 +43,34 @@ test.each(["embedded", "etcd"])(
       "history: pending > running > failed > pending > running > succeeded",
     ]);
   },
-  PROCESSES_MS,
 );
 
-test(
-  "python client: a watch misses nothing while its server is killed",
-  async () => {
-    await using place = await makePlace();
-    const { server, url } = await serve(place);
-    const first = await place.within((app) => app.tasks.enqueue("note", 0, { id: "n/0" }));
-    const watching = python(
-      "-c",
-      `import etask, itertools
+test("python client: a watch misses nothing while its server is killed", async () => {
+  await using place = await makePlace();
+  const { server, url } = await serve(place);
+  const first = await place.within((app) => app.tasks.enqueue("note", 0, { id: "n/0" }));
+  const watching = python(
+    "-c",
+    `import etask, itertools
 client = etask.Client("${url}", "secret")
 for change in itertools.islice(client.watch("n/", ${first.revision}), 3):
     client.enqueue("ack", id="ack/" + change["id"], queue="acks")
     print(change["id"])`,
-    );
-    await place.within(async (app) => {
-      await app.tasks.enqueue("note", 1, { id: "n/1" });
-      await expect.poll(() => app.tasks.get("ack/n/1"), { timeout: 30_000 }).toBeDefined();
-      server.signal("SIGKILL");
-      await server.ended;
-      for (const n of [2, 3]) await app.tasks.enqueue("note", n, { id: `n/${n}` });
-    });
-    await serve(place, new URL(url).port);
-    expect(await watching).toEqual(["n/1", "n/2", "n/3"]);
-  },
-  PROCESSES_MS,
-);
+  );
+  await place.within(async (app) => {
+    await app.tasks.enqueue("note", 1, { id: "n/1" });
+    await expect.poll(() => app.tasks.get("ack/n/1")).toBeDefined();
+    server.signal("SIGKILL");
+    await server.ended;
+    for (const n of [2, 3]) await app.tasks.enqueue("note", n, { id: `n/${n}` });
+  });
+  await serve(place, new URL(url).port);
+  expect(await watching).toEqual(["n/1", "n/2", "n/3"]);
+});
 
-test(
-  "python client: an id says whether it was created, and bare numbers warn",
-  async () => {
-    await using api = await serveDashboard();
-    const program = `import etask, warnings
+test("python client: an id says whether it was created, and bare numbers warn", async () => {
+  await using api = await serveDashboard();
+  const program = `import etask, warnings
 from datetime import timedelta
 warnings.simplefilter("always", DeprecationWarning)
 warnings.showwarning = lambda message, category, file, *rest: print(file, message)
@@ -87,21 +80,17 @@ items = [{"id": first, "in_": timedelta(hours=1)}, {"id": "b", "timeout": {"hard
 print([(id, id.created) for id in [first, *client.enqueue_many("t", items, queue="q")]])
 try: client.result(first, timeout=0.1)
 except TimeoutError: print("timed out")`;
-    expect(await python("-c", program)).toEqual([
-      "<string> A bare number for patience is deprecated. Pass timedelta(seconds=5).",
-      "<string> A bare number for timeout.hard is deprecated. Pass timedelta(milliseconds=600).",
-      "[('a', True), ('a', False), ('b', True)]",
-      "<string> A bare number for timeout is deprecated. Pass timedelta(seconds=0.1).",
-      "timed out",
-    ]);
-  },
-  PROCESSES_MS,
-);
+  expect(await python("-c", program)).toEqual([
+    "<string> A bare number for patience is deprecated. Pass timedelta(seconds=5).",
+    "<string> A bare number for timeout.hard is deprecated. Pass timedelta(milliseconds=600).",
+    "[('a', True), ('a', False), ('b', True)]",
+    "<string> A bare number for timeout is deprecated. Pass timedelta(seconds=0.1).",
+    "timed out",
+  ]);
+});
 
-test(
-  "python client: result keeps its timeout while the server is down or silent",
-  async () => {
-    const program = `import etask, socket, time
+test("python client: result keeps its timeout while the server is down or silent", async () => {
+  const program = `import etask, socket, time
 from datetime import timedelta
 server = socket.socket()
 server.bind(("127.0.0.1", 0))
@@ -111,16 +100,12 @@ for state in ("down", "silent"):
     try: client.result("a", timeout=timedelta(seconds=0.2))
     except TimeoutError: print(state, 0.2 <= time.monotonic() - began < 30)
     server.listen()`;
-    expect(await python("-c", program)).toEqual(["down True", "silent True"]);
-  },
-  PROCESSES_MS,
-);
+  expect(await python("-c", program)).toEqual(["down True", "silent True"]);
+});
 
-test(
-  "python client: tasks are tagged, listed and watched by tag, and None is no tag",
-  async () => {
-    await using api = await serveDashboard();
-    const program = `import etask
+test("python client: tasks are tagged, listed and watched by tag, and None is no tag", async () => {
+  await using api = await serveDashboard();
+  const program = `import etask
 client = etask.Client("${api.url}")
 start = client.call("tasks.list")["revision"]
 for id, tag in [("a", "other"), ("b", "x, y"), ("c", "x, y")]:
@@ -130,12 +115,10 @@ print(next(client.watch(after=start, tag="x, y"))["id"])
 for found in (client.tasks(tag=None), client.watch(after=start, tag=None)):
     try: print(next(found))
     except etask.EtaskError as error: print(error.code)`;
-    expect(await python("-c", program)).toEqual([
-      "['b', 'c']",
-      "b",
-      "INVALID_OPTIONS",
-      "INVALID_OPTIONS",
-    ]);
-  },
-  PROCESSES_MS,
-);
+  expect(await python("-c", program)).toEqual([
+    "['b', 'c']",
+    "b",
+    "INVALID_OPTIONS",
+    "INVALID_OPTIONS",
+  ]);
+});

@@ -8,6 +8,7 @@ import { createDashboard, type DashboardOptions } from "../../../src/dashboard/i
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import type { TaskHandle } from "../../../src/task/define/handle.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
 /** An app with its dashboard, on a port of this machine. */
 export interface Served extends AsyncDisposable {
@@ -68,7 +69,7 @@ const FLAGS = [
 /** Starts a browser without a window. */
 export async function startBrowser(flags: readonly string[] = []): Promise<Browser> {
   const executablePath = requireBrowser();
-  return chromium.launch({ executablePath, args: [...FLAGS, ...flags] });
+  return chromium.launch({ executablePath, args: [...FLAGS, ...flags], timeout: HANG_MS });
 }
 
 /** How somebody looks at pages. */
@@ -90,9 +91,8 @@ export async function openPage(
   { width, colorScheme }: Look = { width: 1_280, colorScheme: "light" },
 ): Promise<Watched> {
   const context = await browser.newContext({ viewport: { width, height: 800 }, colorScheme });
+  context.setDefaultTimeout(HANG_MS);
   const page = await context.newPage();
-  // A change shows within a minute: on a busy machine, the viewer keeps an answer for up to 30 s.
-  page.setDefaultTimeout(60_000);
   const faults: string[] = [];
   page.on("console", (message) => {
     if (["error", "warning"].includes(message.type())) faults.push(message.text());

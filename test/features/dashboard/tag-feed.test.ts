@@ -12,7 +12,7 @@ import { type Fed, SECRET, serveFeed } from "./served-feed.ts";
 
 const tag = "tenant:a/b #&. ü";
 const tags = [tag];
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 
 /** Collects what a page sees, until the test ends. */
 function collect<T>(follow: (signal: AbortSignal) => AsyncIterable<T>) {

@@ -243,4 +243,4 @@ test("an hour of healthy work with a rolling deploy gives no finding", async () 
     for (const seconds of [10, 50]) expect(await after(world, seconds)).toEqual([]);
     await stopped;
   }
-}, 120_000);
+});

@@ -4,6 +4,7 @@ import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import {
   goTo,
@@ -69,7 +70,7 @@ async function followsIt(browser: Browser): Promise<void> {
   await graph.getByText('No <b id="bold">money</b>').waitFor();
   await graph.getByText("2 in parallel").waitFor();
   expect(await page.evaluate(`${SCROLL}.scrollTop`)).toBe(200);
-  (await vi.waitUntil(() => calls[0], { timeout: 30_000 })).end.resolve(undefined);
+  (await vi.waitUntil(() => calls[0], { timeout: HANG_MS })).end.resolve(undefined);
   await graph.getByText("30 succeeded").waitFor();
   await page.getByRole("link", { name: "Timeline" }).click();
   const row = page.getByRole("row", { name: /box/ });

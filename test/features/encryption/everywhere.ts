@@ -3,8 +3,9 @@ import { expect, vi } from "vitest";
 import { chain, group } from "../../../src/canvas/index.ts";
 import { type App, again, defineSignal, defineTask } from "../../../src/index.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
-const WAIT = { timeout: "60s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 const planted = new Set<string>();
 
 function secret(place: string): string {
@@ -122,7 +123,7 @@ export async function plantSecrets(app: App, tx?: () => Promise<unknown>): Promi
   const started = await entity.signalOrStart(secret("start"), note, secret("first"), { id: "one" });
   expect(await started.result(WAIT)).toBe(secret("first"));
   await app.schedules.create("often", { task: echo, input: secret("schedule"), every: "1s" });
-  const run = await vi.waitUntil(async () => (await app.schedules.get("often"))?.runs[0], 60_000);
+  const run = await vi.waitUntil(async () => (await app.schedules.get("often"))?.runs[0], HANG_MS);
   expect(await app.tasks.handle(run.id).result(WAIT)).toBe(secret("schedule"));
 
   const call = await remote.delay(secret("call"));

@@ -8,13 +8,14 @@ import { prefixRange } from "../../../src/store/range.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import { agentKey, isHeartbeatKey, workerKey } from "../../../src/task/keys/keyspace.ts";
 import type { WorkerOptions } from "../../../src/worker/worker-options.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 
-export const WAIT = { timeout: "30s" } as const;
+export const WAIT = { timeout: HANG_MS } as const;
 
 /** Waits until `holds` does. */
 export async function until(holds: () => unknown): Promise<void> {
-  await vi.waitUntil(holds, { timeout: 30_000, interval: 5 });
+  await vi.waitUntil(holds, { timeout: HANG_MS, interval: 5 });
 }
 
 /** A call of the method `work`, which runs until the test ends it or it is told to stop. */
@@ -89,7 +90,7 @@ export async function openCluster(tasks: readonly RegisteredTask[], shared: AppO
     /** Waits until `why` gives this reason for a task, and returns it. */
     reason: async (id: string, code: string) => {
       const find = async () => (await app.tasks.why(id)).reasons.find((each) => each.code === code);
-      return vi.waitUntil(find, { timeout: 30_000, interval: 10 });
+      return vi.waitUntil(find, { timeout: HANG_MS, interval: 10 });
     },
     [Symbol.asyncDispose]: async () => {
       for (const store of connections) store.away = false;

@@ -1,11 +1,12 @@
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { AgentChild } from "../agents/support/agent-child.ts";
 import { openBundle } from "../agents/support/bundle.ts";
 
-const WAIT = { timeout: "90s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 const stores = scenarioStores.filter(({ name }) => name !== "etcd 3.4");
 
 test.concurrent.for(stores)(

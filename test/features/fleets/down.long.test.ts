@@ -7,11 +7,12 @@ import { defineTask } from "../../../src/task/define/task.ts";
 import { readAcceptance } from "../../../src/task/nodes/acceptances.ts";
 import { listNodePermits } from "../../../src/task/nodes/node-permits.ts";
 import { readRestart } from "../../../src/task/read/live-agents.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openCluster, until, WAIT } from "./cluster.ts";
 
 type Input = { node: string; deaf?: boolean };
 const go = defineSignal("go");
-const SLOW = { timeout: 90_000 };
+const SLOW = { timeout: HANG_MS };
 
 /** Two nodes and a worker. Each fleet has its own definitions, so that tests can overlap. */
 async function openFleet(ofNodeA: Partial<AgentOptions> = {}) {

@@ -59,7 +59,7 @@ test("labels: a method that outlasts a cancel holds the permit, and a retry take
   await handle.settle(WAIT);
   const next = await work.delay({});
   const why = async () => (await cluster.app.tasks.why(next.id)).reasons[0]?.text;
-  await expect.poll(why, { timeout: 30_000 }).toContain(`Node ${node} holds the permit`);
+  await expect.poll(why).toContain(`Node ${node} holds the permit`);
   await worker.kill();
   await cluster.startWorker();
   await until(async () => (await cluster.keys("held/")).length === 1);

@@ -96,7 +96,7 @@ test.each<[string, Partial<DashboardOptions>, boolean]>([
   expect((await get("tasks?node=b-one")).status).toBe(options.authorize ? 403 : 200);
 });
 
-test("etask tasks list and tree name the nodes", { timeout: 60_000 }, async () => {
+test("etask tasks list and tree name the nodes", async () => {
   await using place = await makePlace();
   await using store = await openStore(place.store);
   await using app = await createApp({ store, tasks: TASKS, logger: false });

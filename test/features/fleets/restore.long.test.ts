@@ -10,9 +10,10 @@ import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { agentIn, agentKey } from "../../../src/task/read/live-agents.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { ROOMY } from "../idle/support.ts";
 
-const WAIT = { timeout: "90s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 
 async function makeFolder(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), "etask-restore-"));
@@ -47,15 +48,15 @@ test.concurrent.for([
       vi.waitFor(async () => {
         const entry = await app.store.get(agentKey("n"));
         context.expect(entry && agentIn(entry)).toMatchObject(expected);
-      }, 30_000);
+      }, HANG_MS);
     await app.createWorker().start();
     const ids = [await local.delay("local"), ...(await format.delayMany(["sda", "sdb"]))].map(
       ({ id }) => id,
     );
-    await vi.waitUntil(() => begun.length === 2, { timeout: 30_000 });
+    await vi.waitUntil(() => begun.length === 2, { timeout: HANG_MS });
     await agentSays({ free: 0 });
     const isWaiting = async () => (await app.tasks.get(ids[2] as string))?.state === "scheduled";
-    await vi.waitUntil(isWaiting, { timeout: 30_000 });
+    await vi.waitUntil(isWaiting, { timeout: HANG_MS });
 
     await server.ctl("snapshot", "save", join(folder, "etask.db"));
     gate.resolve();

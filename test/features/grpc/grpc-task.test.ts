@@ -8,6 +8,7 @@ import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { InvalidOptionsError } from "../../../src/base/errors.ts";
 import { type GrpcMessage, type GrpcTaskOptions, grpcTask } from "../../../src/kinds/rpc/index.ts";
 import { createAttempt, failureOf, run } from "../../support/attempt.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { DISKS_PROTO, startDisks } from "../agents/support/disks-server.ts";
 import { openFleet } from "../agents/support/fleet.ts";
 
@@ -36,7 +37,7 @@ test("grpc: a service is called through the queue, with messages that are JSON",
   });
   await using _fleet = await openFleet([task]);
   const handle = await task.delay({ host: server.address, device: "sdb" });
-  expect(await handle.result({ timeout: "20s" })).toEqual({
+  expect(await handle.result({ timeout: HANG_MS })).toEqual({
     blocks: "9007199254740993",
     label: Buffer.from("sdb").toString("base64"),
     state: "CLEAN",

@@ -14,8 +14,9 @@ import {
 import { commandTask } from "../../../src/kinds/command/index.ts";
 import { httpTask } from "../../../src/kinds/http/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
-const SOON = { timeout: 20_000, interval: 20 };
+const SOON = { timeout: HANG_MS, interval: 20 };
 const fail = (_input?: unknown): Promise<unknown> => Promise.reject(new Error("Disk full."));
 
 /** A task that fails, and the calls of its hook. */
@@ -56,7 +57,7 @@ test("onFailed: resolve returns only when the hook has stopped", async () => {
   expect(events).toEqual(["stopped", "returned"]);
 });
 
-test("onFailed: resolve warns of a hook that does not stop", { timeout: 60_000 }, async () => {
+test("onFailed: resolve warns of a hook that does not stop", async () => {
   const { app, id, open } = await withRunningHook();
   await using _app = app;
   const { warnings } = await app.tasks.resolve(id, { result: null });

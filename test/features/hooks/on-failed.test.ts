@@ -16,8 +16,9 @@ import {
 import { partBytes } from "../../../src/store/limits.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { testApp } from "../../../src/testing/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
-const SOON = { timeout: 20_000, interval: 20 };
+const SOON = { timeout: HANG_MS, interval: 20 };
 const fail = (_input?: unknown): Promise<unknown> => Promise.reject(new Error("Disk full."));
 
 async function open(options: Omit<AppOptions, "store">, works = true) {

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
 import { httpTask } from "../../../src/kinds/http/index.ts";
 import { createAttempt, failureOf, run } from "../../support/attempt.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { HttpServer, json } from "./http-server.ts";
 
 const IN_USE = { error: { code: "idempotency_key_in_use" } };
@@ -51,6 +52,6 @@ test("http: work that outlives its request is asked for until its answer is ther
   await using worker = app.createWorker();
   await worker.start();
   const handle = await charge.delay({ cents: 5 });
-  expect(await handle.result({ timeout: "20s" })).toEqual({ charged: true });
+  expect(await handle.result({ timeout: HANG_MS })).toEqual({ charged: true });
   expect(asked).toEqual([handle.id, handle.id, handle.id, handle.id]);
 });

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { type App, createApp, type WorkerOptions } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { type ScenarioStore, scenarioStores } from "../../system/scenario/stores.ts";
 import { WorkerChild } from "../../system/scenario/worker-child.ts";
 import { happensWhenCalm, ONLY_BUSY } from "./calm.ts";
@@ -18,7 +19,7 @@ const PROGRAM = new URL("./worker-program.ts", import.meta.url);
 
 async function runQuick(app: App, count: number): Promise<void> {
   for (let n = 0; n < count; n += 1) {
-    await (await app.enqueue("quick", n)).result({ timeout: "30s" });
+    await (await app.enqueue("quick", n)).result({ timeout: HANG_MS });
   }
 }
 
@@ -74,7 +75,7 @@ for (const { name, open } of scenarioStores.filter(({ name }) => name !== "etcd 
     // It says so at most 3 s later.
     const shown = async () => (await app.broker.workers())[0]?.room;
     const told = { idle: false, why: [expect.stringContaining("CPU")] };
-    await expect.poll(shown, { timeout: 5_000 }).toMatchObject(told);
+    await expect.poll(shown).toMatchObject(told);
 
     await hogs[Symbol.asyncDispose]();
     const later = worker.seenThat(TAKEN, ({ id }) => id === "later");
@@ -117,5 +118,5 @@ test("autoscale: a worker grows while tasks wait, and shrinks when they have end
   const fewer = await worker.seenThat(RESIZED, isFewer, grown);
   expect(fewer).toMatchObject({ from: 4, to: 3 });
   const shown = async () => (await app.broker.workers())[0];
-  await expect.poll(shown, { timeout: 5_000 }).toMatchObject({ scale: { min: 1, max: 4 } });
+  await expect.poll(shown).toMatchObject({ scale: { min: 1, max: 4 } });
 });

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { WorkerChild } from "../../system/scenario/worker-child.ts";
 import { ROOMY } from "./support.ts";
@@ -23,7 +24,7 @@ for (const { name, open } of scenarioStores) {
     await idle.seen(TAKEN);
     for (let round = 1; round <= 3; round += 1) {
       const format = await app.enqueue("quick", round, { limit: LIMIT });
-      expect(await format.result({ timeout: "20s" })).toBe(round);
+      expect(await format.result({ timeout: HANG_MS })).toBe(round);
       await idle.seen(FINISHED, round);
       expect(idle.all(FINISHED).at(-1)).toMatchObject({ id: "scrubbed", state: "released" });
       // And it goes on when nobody waits any more.

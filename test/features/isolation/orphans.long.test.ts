@@ -3,7 +3,6 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { expect, test } from "vitest";
 import { compiledProgram } from "../../support/compiled-program.ts";
-import { PROCESSES_MS } from "../cli/command.ts";
 import { isAlive, untilDead } from "./processes.ts";
 
 interface Pids {
@@ -39,12 +38,9 @@ test.each(["SIGKILL", "SIGTERM"] as const)(
     await once(worker, "exit");
     await Promise.all(all.map(untilDead));
   },
-  PROCESSES_MS,
 );
 
-test("orphans: a runner leaves it to its worker to obey signals", {
-  timeout: PROCESSES_MS,
-}, async () => {
+test("orphans: a runner leaves it to its worker to obey signals", async () => {
   await using program = await startProgram();
   const { worker, pids } = program;
   for (const pid of [pids.busy, pids.idle]) {

@@ -40,7 +40,7 @@ test("large: listing the latest tasks reads each of them only a few times", asyn
   } while (cursor !== undefined);
   expect(seen).toEqual(ids);
   expect(store.bytes / (ids.length * text.length)).toBeLessThan(3.5);
-}, 120_000);
+});
 
 test("large: tasks beyond one page are promoted, retried, cancelled and erased", async () => {
   const big = defineTask({
@@ -64,7 +64,7 @@ test("large: tasks beyond one page are promoted, retried, cancelled and erased",
     leftCount: 0,
   });
   expect((await app.tasks.list()).items.length).toBe(0);
-}, 120_000);
+});
 
 test("large: a map passes inputs and results beyond one page", async () => {
   const echo = defineTask({ name: "echo", run: (given: string) => given });
@@ -79,4 +79,4 @@ test("large: a map passes inputs and results beyond one page", async () => {
   await using app = await createApp({ store: "memory:", tasks: [echo, flow], ...LARGE });
   await app.createWorker().start();
   expect(await (await flow.delay(undefined)).result()).toBe(inputs.length * text.length);
-}, 120_000);
+});

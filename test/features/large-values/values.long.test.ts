@@ -34,48 +34,44 @@ async function storeOf(kind: string): Promise<string> {
 test.each([
   ["embedded", {}],
   ["postgres", { codec }],
-])(
-  "large: 8 MiB pass through steps, a hook, a retry and again on %s",
-  async (kind, options) => {
-    const echo = defineTask({ name: "echo", run: (text: string) => text });
-    const hooked = createDeferred<unknown>();
-    const go = defineSignal<string>("go");
-    const started = defineTask({
-      name: "started",
-      run: async (text: string, ctx) => text.length + String(await ctx.waitFor(go)).length,
-    });
-    const flow = defineTask({
-      name: "flow",
-      async run(text: string, ctx) {
-        if (text[0] === "a") throw new Error("Not this one.");
-        if (text[0] === "b") return again(largest("c"));
-        const kept = await ctx.step("keep", () => text);
-        for await (const echoed of await ctx.map(echo, [kept])) return echoed;
-        return undefined;
-      },
-      onFailed: ({ input }) => hooked.resolve(input),
-    });
-    const store = await storeOf(kind);
-    await using app = await createApp({
-      store,
-      tasks: [echo, started, flow],
-      ...LARGE,
-      ...options,
-    });
-    await app.createWorker().start();
-    const handle = await started.signalOrStart(largest("a"), go, "x".repeat(MIB - 2), {
-      id: "one",
-    });
-    expect(await handle.result()).toBe(9 * MIB - 4);
-    // The state follows the input in the store, and must be in the same page.
-    expect((await app.tasks.get("one"))?.state).toBe("succeeded");
-    const other = await flow.delay(largest("a"));
-    expect(summary(await hooked.promise)).toBe(summary(largest("a")));
-    await app.tasks.retry(other.id, { input: largest("b") });
-    expect(summary(await app.tasks.handle(other.id).result())).toBe(summary(largest("c")));
-  },
-  120_000,
-);
+])("large: 8 MiB pass through steps, a hook, a retry and again on %s", async (kind, options) => {
+  const echo = defineTask({ name: "echo", run: (text: string) => text });
+  const hooked = createDeferred<unknown>();
+  const go = defineSignal<string>("go");
+  const started = defineTask({
+    name: "started",
+    run: async (text: string, ctx) => text.length + String(await ctx.waitFor(go)).length,
+  });
+  const flow = defineTask({
+    name: "flow",
+    async run(text: string, ctx) {
+      if (text[0] === "a") throw new Error("Not this one.");
+      if (text[0] === "b") return again(largest("c"));
+      const kept = await ctx.step("keep", () => text);
+      for await (const echoed of await ctx.map(echo, [kept])) return echoed;
+      return undefined;
+    },
+    onFailed: ({ input }) => hooked.resolve(input),
+  });
+  const store = await storeOf(kind);
+  await using app = await createApp({
+    store,
+    tasks: [echo, started, flow],
+    ...LARGE,
+    ...options,
+  });
+  await app.createWorker().start();
+  const handle = await started.signalOrStart(largest("a"), go, "x".repeat(MIB - 2), {
+    id: "one",
+  });
+  expect(await handle.result()).toBe(9 * MIB - 4);
+  // The state follows the input in the store, and must be in the same page.
+  expect((await app.tasks.get("one"))?.state).toBe("succeeded");
+  const other = await flow.delay(largest("a"));
+  expect(summary(await hooked.promise)).toBe(summary(largest("a")));
+  await app.tasks.retry(other.id, { input: largest("b") });
+  expect(summary(await app.tasks.handle(other.id).result())).toBe(summary(largest("c")));
+});
 
 test("large: 8 MiB go through a transaction, to a worker with the default limit", async () => {
   const store = await storeOf("postgres");
@@ -90,7 +86,7 @@ test("large: 8 MiB go through a transaction, to a worker with the default limit"
   ];
   await tx.query("COMMIT");
   for (const handle of handles) expect(await handle.result()).toBe(8 * MIB - 2);
-}, 120_000);
+});
 
 test("large: the HTTP API takes 8 MiB, and a page of changes stays bounded", async () => {
   const big = defineTask({ name: "big", run: (_: string) => {} });
@@ -111,7 +107,7 @@ test("large: the HTTP API takes 8 MiB, and a page of changes stays bounded", asy
   const { changes } = await post("tasks.changes", { after: revision });
   expect(JSON.stringify(changes).length).toBeLessThan(41 * MIB);
   expect(changes.filter(({ valuesOmitted }) => valuesOmitted).length).toBeGreaterThan(0);
-}, 120_000);
+});
 
 test("large: no small task shares a commit with a large input or result", async () => {
   const storage = createMemoryStorage();
@@ -133,7 +129,7 @@ test("large: no small task shares a commit with a large input or result", async 
   await app.createWorker().start();
   await Promise.all(handles.flat().map((handle) => handle.result()));
   expect(shared).toEqual([]);
-}, 120_000);
+});
 
 test.each([
   ["embedded", 36, 256],

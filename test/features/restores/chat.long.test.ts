@@ -11,13 +11,13 @@ import type { World } from "../../support/world.ts";
 import { textChunks } from "../ai/mock-model.ts";
 import { type Answer, createPlainChat, serveChat } from "../ai/served-chat.ts";
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 
 async function write(ctx: TaskContext, ...chunks: readonly object[]): Promise<void> {
   for (const chunk of chunks) await ctx.stream("chat").write(chunk);
 }
 
-test("a tab starts over when the store has lost what it shows", { timeout: 60_000 }, async () => {
+test("a tab starts over when the store has lost what it shows", async () => {
   const storage = createMemoryStorage();
   // A page needs real time.
   const clock = { ...systemClock, settle: async () => {} };

@@ -9,13 +9,14 @@ import { currentState } from "../../../src/task/records/current.ts";
 import { WITH_STEPS } from "../../../src/task/records/form.ts";
 import { entriesOf } from "../../../src/task/records/index-entries.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { makePlace } from "../cli/command.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/operating/restore.md", import.meta.url), "utf8");
 const SECTIONS = PAGE.split(/^## /m).slice(1);
 const IN_BLOCK = /^npx etask (.*)$/gm;
 const IN_TEXT = /`etask (.*?)`/g;
-const PATIENCE = { timeout: 60_000 };
+const PATIENCE = { timeout: HANG_MS };
 
 function commandsOf(heading: string, pattern = IN_BLOCK): string[] {
   const section = SECTIONS.find((text) => text.startsWith(`${heading}\n`)) ?? "";

@@ -3,12 +3,12 @@ import { encrypt } from "../../../src/codec/index.ts";
 import { createApp } from "../../../src/index.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { sharedStores } from "../../system/scenario/stores.ts";
 import { jsonLines, makePlace } from "../cli/command.ts";
 import type * as isolated from "./eraser.ts";
 import { defineIngest, INDEXES, idsOf, keysWith } from "./support.ts";
 
-vi.setConfig({ testTimeout: 120_000 });
 const tag = "tenant:acme";
 
 test.each(sharedStores)("erase: needs no key for encrypted tasks, on $name", async ({ open }) => {
@@ -53,7 +53,7 @@ test.each(sharedStores.slice(-1))(
     });
     await app.createWorker().start();
     await call.delay("SECRET");
-    await vi.waitUntil(() => hasBegun, 60_000);
+    await vi.waitUntil(() => hasBegun, HANG_MS);
     const task = await eraser.delay(place.url, { tags: [tag] });
     expect(await task.result()).toMatchObject([{ id: task.id, reason: "caller" }]);
     expect(await keysWith(app.store, /^accepted|SECRET/)).toEqual([]);

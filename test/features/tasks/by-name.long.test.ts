@@ -1,15 +1,13 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { connect } from "../../stores/postgres/support.ts";
 import { noteEvents } from "../../support/events.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
-import { makePlace, PROCESSES_MS } from "../cli/command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { makePlace } from "../cli/command.ts";
 
 const server = postgresForFile();
 const exportCsv = defineTask({ name: "export", priority: 8, unique: "all", run: () => {} });
@@ -70,10 +68,10 @@ test.each([
   };
   await enqueue({ id: "a", priority: 8 });
   await expect
-    .poll(() => findingsIn(60_000), { timeout: 10_000 })
+    .poll(() => findingsIn(60_000))
     .toEqual([expect.stringContaining('{"unique":{"key":"all"}}')]);
   await enqueue({ id: "b", priority: 8, unique: false, allowPlain: true });
-  await expect.poll(() => findingsIn(60_000), { timeout: 10_000 }).toEqual([]);
+  await expect.poll(() => findingsIn(60_000)).toEqual([]);
 });
 
 test("older SQL functions are replaced, and keep their grants", async () => {

@@ -1,10 +1,8 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { expect, test, vi } from "vitest";
-import { makePlace, PROCESSES_MS } from "../cli/command.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
+import { expect, test } from "vitest";
+import { makePlace } from "../cli/command.ts";
 
 const INDEX = pathToFileURL(join(import.meta.dirname, "../../../dist/index.js")).href;
 

@@ -11,6 +11,7 @@ import { ALERTS, alertRules } from "../../../src/metrics/alerts.ts";
 import { grafanaDashboard } from "../../../src/metrics/grafana.ts";
 import { createMetrics, METRICS } from "../../../src/metrics/index.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
 const run = promisify(execFile);
 let promtool = "promtool";
@@ -106,7 +107,7 @@ async function tool(args: readonly string[], files: Readonly<Record<string, stri
   const folder = await mkdtemp(join(tmpdir(), "etask-promtool-"));
   try {
     for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text);
-    const { stdout, stderr } = await run(promtool, args, { cwd: folder, timeout: 60_000 });
+    const { stdout, stderr } = await run(promtool, args, { cwd: folder, timeout: HANG_MS });
     return stdout + stderr;
   } finally {
     await rm(folder, { recursive: true, force: true });
@@ -176,7 +177,7 @@ test("metrics: promtool has nothing to say about what a worker tells", async () 
   await app.createWorker().start();
   await (await hello.delay()).result();
   const text = await metrics.text();
-  const checked = run(promtool, ["check", "metrics"], { timeout: 60_000 });
+  const checked = run(promtool, ["check", "metrics"], { timeout: HANG_MS });
   checked.child.stdin?.end(text);
   expect(await checked).toEqual({ stdout: "", stderr: "" });
 });

@@ -14,6 +14,7 @@ import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { type OtelOptions, otel } from "../../../src/otel/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { defineTask, type RegisteredTask } from "../../../src/task/define/task.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { HttpServer, json } from "../http/http-server.ts";
 import { inProcess, inThread } from "../isolation/compiled-tasks.ts";
 
@@ -199,7 +200,7 @@ test("traces: the attempt's context goes on into threads, processes, agents, HTT
   });
   for (const { name } of [http, command, rpc, inThread, inProcess]) {
     const handle = await app.enqueue(name, { act: "context" });
-    const result = await handle.result({ timeout: "20s" });
+    const result = await handle.result({ timeout: HANG_MS });
     const [process] = await spans(`process ${name}`);
     const { traceId, spanId } = process?.spanContext() ?? {};
     expect([name, JSON.stringify(result)]).toEqual([

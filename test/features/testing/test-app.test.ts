@@ -4,6 +4,7 @@ import { chain } from "../../../src/canvas/index.ts";
 import { batched, defineSchedule, defineSignal, defineTask } from "../../../src/index.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import { type TestApp, type TestAppOptions, testApp } from "../../../src/testing/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
 const opened: TestApp[] = [];
 
@@ -173,7 +174,7 @@ describe("a test app says what to do", () => {
     const t = await open({ tasks: [trial] });
     const task = await trial.delay("anna");
     const result = task.result();
-    await vi.waitFor(() => expect(told).toHaveBeenCalled(), 30_000);
+    await vi.waitFor(() => expect(told).toHaveBeenCalled(), HANG_MS);
     expect(told.mock.calls.join()).toMatch(/Task trial .* advance it with t\.skip\("1h"\)/);
     await t.skip("3d");
     expect(await result).toBe("reminded anna");
@@ -186,7 +187,7 @@ describe("a test app says what to do", () => {
     const t = await open({ tasks: [never] });
     await never.delay();
     const skipping = t.skip("1d");
-    await vi.waitFor(() => expect(told).toHaveBeenCalled(), 30_000);
+    await vi.waitFor(() => expect(told).toHaveBeenCalled(), HANG_MS);
     expect(told.mock.calls.join()).toMatch(/handler of never .* t\.clock\.advance/);
     await t.close();
     await skipping;
@@ -199,10 +200,10 @@ describe("a test app says what to do", () => {
     const t = await open({ tasks: [order, often] });
     await t.app.schedules.create("often", { task: often, every: "1m" });
     const running = t.run(order, 1);
-    await vi.waitFor(() => expect(told).toHaveBeenCalled(), 30_000);
+    await vi.waitFor(() => expect(told).toHaveBeenCalled(), HANG_MS);
     expect(told.mock.calls.join()).toMatch(/Task order .* on signal approved/);
     // A worker that stops wakes the workflows that went to sleep in its last minute.
-    await vi.waitFor(() => expect(t.clock.monotonic()).toBeGreaterThan(61_000), 30_000);
+    await vi.waitFor(() => expect(t.clock.monotonic()).toBeGreaterThan(61_000), HANG_MS);
     const ended = expect(running).rejects.toThrow("on signal approved");
     await t.close();
     await ended;

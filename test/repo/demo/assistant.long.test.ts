@@ -31,7 +31,7 @@ const WEATHER = ['weather {"city":"Oslo"}: Sunny in Oslo', "Oslo: 21 °C"];
 const RESEARCH = 'research {"topic":"tides"}';
 
 const postgres = postgresForFile();
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 60_000 });
+const poll = <T>(read: () => T) => expect.poll(read);
 
 async function copyExample() {
   const project = await writeProject([]);

@@ -49,7 +49,7 @@ test(
       await using image = await Image.build(folder);
       await using container = await image.start();
       const ready = async () => (await container.exec("node", "-e", READY)).stdout;
-      await expect.poll(ready, { timeout: 90_000 }).toBe("200\n");
+      await expect.poll(ready).toBe("200\n");
 
       const greet = ["enqueue", "greet", "--input", '{"name":"Ada"}', "--wait"];
       const greeted = await container.exec(ETASK, ...greet);

@@ -66,7 +66,7 @@ test(
     try {
       await using api = await startKubernetesApi(programs);
       const ready = async () => (await api.kubectl(place, "get", "--raw", "/readyz")).stdout;
-      await expect.poll(ready, { timeout: 120_000, interval: 1_000 }).toBe("ok");
+      await expect.poll(ready, { interval: 1_000 }).toBe("ok");
       await writeFile(join(place, "keda.json"), JSON.stringify(SCALED_OBJECT));
       const known = await api.kubectl(place, "apply", "-f", "keda.json");
       expect(known, known.stderr).toMatchObject({ code: 0 });

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { CommanderError } from "commander";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { allCommands, within } from "../../features/cli/within.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { FRAMEWORKS } from "../frameworks/sections.ts";
 import { textOf } from "../tidy/files.ts";
 import { commandsOf, type Told, wordsOf } from "./commands.ts";
@@ -145,7 +146,7 @@ test(
     const config = `export default { test: { server: { deps: { external: [/\\/dist\\//] } } } }`;
     await writeFile(join(project.folder, "vitest.config.mjs"), config);
     // On a busy machine, the default of 5 s is too short.
-    const { code, said } = await run(["vitest", "run", "--no-color", "--testTimeout=60000"]);
+    const { code, said } = await run(["vitest", "run", "--no-color", `--testTimeout=${HANG_MS}`]);
     expect(code, said).toBe(0);
     const tests = project.programs.filter(({ text }) => / from "vitest";/.test(text));
     expect(said).toMatch(new RegExp(`Test Files +${tests.length} passed`));

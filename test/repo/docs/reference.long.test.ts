@@ -7,11 +7,12 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { CONTENTS, chaptersOf } from "../../../scripts/reference/contents.mjs";
 import { startBrowser } from "../../features/dashboard/support.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { ROOT, runIn } from "../package/installed.ts";
 import { textOf } from "../tidy/files.ts";
 
 const BUILD_MS_MAX = 900_000;
-const SOON = { timeout: 30_000 };
+const SOON = { timeout: HANG_MS };
 
 /** The links of all pages of a site that lead to no file, or to no place in it. */
 async function deadLinks(site: string): Promise<readonly string[]> {

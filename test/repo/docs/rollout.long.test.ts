@@ -4,6 +4,7 @@ import * as etask from "../../../src/index.ts";
 import * as rpc from "../../../src/kinds/rpc/index.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import { openCluster, until } from "../../features/fleets/cluster.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { textOf } from "../tidy/files.ts";
 
 // Plays the rollout of the fleet guide. The first letter of a node's name is its rack.
@@ -83,7 +84,7 @@ async function openRacks(within: "1s" | "1h" = "1h") {
         for (const node of [...announced]) await boot(node);
         return is(id, "succeeded");
       };
-      await vi.waitUntil(step, { timeout: 100_000, interval: 100 });
+      await vi.waitUntil(step, { timeout: HANG_MS, interval: 100 });
       expect(unsafe).toEqual([]);
     },
   };

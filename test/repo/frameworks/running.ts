@@ -1,10 +1,11 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
+import { HANG_MS } from "../../support/hang.ts";
 import { type Running, start } from "../docs/terminal.ts";
 
 /** Servers and workers take long to start on a busy machine. */
-export const POLLING = { timeout: 90_000 };
+export const POLLING = { timeout: HANG_MS };
 
 /** Commands that a generated project has installed itself, by their paths in `node_modules`. */
 const INSTALLED: Readonly<Record<string, string>> = {

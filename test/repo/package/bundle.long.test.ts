@@ -32,7 +32,7 @@ test("bundle of esbuild, esm: it posts alerts with the installed HTTP client", a
     });`;
   await writeFile(join(project.folder, "alerts.js"), program);
   expect(await project.node(await bundled("alerts.js", "esm"))).toMatchObject({ code: 0 });
-}, 90_000);
+});
 
 test.each([
   ["embedded:./store", /PackageBundledError: .*esbuild: --external:etask; webpack/],

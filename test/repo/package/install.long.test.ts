@@ -4,6 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { HANG_MS } from "../../support/hang.ts";
 import { type Packed, pack, ROOT, runIn } from "./installed.ts";
 
 // The ways by which people get etask, as they go them: with npm, from its registry, into a folder
@@ -21,7 +22,7 @@ const PRODUCER = `
   async function main() {
     const app = await createApp({ tasks: [double] });
     const task = await double.delay(21);
-    console.log(await task.result({ timeout: "60s" }));
+    console.log(await task.result({ timeout: ${HANG_MS} }));
     await app.close();
   }
   void main();

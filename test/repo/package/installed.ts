@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { HANG_MS } from "../../support/hang.ts";
 
 const run = promisify(execFile);
 
@@ -55,7 +56,7 @@ export interface Packed extends AsyncDisposable {
 export async function pack(): Promise<Packed> {
   const folder = await mkdtemp(join(tmpdir(), "etask-package-"));
   const args = ["pack", "--json", "--pack-destination", folder];
-  const options = { cwd: ROOT, timeout: 120_000, maxBuffer: 2 ** 26 };
+  const options = { cwd: ROOT, timeout: HANG_MS, maxBuffer: 2 ** 26 };
   const { stdout } = await run("npm", args, options).catch(async (error) => {
     await rm(folder, { recursive: true, force: true });
     throw error;
@@ -94,7 +95,7 @@ async function install(
 ): Promise<void> {
   const modules = join(project, "node_modules");
   await mkdir(join(modules, ".bin"), { recursive: true });
-  await run("tar", ["-xzf", tarball, "-C", modules], { timeout: 30_000 });
+  await run("tar", ["-xzf", tarball, "-C", modules], { timeout: HANG_MS });
   await rename(join(modules, "package"), join(modules, name));
   for (const [command, target] of Object.entries(bin)) {
     await symlink(join("..", name, target), join(modules, ".bin", command));
@@ -113,7 +114,7 @@ export async function runIn(
   cwd: string,
   program: string,
   args: readonly string[],
-  timeout = 60_000,
+  timeout: number = HANG_MS,
 ): Promise<Outcome> {
   // What npm and the test runner tell the programs that they start is not for these.
   const own = /^(npm_|VITEST|NODE_OPTIONS$|NODE_ENV$|NODE_TEST|ETASK_)/i;
@@ -135,7 +136,7 @@ export function runsTasks(store: string): string {
       const app = await createApp({ store: "${store}", tasks: [double] });
       const handle = await double.delay(42);
       await app.createWorker().start();
-      const result = await handle.result({ timeout: "15s" });
+      const result = await handle.result({ timeout: ${HANG_MS} });
       await app.close();
       console.log(JSON.stringify(["${store.split(":")[0]}", result]));
     }

@@ -5,6 +5,7 @@ import { homedir } from "node:os";
 import { dirname, join, posix, relative, resolve } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { HANG_MS } from "../../support/hang.ts";
 import { VALUES } from "../../system/compat/exports.ts";
 import { type Packed, type Project, pack, ROOT, runsTasks } from "./installed.ts";
 
@@ -286,7 +287,7 @@ describe("what etask init writes", () => {
     expect(next).toHaveLength(2);
     const worker = spawn(next[0], { cwd: folder, shell: true, detached: true, stdio: "ignore" });
     try {
-      const { stdout } = await promisify(exec)(next[1], { cwd: folder, timeout: 60_000 });
+      const { stdout } = await promisify(exec)(next[1], { cwd: folder, timeout: HANG_MS });
       expect(stdout).toMatch(/^enqueued as \w+\nHello, World!\n$/);
     } finally {
       process.kill(-(worker.pid ?? 0), "SIGKILL");

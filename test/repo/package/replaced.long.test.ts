@@ -4,10 +4,9 @@ import { cp, mkdir, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
-
-vi.setConfig({ testTimeout: 120_000 });
+import { HANG_MS } from "../../support/hang.ts";
 
 const PRELUDE = `
   import { subscribe } from "node:diagnostics_channel";
@@ -41,7 +40,7 @@ async function runInRelease(program: string, files: Record<string, string> = {})
     }
     // With preserved links, the libraries are gone with the release, too.
     const args = ["--preserve-symlinks", "main.js", release, `embedded:${join(folder, "store")}`];
-    const options = { cwd: release, timeout: 100_000 };
+    const options = { cwd: release, timeout: HANG_MS };
     return JSON.parse((await promisify(execFile)(process.execPath, args, options)).stdout);
   } finally {
     await rm(folder, { recursive: true });

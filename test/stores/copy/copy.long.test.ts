@@ -9,16 +9,16 @@ import { installSql } from "../../../src/store/postgres/sql/install.ts";
 import type { PostgresLocation } from "../../../src/store/postgres/url.ts";
 import { pagesOf, prefixRange } from "../../../src/store/range.ts";
 import { parseStoreUrl } from "../../../src/store/store-url.ts";
-import { jsonLines, makePlace, PROCESSES_MS } from "../../features/cli/command.ts";
+import { jsonLines, makePlace } from "../../features/cli/command.ts";
 import { withinOn, withinTerminal } from "../../features/cli/within.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, openDriverAt, postgresForFile } from "../../support/postgres-harness.ts";
 import { Program } from "../../support/program.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "../../system/compat/load-release.ts";
 import { createHastyClock } from "./hasty-clock.ts";
 
-vi.setConfig({ testTimeout: PROCESSES_MS });
 const server = postgresForFile();
 const KILLED = compiledProgram(new URL("./killed-copy.ts", import.meta.url));
 
@@ -95,7 +95,7 @@ test.concurrent("store copy: a running producer of the previous release loses no
   const accepted = ["last"];
   const copied = withinTerminal(from, "", "store", "copy", from, to);
   const marker = `select from pg_tables where schemaname = '${schemaIn(to)}'`;
-  await vi.waitFor(async () => expect(await server().sql(marker)).not.toEqual([]), 30_000);
+  await vi.waitFor(async () => expect(await server().sql(marker)).not.toEqual([]), HANG_MS);
   await expect(openPrevious(from)).rejects.toMatchObject({ code: "SCHEMA_VERSION" });
   // Its last check is recent, unless the machine is very slow.
   await producer.tasks.enqueue("mail", 0, { id: "last" }).catch(() => accepted.pop());
@@ -166,7 +166,7 @@ test("store copy: a store that was open before cannot write, and a call from SQL
   });
   await using store = await openStore(to);
   const requests = async () => (await store.range(prefixRange("request/"))).entries;
-  await vi.waitFor(async () => expect(await requests()).toHaveLength(1), 30_000);
+  await vi.waitFor(async () => expect(await requests()).toHaveLength(1), HANG_MS);
   expect(await store.get("selftest/early")).toBeUndefined();
 });
 

@@ -13,6 +13,7 @@ import { HEAD, NODE, newestHead, TREE } from "../../../src/store/embedded/file-l
 import { DATA_FILE } from "../../../src/store/embedded/tables.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
 const WRITER = compiledProgram(new URL("../../../chaos/crash/writer.ts", import.meta.url));
 const STUFFED = compiledProgram(new URL("../../../chaos/crash/stuffed.ts", import.meta.url));
@@ -35,7 +36,7 @@ function writeWithin(blocks: number, directory: string) {
   // The signal would end the process; without it, writing fails.
   const script = `trap '' XFSZ; ulimit -f ${blocks}; exec "$0" "$@"`;
   const args = ["-c", script, process.execPath, WRITER, directory, "w"];
-  const ended = spawnSync("sh", args, { encoding: "utf8", timeout: 60_000 });
+  const ended = spawnSync("sh", args, { encoding: "utf8", timeout: HANG_MS });
   assert.equal(ended.signal, null, `${ended.signal}: ${ended.stderr}`);
   return ended;
 }
@@ -75,7 +76,7 @@ describe("the pages of an embedded store's file", () => {
     await writeFile(path, file);
     const wrong = wrongPages(path);
     assert.match(wrong[0] ?? "", /^page \d+ is of table entries and of table log$/);
-  }, 60_000);
+  });
 });
 
 /** Where the newest list of tables says which pages a table has. */
@@ -110,7 +111,7 @@ describe("an embedded store whose power fails", () => {
     const options = { directory, seed: 1, imagesMax: 30, torn: false };
     const without = await tryPowerLoss(unsynced, options);
     assert.notDeepEqual(without.wrong, [], "a store that does not sync must be found out");
-  }, 120_000);
+  });
 
   test("is judged by what a trace says, also where threads interrupt each other", () => {
     const hex = (text: string) => [...Buffer.from(text)].map((byte) => `\\x${byte.toString(16)}`);
@@ -159,7 +160,7 @@ describe("an embedded store whose disk is full", () => {
     const args = [STUFFED, join(place.directory, "store"), "10"];
     const { signal, status, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
     assert.deepEqual([signal, status], [null, 0], stderr);
-  }, 60_000);
+  });
 
   test("says so also when the last write had room for a part", async () => {
     await using place = await makePlace();

@@ -8,6 +8,7 @@ import { openEmbeddedStore } from "../../../src/store/embedded/index.ts";
 import { keyUnchanged, put } from "../../../src/store/part.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { makeDirectory } from "./directory.ts";
 import { Program } from "./processes.ts";
 
@@ -38,13 +39,13 @@ describe("embedded store, processes that end", () => {
     if (FIRST) {
       const program = compiledProgram(new URL("./program.ts", import.meta.url));
       const args = [...AS_FIRST, process.execPath, program, "exitLocked", other.directory, "30000"];
-      const first = spawn("unshare", args, { stdio: "ignore", timeout: 25_000 });
+      const first = spawn("unshare", args, { stdio: "ignore", timeout: HANG_MS });
       const [code] = await once(first, "exit");
       assert.notEqual(code, 0);
     }
     assert.equal(await leaver.ended(), "SIGKILL");
     assert.ok(performance.now() - startedAt < 25_000);
-  }, 60_000);
+  });
 
   test.each(Object.entries(THREADS))(
     "a process exits well while a thread %s",
@@ -52,11 +53,10 @@ describe("embedded store, processes that end", () => {
       await using place = await makeDirectory();
       for (let times = 0; times < EXITS; times++) {
         const args = [THREAD_ALONE, place.directory, thread];
-        const { status, signal } = spawnSync(process.execPath, args, { timeout: 20_000 });
+        const { status, signal } = spawnSync(process.execPath, args, { timeout: HANG_MS });
         assert.equal(signal ?? status, 0, `the exit number ${times + 1}`);
       }
     },
-    120_000,
   );
 });
 
@@ -77,7 +77,7 @@ describe("embedded store, processes that open it", () => {
       last = result.revision;
     }
     assert.deepEqual(await codes, [0, 0]);
-  }, 60_000);
+  });
 
   test("a store opens while the last process that had it open closes it", async () => {
     await using place = await makeDirectory(MEMORY);
@@ -86,5 +86,5 @@ describe("embedded store, processes that open it", () => {
       () => new Program("reopen", place.directory, OPENINGS),
     );
     assert.deepEqual(await Promise.all(openers.map((opener) => opener.ended())), [0, 0, 0, 0]);
-  }, 60_000);
+  });
 });

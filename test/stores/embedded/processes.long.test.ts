@@ -104,7 +104,7 @@ describe("embedded store, several processes", () => {
     await store.close();
     await using reopened = await openEmbeddedStore(place);
     assert.deepEqual(await assertIntact(reopened), found);
-  }, 120_000);
+  });
 
   test("a process that exits amid its writes ends well and leaves the store intact", async () => {
     await using place = await makeDirectory();
@@ -114,7 +114,7 @@ describe("embedded store, several processes", () => {
       assert.equal(await program.ended(), 0);
     }
     await assertIntact(store);
-  }, 120_000);
+  });
 
   test("a process that forgets to close ends by itself", async () => {
     await using place = await makeDirectory();

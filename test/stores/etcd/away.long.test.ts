@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { openEtcdStore } from "../../../src/store/etcd/index.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
 
 test("away: one line says that the store does not answer, and one that it is back", async () => {
@@ -26,7 +27,7 @@ test("away: one line says that the store does not answer, and one that it is bac
     // Loops, leases and watches go on trying meanwhile.
     await sleep(3_000);
     proxy.mode = "pass";
-    expect(await task.result({ timeout: "1m" })).toBe(42);
+    expect(await task.result({ timeout: HANG_MS })).toBe(42);
     expect(said).toEqual([
       "the store is unavailable; work resumes when it is back",
       "the store is available again",

@@ -68,6 +68,6 @@ test("diagnosis: a member that is down is a finding", async () => {
   const found = async () =>
     (await diagnose(store, systemClock)).filter(({ check }) => check === "etcd");
   await expect
-    .poll(found, { timeout: 60_000 })
+    .poll(found)
     .toMatchObject([{ code: "etcd-member-down", key: `silent ${addresses[2]}` }]);
 });

@@ -48,7 +48,7 @@ describe.each(ETCD_LINES)("a cluster of etcd %s", (line) => {
     await store.keepAlive(id);
     const events = await watching;
     expect(events.map(({ key }) => key)).toEqual(Array.from({ length: 60 }, (_, n) => `run/${n}`));
-  }, 60_000);
+  });
 
   test("the only server given is killed: the others were found in the member list", async () => {
     await using cluster = await startEtcdCluster(3, { line });
@@ -61,7 +61,7 @@ describe.each(ETCD_LINES)("a cluster of etcd %s", (line) => {
     expect((await store.get("found"))?.key).toBe("found");
     const status = await store.status();
     expect(status.filter(({ error }) => error === undefined)).toHaveLength(others.length);
-  }, 60_000);
+  });
 
   test("a member without a majority is left at once: nothing was applied", async () => {
     await using cluster = await startEtcdCluster(3, { line });
@@ -76,7 +76,7 @@ describe.each(ETCD_LINES)("a cluster of etcd %s", (line) => {
     const next = watch.next();
     await Promise.all(others.map((other) => other.kill()));
     await expect
-      .poll(() => store.commit([putPart("lost")]).catch((error) => error), { timeout: 20_000 })
+      .poll(() => store.commit([putPart("lost")]).catch((error) => error))
       .toMatchObject({
         code: "STORE_UNAVAILABLE",
         applied: "no",
@@ -86,7 +86,7 @@ describe.each(ETCD_LINES)("a cluster of etcd %s", (line) => {
     await commitSurely(store, "majority");
     expect((await next).value.events[0].key).toBe("majority");
     await watch.return?.();
-  }, 60_000);
+  });
 
   test("a learner in the URL takes no write, and is shown as one", async () => {
     await using cluster = await startEtcdCluster(3, { line });

@@ -1,5 +1,5 @@
 import { channel } from "node:diagnostics_channel";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { runLoop } from "../../../src/base/async/loop.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import { runCompactor } from "../../../src/beat/compactor.ts";
@@ -11,7 +11,6 @@ import { startEtcd } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
 import { createFastClock } from "../../support/fast-clock.ts";
 
-vi.setConfig({ testTimeout: 60_000 });
 const RANGE = prefixRange("a/");
 
 for (const line of ETCD_LINES) {

@@ -6,6 +6,7 @@ import {
   type EnqueuePartialError,
 } from "../../../src/index.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
 /** Without a bound it takes 10 s. */
 const SOON_MS = 5_000;
@@ -61,7 +62,7 @@ test("away: who gives up on a frozen etcd asks again with the id of the error, a
   expect([given, prefixed]).toEqual(["mine", expect.stringMatching(/^n7\/./)]);
   server.resume();
   const handles = await Promise.all([
-    task.delay("given", { id: given }, { timeout: "1m" }),
+    task.delay("given", { id: given }, { timeout: HANG_MS }),
     task.delay("generated", { id: generated }),
     task.delay("prefixed", { id: prefixed }),
     task.delay("unique", { id: unique, unique: "one" }),
@@ -69,7 +70,7 @@ test("away: who gives up on a frozen etcd asks again with the id of the error, a
   ]);
   expect(handles.map(({ id }) => id)).toEqual([given, generated, prefixed, unique, named]);
   await app.createWorker().start();
-  for (const handle of handles) await handle.result({ timeout: "1m" });
+  for (const handle of handles) await handle.result({ timeout: HANG_MS });
   expect(ran.sort()).toEqual(["before", "generated", "given", "named", "prefixed", "unique"]);
   expect((await app.tasks.list()).items).toHaveLength(6);
 });
@@ -129,8 +130,11 @@ test("away: who gives up on many while etcd is gone goes on later, and each is m
   const { id } = await patient;
   expect(id).toEqual(expect.any(String));
   await server.restart();
-  expect((await partial.resume({ timeout: "1m" })).map((handle) => handle.id)).toEqual(["a", "b"]);
-  expect((await cut.resume({ timeout: "1m" })).accepted).toBe(3);
+  expect((await partial.resume({ timeout: HANG_MS })).map((handle) => handle.id)).toEqual([
+    "a",
+    "b",
+  ]);
+  expect((await cut.resume({ timeout: HANG_MS })).accepted).toBe(3);
   await task.delay("f", { id });
   const { items } = await app.tasks.list();
   expect(items.map((item) => item.id).sort()).toEqual([id, "a", "b", "c", "d", "e"].sort());

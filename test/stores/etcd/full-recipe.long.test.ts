@@ -4,7 +4,7 @@ import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { findEtcd } from "../../../scripts/etcd.mjs";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { type App, createApp } from "../../../src/app/app.ts";
@@ -14,12 +14,12 @@ import { runWorkflowSweeper } from "../../../src/beat/sweeper.ts";
 import { put } from "../../../src/store/part.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
 
 const MIB = 1024 ** 2;
 const FILLER = Buffer.alloc(MIB / 2);
 const REASON = "Workflow a-large is too large to be removed from a full etcd";
-vi.setConfig({ testTimeout: 120_000 });
 
 const child = defineTask({ name: "child", run: () => 1 });
 const flow = defineTask({
@@ -67,7 +67,9 @@ async function recipe(): Promise<string[]> {
 async function shell(server: EtcdServer, command: string) {
   const { etcdctl } = await findEtcd("3.5");
   const { host, port } = server.endpoint;
-  const script = `etask() { "$NODE" "$MAIN" "$@"; }; etcdctl() { "$CTL" "$@"; }; ${command}`;
+  const patient = `--dial-timeout=${HANG_MS}ms --command-timeout=${HANG_MS}ms`;
+  const ctl = `etcdctl() { "$CTL" ${patient} "$@"; }`;
+  const script = `etask() { "$NODE" "$MAIN" "$@"; }; ${ctl}; ${command}`;
   const env = {
     PATH: process.env.PATH,
     NODE: process.execPath,
@@ -123,7 +125,7 @@ test("the Beat sweeps past a large workflow, which goes once the quota is raised
     const clock = createWrongClock(systemClock, 7_200_000);
     const beat = { store: app.store, clock, random: systemRandom };
     const sweeping = runWorkflowSweeper(beat, ending.signal);
-    const isSwept = expect.poll(() => idsIn(app), { timeout: 60_000 }).toEqual(left);
+    const isSwept = expect.poll(() => idsIn(app)).toEqual(left);
     await Promise.all([sweeping, isSwept.finally(() => ending.abort())]);
   };
   await sweepUntil(["a-large"]);

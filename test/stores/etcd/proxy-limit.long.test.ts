@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type App, createApp, defineTask } from "../../../src/index.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { Http2Proxy } from "../../support/http2-proxy.ts";
 
 /** What nginx takes unless it is told otherwise. */
@@ -44,7 +45,7 @@ test("proxy limit: many tasks, and those that a workflow begins, come in request
   const handles = await measure.delayMany(Array.from({ length: 40 }, () => "x".repeat(100_000)));
   expect(handles).toHaveLength(40);
   const workflow = await all.delay(60);
-  expect(await workflow.result({ timeout: "1m" })).toBe(3_000_000);
+  expect(await workflow.result({ timeout: HANG_MS })).toBe(3_000_000);
   expect(proxy.refused).toBe(0);
 });
 
@@ -59,7 +60,7 @@ test("proxy limit: what cannot fit is refused once, with its size and the settin
 
 test("proxy limit: a task whose result cannot pass fails, and says so", async () => {
   const task = await echo.delay(PAYLOAD_BYTES_MAX - 10);
-  await expect(task.result({ timeout: "1m" })).rejects.toMatchObject({
+  await expect(task.result({ timeout: HANG_MS })).rejects.toMatchObject({
     ...{ code: "TASK_FAILED", message: expect.stringContaining("client_max_body_size") },
   });
 });

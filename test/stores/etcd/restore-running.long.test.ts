@@ -13,8 +13,9 @@ import { parsePermitKey } from "../../../src/task/keys/limit-keys.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { optionsOf } from "../../support/etcd-driver.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
-const WAIT = { timeout: 90_000 };
+const WAIT = { timeout: HANG_MS };
 
 /** Lets a test decide the races of a worker. */
 class SteeredStore extends PassingStore {

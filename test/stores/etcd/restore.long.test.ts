@@ -11,6 +11,7 @@ import { prefixRange } from "../../../src/store/range.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { optionsOf, putMany, putPart, takeEvents } from "../../support/etcd-driver.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
 
 const BUMP = ["--bump-revision", "1000000000", "--mark-compacted"];
@@ -85,7 +86,7 @@ test("restore: each client reports it once, also if no watch has outlasted the o
     await watchBeyondSnapshot();
   const { connections } = proxy;
   await holdOff(proxy, async () => {
-    await vi.waitUntil(() => proxy.connections > connections);
+    await vi.waitUntil(() => proxy.connections > connections, HANG_MS);
     await Promise.all([quiet.return?.(), busy.return?.()]);
     await server.restore(snapshot);
     await putMany(direct, "quiet/", 20);
@@ -203,7 +204,7 @@ test.for([
     const snapshot = await saveSnapshot(server);
     if (started === "after") await worker.start();
     await enqueue("old");
-    await vi.waitUntil(() => ran.size === 20, { timeout: 20_000 });
+    await vi.waitUntil(() => ran.size === 20, { timeout: HANG_MS });
 
     await holdOff(proxy, async () => {
       await server.restore(snapshot, ...flags);

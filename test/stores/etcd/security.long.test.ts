@@ -231,7 +231,7 @@ describe.each(ETCD_LINES)("users on etcd %s", (line) => {
     await Promise.all(callers);
     await store.commit([putPart("again/end")]);
     await watching;
-  }, 60_000);
+  });
 
   test("a user who is gone is refused once the token is gone", async () => {
     await server.ctl("user", "add", "brief:first");

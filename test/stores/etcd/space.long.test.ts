@@ -18,6 +18,7 @@ import { optionsOf } from "../../support/etcd-driver.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
 import { createFastClock } from "../../support/fast-clock.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 
 const MIB = 1024 ** 2;
@@ -112,11 +113,11 @@ for (const line of ETCD_LINES) {
     expect(status).toMatchObject({ alarms: ["NOSPACE"] });
 
     await freeSpace(server, foreign, keys);
-    expect(await handle.result({ timeout: "20s" })).toBe("kept");
+    expect(await handle.result({ timeout: HANG_MS })).toBe("kept");
     const again = await untilAccepted(() => held.task.delay());
     await expect.poll(() => held.running()).toBe(1);
     held.calls.at(-1)?.end.resolve("again");
-    expect(await again.result({ timeout: "20s" })).toBe("again");
+    expect(await again.result({ timeout: HANG_MS })).toBe("again");
   });
 }
 
@@ -171,7 +172,7 @@ for (const line of ETCD_LINES) {
     expect(await untilRefused(() => fill.delay(input))).toBe("STORE_NEARLY_FULL");
     expect((await closed).quotaBytes).toBe(48 * MIB);
     held.calls[0]?.end.resolve("done");
-    expect(await handle.result({ timeout: "20s" })).toBe("done");
+    expect(await handle.result({ timeout: HANG_MS })).toBe("done");
 
     const open = nextEvent("etask:store:space", ({ accepting }) => accepting);
     const sweeper = loop("sweeper", (ends) => runSweeper({ ...world, store }, ends));

@@ -99,11 +99,11 @@ describe.each(ETCD_LINES)("watch on etcd %s", (line) => {
       const early = Array.from({ length: few }, (_, n) => 30 + Math.floor((325 / few) * n));
       const late = Array.from({ length: many }, (_, n) => 400 + Math.floor((139_000 / many) * n));
       await cutOnceAt([...early, ...late].map((bytes) => ({ bytes })));
-    }, 60_000);
+    });
 
     test("loses none and repeats none when it is cut once, after any frame", async () => {
       await cutOnceAt(Array.from({ length: 14 }, (_, n) => ({ frames: 1 + n })));
-    }, 60_000);
+    });
   });
 
   test("a revision comes whole, also when it is larger than a message", async () => {
@@ -297,14 +297,14 @@ describe.each(ETCD_LINES)("watch on etcd %s", (line) => {
     const next = iterator.next();
     await store.commit([putPart("hang/2")]);
     // The keep-alive gives the connection up after 13 s; then the proxy lets the next one through.
-    await expect.poll(() => proxy.connections, { timeout: 25_000 }).toBeGreaterThan(before);
+    await expect.poll(() => proxy.connections).toBeGreaterThan(before);
     proxy.mode = "pass";
     proxy.reset();
     expect((await next).value.events[0].key).toBe("hang/2");
     await iterator.return?.();
     await behind.close();
     await proxy[Symbol.asyncDispose]();
-  }, 60_000);
+  });
 });
 
 test.each<EtcdLine>(extent(["next"], ["3.4", "3.5", "next"]))(

@@ -26,8 +26,7 @@ test("every transfer is booked once, whatever is killed, frozen or restarted", a
     onTestFinished(() => void child.kill("SIGKILL"));
     return child;
   };
-  const until = (query: string) =>
-    expect.poll(() => server.sql(query), { timeout: 60_000 }).not.toEqual([]);
+  const until = (query: string) => expect.poll(() => server.sql(query)).not.toEqual([]);
   const results: number[][] = [];
 
   for (const [signal, when, database] of ROUNDS) {

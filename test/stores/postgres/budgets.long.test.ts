@@ -18,4 +18,4 @@ test("budgets: a transaction checks a cost against the number in force", async (
   await tx.query("COMMIT");
   await task.result();
   expect((await app.limits.get("ask")).used).toBe(150);
-}, 60_000);
+});

@@ -16,11 +16,12 @@ import { testApp } from "../../../src/testing/index.ts";
 import { makePlace } from "../../features/cli/command.ts";
 import { ROOT } from "../../repo/tidy/files.ts";
 import { CERTIFICATES, copiesOf, STRANGERS } from "../../support/certificates.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { handOver, type PostgresServer } from "../../support/postgres-server.ts";
 import { SETUPS } from "./setups.ts";
 import { noteWatch, putText } from "./support.ts";
 
-const PATIENT = { timeout: 30_000 };
+const PATIENT = { timeout: HANG_MS };
 const ROTATE = "alter role shop password 'renewed'";
 
 const withoutPassword = (url: string) => url.replace(":secret", "");
@@ -83,7 +84,7 @@ function appModule(url: string): string {
     export const app = createApp({ store, tasks: [inner, outer] });`;
 }
 
-describe.each(SETUPS)("$name", { timeout: 120_000 }, (setup) => {
+describe.each(SETUPS)("$name", (setup) => {
   test("the application's parameters and options all open the default store", async () => {
     await using db = await setup.start();
     const stores = [
@@ -137,88 +138,84 @@ describe.each(SETUPS)("$name", { timeout: 120_000 }, (setup) => {
   });
 });
 
-describe.each(SETUPS.filter(({ isPooled }) => !isPooled))(
-  "$name",
-  { timeout: 120_000 },
-  (setup) => {
-    test("a test app keeps a configured app away from its database", async () => {
-      await using db = await setup.start();
-      const task = defineTask({ name: "guarded", run: () => 1 });
-      const real = createApp({ store: postgresStore({ connectionString: db.url }), tasks: [task] });
-      await using _test = await testApp({ tasks: [task] });
-      expect((await real).store.url).toBeUndefined();
-      expect(
-        await db.server.sql("select from pg_namespace where nspname = 'etask'", "shop"),
-      ).toEqual([]);
+describe.each(SETUPS.filter(({ isPooled }) => !isPooled))("$name", (setup) => {
+  test("a test app keeps a configured app away from its database", async () => {
+    await using db = await setup.start();
+    const task = defineTask({ name: "guarded", run: () => 1 });
+    const real = createApp({ store: postgresStore({ connectionString: db.url }), tasks: [task] });
+    await using _test = await testApp({ tasks: [task] });
+    expect((await real).store.url).toBeUndefined();
+    expect(await db.server.sql("select from pg_namespace where nspname = 'etask'", "shop")).toEqual(
+      [],
+    );
+  });
+
+  test("the lease thread sees a renewed PGPASSWORD", async () => {
+    await using db = await setup.start();
+    onTestFinished(() => void vi.unstubAllEnvs());
+    vi.stubEnv("PGPASSWORD", "secret");
+    await using lease = await keepLease(withoutPassword(db.url), db.server);
+    vi.stubEnv("PGPASSWORD", "renewed");
+    expect(lease.reconnectsWhileBlocked(ROTATE)).toBe(true);
+  });
+
+  test("the lease thread has the result of the password function ahead of need", async () => {
+    await using db = await setup.start();
+    const password = vi.fn(() => "secret");
+    const store = postgresStore({ connectionString: withoutPassword(db.url), password });
+    await using lease = await keepLease(store, db.server);
+    password.mockClear().mockReturnValue("renewed");
+    await expect.poll(() => password.mock.calls.length, PATIENT).toBeGreaterThan(0);
+    expect(lease.reconnectsWhileBlocked(ROTATE)).toBe(true);
+  });
+
+  test("the lease thread gets TLS from an object, from pg.defaults and from files", async () => {
+    await using db = await setup.start();
+    await requireTls(db.server, "scram-sha-256 clientcert=verify-ca");
+    const paths = {
+      ca: CERTIFICATES.ca,
+      cert: CERTIFICATES.clientCert,
+      key: CERTIFICATES.clientKey,
+    };
+    const [ca, cert, key] = await Promise.all(Object.values(paths).map((path) => readFile(path)));
+    const config = {
+      connectionString: db.url,
+      ssl: { ca, cert, key, checkServerIdentity: () => undefined },
+    };
+    // The application's own pool hides the key in this object.
+    await new pg.Pool(config).end();
+    await using ofObject = await keepLease(postgresStore(config), db.server);
+    expect(ofObject.reconnectsWhileBlocked()).toBe(true);
+
+    await using copies = await copiesOf(paths);
+    const { files } = copies;
+    const url = `${db.url}?sslrootcert=${files.ca}&sslcert=${files.cert}&sslkey=${files.key}`;
+    await using ofFiles = await keepLease(url, db.server);
+    await copies.replace({ cert: STRANGERS.clientCert, key: STRANGERS.clientKey });
+    await writeFile(join(db.server.data, "ca.crt"), await readFile(STRANGERS.ca));
+    await db.server.sql("select pg_reload_conf()");
+    await expect.poll(() => write(url), PATIENT).toBeGreaterThan(0);
+    expect(ofFiles.reconnectsWhileBlocked()).toBe(true);
+
+    onTestFinished(() => {
+      pg.defaults.ssl = false;
     });
+    pg.defaults.ssl = { ca, cert: await readFile(files.cert), key: await readFile(files.key) };
+    await using ofDefaults = await keepLease(db.url, db.server);
+    expect(ofDefaults.reconnectsWhileBlocked()).toBe(true);
+  });
 
-    test("the lease thread sees a renewed PGPASSWORD", async () => {
-      await using db = await setup.start();
-      onTestFinished(() => void vi.unstubAllEnvs());
-      vi.stubEnv("PGPASSWORD", "secret");
-      await using lease = await keepLease(withoutPassword(db.url), db.server);
-      vi.stubEnv("PGPASSWORD", "renewed");
-      expect(lease.reconnectsWhileBlocked(ROTATE)).toBe(true);
-    });
-
-    test("the lease thread has the result of the password function ahead of need", async () => {
-      await using db = await setup.start();
-      const password = vi.fn(() => "secret");
-      const store = postgresStore({ connectionString: withoutPassword(db.url), password });
-      await using lease = await keepLease(store, db.server);
-      password.mockClear().mockReturnValue("renewed");
-      await expect.poll(() => password.mock.calls.length, PATIENT).toBeGreaterThan(0);
-      expect(lease.reconnectsWhileBlocked(ROTATE)).toBe(true);
-    });
-
-    test("the lease thread gets TLS from an object, from pg.defaults and from files", async () => {
-      await using db = await setup.start();
-      await requireTls(db.server, "scram-sha-256 clientcert=verify-ca");
-      const paths = {
-        ca: CERTIFICATES.ca,
-        cert: CERTIFICATES.clientCert,
-        key: CERTIFICATES.clientKey,
-      };
-      const [ca, cert, key] = await Promise.all(Object.values(paths).map((path) => readFile(path)));
-      const config = {
-        connectionString: db.url,
-        ssl: { ca, cert, key, checkServerIdentity: () => undefined },
-      };
-      // The application's own pool hides the key in this object.
-      await new pg.Pool(config).end();
-      await using ofObject = await keepLease(postgresStore(config), db.server);
-      expect(ofObject.reconnectsWhileBlocked()).toBe(true);
-
-      await using copies = await copiesOf(paths);
-      const { files } = copies;
-      const url = `${db.url}?sslrootcert=${files.ca}&sslcert=${files.cert}&sslkey=${files.key}`;
-      await using ofFiles = await keepLease(url, db.server);
-      await copies.replace({ cert: STRANGERS.clientCert, key: STRANGERS.clientKey });
-      await writeFile(join(db.server.data, "ca.crt"), await readFile(STRANGERS.ca));
-      await db.server.sql("select pg_reload_conf()");
-      await expect.poll(() => write(url), PATIENT).toBeGreaterThan(0);
-      expect(ofFiles.reconnectsWhileBlocked()).toBe(true);
-
-      onTestFinished(() => {
-        pg.defaults.ssl = false;
-      });
-      pg.defaults.ssl = { ca, cert: await readFile(files.cert), key: await readFile(files.key) };
-      await using ofDefaults = await keepLease(db.url, db.server);
-      expect(ofDefaults.reconnectsWhileBlocked()).toBe(true);
-    });
-
-    test("the TLS parameters of Prisma and Neon protect the connection", async () => {
-      await using db = await setup.start();
-      await requireTls(db.server, "scram-sha-256");
-      await expect(write(db.url)).rejects.toThrow("add sslmode=verify-full");
-      await expect(write(`${db.url}?sslaccept=strict`)).rejects.toThrow("sslmode=no-verify");
-      await write(`${db.url}?sslaccept=strict&sslcert=${CERTIFICATES.ca}`);
-      const bound = `${db.url}?sslmode=no-verify&channel_binding=require`;
-      await write(bound);
-      for (const method of ["password", "trust"]) {
-        await requireTls(db.server, method);
-        await expect(write(bound)).rejects.toThrow("did not use channel binding");
-      }
-    });
-  },
-);
+  test("the TLS parameters of Prisma and Neon protect the connection", async () => {
+    await using db = await setup.start();
+    await requireTls(db.server, "scram-sha-256");
+    await expect(write(db.url)).rejects.toThrow("add sslmode=verify-full");
+    await expect(write(`${db.url}?sslaccept=strict`)).rejects.toThrow("sslmode=no-verify");
+    await write(`${db.url}?sslaccept=strict&sslcert=${CERTIFICATES.ca}`);
+    const bound = `${db.url}?sslmode=no-verify&channel_binding=require`;
+    await write(bound);
+    for (const method of ["password", "trust"]) {
+      await requireTls(db.server, method);
+      await expect(write(bound)).rejects.toThrow("did not use channel binding");
+    }
+  });
+});

@@ -92,7 +92,7 @@ describe.concurrent.each(SETUPS)("$name", (setup) => {
       counts.push(store.keepAlive(lease.id).then(() => backends(db.server)));
       return isOver;
     };
-    await expect.poll(sample, { interval: 500, timeout: 60_000 }).toBe(true);
+    await expect.poll(sample, { interval: 500 }).toBe(true);
     expect(await blocked).toMatchObject(Array(24).fill(UNAVAILABLE));
     for (const { length } of await Promise.all(counts)) expect(length).toBeLessThanOrEqual(BOUND);
   });
@@ -123,7 +123,7 @@ describe.concurrent.each(SETUPS)("$name", (setup) => {
     await tx.query("COMMIT");
     await expect((await job.delay()).result({ timeout: 50 })).rejects.toThrow();
     // A connection is closed only after some seconds without a statement.
-    await expect.poll(() => proxy.openCount, { timeout: 60_000 }).toBe(0);
+    await expect.poll(() => proxy.openCount).toBe(0);
     proxy.acceptAfterMs = 12_000;
     await job.delay();
     expect((await app.tasks.list()).items).toHaveLength(3);

@@ -9,11 +9,12 @@ import { EpochStore } from "../../../src/store/epoch-store.ts";
 import { type Part, put } from "../../../src/store/part.ts";
 import { PassingStore } from "../../../src/store/passing-store.ts";
 import { Statements } from "../../../src/store/postgres/statements.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { startPgBouncer, startPostgres } from "../../support/postgres-server.ts";
 import { proxyFor } from "./server-states.ts";
 import { begin } from "./support.ts";
 
-const WAIT = { timeout: 90_000 };
+const WAIT = { timeout: HANG_MS };
 const putting = (key: string): Part[] => [{ guards: [], writes: [put(key, Buffer.from("1"))] }];
 
 function verdictsOf(store: Store): string[] {
@@ -215,5 +216,5 @@ test("failover: the proof waits for no transaction that holds the pooler's conne
   await using app = await createApp({ store: pooler.url, tasks: [book], logger: false });
   await app.createWorker({ drain: 0 }).start();
   const task = await book.delay(undefined);
-  expect(await task.result({ timeout: 30_000 })).toBe("seat");
+  expect(await task.result({ timeout: HANG_MS })).toBe("seat");
 });

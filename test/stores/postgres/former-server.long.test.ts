@@ -2,10 +2,11 @@
 import pg from "pg";
 import { expect, onTestFinished, test } from "vitest";
 import { createApp, defineTask, openStore } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { proxyFor } from "./server-states.ts";
 
-const WAIT = { timeout: 60_000 };
+const WAIT = { timeout: HANG_MS };
 
 test("no connection stays in use on a former server", async () => {
   await using former = await startPostgres();

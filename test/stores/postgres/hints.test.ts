@@ -4,6 +4,7 @@ import { openStore } from "../../../src/index.ts";
 import { del, keyAbsent, keyUnchanged, put } from "../../../src/store/part.ts";
 import { Statements } from "../../../src/store/postgres/statements.ts";
 import { keyRange, prefixEnd, prefixRange } from "../../../src/store/range.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { putText } from "./support.ts";
 import { countLogReads, follow, openChannel, startListening } from "./watching.ts";
@@ -87,7 +88,7 @@ test("a commit without a hint is not forgotten while nothing is watched", async 
   using notified = vi.spyOn(Statements.prototype, "awaitsCommitFrom");
   const writes = Array.from({ length: 40 }, (_, n) => put(`key/${n}`, VALUE));
   await writer.commit(writes.map((write) => ({ guards: [], writes: [write] })));
-  await vi.waitUntil(() => notified.mock.calls.length > 0, 30_000);
+  await vi.waitUntil(() => notified.mock.calls.length > 0, HANG_MS);
   expect(await follow(reader, keyRange("key/0"), after)()).toEqual(["key/0"]);
 });
 

@@ -1,11 +1,9 @@
 /** Findings and errors on servers that a provider or a proxy has set up. */
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
-import { makePlace, PROCESSES_MS } from "../../features/cli/command.ts";
+import { makePlace } from "../../features/cli/command.ts";
 import { startPgpool } from "../../support/pgpool.ts";
 import { type Settings, startPostgres } from "../../support/postgres-server.ts";
-
-vi.setConfig({ testTimeout: PROCESSES_MS });
 
 test.each<[string, Settings, boolean]>([
   ["is an error on a plain server", {}, true],

@@ -146,7 +146,7 @@ test("a large commit may not read much, so a bulk call joins large tasks in piec
   expect(await app.store.get("other")).toBeUndefined();
   const handles = await job.delayMany(Array(101).fill(""), options);
   expect(handles.map(({ created }) => created)).toEqual([...Array(100).fill(false), true]);
-}, 120_000);
+});
 
 test("a refused part is listed once, since each read and write searches that list", async () => {
   const url = newStoreIn(server().url);

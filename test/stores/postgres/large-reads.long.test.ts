@@ -41,7 +41,7 @@ test("the reads of one turn make no answer beyond 16 MiB", async () => {
   const withheld = await store.range(keyRange("key/100"), { bytesMax: MIB - 1 });
   expect(withheld).toMatchObject({ entries: [], more: true });
   expect((await store.range(keyRange("key/100"), { bytesMax: MIB })).entries.length).toBe(1);
-}, 120_000);
+});
 
 test("a read that is too large for the server is repeated smaller", async () => {
   await using filled = await storeWith(32, MIB / 4, "1MB");
@@ -50,4 +50,4 @@ test("a read that is too large for the server is repeated smaller", async () => 
   expect(entries.map((entry) => entry?.value[0])).toEqual([...keys.keys()]);
   const page = await store.range(prefixRange("key/"));
   expect([page.entries.map(({ key }) => key), page.more]).toEqual([keys, false]);
-}, 120_000);
+});

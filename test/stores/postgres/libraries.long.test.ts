@@ -5,6 +5,7 @@ import { hasSqlState } from "../../../src/store/postgres/failure.ts";
 import { transactionOf } from "../../../src/store/postgres/transaction.ts";
 import { openerOf } from "../../../src/worker/steps/transaction/runner.ts";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn } from "../../support/postgres-harness.ts";
 import { ensureLibraries, importLibrary } from "./packages/import-library.ts";
 import { type Database, SETUPS } from "./setups.ts";
@@ -83,7 +84,7 @@ const LIBRARIES: Readonly<Record<string, Connect>> = {
   },
   async Kysely(url) {
     const { Kysely, PostgresDialect, CamelCasePlugin } = await importLibrary("kysely");
-    const dialect = new PostgresDialect({ pool: await poolAt(url, { query_timeout: 20_000 }) });
+    const dialect = new PostgresDialect({ pool: await poolAt(url, { query_timeout: HANG_MS }) });
     const db = new Kysely({ dialect, plugins: [new CamelCasePlugin()] });
     const insert = (tx: typeof db, id: number) => tx.insertInto("orders").values({ id }).execute();
     const transaction: Connected["transaction"] = (act) => db.transaction().execute(act);
@@ -100,7 +101,7 @@ const LIBRARIES: Readonly<Record<string, Connect>> = {
     const db = new PrismaClient({ adapter: new PrismaPg({ connectionString }) });
     const insert = (tx: typeof db, id: number) => tx.orders.create({ data: { id } });
     const transaction: Connected["transaction"] = (act) =>
-      db.$transaction(act, { timeout: 60_000 });
+      db.$transaction(act, { timeout: HANG_MS });
     return { db, transaction, insert, close: () => db.$disconnect() };
   },
   "postgres.js": (url) => connectPostgresJs(url, "postgres"),
@@ -257,7 +258,7 @@ function testLibrary(
         if (setting) await set(tx, setting, "20ms");
         else await inShop(`select pg_terminate_backend(${pid})`);
         const sessions = () => inShop(`select from pg_stat_activity where pid = ${pid}`);
-        await expect.poll(sessions, { timeout: 20_000, interval: 10 }).toEqual([]);
+        await expect.poll(sessions, { interval: 10 }).toEqual([]);
         // The rest of the application makes the pool reconnect.
         await Promise.allSettled(
           [1, 2, 3].map(() => shop.transaction((own) => run(own, "1").then(() => {}))),

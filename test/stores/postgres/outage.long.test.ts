@@ -1,6 +1,7 @@
 import { describe, test, vi } from "vitest";
 import { openStore } from "../../../src/index.ts";
 import { WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { cutOff, expectToSurvive } from "../../support/outage.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { proxyFor } from "./server-states.ts";
@@ -20,7 +21,7 @@ describe.concurrent("tasks with atMostOnce survive", { timeout: 300_000 }, () =>
     const leased = async () =>
       (await client.range(WORKERS_RANGE)).entries.filter(({ lease }) => lease);
     const endAfterExpiry = async () => {
-      await vi.waitUntil(async () => (await leased()).length === 0, { timeout: 60_000 });
+      await vi.waitUntil(async () => (await leased()).length === 0, { timeout: HANG_MS });
       end();
     };
     await expectToSurvive(proxy.url, { begin, end: endAfterExpiry });

@@ -5,10 +5,11 @@ import { createApp, defineTask } from "../../../src/index.ts";
 import { createProbe } from "../../../src/probe/index.ts";
 import { startReceiver } from "../../features/alerts/receiver.ts";
 import { makePlace } from "../../features/cli/command.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { begin } from "./support.ts";
 
-const SOON = { timeout: 90_000, interval: 250 };
+const SOON = { timeout: HANG_MS, interval: 250 };
 
 test("a read-only or locked database is reported as that", { timeout: 300_000 }, async () => {
   await using server = await startPostgres();

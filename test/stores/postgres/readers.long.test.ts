@@ -114,7 +114,7 @@ test("readers: a joined id leads to its task, but not for a token from before", 
   const token = feed.token("j", rights);
   await db.work();
   const { tasks } = app;
-  await expect.poll(async () => (await tasks.get("j"))?.id, { timeout: 20_000 }).toBe(own.id);
+  await expect.poll(async () => (await tasks.get("j"))?.id).toBe(own.id);
   await expect(followTask(url, early)[Symbol.asyncIterator]().next()).rejects.toThrow("no longer");
   await expect(requestCancel(url, early)).rejects.toThrow("no longer");
   await own.signal(message, "hi");

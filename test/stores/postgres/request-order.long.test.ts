@@ -4,12 +4,13 @@ import { type Codec, encrypt } from "../../../src/codec/index.ts";
 import { type AppOptions, createApp, defineSignal, defineTask } from "../../../src/index.ts";
 import { Statements } from "../../../src/store/postgres/statements.ts";
 import { countIn, prefixRange } from "../../../src/store/range.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { connect } from "./support.ts";
 
 const server = postgresForFile();
 const note = defineSignal<string>("note");
-const SOON = { timeout: 60_000 };
+const SOON = { timeout: HANG_MS };
 
 /** An app without a worker. Its requests come from another connection, so it learns of none. */
 async function open(options: AppOptions = {}) {
@@ -225,13 +226,14 @@ test("requests and calls pass a large transaction, unless they concern its tasks
   const urgent = await shop.enqueue("urgent", {});
   const stateOf = (id: string) => shop.sql("select state from etask.task($1)", id);
   await vi.waitUntil(async () => (await stateOf(urgent)) === "succeeded", {
+    timeout: HANG_MS,
     ...SOON,
     interval: 50,
   });
   expect(await (await shop.sync.delay("direct", { unique: "k" })).result(SOON)).toBe("direct");
   expect(await shop.app.tasks.handle("shared").result(SOON)).toBe("of the import");
   expect(await countIn(shop.app.store, prefixRange("ready/bulk/"))).toBeLessThan(COUNT / 2);
-}, 120_000);
+});
 
 test("bulk operations find committed requests while no worker runs", async () => {
   await using shop = await open();

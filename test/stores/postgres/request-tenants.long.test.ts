@@ -5,11 +5,12 @@ import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { type AppOptions, createApp, defineSignal, defineTask } from "../../../src/index.ts";
 import { countIn, prefixRange } from "../../../src/store/range.ts";
 import { defineIngest, keysWith } from "../../features/tags/support.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { connect } from "./support.ts";
 
 const server = postgresForFile();
-const SOON = { timeout: 30_000 };
+const SOON = { timeout: HANG_MS };
 const note = defineSignal<object>("note");
 
 /** An app that knows `ingest`, which has tags, and `echo`; and one that knows neither. */
@@ -243,9 +244,7 @@ test("erase: reports later requests, and spares those of an undo", SOON, async (
   await using shop = await openShop({ tasks: [order], codec: { encode, decode } });
   await shop.app.createWorker().start();
   const { id } = await order.delay(undefined);
-  await expect
-    .poll(async () => (await shop.app.tasks.get(id))?.state, { timeout: 10_000 })
-    .toBe("scheduled");
+  await expect.poll(async () => (await shop.app.tasks.get(id))?.state).toBe("scheduled");
   const erase = async () =>
     (await shop.app.erase({ tag: "a" })).left.map(({ id, reason }) => `${id} ${reason}`);
   expect(await erase()).toEqual(["refund enqueued-by-undo", "late new-arrival"]);

@@ -10,13 +10,14 @@ import { type AppOptions, createApp, defineSignal, defineTask } from "../../../s
 import { countIn, prefixRange } from "../../../src/store/range.ts";
 import { optionsFor } from "../../../src/task/define/enqueue-options.ts";
 import { readPages } from "../../repo/docs/pages.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { SETUPS } from "./setups.ts";
 import { connect } from "./support.ts";
 
 const server = postgresForFile();
 const note = defineSignal<string>("note");
-const SOON = { timeout: 60_000 };
+const SOON = { timeout: HANG_MS };
 
 async function openShop(options: AppOptions = {}) {
   const ran: unknown[] = [];

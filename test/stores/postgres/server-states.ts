@@ -1,6 +1,7 @@
 /** Puts a server into the states that a guest must live with, and observes its backends. */
 import { vi } from "vitest";
 import type { Logger } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import type { PostgresServer } from "../../support/postgres-server.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
 import { connect } from "./support.ts";
@@ -21,7 +22,7 @@ export async function loseReplica(server: PostgresServer): Promise<void> {
   };
   write().catch(() => {});
   const waits = "select from pg_stat_activity where wait_event = 'SyncRep' and usename <> 'shop'";
-  await vi.waitUntil(async () => (await server.sql(waits)).length > 0, 30_000);
+  await vi.waitUntil(async () => (await server.sql(waits)).length > 0, HANG_MS);
 }
 
 /** Sets `synchronous_standby_names`; an empty name ends all waits. */

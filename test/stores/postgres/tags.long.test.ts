@@ -6,9 +6,7 @@ import { begin } from "./support.ts";
 
 const server = postgresForFile();
 
-test("tags: a transaction never joins the task of another tenant", {
-  timeout: 60_000,
-}, async () => {
+test("tags: a transaction never joins the task of another tenant", async () => {
   const ingest = defineIngest();
   const store = newStoreIn(server().url);
   await using app = await createApp({ store, tasks: [ingest], logger: false });
@@ -20,9 +18,7 @@ test("tags: a transaction never joins the task of another tenant", {
   await tx.query("COMMIT");
   expect(await own.result()).toEqual(["a"]);
   await expect(late.result()).rejects.toMatchObject({ code: "TAG_MISMATCH" });
-  await expect
-    .poll(() => idsOf(app, "a"), { timeout: 50_000 })
-    .toEqual([expect.stringMatching(/^refused\//), own.id]);
+  await expect.poll(() => idsOf(app, "a")).toEqual([expect.stringMatching(/^refused\//), own.id]);
   expect(await app.erase({ tag: "a" })).toMatchObject({ complete: true, removed: 2 });
   expect(await keysWith(app.store, INDEXES)).toHaveLength(2);
 });

@@ -132,7 +132,7 @@ test(
 
     const unfinished = async () => (await allTasks(app)).filter(({ finishedAt }) => !finishedAt);
     await expect.poll(() => server.sql("select from etask.inbox limit 1")).toEqual([]);
-    await expect.poll(unfinished, { timeout: 120_000, interval: 1_000 }).toEqual([]);
+    await expect.poll(unfinished, { interval: 1_000 }).toEqual([]);
     const tasks = await allTasks(app);
     expect(tasks.map(({ input }) => input as number).sort((a, b) => a - b)).toEqual(committed);
     expect(tasks.filter(({ input, result }) => input !== result)).toEqual([]);

@@ -8,6 +8,7 @@ import { TickingInbox } from "../../../src/store/postgres/inbox.ts";
 import { FUNCTIONS_VERSION } from "../../../src/store/postgres/sql/install.ts";
 import { keyRange, prefixRange } from "../../../src/store/range.ts";
 import { createVirtualClock } from "../../../src/testing/virtual-clock.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { buildRelease } from "../../support/releases.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
@@ -60,7 +61,7 @@ test("one process ticks for all, which stay connected and take over within 2 s",
   using heard = vi.spyOn(TickingInbox.prototype, "heardTick");
   for (let round = 1; round <= 5; round += 1) {
     await first.pass(1_900);
-    await vi.waitUntil(() => heard.mock.calls.length === 2 * round, 30_000);
+    await vi.waitUntil(() => heard.mock.calls.length === 2 * round, HANG_MS);
     expect(await second.pass(1_900)).toBe(0);
   }
   expect(await second.pass(100)).toBe(1);

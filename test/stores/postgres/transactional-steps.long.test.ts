@@ -19,6 +19,7 @@ import { upgradeLayout } from "../../../src/task/processes/layout-upgrade.ts";
 import { runHandler, testApp } from "../../../src/testing/index.ts";
 import { STEP_ROWS_SCHEMA } from "../../../src/worker/steps/transaction/schema.ts";
 import { textOf } from "../../repo/tidy/files.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn } from "../../support/postgres-harness.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { type Database, SETUPS } from "./setups.ts";
@@ -27,7 +28,7 @@ import { begin } from "./support.ts";
 let database: Database;
 let pool: pg.Pool;
 type Hook = (tx: pg.Client) => unknown;
-const LONG = { timeout: 20_000 };
+const LONG = { timeout: HANG_MS };
 
 const rows = async (sql: string) => (await pool.query(sql)).rows;
 const booked = async () => (await rows("select from bookings")).length;

@@ -6,6 +6,7 @@ import { channelOf } from "../../../src/store/postgres/url.ts";
 import { eventsIn } from "../../../src/store/postgres/wire.ts";
 import { type KeyRange, keyRange } from "../../../src/store/range.ts";
 import type { Revision, Store, WatchEvent } from "../../../src/store/store.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import type { PostgresServer } from "../../support/postgres-server.ts";
 import { connect, putText } from "./support.ts";
 
@@ -50,7 +51,7 @@ export async function loggedEvents(
 export async function startListening(reader: Store, writer: Store, signal?: AbortSignal) {
   using listens = vi.spyOn(Connection.prototype, "listen");
   const next = follow(reader, keyRange("mark"), await putText(writer, "mark"), signal);
-  await vi.waitUntil(() => listens.mock.settledResults[0]?.type === "fulfilled", 30_000);
+  await vi.waitUntil(() => listens.mock.settledResults[0]?.type === "fulfilled", HANG_MS);
   const catchUp = async (): Promise<Revision> => {
     const revision = await putText(writer, "mark");
     await next();
@@ -83,7 +84,7 @@ export async function openChannel(url: string) {
   await client.query(`listen "${channel}"`);
   return {
     payloadOf: (revision: Revision) =>
-      vi.waitUntil(() => payloads.find((payload) => payload.startsWith(`${revision}`)), 30_000),
+      vi.waitUntil(() => payloads.find((payload) => payload.startsWith(`${revision}`)), HANG_MS),
     send: (payload: string) => client.query("select pg_notify($1, $2)", [channel, payload]),
     [Symbol.asyncDispose]: () => client.end(),
   };

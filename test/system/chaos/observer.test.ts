@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test, vi } from "vitest";
 import { askService, type Call, tellLost } from "../../../chaos/actors/calls.ts";
 import { Observer } from "../../../chaos/observer.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
 const MS = 60_000;
 
@@ -14,7 +15,7 @@ async function watching(isFrozen: (process: string) => boolean = () => false) {
     return { ...{ id: "t1", key: "t1", fence: 1, process, ms, startedAt: 0 }, method: true };
   };
   const first = askService(url, call("agent0.1", MS), over.signal).catch(() => {});
-  await vi.waitFor(() => assert.equal(observer.methods.length, 1), 30_000);
+  await vi.waitFor(() => assert.equal(observer.methods.length, 1), HANG_MS);
   return {
     observer,
     url,

@@ -26,7 +26,7 @@ test("costs: tasks share their calls of etcd, when they are made and when they a
   const enqueued = await calls();
   using finished = noteEvents("etask:task:finished");
   await app.createWorker({ concurrency: 100 }).start();
-  await expect.poll(() => finished.seen.length, { timeout: 20_000 }).toBe(TASKS);
+  await expect.poll(() => finished.seen.length).toBe(TASKS);
   const worked = await calls();
   const per1000 = (count: number) => (1_000 * count) / TASKS;
   expect(per1000(enqueued - before)).toBeLessThanOrEqual(AT_MOST.enqueue);

@@ -6,6 +6,7 @@ import { type App, createApp, defineTask } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { noteEvents } from "../../support/events.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
 const GOOD_TASKS = 50;
 /** Too large to be copied into a ready entry. */
@@ -143,7 +144,7 @@ describe.each(drivers)("damaged and foreign records on $name", ({ url }) => {
   async function expectGood(): Promise<void> {
     const inputs = Array.from({ length: GOOD_TASKS }, (_, n) => ({ n }));
     const handles = await double.delayMany(inputs, (_, index) => ({ priority: index % 10 }));
-    const results = await Promise.all(handles.map((handle) => handle.result({ timeout: "20s" })));
+    const results = await Promise.all(handles.map((handle) => handle.result({ timeout: HANG_MS })));
     expect(results).toEqual(inputs.map(({ n }) => 2 * n));
   }
 
@@ -196,7 +197,7 @@ describe.each(drivers)("damaged and foreign records on $name", ({ url }) => {
     await app.createWorker({ concurrency: 5 }).start();
     for (const [index, handle] of handles.entries()) {
       const key = specKeys[index];
-      const end = await handle.settle({ timeout: "10s" });
+      const end = await handle.settle({ timeout: HANG_MS });
       expect(end).toMatchObject({ state: "failed", error: { code: "RECORD_MALFORMED" } });
       expect(end.state === "failed" && end.error.message).toContain(key);
       await malformed.wait(1, (event) => event.key === key);
@@ -214,7 +215,7 @@ describe.each(drivers)("damaged and foreign records on $name", ({ url }) => {
     const removed = { op: "delete", key: `task/${three.id}#spec` } as const;
     await app.store.commit([{ guards: [], writes: [removed] }]);
     await app.createWorker().start();
-    expect(await two.result({ timeout: "10s" })).toBe(4);
+    expect(await two.result({ timeout: HANG_MS })).toBe(4);
     for (const { id } of [one, three]) {
       const key = `task/${id}#state`;
       for await (const { events } of app.store.watch(
@@ -255,7 +256,7 @@ describe.each(drivers)("damaged and foreign records on $name", ({ url }) => {
     // A damaged progress is written over by the next one; a damaged state can never be trusted.
     await app.createWorker().start();
     for (const [index, handle] of handles.entries()) {
-      if (index % 2 === 1) expect(await handle.result({ timeout: "10s" })).toBe(2 * index);
+      if (index % 2 === 1) expect(await handle.result({ timeout: HANG_MS })).toBe(2 * index);
     }
   });
 
@@ -301,7 +302,7 @@ describe.each(drivers)("damaged and foreign records on $name", ({ url }) => {
       }
     })();
     await app.createWorker({ concurrency: 20 }).start();
-    for (const handle of handles) expect(await handle.result({ timeout: "20s" })).toBe("at last");
+    for (const handle of handles) expect(await handle.result({ timeout: HANG_MS })).toBe("at last");
     stop.abort();
     await spoiling;
   });

@@ -8,6 +8,7 @@ import { describe, expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { put } from "../../../src/store/part.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { refusal } from "./refusal.ts";
 
 const run = promisify(execFile);
@@ -52,7 +53,7 @@ async function openElsewhere(
 ): Promise<{ url?: string; code?: string; message?: string }> {
   const { ETASK_STORE: _, ...rest } = process.env;
   const who = uid === undefined ? {} : { uid, gid: uid };
-  const options = { cwd, env: { ...rest, ...env }, timeout: 20_000, ...who };
+  const options = { cwd, env: { ...rest, ...env }, timeout: HANG_MS, ...who };
   const { stdout } = await run(process.execPath, [PROGRAM, ...args], options);
   return JSON.parse(stdout);
 }
@@ -164,7 +165,7 @@ describe("the directory of an embedded store", () => {
       await using app = await createApp({ store: `embedded:${directory}`, tasks: [task] });
       const handle = await task.delay();
       await app.createWorker().start();
-      expect(await handle.result({ timeout: "10s" })).toBe("ok");
+      expect(await handle.result({ timeout: HANG_MS })).toBe("ok");
     }
   });
 });

@@ -11,6 +11,7 @@ import { put } from "../../../src/store/part.ts";
 import { STRANGERS as strangers } from "../../support/certificates.ts";
 import { type EtcdLine, type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { refusal, SECRET } from "./refusal.ts";
 
 /** Opening tries for 10 s, and looks for the reason for 1 s. A second round would exceed this. */
@@ -233,7 +234,7 @@ async function expectWorks(store: string): Promise<void> {
   await using app: App = await createApp({ store, tasks: [task] });
   const handle = await task.delay();
   await app.createWorker().start();
-  expect(await handle.result({ timeout: "10s" })).toBe("yes");
+  expect(await handle.result({ timeout: HANG_MS })).toBe("yes");
 }
 
 describe("an etcd without users", () => {

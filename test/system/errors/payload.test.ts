@@ -6,6 +6,7 @@ import {
   type TaskContext,
   type TaskHandle,
 } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openMemoryApp, refusal, SECRET } from "./refusal.ts";
 
 const DEFAULT_BYTES = 262_144;
@@ -167,7 +168,7 @@ describe("input at enqueue", () => {
       [undefined, undefined],
     ] as const) {
       const handle = await task.delay(value);
-      expect(await handle.result({ timeout: "5s" })).toEqual(back);
+      expect(await handle.result({ timeout: HANG_MS })).toEqual(back);
     }
   });
 
@@ -235,7 +236,7 @@ async function failureOf(task: ReturnType<typeof anyTask> | typeof disk, input: 
   await using worker = await openMemoryApp({ store: producer.store, tasks: [task] });
   const handle: TaskHandle = await producer.enqueue(task.name, input);
   await worker.createWorker().start();
-  const end = await handle.settle({ timeout: "5s" });
+  const end = await handle.settle({ timeout: HANG_MS });
   const { attempt, state } = await handle.state();
   await producer.close();
   if (end.state !== "failed") throw new Error(`It ended as ${end.state}.`);
@@ -287,7 +288,7 @@ describe("input and results at the worker", () => {
     await using app = await openMemoryApp({ tasks: [task], payloadBytesMax: MOST_BYTES });
     const handle = await task.delay(jsonOf(MOST_BYTES));
     await app.createWorker().start();
-    expect(await handle.result({ timeout: "5s" })).toBe(jsonOf(MOST_BYTES));
+    expect(await handle.result({ timeout: HANG_MS })).toBe(jsonOf(MOST_BYTES));
   });
 
   test("a task that returns nothing has no result", async () => {
@@ -295,7 +296,7 @@ describe("input and results at the worker", () => {
     await using app = await openMemoryApp({ tasks: [task] });
     const handle = await task.delay(1);
     await app.createWorker().start();
-    expect(await handle.result({ timeout: "5s" })).toBeUndefined();
+    expect(await handle.result({ timeout: HANG_MS })).toBeUndefined();
   });
 
   test("a detail of progress that is not JSON or too large is refused, and only that", async () => {
@@ -316,7 +317,7 @@ describe("input and results at the worker", () => {
     await using app = await openMemoryApp({ tasks: [task] });
     const handle = await task.delay(1);
     await app.createWorker().start();
-    expect(await handle.result({ timeout: "5s" })).toBe("done");
+    expect(await handle.result({ timeout: HANG_MS })).toBe("done");
     expect(seen).toEqual(["NOT_JSON", "NOT_JSON", "PAYLOAD_TOO_LARGE", "PAYLOAD_TOO_LARGE"]);
     expect((await handle.state()).progress).toMatchObject({ percent: 100, detail: jsonOf(16_384) });
   });
@@ -338,6 +339,6 @@ describe("input and results at the worker", () => {
     expect(await refused(update({ a: new Map() }))).toBe("NOT_JSON");
     expect(await refused(update(jsonOf(16_385)))).toBe("PAYLOAD_TOO_LARGE");
     await taken.succeed("fine");
-    expect(await app.handle(id).result({ timeout: "5s" })).toBe("fine");
+    expect(await app.handle(id).result({ timeout: HANG_MS })).toBe("fine");
   });
 });

@@ -4,10 +4,11 @@ import { createDashboard } from "../../../src/dashboard/index.ts";
 import { type App, createApp, defineTask, type TaskContext } from "../../../src/index.ts";
 import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import { connect } from "../../stores/postgres/support.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn } from "../../support/postgres-harness.ts";
 
 /** Bounds each wait of a test that fails. */
-export const SOON = { timeout: 30_000, interval: 150 };
+export const SOON = { timeout: HANG_MS, interval: 150 };
 /** The queue of workflows and canvases. It is served from the start. */
 export const FLOWS = "flows";
 

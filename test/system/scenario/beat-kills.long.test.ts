@@ -99,7 +99,7 @@ describe.each(stores)("$name", ({ name, open }) => {
     const killedAt = Date.now();
     await candidates.leader();
     await expect
-      .poll(async () => (await app.schedules.get(NAME))?.nextRun?.getTime(), { timeout: 30_000 })
+      .poll(async () => (await app.schedules.get(NAME))?.nextRun?.getTime())
       .toBeGreaterThan(killedAt + 5_000);
     const paused = await app.schedules.pause(NAME);
 

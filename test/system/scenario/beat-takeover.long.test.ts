@@ -2,6 +2,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { type AppOptions, createApp } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { scenarioStores } from "./stores.ts";
 import { block, note, tasks } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
@@ -37,7 +38,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const tookMs = performance.now() - killedAt;
 
     expect(tookMs).toBeLessThan(TTL_MS + 2_000);
-    expect(await handle.result({ timeout: "10s" })).toEqual({ pid: second.pid });
+    expect(await handle.result({ timeout: HANG_MS })).toEqual({ pid: second.pid });
   });
 
   test("a Beat that is told to stop is followed at once, and exits with 0", async () => {
@@ -69,7 +70,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const blocking = await block.delay({ ms: 8_000 });
     await second.seen("etask:beat:elected");
     expect((await blocking.state()).state).toBe("running");
-    expect(await blocking.result({ timeout: "30s" })).toEqual({ pid: first.pid });
+    expect(await blocking.result({ timeout: HANG_MS })).toEqual({ pid: first.pid });
     await first.seen("etask:beat:resigned");
     expect(first.all("etask:beat:resigned")).toMatchObject([{ lost: true }]);
     expect((await blocking.state()).attempt).toBe(1);

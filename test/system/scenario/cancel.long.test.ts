@@ -2,6 +2,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { type App, createApp } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { type ScenarioStore, scenarioStores } from "./stores.ts";
 import { gate, note, obey, tasks } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
@@ -46,7 +47,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     await child.seen("etask:task:taken");
 
     expect(await app.broker.cancel(id, WHO)).toMatchObject({ outcome: "requested" });
-    const end = await app.handle(id).settle({ timeout: "10s" });
+    const end = await app.handle(id).settle({ timeout: HANG_MS });
 
     expect(end).toEqual({ state: "cancelled" });
     const view = await app.backend.get(id);
@@ -56,7 +57,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
       { id, told: "cancelled", code: "ATTEMPT_ABORTED" },
     ]);
     // Its slot is free, and the next task is none of the cancel's business.
-    expect(await (await note.delay({ log })).result({ timeout: "10s" })).toEqual({
+    expect(await (await note.delay({ log })).result({ timeout: HANG_MS })).toEqual({
       pid: child.pid,
     });
   });
@@ -67,13 +68,13 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const options = { concurrency: 1, leaseTtl: "2s" } as const;
     await using dying = await WorkerChild.start(url, options);
     const { id } = await gate.delay({ log, gate: `${log}.never` });
-    await expect.poll(() => bundle.lines(), { timeout: 10_000 }).toHaveLength(1);
+    await expect.poll(() => bundle.lines()).toHaveLength(1);
     dying.freeze();
     await app.broker.cancel(id, { ...WHO, grace: "1h" });
     dying.signal("SIGKILL");
     await using other = await WorkerChild.start(url, options);
 
-    const end = await app.handle(id).settle({ timeout: "20s" });
+    const end = await app.handle(id).settle({ timeout: HANG_MS });
 
     expect(end).toEqual({ state: "cancelled" });
     await other.seen("etask:task:rescued");
@@ -93,7 +94,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const last = await note.delay({ log }, { in: "1500ms" });
     await using _child = await WorkerChild.start(url, { concurrency: 1 });
 
-    await last.result({ timeout: "20s" });
+    await last.result({ timeout: HANG_MS });
 
     expect((await bundle.lines()).map(({ id }) => id)).toEqual([last.id]);
     expect((await app.backend.get(later.id))?.state).toBe("cancelled");
@@ -105,7 +106,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     await using child = await WorkerChild.start(url, { concurrency: 20 });
     const handles = await note.delayMany(Array.from({ length: 100 }, () => ({ log })));
     const receipts = await Promise.all(handles.map(({ id }) => app.broker.cancel(id, WHO)));
-    const ends = await Promise.all(handles.map((handle) => handle.settle({ timeout: "20s" })));
+    const ends = await Promise.all(handles.map((handle) => handle.settle({ timeout: HANG_MS })));
 
     for (const [index, { outcome, state }] of receipts.entries()) {
       const end = ends[index]?.state;

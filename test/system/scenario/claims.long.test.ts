@@ -2,6 +2,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { type App, createApp } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { type ScenarioStore, scenarioStores } from "./stores.ts";
 import { gate, note, tasks } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
@@ -52,11 +53,11 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     await second.seen("etask:task:taken");
     expect(await app.enqueue(gate.name, input, unique)).toMatchObject({ id: handle.id });
     await writeFile(input.gate, "");
-    expect(await again.result({ timeout: "30s" })).toEqual({ pid: second.pid });
+    expect(await again.result({ timeout: HANG_MS })).toEqual({ pid: second.pid });
     expect(await handle.state()).toMatchObject({ attempt: 2, unique: "disk/sdb" });
     const next = await app.enqueue(gate.name, input, unique);
     expect(next.created).toBe(true);
-    expect(await next.result({ timeout: "30s" })).toEqual({ pid: second.pid });
+    expect(await next.result({ timeout: HANG_MS })).toEqual({ pid: second.pid });
   });
 
   test("of a hundred producers that race one creates the task, whatever its claim", async () => {
@@ -88,7 +89,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
         Array.from({ length: 4 }, () => app.enqueue(note.name, input, claim)),
       );
       const [handle] = await Promise.all(calls);
-      expect(await handle?.result({ timeout: "30s" })).toEqual({ pid: worker.pid });
+      expect(await handle?.result({ timeout: HANG_MS })).toEqual({ pid: worker.pid });
     }
     expect(worker.all("etask:task:taken")).toHaveLength(2);
   });

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { type App, createApp } from "../../../src/index.ts";
 import { keyRange } from "../../../src/store/range.ts";
 import { stoppingKey } from "../../../src/task/processes/stopping-key.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { stateHistory } from "./history.ts";
 import { type ScenarioStore, scenarioStores } from "./stores.ts";
 import { block, gate, note, tasks } from "./tasks.ts";
@@ -62,7 +63,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     first.signal("SIGKILL");
     const killedAt = performance.now();
     await writeFile(gateFile, "");
-    const ends = await Promise.all(handles.map((handle) => handle.settle({ timeout: "30s" })));
+    const ends = await Promise.all(handles.map((handle) => handle.settle({ timeout: HANG_MS })));
     const tookMs = performance.now() - killedAt;
 
     expect(ends).toEqual(handles.map(() => ({ state: "succeeded", result: { pid: second.pid } })));
@@ -92,7 +93,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
 
     frozen.freeze();
     await writeFile(gateFile, "");
-    await Promise.all(handles.map((handle) => handle.result({ timeout: "30s" })));
+    await Promise.all(handles.map((handle) => handle.result({ timeout: HANG_MS })));
     const before = await Promise.all(handles.map((handle) => handle.state()));
     frozen.signal("SIGCONT");
     await frozen.seen("etask:task:stale", 10);
@@ -111,7 +112,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     other.signal("SIGTERM");
     expect(await other.ended()).toBe(0);
     const again = await note.delay({ log });
-    expect(await again.result({ timeout: "20s" })).toEqual({ pid: frozen.pid });
+    expect(await again.result({ timeout: HANG_MS })).toEqual({ pid: frozen.pid });
   });
 
   test("a handler that blocks the event loop for three lease times keeps its tasks", async () => {
@@ -124,9 +125,9 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     await blocked.seen("etask:task:taken", 2);
     await using other = await WorkerChild.start(url, { concurrency: 2, leaseTtl: 2_000 });
 
-    expect(await blocking.result({ timeout: "30s" })).toEqual({ pid: blocked.pid });
+    expect(await blocking.result({ timeout: HANG_MS })).toEqual({ pid: blocked.pid });
     await writeFile(gateFile, "");
-    expect(await waiting.result({ timeout: "30s" })).toEqual({ pid: blocked.pid });
+    expect(await waiting.result({ timeout: HANG_MS })).toEqual({ pid: blocked.pid });
     expect((await waiting.state()).attempt).toBe(1);
     expect((await blocking.state()).attempt).toBe(1);
     expect(blocked.all("etask:worker:lease-lost")).toEqual([]);
@@ -149,7 +150,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     await using last = await WorkerChild.start(url, options);
     await last.seen("etask:task:taken");
     await writeFile(gateFile, "");
-    expect(await handle.result({ timeout: "20s" })).toEqual({ pid: last.pid });
+    expect(await handle.result({ timeout: HANG_MS })).toEqual({ pid: last.pid });
     const { attempts } = await handle.state();
     expect(attempts.map(({ outcome }) => outcome)).toEqual([
       ...["shutdown", "shutdown", "shutdown"],
@@ -171,7 +172,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     expect([state.state, state.attempt]).toEqual(["pending", 0]);
     await writeFile(gateFile, "");
     await using next = await WorkerChild.start(url, options);
-    expect(await stuck.result({ timeout: "20s" })).toEqual({ pid: next.pid });
+    expect(await stuck.result({ timeout: HANG_MS })).toEqual({ pid: next.pid });
     expect((await app.backend.get(stuck.id))?.attempt).toBe(1);
   });
 });

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
 import { note, tasks } from "./tasks.ts";
 
@@ -13,9 +14,7 @@ const TASKS_AT_ONCE = 20;
 // The proxy is the only way in: what the member advertises leads nowhere.
 const FLAGS = ["--advertise-client-urls", "http://127.0.0.1:1"];
 
-test("30 lost replies to takes and finishes lead to no wrong belief", {
-  timeout: 120_000,
-}, async () => {
+test("30 lost replies to takes and finishes lead to no wrong belief", async () => {
   const directory = await mkdtemp(join(tmpdir(), "etask-scenario-"));
   const log = join(directory, "log");
   await writeFile(log, "");
@@ -41,9 +40,9 @@ test("30 lost replies to takes and finishes lead to no wrong belief", {
         Array.from({ length: TASKS_AT_ONCE }, () => producer.enqueue(note.name, { log })),
       );
       ids.push(...handles.map(({ id }) => id));
-      const results = Promise.all(handles.map((handle) => handle.result({ timeout: "60s" })));
+      const results = Promise.all(handles.map((handle) => handle.result({ timeout: HANG_MS })));
       // From the first result on, the worker is busy with takes and finishes.
-      await Promise.race(handles.map((handle) => handle.result({ timeout: "60s" })));
+      await Promise.race(handles.map((handle) => handle.result({ timeout: HANG_MS })));
       proxy.mode = "drop-replies";
       await Promise.race([proxy.droppedReply(), results]);
       proxy.reset();

@@ -2,6 +2,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { scenarioStores } from "./stores.ts";
 import { crash, tasks, work } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
@@ -16,12 +17,12 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const before = await work.delayMany([input, input]);
     const culprit = await crash.delay();
     const neighbours = [...before, ...(await work.delayMany([input, input]))];
-    const end = culprit.settle({ timeout: "90s" });
+    const end = culprit.settle({ timeout: HANG_MS });
     const ended = end.then(() => "over" as const);
     for (;;) {
       await using worker = await WorkerChild.start(store.url, { concurrency: 5, leaseTtl: "2s" });
       if ((await Promise.race([worker.ended(), ended])) !== "over") continue;
-      const ends = await Promise.all(neighbours.map((each) => each.settle({ timeout: "30s" })));
+      const ends = await Promise.all(neighbours.map((each) => each.settle({ timeout: HANG_MS })));
       expect(ends.map(({ state }) => state)).toEqual(neighbours.map(() => "succeeded"));
       break;
     }

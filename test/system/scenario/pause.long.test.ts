@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { type App, createApp, defineTask, type TaskHandle } from "../../../src/index.ts";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { statesAfter } from "./history.ts";
 import { scenarioStores } from "./stores.ts";
 
@@ -21,9 +22,7 @@ async function takes(app: App, after: number): Promise<number[]> {
 }
 
 for (const { name, open } of scenarioStores) {
-  test(`pause is exact under load: no take after its revision, on ${name}`, {
-    timeout: 120_000,
-  }, async () => {
+  test(`pause is exact under load: no take after its revision, on ${name}`, async () => {
     await using opened = await open();
     const task = defineQuick();
     await using app = await createApp({ store: opened.url, tasks: [task], beat: false });
@@ -44,11 +43,13 @@ for (const { name, open } of scenarioStores) {
       while (producing) {
         const some = await produce(200);
         handles.push(...some);
-        await Promise.all(some.map((handle) => handle.result({ timeout: "60s" })));
+        await Promise.all(some.map((handle) => handle.result({ timeout: HANG_MS })));
       }
     })();
     for (let round = 0; round < ROUNDS; round += 1) {
-      await app.enqueue("quick", { n: round }).then((handle) => handle.result({ timeout: "30s" }));
+      await app
+        .enqueue("quick", { n: round })
+        .then((handle) => handle.result({ timeout: HANG_MS }));
       const { revision: from } = await app.queues.pause("default");
       // Every worker would have its chance while these come.
       handles.push(...(await produce(100)));
@@ -57,7 +58,7 @@ for (const { name, open } of scenarioStores) {
     }
     producing = false;
     await load;
-    await Promise.all(handles.map((handle) => handle.result({ timeout: "60s" })));
+    await Promise.all(handles.map((handle) => handle.result({ timeout: HANG_MS })));
     const taken = await takes(app, begin);
     await Promise.all(others.map((other) => other.close()));
     expect(taken.length).toBeGreaterThanOrEqual(handles.length);

@@ -2,6 +2,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { createApp, type TaskHandle } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { scenarioStores } from "./stores.ts";
 import { tasks, work } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
@@ -39,7 +40,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
       while (handles.length < TASKS || !restarted) {
         const inputs = Array.from({ length: BATCH }, () => ({ log, ms: 5 }));
         handles.push(...(await work.delayMany(inputs)));
-        await Promise.all(handles.slice(-BATCH).map((each) => each.settle({ timeout: "60s" })));
+        await Promise.all(handles.slice(-BATCH).map((each) => each.settle({ timeout: HANG_MS })));
       }
     })();
     for (const leaving of old) {
@@ -51,7 +52,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     restarted = true;
     await producing;
 
-    const ends = await Promise.all(handles.map((handle) => handle.settle({ timeout: "60s" })));
+    const ends = await Promise.all(handles.map((handle) => handle.settle({ timeout: HANG_MS })));
     expect(ends.filter(({ state }) => state !== "succeeded")).toEqual([]);
     const lines = (await readFile(log, "utf8")).trim().split("\n");
     const starts = lines.map((line) => JSON.parse(line) as { id: string; pid: number });

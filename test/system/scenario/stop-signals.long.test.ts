@@ -33,4 +33,4 @@ test("worker.run() lets its tasks end at each signal that asks it to stop, also 
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
-}, 30_000);
+});

@@ -42,7 +42,7 @@ test("strays: a branch that fails before it is waited for ends no process, and i
   worker.signal("SIGTERM");
   await worker.ended;
   expect(worker.text).not.toMatch(/unhandled error|Warning/);
-}, 30_000);
+});
 
 test.each([
   ["a promise", ""],
@@ -70,27 +70,22 @@ test.each([
     const { lost = 0 } = entry ? decodeState(entry.value) : {};
     expect(lost).toBe(IS_KNOWN ? 0 : 1);
   },
-  60_000,
 );
 
 test.each([
   ["a program that listens itself", "own", []],
   ["--unhandled-rejections=warn", "", ["--unhandled-rejections=warn"]],
-])(
-  "strays: %s decides",
-  async (_what, how, flags) => {
-    await using world = await open();
-    await using worker = await world.start(how, flags);
-    const stray = await world.app.enqueue("stray", undefined);
-    await worker.line(how === "own" ? /heard by the program/ : /Warning: Error: left alone/);
-    const beside = await world.app.enqueue("beside", undefined);
-    expect(await beside.settle()).toMatchObject({ state: "succeeded" });
-    const told = worker.lines.filter((line) => line.includes(`${stray.id} (stray)`));
-    expect(told).toHaveLength(1);
-    expect(worker.text.match(/heard by the program|Warning: Error: left alone/g)).toHaveLength(1);
-  },
-  30_000,
-);
+])("strays: %s decides", async (_what, how, flags) => {
+  await using world = await open();
+  await using worker = await world.start(how, flags);
+  const stray = await world.app.enqueue("stray", undefined);
+  await worker.line(how === "own" ? /heard by the program/ : /Warning: Error: left alone/);
+  const beside = await world.app.enqueue("beside", undefined);
+  expect(await beside.settle()).toMatchObject({ state: "succeeded" });
+  const told = worker.lines.filter((line) => line.includes(`${stray.id} (stray)`));
+  expect(told).toHaveLength(1);
+  expect(worker.text.match(/heard by the program|Warning: Error: left alone/g)).toHaveLength(1);
+});
 
 test("strays: nobody listens any more when all workers have stopped", async () => {
   const events = ["unhandledRejection", "uncaughtExceptionMonitor", "exit"] as const;

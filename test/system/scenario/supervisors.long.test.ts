@@ -1,8 +1,6 @@
 /** A worker under the signals of terminals, nodemon and pm2. */
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { startProgram } from "../../support/program.ts";
-
-vi.setConfig({ testTimeout: 60_000 });
 
 const PREAMBLE = `
   import { execFile } from "node:child_process";

@@ -4,11 +4,12 @@ import { getEventListeners } from "node:events";
 import { test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
 const ALONE = compiledProgram(new URL("./waits-alone.ts", import.meta.url));
 
 test("a wait with an end keeps its program alive until then, also in memory without a worker", () => {
-  const { status, stdout } = spawnSync(process.execPath, [ALONE], { timeout: 100_000 });
+  const { status, stdout } = spawnSync(process.execPath, [ALONE], { timeout: HANG_MS });
   assert.deepEqual(stdout.toString().trim().split("\n"), [
     "result, timeout: WAIT_TIMEOUT",
     "result, signal: TimeoutError",

@@ -126,7 +126,6 @@ test.each(Array.from({ length: 12 }, (_, at) => at + 1))(
     expect(mostInPeriod(starts)).toBeLessThanOrEqual(BUDGET);
     expect(ended.size).toBe(100);
   },
-  60_000,
 );
 
 test.each(Array.from({ length: 8 }, (_, at) => at + 1))(
@@ -158,7 +157,6 @@ test.each(Array.from({ length: 8 }, (_, at) => at + 1))(
     expect(mostInPeriod(starts)).toBeLessThanOrEqual(BUDGET + tokensMax);
     expect(ended.size).toBe(12);
   },
-  60_000,
 );
 
 test.each([
@@ -180,7 +178,6 @@ test.each([
     expect(used / (periods * BUDGET)).toBeGreaterThan(0.95);
     expect(mostInPeriod(starts)).toBeLessThanOrEqual(BUDGET);
   },
-  60_000,
 );
 
 test("budgets: light tasks of another queue and worker do not starve a heavy one", async () => {
@@ -196,4 +193,4 @@ test("budgets: light tasks of another queue and worker do not starve a heavy one
   expect(heavy[0]?.at).toBeLessThan(8_000 + 2 * PERIOD_MS);
   // Nor do heavy tasks starve light ones.
   expect(starts[starts.indexOf(heavy[0] as Start) + 1]?.tokens).toBe(5_000);
-}, 60_000);
+});

@@ -3,4 +3,4 @@ import { runSeeds } from "../../../sim/seeds.ts";
 
 test("sim: worlds with large values keep every invariant", async () => {
   expect((await runSeeds({ first: 1, count: 3, large: true })).failures).toEqual([]);
-}, 120_000);
+});

@@ -19,7 +19,6 @@ function wrongWith({ plan, findings }: Report): string[] {
 
 test.each(GROUPS)(
   `simulation: nothing is lost, doubled or stuck in any of ${SEEDS_PER_TEST} worlds from seed %d on`,
-  { timeout: 120_000 },
   async (first) => {
     for (let seed = first; seed < first + SEEDS_PER_TEST; seed += 1) {
       const report = await runPlan(planOf(seed));
@@ -31,7 +30,6 @@ test.each(GROUPS)(
 
 test.each(extent([1, 2, 3], [1, 2, 3, 4, 5, 6, 7, 8]))(
   "simulation: with tags, the index of seed %d is complete, and nothing of it is left",
-  { timeout: 120_000 },
   async (seed) => {
     expect(wrongWith(await runPlan(taggedPlanOf(seed)))).toEqual([]);
   },
@@ -39,7 +37,6 @@ test.each(extent([1, 2, 3], [1, 2, 3, 4, 5, 6, 7, 8]))(
 
 test.each(extent([1, 2, 3, 4, 5], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]))(
   "simulation: a store of layout 2, whose tasks have no seeds, survives world %d",
-  { timeout: 120_000 },
   async (seed) => {
     expect(wrongWith(await runPlan({ ...planOf(seed), layout: 2 }))).toEqual([]);
   },
