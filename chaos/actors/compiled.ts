@@ -1,6 +1,5 @@
 import { execFile } from "node:child_process";
-import { existsSync } from "node:fs";
-import { copyFile, cp, mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { copyFile, cp, mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
@@ -54,17 +53,8 @@ async function sourceOf(commit: string, folder: string): Promise<string> {
   }
   await run("tar", ["-xf", archive, "-C", source]);
   for (const path of SHARED) await cp(join(ROOT, path), join(source, path), { recursive: true });
-  await adaptImports(source);
   await installFor(source, folder);
   return source;
-}
-
-/** Before 0.5.0, `src/kinds/` was `src/tasks/`. */
-async function adaptImports(source: string): Promise<void> {
-  if (existsSync(join(source, "src/kinds"))) return;
-  const program = join(source, "chaos/actors/program.ts");
-  const text = await readFile(program, "utf8");
-  await writeFile(program, text.replaceAll("/src/kinds/", "/src/tasks/"));
 }
 
 /** Installs the packages of a commit where its program finds them before the current ones. */

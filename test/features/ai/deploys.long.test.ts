@@ -13,13 +13,13 @@ import { BOB, DEPLOYS, paying, plain } from "./deploys.ts";
 const releases: Record<string, Release> = { current: CURRENT };
 
 beforeAll(async () => {
-  for (const version of ["0.5.0", PREVIOUS_RELEASE] as const) {
+  for (const version of ["0.5.0", "0.6.0", PREVIOUS_RELEASE] as const) {
     const agents = await import(`${await buildRelease(version)}/dist/ai/index.js`);
     releases[version] = { ...(await loadRelease(version)), ...agents };
   }
 }, 600_000);
 
-describe.each(["current", PREVIOUS_RELEASE, "0.5.0"])("recorded by %s", (version) => {
+describe.each(["current", PREVIOUS_RELEASE, "0.6.0", "0.5.0"])("recorded by %s", (version) => {
   const start = (...[code, plan]: Parameters<typeof startDeployed>) =>
     startDeployed(code, plan, releases[version]);
   const some = /default changes|Date|stricter|the tool is removed|dynamic tool/;

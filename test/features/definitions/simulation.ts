@@ -19,7 +19,6 @@ interface Member {
   readonly role: Role;
   readonly code: number;
   readonly version: number;
-  readonly isOlder: boolean;
 }
 
 type Kind = "schedule" | "limit" | "type";
@@ -65,7 +64,7 @@ class Model {
         this.code = member.code;
         this.#hasRun = false;
       }
-      if (this.code === member.code && !member.isOlder) this.#hasRun = true;
+      if (this.code === member.code) this.#hasRun = true;
     }
   }
 
@@ -84,7 +83,7 @@ class Model {
   }
 
   #isOvertaken(member: Member): boolean {
-    return this.#overtaken.has(member) && (member.isOlder || !this.#hasRun);
+    return this.#overtaken.has(member) && !this.#hasRun;
   }
 
   #versionOf({ version }: Member): number {
@@ -106,7 +105,7 @@ class Deploys {
     this.#fleet = fleet;
     this.#random = random;
     this.#older = older;
-    this.#type.open({ role: "worker", code: 0, version: 0, isOlder: false });
+    this.#type.open({ role: "worker", code: 0, version: 0 });
   }
 
   async step(isFirst: boolean): Promise<void> {
@@ -133,8 +132,8 @@ class Deploys {
     const code = like?.code ?? this.#below(CODES);
     const version = Math.max(0, this.#schedule.version + ([1, -1][this.#below(10)] ?? 0));
     const release = this.#below(3) === 0 ? this.#older : undefined;
-    const member = { role, code, version, isOlder: release !== undefined };
-    this.#steps.push(`start ${JSON.stringify(member)}`);
+    const member = { role, code, version };
+    this.#steps.push(`start ${JSON.stringify(member)}${release ? " of the older release" : ""}`);
     const process = await this.#fleet.start(role, code, { version, ...(release && { release }) });
     const models = role === "worker" ? this.#models : [this.#schedule, this.#limit];
     for (const model of models) model.open(member);

@@ -1,4 +1,4 @@
-/** 0.6.0 has hints without values. Both releases watch and write on the functions of either. */
+/** This release and the previous one watch and write, also on the functions of older ones. */
 import { expect, test } from "vitest";
 import { openStore } from "../../../src/index.ts";
 import { del, keyPresent, put } from "../../../src/store/part.ts";
@@ -7,6 +7,7 @@ import { prefixRange } from "../../../src/store/range.ts";
 import { putText } from "../../stores/postgres/support.ts";
 import { followEvents, loggedEvents } from "../../stores/postgres/watching.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
+import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "./load-release.ts";
 
 const NO_TICKS = { tend: false };
@@ -15,19 +16,22 @@ const LISTENERS = "select from pg_stat_activity where query like 'listen%' and s
 const TEXTS = ["Grüße", "\tready/a", "x\n\tready/a", "", "x".repeat(3_000)];
 
 test.each([
-  { version: FUNCTIONS_VERSION, login: "admin@" },
-  { version: 5, login: "shop:shop@" },
-])(
+  { creator: PREVIOUS_RELEASE, version: FUNCTIONS_VERSION, login: "admin@" },
+  // These functions send hints without values, and the role cannot upgrade them.
+  { creator: "0.6.0", version: 5, login: "shop:shop@" },
+] as const)(
   "all watches get the events of the log, on functions $version",
-  async ({ version, login }) => {
-    const old = await loadRelease("0.6.0");
+  async ({ creator, version, login }) => {
+    const [first, old] = [await loadRelease(creator), await loadRelease(PREVIOUS_RELEASE)];
     await using server = await startPostgres({ fsync: "off" });
-    await using before = await old.openStore(server.url, NO_TICKS);
+    await (await first.openStore(server.url, NO_TICKS)).close();
     await server.sql(`create role shop login password 'shop'; grant usage on schema etask to shop;
     grant all on all tables in schema etask to shop`);
-    await using one = await openStore(server.url.replace("admin@", login), NO_TICKS);
-    await using other = await openStore(server.url.replace("admin@", login), NO_TICKS);
-    await using restarted = await old.openStore(server.url, NO_TICKS);
+    const url = server.url.replace("admin@", login);
+    await using before = await old.openStore(url, NO_TICKS);
+    await using one = await openStore(url, NO_TICKS);
+    await using other = await openStore(url, NO_TICKS);
+    await using restarted = await old.openStore(url, NO_TICKS);
     expect(await server.sql("select etask.functions_version() v")).toEqual([{ v: version }]);
     const stores = [before, one, other, restarted];
     let after = await putText(one, "start");

@@ -17,7 +17,7 @@ const labels = { zone: "b" };
 
 type Release = "old" | "new";
 
-const OLDER = [PREVIOUS_RELEASE, "0.5.0", "0.4.0"] as const;
+const OLDER = [PREVIOUS_RELEASE, "0.6.0", "0.5.0", "0.4.0"] as const;
 
 async function openMixed(
   older: (typeof OLDER)[number],
@@ -145,6 +145,7 @@ test.each(OLDER)(
 test.each([
   ["old", "0.4.0"],
   ["old", "0.5.0"],
+  ["old", "0.6.0"],
   ["old", PREVIOUS_RELEASE],
   ["new", PREVIOUS_RELEASE],
 ] as const)(

@@ -156,3 +156,18 @@ describe("a caller of the previous release and a deferred run", () => {
     await expectEnd(fleet);
   });
 });
+
+test.each([
+  { caller: "old", live: NEW },
+  { caller: "new", live: OLD },
+] as const)("the $caller release cancels without undos beside the other", async (mix) => {
+  await using fleet = await openFleet(PREVIOUS_RELEASE);
+  const { drive, clock } = fleet.world;
+  const { app, payroll } = fleet.callers[mix.caller];
+  await fleet.become(mix.live);
+  await drive(payroll.delay(FIRST, { id: ID }));
+  await clock.advance(100);
+  expect(fleet.keysUnder("beat/leader")).toHaveLength(1);
+  await drive(app.tasks.cancel(ID, { undo: false }));
+  await expectEnd(fleet, "cancelled");
+});

@@ -39,6 +39,11 @@ test("types: code of 0.5.0 meets only the changes that upgrading.md names", asyn
   expect(changes.filter((change) => !named.test(change))).toEqual([]);
 }, 300_000);
 
+test("types: code of 0.6.0 meets no change", async () => {
+  const before = readUserTypes(await buildRelease("0.6.0"));
+  expect(breakingChanges(before, readUserTypes(ROOT, { like: before }))).toEqual([]);
+}, 300_000);
+
 test("types: the comparison finds breaking members, and allows harmless ones", () => {
   const added: Readonly<Record<string, string>> = {
     StepContext: "charge(): void;",

@@ -4,6 +4,7 @@ import { beforeAll, expect, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { extent } from "../../support/extent.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
+import type { Version } from "./load-release.ts";
 
 async function surfaceOf(folder: string): Promise<ReadonlySet<string>> {
   const args = ["--import", "tsx", "test/system/compat/surface.ts", folder];
@@ -13,10 +14,8 @@ async function surfaceOf(folder: string): Promise<ReadonlySet<string>> {
 }
 
 // The previous release has all the names of the earlier ones.
-const RELEASES = [
-  ...extent<("0.4.0" | "0.5.0")[]>([], ["0.4.0", "0.5.0"]),
-  PREVIOUS_RELEASE,
-] as const;
+const EARLIER = extent<Version[]>([], ["0.4.0", "0.5.0", "0.6.0"]);
+const RELEASES = [...EARLIER, PREVIOUS_RELEASE] as const;
 
 let now: ReadonlySet<string>;
 
