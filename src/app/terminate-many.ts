@@ -3,7 +3,6 @@
 import { holdsSuccessor } from "../broker/moves/release-successor.ts";
 import type { Store } from "../store/store.ts";
 import type { CancelOptions } from "../task/define/control.ts";
-import { requireNoUndoSupport } from "../task/processes/older-release.ts";
 import type { ManyOptions, ManyReport } from "../task/query/act-on-many.ts";
 import { requireFilter, selectionOf, type TaskFilter } from "../task/query/filter.ts";
 import { readOutline } from "../task/read/outline.ts";
@@ -15,20 +14,15 @@ import { isFinal, TASK_STATES } from "../task/records/state.ts";
 import { type BulkChange, changeMany } from "./change-many.ts";
 import type { TaskServices } from "./task-services.ts";
 
-/**
- * Ends the matching tasks, and the open tasks below matching workflows that have ended.
- *
- * @throws SchemaVersionError (`SCHEMA_VERSION`) before anything is changed.
- */
+/** Ends the matching tasks, and the open tasks below matching workflows that have ended. */
 export async function terminateMany(
   services: TaskServices,
   filter: TaskFilter,
   cancel: CancelOptions,
   options: ManyOptions,
 ): Promise<ManyReport> {
-  const { store, clock, editor } = services;
+  const { clock, editor } = services;
   const selection = selectionOf(requireFilter(filter), clock.now());
-  await requireNoUndoSupport(store);
   // The filter is tested on the records that guard the commit. With `ifRevision`, a workflow that
   // keeps writing would be skipped, and the cancel of its child would then start its undos.
   const act: BulkChange["act"] = async (id, { ifRevision: listed = 0 }) => {

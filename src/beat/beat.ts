@@ -150,6 +150,7 @@ export class Beat implements AsyncDisposable {
     const value = () => {
       id = random.hex(8);
       const at = clock.now();
+      // compat(live, 0.7): its processes refuse a cancel without undos if `version` is missing.
       const release = { version: VERSION, layout: LAYOUT_MAX };
       return encodeRecord({ id, host: hostname(), pid: process.pid, at, ...release });
     };

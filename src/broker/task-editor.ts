@@ -110,9 +110,7 @@ export class TaskEditor implements TaskControl {
     const { tx, ...own } = options;
     const inbox = tx === undefined ? undefined : inboxFor(this.#store, this.#layout);
     if (inbox?.requests) {
-      // compat(live, 0.6): its workers refuse a request with `undo`, which is true here.
-      const { undo: _true, ...known } = own;
-      const request = { op: "cancel", id: requireId(id), at: clock.now(), options: known } as const;
+      const request = { op: "cancel", id: requireId(id), at: clock.now(), options: own } as const;
       return { id, outcome: "requested", ...(await requestChange(inbox, tx, request)) };
     }
     // A request that stays would start the task after the cancel. `isMeant` cannot judge one.

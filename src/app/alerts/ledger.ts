@@ -72,8 +72,8 @@ export function afterRound(ledger: AlertLedger, findings: readonly Finding[]): A
 }
 
 /**
- * compat(live, 0.6): the default key of 0.6 is the message without its durations and sizes. An
- * alert that is open under such a key keeps its id, or a deploy would report it as resolved.
+ * compat(data): the default key of 0.6.0 was the message without its durations and sizes. An alert
+ * that is stored as open under such a key keeps its id, or an upgrade would report it as resolved.
  */
 function formerId({ message, headline = message }: Finding, known: Map<string, LedgerEntry>) {
   return [message, headline, `${headline}.`]

@@ -1,6 +1,5 @@
 /** Reads what the live workers and Beats declare. */
 import { digestOf } from "../../base/values/digest.ts";
-import { isOlderVersion } from "../../base/version.ts";
 import type { Store } from "../../store/store.ts";
 import { DECLARING_BEATS_RANGE, definitionKey } from "../../task/keys/definition-keys.ts";
 import { readWorkers } from "../../task/read/live-workers.ts";
@@ -21,23 +20,21 @@ export async function readDeclarers(store: Store): Promise<LiveDeclarers> {
     readNamed(store, DECLARING_BEATS_RANGE, decodeDeclaringBeat),
   ]);
   const byKey = new Map<string, Declarer[]>();
-  // compat(live, 0.6): the default is for its Beats, which do not record their version.
-  const add = (process: string, declares: Declarations, version = "0.6.0") => {
-    const ignoresMarks = isOlderVersion(version, "0.7.0");
+  const add = (process: string, declares: Declarations) => {
     for (const [key, declaration] of Object.entries(declares)) {
       const declarers = byKey.get(key) ?? [];
-      declarers.push({ ...declaration, process, ignoresMarks });
+      declarers.push({ ...declaration, process });
       byKey.set(key, declarers);
     }
   };
   // A worker's record leaves out the task types that have only ever had the defaults.
   const defaults = declarationOf({ hash: DEFAULTS_HASH });
-  for (const { id, kinds, declares, version } of workers) {
+  for (const { id, kinds, declares } of workers) {
     const types = Object.fromEntries(kinds.map((name) => [definitionKey(name), defaults]));
-    add(`worker ${id}`, { ...types, ...declares }, version);
+    add(`worker ${id}`, { ...types, ...declares });
   }
-  for (const { host, pid, declares, version } of beats.values()) {
-    add(`the Beat in process ${pid} on ${host}`, declares, version);
+  for (const { host, pid, declares } of beats.values()) {
+    add(`the Beat in process ${pid} on ${host}`, declares);
   }
   return byKey;
 }

@@ -36,12 +36,7 @@ export interface OwnDefinition {
 export interface Declarer extends Declaration {
   /** As in "worker mail-1". */
   readonly process: string;
-  /** compat(live, 0.6): its processes apply rule 4 to marked definitions too. */
-  readonly ignoresMarks?: boolean;
 }
-
-/** A declaration, by this process or by another. */
-type Candidate = Omit<Declarer, "process">;
 
 /** Why the store does not have a declared definition. */
 export type Difference =
@@ -68,7 +63,7 @@ export function obstacleAtOpening(
 
 /** Why a running worker or Beat must not store its definition; `undefined` if it must. */
 export function obstacleToReturn(
-  own: Candidate,
+  own: Declaration,
   stored: DeclaredHistory,
   declarers: readonly Declarer[],
 ): Difference | undefined {
@@ -76,7 +71,7 @@ export function obstacleToReturn(
   if (versionOf(own) < versionOf(stored)) return lowerVersion(own, stored);
   const other = declarers.find(({ hash }) => hash !== own.hash);
   if (other) return { is: "disagreement", process: other.process };
-  const isAble = (each: Candidate) =>
+  const isAble = (each: Declaration) =>
     versionOf(each) >= versionOf(stored) && !isOvertaken(each, stored);
   if (isAble(own)) return undefined;
   return { is: declarers.some(isAble) ? "next-check" : "overtaken" };
@@ -116,9 +111,8 @@ export function withMarks<History extends DeclaredHistory>(
   return { ...stored, ran: ran || undefined, refused: refused || undefined };
 }
 
-function isOvertaken(own: Candidate, stored: DeclaredHistory): boolean {
-  const { hash, knew = [], ignoresMarks } = own;
-  if (stored.ran && !ignoresMarks) return false;
+function isOvertaken({ hash, knew = [] }: Declaration, stored: DeclaredHistory): boolean {
+  if (stored.ran) return false;
   return seenBy(stored).some((each) => each !== hash && !knew.includes(each));
 }
 

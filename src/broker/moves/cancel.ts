@@ -29,7 +29,6 @@ import { deadlineWrite } from "../../task/indexes/deadline-entries.ts";
 import { signalKey, taskKey } from "../../task/keys/keyspace.ts";
 import { requireId } from "../../task/keys/names.ts";
 import { usesSeeds } from "../../task/processes/known-layout.ts";
-import { requireNoUndoSupport } from "../../task/processes/older-release.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import { currentState, isUndoing } from "../../task/records/current.ts";
 import { formOf } from "../../task/records/form.ts";
@@ -78,7 +77,6 @@ export async function cancelTask(
 ): Promise<CancelReceipt> {
   const { graceMs, author } = resolveCancel(options);
   const skipsUndos = options.undo === false;
-  if (skipsUndos) await requireNoUndoSupport(store);
   let found: StoredTask | undefined;
   const decide = async (task: StoredTask): Promise<Decision<Answer>> => {
     if (!isMeant(task)) throw new TaskNotFoundError(id);

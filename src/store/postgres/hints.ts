@@ -32,10 +32,7 @@ const PADDED_BYTES = 128;
 const SEPARATOR = "\n";
 /** Precedes a key that was deleted. No key contains it either. */
 const DELETED = "\t";
-/**
- * Precedes the value of the key in the line above. compat(live, 0.6): its processes take that line
- * for a key below all others, and ignore the versions.
- */
+/** Precedes the value of the key in the line above. */
 const VALUE = "\x01";
 /** An IV is a random nonce and the number of a block. */
 const IV_BYTES = 16;

@@ -35,7 +35,7 @@ export type Declarations = Readonly<Record<string, Declaration>>;
 export interface DeclaringBeatRecord {
   readonly host: string;
   readonly pid: number;
-  /** The version of etask. compat(live, 0.6): absent in its records. */
+  /** The version of etask. compat(live, 0.7): its processes take a Beat without it for older. */
   readonly version?: string;
   readonly declares: Declarations;
 }

@@ -1,10 +1,7 @@
 /** The cancel without undos in bulk, over HTTP, and as the advice of `why` and `erase`. */
 import { expect, test } from "vitest";
-import { encodeJson } from "../../../src/base/values/json.ts";
 import { createDashboard, createTaskFeed } from "../../../src/dashboard/index.ts";
 import { defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
-import { put } from "../../../src/store/part.ts";
-import { LEADER_KEY } from "../../../src/task/keys/keyspace.ts";
 import { createWorld } from "../../support/world.ts";
 
 const NO_UNDO = { undo: false } as const;
@@ -160,17 +157,6 @@ test("over HTTP an operator can skip undos, and the holder of a feed's token can
   await t.drive(feed.fetch(post("feed?action=cancel&undo=false", NO_UNDO, { authorization })));
   await t.work();
   expect(t.ran).toEqual(["undo van"]);
-});
-
-test("beside a Beat of 0.6.0, cancelMany and its dry run are refused, and nothing changes", async () => {
-  await using t = await open();
-  await t.start("order", "a");
-  await t.world.store.commit([{ guards: [], writes: [put(LEADER_KEY, encodeJson({}))] }]);
-  for (const dryRun of [true, false]) {
-    const call = t.drive(t.app.tasks.cancelMany({ prefix: "" }, { ...NO_UNDO, dryRun }));
-    await expect(call).rejects.toMatchObject({ code: "SCHEMA_VERSION" });
-  }
-  expect(await t.unfinished()).toEqual(["a", "a/ship"]);
 });
 
 test("cancelMany: it ends the hook and the successor's wait below an ended workflow", async () => {

@@ -2,10 +2,8 @@
 import { expect, test } from "vitest";
 import { terminatePart } from "../../../src/broker/moves/terminate.ts";
 import { defineTask, FinalError } from "../../../src/index.ts";
-import { put } from "../../../src/store/part.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
-import { encodeRecord } from "../../../src/task/records/records.ts";
 import { createWorld } from "../../support/world.ts";
 import { type Code, deployed, inOrder } from "../workflows/deployed.ts";
 
@@ -133,16 +131,10 @@ test.each(["the Beat", "a worker"])("no undo: %s goes on for a caller that died"
   expect(tree.ran).toEqual([]);
 });
 
-test.each([
-  ["worker/old", { version: "0.6.0" }, "Worker old on web-1 runs etask 0.6.0"],
-  ["beat/leader", {}, "The leading Beat on web-1 runs etask 0.6.0"],
-])("no undo: it is refused beside an older %s", async (key, record, message) => {
+test("no undo: invalid options are refused, and nothing changes", async () => {
   await using world = createWorld();
   const app = await world.app([]);
   const { id } = await app.tasks.enqueue("order", {});
-  const writes = [put(key, encodeRecord({ host: "web-1", ...record }))];
-  await world.store.commit([{ guards: [], writes }]);
-  await expect(app.tasks.cancel(id, NO_UNDO)).rejects.toThrow(message);
   await expect(app.tasks.cancel(id, { undo: "no" as never })).rejects.toThrow("undo must be");
   await expect(app.tasks.cancel(id, { undo: false, tx: {} })).rejects.toThrow("Remove tx");
   expect(await app.tasks.get(id)).toMatchObject({ state: "pending" });
