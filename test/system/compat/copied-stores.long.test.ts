@@ -16,6 +16,7 @@ import { openFolder } from "../../support/program.ts";
 import { CODEC_KEY, defineHalfWay040 } from "./half-way-040-tasks.ts";
 import { defineHalfWay050 } from "./half-way-050-tasks.ts";
 import { defineHalfWay060 } from "./half-way-060-tasks.ts";
+import { defineHalfWay070 } from "./half-way-070-tasks.ts";
 import { defineHalfWay } from "./half-way-tasks.ts";
 import { leftBy } from "./left-records.ts";
 
@@ -134,6 +135,23 @@ const STORES: Readonly<Record<string, Stored>> = {
       final: succeeded("post publishes final"),
       format: succeeded("format sdb"),
       chat: { state: "succeeded" },
+    },
+  },
+  "0.7.0": {
+    write: workflowsOf("4a27ab9f"),
+    options: (did) => defineHalfWay070(etask, { did, isRepaired: true }),
+    async act(app) {
+      await app.tasks.retry("order");
+      await app.tasks.handle("trip/trip/trip").settle();
+      for (const name of ["declared", "edited"]) {
+        expect(await app.schedules.get(name)).toMatchObject({ cron: "0 4 15 * *" });
+        expect(await (await app.schedules.trigger(name)).result()).toBe(`report ${name}`);
+      }
+    },
+    ends: {
+      "trip/trip/trip": { state: "cancelled" },
+      order: succeeded("order ends"),
+      invoice: succeeded("invoice sends"),
     },
   },
 };

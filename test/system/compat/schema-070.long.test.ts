@@ -1,0 +1,74 @@
+/** A PostgreSQL schema that 0.7.0 has installed, with version 7 of the SQL functions. */
+import { beforeAll, expect, test } from "vitest";
+import * as current from "../../../src/index.ts";
+import { FUNCTIONS_VERSION } from "../../../src/store/postgres/sql/install.ts";
+import { connect } from "../../stores/postgres/support.ts";
+import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
+import { loadRelease } from "./load-release.ts";
+
+const server = postgresForFile();
+
+let old: typeof current;
+beforeAll(async () => {
+  old = await loadRelease("0.7.0");
+}, 300_000);
+
+async function install() {
+  const store = newStoreIn(server().url);
+  await (await old.createApp({ store, logger: false })).close();
+  return { store, schema: new URL(store).searchParams.get("schema") };
+}
+
+test.each([
+  { role: "its owner", login: "admin@", version: FUNCTIONS_VERSION },
+  { role: "a role that cannot upgrade it", login: "shop:shop@", version: 7 },
+])("schema of 0.7.0: $role carries out the requests that wait", async ({ login, version }) => {
+  const { store, schema } = await install();
+  await server().sql(`select ${schema}.enqueue('order', '"tea"', '{"id": "paid"}');
+    select ${schema}.signal('paid', 'payment', '3');
+    select ${schema}.enqueue('order', '"jam"', '{"id": "dropped"}');
+    select ${schema}.cancel('dropped')`);
+  if (login !== "admin@") {
+    await server().sql(`create role shop login password 'shop';
+      grant usage on schema ${schema} to shop; grant all on all tables in schema ${schema} to shop`);
+  }
+  const payment = current.defineSignal<number>("payment");
+  const order = current.defineTask({
+    name: "order",
+    run: async (item: string, ctx) => [item, await ctx.waitFor(payment)],
+  });
+  const url = store.replace("admin@", login);
+  await using app = await current.createApp({ store: url, tasks: [order], logger: false });
+  await app.createWorker().start();
+  expect(await app.tasks.handle("paid").result()).toEqual(["tea", 3]);
+  expect(await app.tasks.handle("dropped").settle()).toMatchObject({ state: "cancelled" });
+  expect(await server().sql(`select ${schema}.functions_version() v`)).toEqual([{ v: version }]);
+});
+
+test("schema of 0.7.0: once opened, it has the functions of a new schema", async () => {
+  const { store, schema } = await install();
+  const functionsOnceOpened = async () => {
+    await (await current.openStore(store)).close();
+    return server().sql(`select pg_get_functiondef(oid) from pg_proc
+      where pronamespace = '${schema}'::regnamespace order by 1`);
+  };
+  const upgraded = await functionsOnceOpened();
+  expect(upgraded).not.toEqual([]);
+  await server().sql(`drop schema ${schema} cascade`);
+  expect(upgraded).toEqual(await functionsOnceOpened());
+});
+
+test("schema of 0.7.0: its worker carries out our cancel with tx and undo", async () => {
+  const { store } = await install();
+  await using app = await current.createApp({ store, logger: false });
+  const handle = await app.tasks.enqueue("order", null, { in: "1d" });
+  const tx = await connect(store);
+  await tx.query("BEGIN");
+  await handle.cancel({ undo: true, tx });
+  await tx.query("COMMIT").finally(() => tx.end());
+  await app.close();
+  const tasks = [old.defineTask({ name: "order", run: () => {} })];
+  await using older = await old.createApp({ store, tasks, logger: false });
+  await older.createWorker().start();
+  expect(await older.tasks.handle(handle.id).settle()).toMatchObject({ state: "cancelled" });
+});
