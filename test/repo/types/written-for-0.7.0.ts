@@ -26,7 +26,7 @@ const send: AlertSender = ({ text }, { signal }) => notify(text, signal);
 const post: AlertPost = { text: "etask", findings: [{ id: "a", code: "b", status: "resolved" }] };
 export const sent = send(post, { signal: AbortSignal.abort() });
 
-const opening: AppPromise = createApp({ tasks: [order], replay, alerts: { send } });
+const opening: AppPromise<App> = createApp({ tasks: [order], replay, alerts: { send } });
 export const opened: Promise<App> = opening;
 export const closed: Promise<void> = opening.close();
 
