@@ -11,6 +11,7 @@ import { put } from "../../../src/store/part.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
 import { withinOn } from "../../features/cli/within.ts";
 import { createHastyClock } from "../../stores/copy/hasty-clock.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { openFolder } from "../../support/program.ts";
 import { CODEC_KEY, defineHalfWay040 } from "./half-way-040-tasks.ts";
@@ -20,7 +21,6 @@ import { defineHalfWay070 } from "./half-way-070-tasks.ts";
 import { defineHalfWay } from "./half-way-tasks.ts";
 import { leftBy } from "./left-records.ts";
 
-vi.setConfig({ testTimeout: 120_000 });
 const server = postgresForFile();
 
 const HOUR_MS = 3_600_000;
@@ -192,7 +192,7 @@ async function workOff(url: string, stored: Stored) {
       state === "running" ||
       (state === "pending" && queues.includes(queue)) ||
       (state === "scheduled" && Number(dueAt ?? Number.NaN) <= clock.now());
-    await vi.waitFor(async () => expect((await list()).filter(isBusy)).toEqual([]), 20_000);
+    await vi.waitFor(async () => expect((await list()).filter(isBusy)).toEqual([]), HANG_MS);
   }
   return { ends: Object.fromEntries(ends), effects: effects.sort() };
 }

@@ -1,6 +1,6 @@
 /** Calls by labels between workers and agents of an older release and of this one. */
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
+import { beforeAll, expect, test, vi } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import * as current from "../../../src/index.ts";
@@ -10,14 +10,19 @@ import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { useSecondLayout } from "../../support/first-layout.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 
-const WAIT = { timeout: "30s" } as const;
+const WAIT = { timeout: HANG_MS } as const;
 const labels = { zone: "b" };
 
 type Release = "old" | "new";
 
 const OLDER = [PREVIOUS_RELEASE, "0.6.0", "0.5.0", "0.4.0"] as const;
+
+beforeAll(async () => {
+  for (const version of OLDER) await buildRelease(version);
+}, OLDER.length * 300_000);
 
 async function openMixed(
   older: (typeof OLDER)[number],
@@ -52,7 +57,7 @@ async function openMixed(
         .range(prefixRange(prefix), {})
         .entries.map(({ value }) => JSON.parse(Buffer.from(value).toString())),
     records: () => storage.range(prefixRange("accepted/"), {}).entries.length,
-    begun: (count: number) => vi.waitUntil(() => calls[count - 1], { timeout: 30_000 }),
+    begun: (count: number) => vi.waitUntil(() => calls[count - 1], { timeout: HANG_MS }),
     worker: async (release: Release, queues = ["default"]) => {
       const worker = (await open(release)).createWorker({ queues, drain: 0, idle: false });
       await worker.start();
@@ -95,7 +100,7 @@ test.each(OLDER)(
     expect(mixed.records()).toBe(1);
     await worker.stop();
     await mixed.worker("new");
-    await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+    await vi.waitUntil(() => call.fence > fence, { timeout: HANG_MS });
     end("done");
     expect([await handle.result(WAIT), mixed.calls.length]).toEqual(["done", 1]);
   },
@@ -115,7 +120,7 @@ test.each([
     const { fence } = call;
     await worker.stop();
     await mixed.worker(to);
-    await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+    await vi.waitUntil(() => call.fence > fence, { timeout: HANG_MS });
     end("done");
     expect([await handle.result(WAIT), mixed.calls.length]).toEqual(["done", 1]);
   },
@@ -131,10 +136,10 @@ test.each(OLDER)(
     const { call, end } = await mixed.begun(1);
     const { fence } = call;
     call.log("one");
-    await vi.waitUntil(async () => (await texts()).length > 0, { timeout: 30_000 });
+    await vi.waitUntil(async () => (await texts()).length > 0, { timeout: HANG_MS });
     await old.stop();
     await mixed.worker("new");
-    await vi.waitUntil(() => call.fence > fence, { timeout: 30_000 });
+    await vi.waitUntil(() => call.fence > fence, { timeout: HANG_MS });
     call.log("two");
     end("done");
     await handle.result(WAIT);
@@ -160,9 +165,9 @@ test.each([
     await handle.settle(WAIT);
     using calls = vi.spyOn(AgentConnection.prototype, "call");
     await handle.retry({ input: {} });
-    const stream = await vi.waitUntil(() => calls.mock.results[0]?.value, { timeout: 30_000 });
+    const stream = await vi.waitUntil(() => calls.mock.results[0]?.value, { timeout: HANG_MS });
     // The agent has said that the call waits.
-    await vi.waitUntil(() => stream.readableDidRead, { timeout: 30_000 });
+    await vi.waitUntil(() => stream.readableDidRead, { timeout: HANG_MS });
     first.end(undefined);
     await mixed.begun(2);
     await agent.stop();

@@ -6,13 +6,14 @@ import { ChatRefusedError, createChatHandler } from "../../../src/dashboard/inde
 import * as current from "../../../src/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { connect } from "../../stores/postgres/support.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "./load-release.ts";
 
 const server = postgresForFile();
 const unique = { key: "k", replace: "always" } as const;
-const SOON = { timeout: 60_000 };
+const SOON = { timeout: HANG_MS };
 
 let old: typeof current;
 beforeAll(async () => {

@@ -3,12 +3,13 @@ import { beforeAll, expect, test, vi } from "vitest";
 import * as current from "../../../src/index.ts";
 import { Statements } from "../../../src/store/postgres/statements.ts";
 import { connect } from "../../stores/postgres/support.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "./load-release.ts";
 
 const server = postgresForFile();
-const SOON = { timeout: 60_000 };
+const SOON = { timeout: HANG_MS };
 const KEYS = [
   "plain",
   '{"a":"\\"}\\',
