@@ -358,11 +358,11 @@ export class App implements AsyncDisposable {
   }
 
   #replaceReloaded(worker: Worker, site: Site, options?: WorkerOptions): Promise<void> {
-    const { site: appSite, definition, clock } = this.#plan;
+    const { site: appSite, name: appName, definition, clock } = this.#plan;
     const { tasks = [] } = definition;
     const stop = () => worker.stop().then(() => this.#workforce.dismissCompanion());
     const { place } = this.host;
-    return replaceReloaded({ worker, place, site, appSite, tasks, options, stop }, clock);
+    return replaceReloaded({ worker, place, site, appSite, appName, tasks, options, stop }, clock);
   }
 
   #requestDeps(stored: Store = this.store): RequestDeps {

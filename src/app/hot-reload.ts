@@ -3,7 +3,8 @@
  *
  * Several workers in one process are legitimate. So a worker is replaced only with
  * `NODE_ENV=development`, by one that the same file creates for the same store, and only if code
- * has been loaded again: that file, the file of the app, or the definition of a task.
+ * has been loaded again: that file, the file of the app, or the definition of a task. While the
+ * text of both files is the same, an app with another name is a second app, not a reloaded one.
  */
 import { isDeepStrictEqual } from "node:util";
 import { within } from "../base/async/within.ts";
@@ -32,6 +33,7 @@ interface DevelopmentWorker {
   readonly place: unknown;
   readonly site: Site;
   readonly appSite: Site | undefined;
+  readonly appName: string;
   readonly tasks: readonly Named[];
   readonly options: unknown;
   stop(): Promise<void>;
@@ -78,6 +80,7 @@ export async function replaceReloaded(next: DevelopmentWorker, clock: Clock): Pr
 function replaces(next: DevelopmentWorker, old: DevelopmentWorker): boolean {
   if (next.place !== old.place || next.site.file !== old.site.file) return false;
   if (isLoadedAgain(next.site, old.site) || isLoadedAgain(next.appSite, old.appSite)) return true;
+  if (next.appName !== old.appName) return false;
   const isSameCall =
     next.site.position === old.site.position && isDeepStrictEqual(next.options, old.options);
   const isDefinedAgain = (task: Named) =>
