@@ -1,4 +1,4 @@
-import { AsyncLocalStorage } from "node:async_hooks";
+import { AsyncLocalStorage, createHook } from "node:async_hooks";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { outside } from "./outside.ts";
 
@@ -29,6 +29,21 @@ test("outside: the context in which etask was first imported is left, too", asyn
   const fresh = await user.run("anna", () => import("./outside.ts"));
   expect(fresh.outside).not.toBe(outside);
   expect(fresh.outside(() => user.getStore())).toBeUndefined();
+});
+
+test("outside: its import leaves no resource that Jest would report as open", async () => {
+  const created: number[] = [];
+  const destroyed = new Set<number>();
+  const hook = createHook({
+    init: (id, type) => type === "etask" && created.push(id),
+    destroy: (id) => destroyed.add(id),
+  }).enable();
+  onTestFinished(() => void hook.disable());
+  vi.resetModules();
+  await import("./outside.ts");
+  // Node calls destroy hooks before the next immediate.
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(created.map((id) => destroyed.has(id))).toEqual([true]);
 });
 
 function later(user: AsyncLocalStorage<string>): Promise<string | undefined> {

@@ -1,7 +1,9 @@
 import { AsyncResource } from "node:async_hooks";
 
 /** A scope in which every `AsyncLocalStorage` is empty. */
-const EMPTY = emptied(new AsyncResource("etask"));
+const EMPTY = emptied(new AsyncResource("etask", { requireManualDestroy: true }));
+// Jest reports every resource that is not destroyed as an open handle. The scope stays usable.
+EMPTY.emitDestroy();
 
 /**
  * Calls `action` outside of the caller's async context: every `AsyncLocalStorage` is empty in it,

@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -120,8 +120,23 @@ test.concurrent(
   INSTALL_MS_MAX,
 );
 
+/** Runs the manual's Jest test, and one that imports every subpath, with the optional peers. */
+async function expectNoOpenHandles(folder: string): Promise<void> {
+  for (const peer of ["ai", "pg", "@opentelemetry"]) {
+    await symlink(join(ROOT, "node_modules", peer), join(folder, "node_modules", peer));
+  }
+  const imports = Object.keys(packed.manifest.exports).map(
+    (path) => `test("${path}", () => void require("etask${path.slice(1)}"));`,
+  );
+  await writeFile(join(folder, "imports.test.cjs"), imports.join("\n"));
+  const args = ["node_modules/jest/bin/jest.js", "--detectOpenHandles", ".test.cjs"];
+  const { code, stdout, stderr } = await runIn(folder, process.execPath, args, INSTALL_MS_MAX);
+  expect(code, stdout + stderr).toBe(0);
+  expect(stdout + stderr).not.toContain("open handle");
+}
+
 test.concurrent(
-  "install: the tests in docs/guides/testing.md pass",
+  "install: the tests in docs/guides/testing.md pass, and Jest finds no open handle",
   async () => {
     const folder = await install(packed.tarball, "jest@30", "vitest@4", "tsx");
     await runIn(folder, "npm", ["pkg", "set", "type=module"], 90_000);
@@ -138,6 +153,7 @@ test.concurrent(
       const { code, stdout, stderr } = await runIn(folder, process.execPath, args, 90_000);
       expect(code, stdout + stderr).toBe(0);
     }
+    await expectNoOpenHandles(folder);
   },
   INSTALL_MS_MAX,
 );
