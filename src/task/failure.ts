@@ -2,6 +2,7 @@ import { types } from "node:util";
 import { EtaskError, isEtaskError } from "../base/errors.ts";
 import { publish } from "../base/events/events.ts";
 import { maskedJson } from "../base/security/credentials.ts";
+import { withoutUrlPasswords } from "../base/security/url-passwords.ts";
 import { shortened } from "../base/text/printable.ts";
 import { parseDuration, typedDuration } from "../base/time/duration.ts";
 import { copyJson } from "../base/values/json.ts";
@@ -9,7 +10,10 @@ import { isError } from "../base/values/thrown.ts";
 import { isDirective, thrownDirectiveText } from "./define/outcome.ts";
 import { factsIn, statedFacts, withFacts } from "./failure-facts.ts";
 
-/** An error of a handler as the store keeps it. All fields are bounded in size. */
+/**
+ * An error of a handler as the store keeps it. All fields are bounded in size, and the passwords of
+ * URLs are masked.
+ */
 export interface TaskFailure {
   readonly name: string;
   readonly message: string;
@@ -63,6 +67,8 @@ type CopiedFields = {
 
 const MESSAGE_LENGTH_MAX = 4_096;
 const STACK_LENGTH_MAX = 8_192;
+/** More is searched than stored, because a password is recognized by the `@` after it. */
+const SEARCHED_LENGTH_MAX = 32_768;
 /** Most causes kept of a chain; the last one kept is the root cause. */
 const CAUSE_DEPTH_MAX = 4;
 const CAUSES_READ_MAX = 100;
@@ -80,8 +86,7 @@ export function failureOf(
   depth = 0,
   fieldsOf?: (error: Error) => TaskFailure["fields"],
 ): TaskFailure {
-  if (!isError(thrown))
-    return { name: "Error", message: shortened(textOf(thrown), MESSAGE_LENGTH_MAX) };
+  if (!isError(thrown)) return { name: "Error", message: storedText(thrown, MESSAGE_LENGTH_MAX) };
   const code = memberOf(thrown, "code");
   const stack = memberOf(thrown, "stack");
   const cause = memberOf(thrown, "cause");
@@ -93,17 +98,24 @@ export function failureOf(
       : undefined;
   return {
     name: shortened(textOf(memberOf(thrown, "name") ?? "Error"), 200),
-    message: shortened(textOf(memberOf(thrown, "message") ?? ""), MESSAGE_LENGTH_MAX),
+    message: storedText(memberOf(thrown, "message") ?? "", MESSAGE_LENGTH_MAX),
     ...(typeof code === "string" || typeof code === "number"
       ? { code: shortened(String(code), 200) }
       : undefined),
-    ...(typeof stack === "string" ? { stack: shortened(stack, STACK_LENGTH_MAX) } : undefined),
+    ...(typeof stack === "string" ? { stack: storedText(stack, STACK_LENGTH_MAX) } : undefined),
     ...factsIn(inner),
     ...statedFacts(thrown),
     ...(inner && { cause: inner }),
     ...(fields && { fields }),
     ...(errors.length > 0 ? { errors } : undefined),
   };
+}
+
+/** A message or a stack, without the passwords of URLs. */
+function storedText(value: unknown, lengthMax: number): string {
+  const text = shortened(textOf(value), SEARCHED_LENGTH_MAX);
+  // The JSON of an object is already masked, member by member.
+  return shortened(typeof value === "object" ? text : withoutUrlPasswords(text), lengthMax);
 }
 
 /** The root cause. */

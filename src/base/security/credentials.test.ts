@@ -9,6 +9,7 @@ test.each(["plain", "a#b", "a/b", "a?b", "a@b", "a@b#c", "a b", "a:b", 'a"b', "1
     for (const text of [
       "postgres://shop:***@db:5432/shop?user=a@b",
       "redis://:***@cache",
+      "sftp://shop:***@files:22/in/receipt@2x.png",
       "https://anna@example.com:***@example.com/@scope",
       "psql postgres://shop:***@db failed for anna@example.com",
       "amqp://a:***@one,amqp://two:5672,amqp://b:***@three",
@@ -28,14 +29,20 @@ test.each<[unknown]>([
   [["-H", "Cookie: ***", "example.com"]],
   ["curl -H 'Cookie: ***' example.com"],
   ["curl -H Authorization: ***"],
-  ['{"authorization":"***","status":401}'],
+  ['{"headers":{"authorization":"***"},"status":401}'],
   ["postgres://db/shop?password=***&ssl=true"],
   [{ HTTP_AUTHORIZATION: "***", proxyAuthorization: "***", setCookie: ["***"] }],
-  ['Sent {"authorization":"***","status":401}'],
+  ['Sent {"headers":{"authorization":"***"},"authorization":"auth_8Hq2"}'],
+  ["{\n  headers: Headers {\n    authorization: '***'\n  }\n}"],
+  [{ headers: { common: { authorization: ["***"] } }, rawHeaders: ["authorization", "***"] }],
+  [{ headers: '{"authorization":"***"}', requestHeaders: "{ authorization: '***' }" }],
+  ["sftp://shop:***@files/in/receipt@2x.png"],
+  ["amqp://shop:***@broker:5672/shop@eu"],
+  ['{"id":9007199254740993,"sum":[-1.10,1e999],"cookie":"***","note":"\\"7\\" 8"}'],
   [{ hostname: "db", auth: "shop:***" }],
   [{ "postgres://shop:***@db/shop": "refused" }],
   ['{"set-cookie":["***"],"rawHeaders":["Cookie","***"]}'],
-  [JSON.stringify({ request: '{"authorization":"***"}', head: "GET /\r\nCookie: ***\r\n" })],
+  [JSON.stringify({ request: '{"cookie":"***"}', head: "GET /\r\nCookie: ***\r\n" })],
   ['{"detail":"Invalid header Authorization: ***","code":7}'],
 ])("credentials: masked as in %j", (expected) => {
   expect(masked(JSON.parse(JSON.stringify(expected).replaceAll("***", "id=7")))).toEqual(expected);
@@ -53,9 +60,56 @@ test.each<[unknown]>([
   ["git+ssh://git@example.com:shop/cart.git has no cart@2"],
   ["docker://node:22-alpine@sha256:0a1b"],
   [{ needsAuthorization: "manager", card_authorization: "declined" }],
+  ["sftp://shop@files:22/in/receipt@2x.png"],
+  ["sftp://shop@files:/in/receipt@2x.png"],
+  ["ftp://files:21/in/receipt@2x.png"],
+  ["amqp://shop@broker:5672/shop@eu"],
+  ["http://shop:undefined/receipt@2x.png"],
+  ["http://shop:PORT/orders failed for anna@example.com"],
+  [{ headers: {}, steps: ["authorization", "capture"], "pre-authorization": "auth_8Hq2" }],
+  ['400 {"image":"docker://node:alpine","user":"anna@example.com"}'],
+  ["sqlserver://db:1433;user=anna@example.com"],
   ["Missing authorization: log in first"],
   [{ authorization: { id: "7" }, authorizationCode: "A1", password: "too short", cookie: null }],
   [{ missing: ["authorization", "cookie"], "www-authenticate": "Bearer", "retry-after": "3" }],
 ])("credentials: %j has none", (value) => {
   expect(masked(value)).toEqual(value);
+});
+
+test.each(["12/b", "a@b/c"])("credentials: a database's password %s is no path", (password) => {
+  expect(masked(`mongodb+srv://shop:${password}@db/shop`)).toBe("mongodb+srv://shop:***@db/shop");
+});
+
+test.each([
+  ["auth_8Hq2", "auth_8Hq2"],
+  ["pending review", "pending review"],
+  ["Bearer abc", "***"],
+  ["basic YTpi", "***"],
+  ["Token abc", "***"],
+  ["AWS4-HMAC-SHA256 Credential=abc", "***"],
+])("credentials: outside headers, the authorization %s is stored as %s", (given, stored) => {
+  const formsOf = (authorization: string) => [
+    { authorization },
+    { payment: { Authorization: [authorization] } },
+    JSON.stringify({ authorization }),
+    `Sent ${JSON.stringify({ authorization })}`,
+    `{\n  authorization: '${authorization}',\n}`,
+  ];
+  expect(masked(formsOf(given))).toEqual(formsOf(stored));
+});
+
+// A quadratic search would take many minutes for each of these.
+test.each([
+  ["https://a:", "1"],
+  ["https://a:", "/"],
+  ["redis://a:1", "?a"],
+  ["", "a://b:"],
+  ["", "a-"],
+  ["", "headers:{"],
+  ["headers:", " "],
+  ["authorization:", " "],
+  ["{ authorization: '", "a"],
+])("credentials: %j and a megabyte of %j are searched in linear time", (start, piece) => {
+  const text = start.padEnd(1_000_000, piece);
+  expect(maskedJson(text, text.length) === JSON.stringify(text)).toBe(true);
 });

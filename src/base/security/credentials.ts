@@ -1,50 +1,74 @@
 /**
  * Masks the credentials that libraries attach to their errors: the passwords of URLs, and headers
- * for authorization and cookies. Everything else stays, because handlers decide by it.
+ * for authorization and cookies. Everything else stays, because handlers decide by it. Every search
+ * takes linear time.
  */
-
-const MASK = "***";
+import { MASK, withoutUrlPasswords } from "./url-passwords.ts";
 
 /** Without a hyphen only known prefixes count, because `card_authorization` is no header. */
 const PREFIX = "(?:(?:http|proxy|set)_?|(?:[a-z]{1,20}-){0,3})";
 const HEADER = `${PREFIX}(?:authorization|cookie|api-key|(?:auth|access|security|private)-token)`;
 const HEADER_NAME = new RegExp(`^${HEADER}$`, "i");
 
-/** Credentials within a text. The first group is what precedes the secret. */
-const IN_TEXT: readonly RegExp[] = [
-  // A line of a request, or an argument of curl or git.
-  new RegExp(String.raw`((?:^[> \t]*|-H ?|header[ =])${HEADER}: *).+`, "gim"),
-  // The same in quotes.
-  new RegExp(String.raw`((["'])${HEADER}: *)(?:\\.|(?!\2).)+`, "gi"),
-  // A member of JSON or of an inspected object.
-  new RegExp(String.raw`(\b${HEADER}["']?: *(["']))(?:\\.|(?!\2).)+`, "gi"),
-  /(\bauthorization[:=] *)(?:Bearer|Basic) [^\s"']+/gi,
-  /([?&;](?:ssl)?password=)[^\s&"]+/gi,
+/** Names that are also those of ordinary fields, such as a payment's `authorization`. */
+const ORDINARY_NAME = /^(?!http|proxy|x-).*authorization$/i;
+
+/** The starts of the values of an Authorization header. */
+const SCHEMES: readonly RegExp[] = [
+  /^ *(?:Bearer|Basic|Digest|Negotiate|NTLM|DPoP|JWT|Bot|SSWS|Splunk|AWS|HMAC[\w-]*) +\S/i,
+  // Such as Token, ApiKey and OAuth.
+  /^ *[\w-]*(?:token|key|auth) +\S/i,
+  // Any scheme with parameters.
+  /^ *[\w-]+ +\w+=/,
 ];
 
-/** `scheme://user:` and the rest of its line, up to the next URL. The URL may be invalid. */
-const URL_WITH_COLON = /(\w{0,20}:\/\/[^\s:/?"[]*:)(?!\s)((?:(?!\w{0,20}:\/\/).)+)/g;
+/** Headers within a text. The first group is what precedes the secret. */
+const IN_TEXT: readonly RegExp[] = [
+  // A line of a request, or an argument of curl or git.
+  new RegExp(String.raw`((?:^[> \t]*|-H ?|header[ =])${HEADER}: *)[^\s"'].*`, "gim"),
+  // The same in quotes.
+  new RegExp(String.raw`((["'])${HEADER}: *)(?:\\.|(?!\2).)+`, "gi"),
+  /(\bauthorization[:=] *)(?:Bearer|Basic) [^\s"']+/gi,
+];
 
-/** URLs whose colon precedes a path or an image's tag. */
-const WITHOUT_PASSWORD = /^(?:file:|ssh:\/\/git@|[^@]*@sha256:)/;
+/** A member of JSON or of an inspected object, and an object of headers, within a text. */
+const MEMBER = new RegExp(String.raw`(\b(${HEADER})["']?: *(["']))((?:\\.|(?!\3).)+)`, "gi");
+const HEADERS_OBJECT = /headers?\b[^{},\n]{0,40}\{[^}]*/gi;
 
-/** Schemes whose paths often have an `@`. */
-const WITH_PATHS = /^(?:https?|wss?|docker|oci):/i;
+/** In valid JSON, a string or, as the first group, a number. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d[\d.e+-]*)/gi;
 
 /**
  * Like `JSON.stringify`, with `***` in place of credentials. Each string is first cut to
  * `lengthMax`, which bounds the time of the search.
  */
-export function maskedJson(value: unknown, lengthMax: number): string {
+export function maskedJson(value: unknown, lengthMax: number, isHeaders = false): string {
+  const holdsHeaders = new Map<unknown, boolean>();
   return JSON.stringify(value, function (this: object, key: string, member: unknown) {
+    const inHeaders = (holdsHeaders.get(this) ?? isHeaders) || /header/i.test(key);
+    const name = headerNameOf(this, key);
+    // Lists of headers keep the spelling of HTTP.
+    const isHeader = inHeaders || (name !== key && name === "Authorization");
+    const isMasked = (each: unknown) =>
+      name !== undefined && typeof each === "string" && isSecret(name, each, isHeader);
     if (typeof member === "string") {
       if (isLoginOfUrl(this, key)) return member.replace(/:.+/s, `:${MASK}`);
-      return member && isHeaderValue(this, key) ? MASK : maskedText(member.slice(0, lengthMax));
+      return member && isMasked(member) ? MASK : maskedText(member.slice(0, lengthMax), inHeaders);
     }
-    if (!Array.isArray(member)) return withMaskedKeys(member, lengthMax);
-    if (!isHeaderValue(this, key)) return member;
-    return member.map((each) => (typeof each === "string" ? MASK : each));
+    if (typeof member !== "object" || member === null) return member;
+    // Only a list with secrets is copied, because a copy would hide a cycle.
+    const masked =
+      Array.isArray(member) && member.some(isMasked)
+        ? member.map((each) => (isMasked(each) ? MASK : each))
+        : withMaskedKeys(member, lengthMax);
+    holdsHeaders.set(masked, inHeaders);
+    return masked;
   });
+}
+
+/** Whether the value of a member that is named like a header is a credential. */
+function isSecret(name: string, value: string, isHeader: boolean): boolean {
+  return isHeader || !ORDINARY_NAME.test(name) || SCHEMES.some((scheme) => scheme.test(value));
 }
 
 /** A parsed URL and the options of a request have `auth: "user:password"` beside the host. */
@@ -53,63 +77,61 @@ function isLoginOfUrl(holder: object, key: string): boolean {
 }
 
 /** A URL may be a key, as in a table of failures by server. */
-function withMaskedKeys(value: unknown, lengthMax: number): unknown {
-  if (typeof value !== "object" || value === null) return value;
-  const mask = (key: string) => maskedPlainText(key.slice(0, lengthMax));
+function withMaskedKeys(value: object, lengthMax: number): object {
+  if (Array.isArray(value)) return value;
+  const mask = (key: string) => withoutUrlPasswords(key.slice(0, lengthMax));
   if (!Object.keys(value).some((key) => key.includes("://") && mask(key) !== key)) return value;
   return Object.fromEntries(Object.entries(value).map(([key, member]) => [mask(key), member]));
 }
 
 /** Headers come as an object, as `{ name, value }`, or as alternating names and values. */
-function isHeaderValue(holder: { name?: unknown; key?: unknown }, key: string): boolean {
+function headerNameOf(holder: { name?: unknown; key?: unknown }, key: string): string | undefined {
   if (!Array.isArray(holder)) {
-    return isHeaderName(key === "value" ? (holder.name ?? holder.key) : key);
+    return asHeaderName(key === "value" ? (holder.name ?? holder.key) : key);
   }
   const at = Number(key);
   const isSecondOfPair = holder.length % 2 === 0 && at % 2 === 1;
-  return isSecondOfPair && isHeaderName(holder[at - 1]) && !isHeaderName(holder[at]);
+  return isSecondOfPair && !asHeaderName(holder[at]) ? asHeaderName(holder[at - 1]) : undefined;
 }
 
-function isHeaderName(name: unknown): boolean {
-  return typeof name === "string" && HEADER_NAME.test(name);
+function asHeaderName(name: unknown): string | undefined {
+  return typeof name === "string" && HEADER_NAME.test(name) ? name : undefined;
 }
 
 /** JSON, such as the body of a response, is masked member by member, so that it stays valid. */
-function maskedText(text: string): string {
-  const parsed = parsedJson(text);
-  if (!parsed) return maskedPlainText(text);
-  const masked = maskedJson(parsed, text.length);
-  return masked === JSON.stringify(parsed) ? text : masked;
+function maskedText(text: string, inHeaders: boolean): string {
+  if (!isJsonObject(text)) return maskedPlainText(text, inHeaders);
+  // Parsing would round a 64-bit id, so each number is replaced by its index meanwhile.
+  const numbers: string[] = [];
+  const parsed: unknown = JSON.parse(withNumbers(text, (number) => numbers.push(number) - 1));
+  const masked = maskedJson(parsed, text.length, inHeaders);
+  if (masked === JSON.stringify(parsed)) return text;
+  return withNumbers(masked, (index) => numbers[Number(index)]);
 }
 
-function parsedJson(text: string): object | undefined {
+function isJsonObject(text: string): boolean {
   try {
-    return /^\s*[[{]/.test(text) ? JSON.parse(text) : undefined;
+    return /^\s*[[{]/.test(text) && Boolean(JSON.parse(text));
   } catch {
-    return undefined;
+    return false;
   }
 }
 
-function maskedPlainText(text: string): string {
-  let masked = text.replace(URL_WITH_COLON, (url, start: string, rest: string) => {
-    const length = passwordLength(start, rest);
-    return length > 0 ? start + MASK + rest.slice(length) : url;
-  });
-  for (const pattern of IN_TEXT) masked = masked.replace(pattern, `$1${MASK}`);
-  return masked;
+function withNumbers(json: string, replace: (number: string) => unknown): string {
+  return json.replace(STRING_OR_NUMBER, (token, number?: string) =>
+    number === undefined ? token : String(replace(number)),
+  );
 }
 
-/**
- * The length of the password with which `rest` begins; 0 if it begins with a port or a path. URLs
- * get into errors because their passwords are not encoded, so these may have any character.
- */
-function passwordLength(start: string, rest: string): number {
-  if (WITHOUT_PASSWORD.test(start + rest)) return 0;
-  const hasPath = WITH_PATHS.test(start);
-  const port = hasPath ? /^\d+(?:[/?]|[^@]*[\s"])/ : /^\d+\b[^@]*(?:[\s"]|\?\w+=)/;
-  if (port.test(rest)) return 0;
-  const password = hasPath
-    ? /^[^@]*(?:@[^\s"/?]*)?(?=@)/
-    : /^[^@]*(?:@(?:(?!\?\w+=)[^\s"])*)?(?=@)/;
-  return password.exec(rest)?.[0].length ?? 0;
+function maskedPlainText(text: string, inHeaders: boolean): string {
+  let masked = withoutUrlPasswords(text);
+  for (const pattern of IN_TEXT) masked = masked.replace(pattern, `$1${MASK}`);
+  masked = masked.replace(HEADERS_OBJECT, (headers) => maskedMembers(headers, true));
+  return maskedMembers(masked, inHeaders);
+}
+
+function maskedMembers(text: string, inHeaders: boolean): string {
+  return text.replace(MEMBER, (member, start: string, name: string, _quote, value: string) =>
+    isSecret(name, value, inHeaders) ? start + MASK : member,
+  );
 }

@@ -1,7 +1,8 @@
-/** Credentials in the fields of an error are masked before they are stored. */
+/** Credentials in an error are masked before they are stored. */
 import { expect, test } from "vitest";
 import { defineTask } from "../../../src/index.ts";
 import { errorOf, failureMessage } from "../../../src/kinds/rpc/failure-message.ts";
+import { failureOf } from "../../../src/task/failure.ts";
 import { testApp } from "../../../src/testing/index.ts";
 
 const fieldsWith = (secret: string) => ({
@@ -52,4 +53,27 @@ test("credentials: a catch gets masked fields from a step and from a child", asy
 test("credentials: a worker masks the fields that an agent has sent unmasked", () => {
   const sent = { ...failureMessage(new Error("Refused.")), fieldsJson: JSON.stringify(GIVEN) };
   expect({ ...errorOf(sent) }).toMatchObject(MASKED);
+});
+
+test("credentials: no message or stack has the password of a URL", async () => {
+  const textWith = (secret: string) =>
+    `psql postgres://shop:${secret}@db/shop?sslpassword=${secret} failed\nCookie: missing`;
+  const text = textWith("top#secret");
+  const sync = defineTask({
+    name: "sync",
+    run: () => Promise.reject(new AggregateError([new Error(text)], text, { cause: text })),
+  });
+  await using t = await testApp({ tasks: [sync] });
+  const { id } = await sync.delay();
+  await t.skip("3s");
+  const task = await t.app.tasks.get(id);
+  const message = textWith("***");
+  const masked = { message, stack: expect.stringContaining(message) };
+  expect(task?.error).toMatchObject({ ...masked, cause: { message }, errors: [masked] });
+  expect(JSON.stringify(task)).not.toContain("top#secret");
+});
+
+test("credentials: a message is masked before it is shortened", () => {
+  const error = new Error(`${" ".repeat(4_000)}redis://:${"hunter2".repeat(1_000)}@cache`);
+  expect(JSON.stringify(failureOf(error))).not.toContain("hunter2");
 });
