@@ -12,12 +12,13 @@ import { dirname, isAbsolute, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { App, AppOptions, Telemetry } from "../app/app.ts";
 import { DEFAULT_STORE, defaultStoreFor } from "../app/default-store.ts";
-import { InvalidOptionsError, messageOf } from "../base/errors.ts";
+import { InvalidOptionsError } from "../base/errors.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { shown } from "../base/values/options.ts";
 import type { DeclaredSchedule, Middleware } from "../index.ts";
 import { parseStoreUrl } from "../store/store-url.ts";
 import { APP_OVERRIDE, appDefinitionOf } from "../task/define/app-definition.ts";
+import { loadFailureText } from "../task/define/compiler.ts";
 import { importModule, isTask } from "../task/define/task-module.ts";
 
 /** A task as `createApp` accepts it. */
@@ -143,9 +144,8 @@ async function loadModule(path: string): Promise<Record<string, unknown>> {
   try {
     return await importModule(pathToFileURL(path).href);
   } catch (error) {
-    throw new ModuleFailedError(`The app module ${path} could not be loaded: ${messageOf(error)}`, {
-      cause: error,
-    });
+    const message = `The app module ${path} could not be loaded: ${loadFailureText(error)}`;
+    throw new ModuleFailedError(message, { cause: error });
   } finally {
     APP_OVERRIDE.change = undefined;
   }

@@ -5,6 +5,7 @@ import { FOR_COMMAND } from "../app/app-options.ts";
 import { directoryOf, fallbackWarning, otherStoreWarning } from "../app/default-store.ts";
 import { InvalidOptionsError } from "../base/errors.ts";
 import { logEvents } from "../base/events/event-log.ts";
+import { listen } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { Random } from "../base/values/random.ts";
 import type { Codec, Store } from "../index.ts";
@@ -70,6 +71,12 @@ export async function storeAlone<T extends StoreChoice>(cli: Cli, given: T): Pro
   return { ...rest, store: store.url, ...(storeConfig && { storeConfig }) } as T;
 }
 
+/** Prints the compiler's warning, for a command that logs no events. */
+export function noteTsconfigConflict({ output }: Cli): Disposable {
+  const stop = listen("etask:tsconfig:conflict", ({ message }) => output.note(message));
+  return { [Symbol.dispose]: stop };
+}
+
 /**
  * Loads the app module for a command that runs no tasks. If the user has not asked for the module,
  * what it prints meanwhile goes to stderr, so that the command's output can still be parsed.
@@ -80,7 +87,8 @@ async function loadForCommand(
   choice: StoreChoice,
   flags: AppFlags,
 ): Promise<AppModule> {
-  if (choice.recordedIn === undefined) return loadApp(file, choice, flags, cli.env);
+  using _noting = noteTsconfigConflict(cli);
+  if (choice.recordedIn === undefined) return await loadApp(file, choice, flags, cli.env);
   const definitions: AppOptions[] = [];
   const collecting: AppFlags = (own) => {
     definitions.push(own);

@@ -8,7 +8,7 @@
 import { isUtf8 } from "node:buffer";
 import { type ParseError, parse, printParseErrorCode } from "jsonc-parser";
 import { InvalidOptionsError } from "../base/errors.ts";
-import { markedCharset } from "../base/text/byte-order-mark.ts";
+import { encodingOf } from "../base/text/byte-order-mark.ts";
 import { lineAndColumn, requireExactNumbers } from "../base/values/exact-numbers.ts";
 import { shown } from "../base/values/options.ts";
 
@@ -72,15 +72,6 @@ function notUtf8(what: string, bytes: Uint8Array): InvalidOptionsError {
     }
     [line, start] = [line + 1, end + 1];
   }
-}
-
-/**
- * Detects UTF-16 by its byte-order mark, or by the zero byte in a first character of ASCII.
- */
-function encodingOf(bytes: Uint8Array): string {
-  return (
-    markedCharset(bytes) ?? (bytes[1] === 0 ? "utf-16le" : bytes[0] === 0 ? "utf-16be" : "utf-8")
-  );
 }
 
 /**

@@ -166,6 +166,8 @@ export interface Events {
   "etask:task:defined-again": { name: string };
   /** A task has a retry policy without a number of attempts, so it is never retried. */
   "etask:task:never-retried": { name: string };
+  /** The two tsconfig files of a module disagree on class fields. Once in a process. */
+  "etask:tsconfig:conflict": { message: string };
   /** A call by name lacks options of the task's definition. Once for each app and type. */
   "etask:task:options-missing": { name: string; missing: object; message: string };
   /** A call with another input has joined a task by its id. Once for each type. */

@@ -269,6 +269,7 @@ export const LOG_LINES: {
   "etask:task:overdue": ({ why }) => ["warn", `a task was ended because ${why}`],
   "etask:runner:started": ["debug", "a runner for isolated tasks started"],
   "etask:runner:ended": ["debug", "a runner for isolated tasks exited"],
+  "etask:tsconfig:conflict": ({ message }) => ["warn", message],
   "etask:schedule:ticked": ["debug", "a schedule enqueued a task"],
   "etask:schedule:skipped": ["info", "a schedule skipped a run"],
   "etask:definition:agreed": ["info", "the store has the code's definition again"],

@@ -7,7 +7,13 @@ import { counted } from "../../base/text/counted.ts";
 import type { ReplayCheckOptions, ReplayGroup, ReplayProgress, ReplayReport } from "../../index.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
 import type { AppFlags } from "../app-module.ts";
-import { type Cli, type GlobalOptions, openApp, staysMissing } from "../cli.ts";
+import {
+  type Cli,
+  type GlobalOptions,
+  noteTsconfigConflict,
+  openApp,
+  staysMissing,
+} from "../cli.ts";
 import { EXIT } from "../failure.ts";
 import { addFlags } from "../flags.ts";
 import type { Output } from "../output.ts";
@@ -75,6 +81,7 @@ async function replay(
     if (!isMissing) return { ...own, [DRY]: true };
     return { ...own, [DRY]: true, store: createMemoryStorage().open() };
   };
+  using _noting = noteTsconfigConflict(cli);
   await using app = await openApp(cli, given, dry, (text) => output.note(text));
   const report = await app.tasks
     .replay(filter, { ...options, onProgress: progressPrinter(cli) })

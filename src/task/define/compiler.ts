@@ -4,11 +4,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type * as Cjs from "tsx/cjs/api";
 import type * as Esm from "tsx/esm/api";
-import { type ModuleTsconfig, tsconfigFor } from "./module-tsconfig.ts";
+import { messageOf } from "../../base/errors.ts";
+import { publish } from "../../base/events/events.ts";
+import { type ModuleTsconfig, namedTsconfig, tsconfigFor } from "./module-tsconfig.ts";
 
 const COMPILERS = ["tsx/esm/api", "tsx/cjs/api"];
 
 let registering: Promise<void> | undefined;
+let chosen: ModuleTsconfig | undefined;
+const WARNED = new Set<string>();
 
 /**
  * Registers the compiler for the whole process, not for one module as `tsImport` would. So the
@@ -20,12 +24,25 @@ export function registerCompiler(module: string): Promise<void> {
   return registering;
 }
 
+/** Why a module could not be loaded. Names the tsconfig files if two were merged. */
+export function loadFailureText(error: unknown): string {
+  return chosen?.hint ? `${messageOf(error)} (${chosen.hint})` : messageOf(error);
+}
+
+/** Warns once in a process, although each of its runners finds the same conflict. */
+export function warnOfTsconfigConflict({ message }: { message: string }): void {
+  if (WARNED.has(message)) return;
+  WARNED.add(message);
+  publish("etask:tsconfig:conflict", { message });
+}
+
 async function registerFor(module: string): Promise<void> {
   // The compiler would fail otherwise, also in threads and processes started from here.
   if (!isWritable(tmpdir())) process.env.TSX_DISABLE_CACHE = "1";
   // No literal in `import()`, so that bundlers do not include the compiler.
   const load = (name: string) => import(/* webpackIgnore: true */ name);
   const [esm, cjs] = (await Promise.all(COMPILERS.map(load))) as [typeof Esm, typeof Cjs];
+  const named = process.env.TSX_TSCONFIG_PATH;
   const register = (tsconfig?: string) => {
     // The half for CommonJS has no option. Programs that handlers start must not inherit this.
     if (tsconfig) process.env.TSX_TSCONFIG_PATH = tsconfig;
@@ -33,11 +50,14 @@ async function registerFor(module: string): Promise<void> {
       esm.register(tsconfig ? { tsconfig } : {});
       cjs.register();
     } finally {
-      if (tsconfig) delete process.env.TSX_TSCONFIG_PATH;
+      if (named) process.env.TSX_TSCONFIG_PATH = named;
+      else delete process.env.TSX_TSCONFIG_PATH;
     }
   };
-  if (process.env.TSX_TSCONFIG_PATH) register();
-  else withFileOf(tsconfigFor(realpathSync(module), await load("get-tsconfig")), register);
+  const reader = await load("get-tsconfig");
+  chosen = named ? namedTsconfig(named, reader) : tsconfigFor(realpathSync(module), reader);
+  if (chosen.warning) warnOfTsconfigConflict({ message: chosen.warning });
+  withFileOf(chosen, register);
 }
 
 /** tsx takes a tsconfig only as a file, which it reads at once. */

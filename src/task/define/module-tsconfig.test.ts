@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import * as reader from "get-tsconfig";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { type ModuleTsconfig, tsconfigFor } from "./module-tsconfig.ts";
+import { type ModuleTsconfig, namedTsconfig, tsconfigFor } from "./module-tsconfig.ts";
 
 const ALIAS = { compilerOptions: { paths: { "@/*": ["./lib/*"] } } };
 const REACT = { "node_modules/react/jsx-runtime.js": "" };
@@ -19,7 +19,8 @@ function chosenAmong(files: Record<string, string | object>): ModuleTsconfig {
   for (const [name, content] of Object.entries({ "package.json": {}, ...files })) {
     const path = join(root, name);
     mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, typeof content === "string" ? content : JSON.stringify(content));
+    const isRaw = typeof content === "string" || Buffer.isBuffer(content);
+    writeFileSync(path, isRaw ? content : JSON.stringify(content));
   }
   return tsconfigFor(join(root, "web/tasks.ts"), reader, root);
 }
@@ -36,7 +37,10 @@ test("tsconfig: the nearest wins, and that of the working directory fills its ga
   });
   expect(extended?.compilerOptions).toMatchObject({
     experimentalDecorators: true,
-    paths: { "@/*": [join(root, "web/lib/*")], "~/*": [join(root, "shared/*")] },
+    paths: {
+      "@/*": [join(root, "web/lib/*"), join(root, "lib/*")],
+      "~/*": [join(root, "shared/*")],
+    },
   });
 });
 
@@ -80,3 +84,77 @@ test.each(["baseUrl", "paths", "jsxFactory", "jsxImportSource"])(
     expect(extended?.compilerOptions?.jsx).toBe("react-jsx");
   },
 );
+
+function merged(outer: object, own: object, files = {}): ModuleTsconfig {
+  return chosenAmong({
+    "tsconfig.json": { compilerOptions: outer },
+    "web/tsconfig.json": { compilerOptions: own },
+    ...files,
+  });
+}
+
+const alias = (pattern: string, target: string) => ({ paths: { [pattern]: [target] } });
+
+test.each([
+  [{ baseUrl: "src" }, { baseUrl: "." }, ["web/a/b/c", "src/a/b/c"]],
+  [{ baseUrl: "src" }, alias("a/*", "./*"), ["web/b/c", "src/a/b/c"]],
+  [alias("a/*", "./src/*"), alias("a/b/*", "./*"), ["web/c", "src/b/c"]],
+  [alias("a/b/*", "./src/*"), alias("a/*", "./*"), ["src/c", "web/b/c"]],
+  [alias("a/b/c", "./src/c"), { baseUrl: null }, ["src/c"]],
+])("tsconfig: with the root's %j and the nearest's %j, a/b/c is in %j", (outer, own, places) => {
+  const config = merged(outer, own).extended ?? {};
+  const match = reader.createPathsMatcher({ path: "/elsewhere/tsconfig.json", config });
+  expect(match?.("a/b/c")).toEqual(places.map((place) => join(root, place)));
+});
+
+test("tsconfig: an invalid alias is reported with its file", () => {
+  expect(() => merged(alias("*/*", "./*"), {})).toThrow(join(root, "tsconfig.json"));
+});
+
+test("tsconfig: verbatimModuleSyntax counts only in the nearest", () => {
+  const verbatim = { verbatimModuleSyntax: true };
+  expect(merged(verbatim, {}).extended?.compilerOptions).not.toMatchObject(verbatim);
+  expect(merged({}, verbatim).extended?.compilerOptions).toMatchObject(verbatim);
+});
+
+const OLD = { target: "ES2017" };
+const NEW = { target: "ES2022" };
+
+test.each([
+  [OLD, NEW, true],
+  [NEW, OLD, true],
+  [OLD, { module: "nodenext" }, true],
+  [NEW, { ...NEW, useDefineForClassFields: false }, true],
+  [OLD, { ...NEW, useDefineForClassFields: false }, false],
+  [NEW, { target: "esnext" }, false],
+  [OLD, {}, false],
+])("tsconfig: %j and %j disagree on class fields: %s", (outer, own, isWarned) => {
+  expect(merged(outer, own).warning !== undefined).toBe(isWarned);
+});
+
+test("tsconfig: one without files has no class fields to disagree on", () => {
+  const files = { "tsconfig.json": { files: [], compilerOptions: OLD } };
+  expect(merged(OLD, NEW, files).warning).toBeUndefined();
+});
+
+test.each([
+  ["5.9.2", "es5"],
+  ["6.0.2", undefined],
+])("tsconfig: with TypeScript %s, a missing target is %s", (version, target) => {
+  const files = { "node_modules/typescript/package.json": { version } };
+  expect(merged({}, {}, files).extended?.compilerOptions?.target).toBe(target);
+  expect(merged({}, NEW, files).warning !== undefined).toBe(target === "es5");
+});
+
+const utf16 = (mark = "\ufeff") => Buffer.from(mark + JSON.stringify(ALIAS), "utf16le");
+
+test.each([
+  ["UTF-16LE", { "tsconfig.json": utf16() }],
+  ["UTF-16BE", { "tsconfig.json": utf16().swap16() }],
+  ["UTF-16 without a mark", { "tsconfig.json": utf16("") }],
+  ["a base in UTF-16", { "tsconfig.json": { extends: "./base.json" }, "base.json": utf16() }],
+])("tsconfig: %s is read, also through TSX_TSCONFIG_PATH", (_what, files) => {
+  const expected = { extended: { compilerOptions: { paths: { "@/*": [join(root, "lib/*")] } } } };
+  expect(chosenAmong(files)).toMatchObject(expected);
+  expect(namedTsconfig(join(root, "tsconfig.json"), reader)).toMatchObject(expected);
+});

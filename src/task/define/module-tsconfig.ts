@@ -2,10 +2,13 @@
  * Chooses the tsconfig for a user's module. tsx has one for the whole process, by default that of
  * the working directory, and applies its options only to the files that it includes.
  */
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
 import type * as GetTsconfig from "get-tsconfig";
+import { InvalidOptionsError, messageOf } from "../../base/errors.ts";
 import { projectRoot } from "../../store/project-store.ts";
+import { createTsconfigCache } from "./tsconfig-cache.ts";
 
 type Reader = typeof GetTsconfig;
 type Tsconfig = GetTsconfig.TsConfigResult;
@@ -14,12 +17,22 @@ type Cache = GetTsconfig.Cache<string>;
 
 const FILE_NAME = "tsconfig.json";
 
+/** These keep the imports of types, which breaks code that was written without them. */
+const NOT_INHERITED = ["verbatimModuleSyntax", "preserveValueImports", "importsNotUsedAsValues"];
+
+/** With these targets, `useDefineForClassFields` is off by default. */
+const BEFORE_ES2022 = /^es(?:\d|201\d|202[01])$/i;
+
 /** The tsconfig of a module. */
 export interface ModuleTsconfig {
   /** The nearest one, if there is any. */
   readonly path: string | undefined;
   /** Set if that does not suffice. Its paths are absolute, so it can be stored anywhere. */
   readonly extended?: GetTsconfig.TsConfigJson;
+  /** If two files are merged: names both, and says how to choose one. */
+  readonly hint?: string | undefined;
+  /** Set if those two disagree on class fields. */
+  readonly warning?: string | undefined;
 }
 
 /**
@@ -27,15 +40,15 @@ export interface ModuleTsconfig {
  * files, and the aliases and options that the nearest lacks; compat(api).
  */
 export function tsconfigFor(module: string, reader: Reader, cwd = "."): ModuleTsconfig {
-  const cache: Cache = new Map();
+  const cache = createTsconfigCache();
   const ofFolder = unlessBroken(() => reader.getTsconfig(resolve(cwd), FILE_NAME, cache));
   const own = unlessBroken(() => nearestTo(module, reader, cache)) ?? ofFolder;
   const outer = ofFolder?.path === own?.path ? undefined : ofFolder;
-  const options = { ...optionsOf(outer), ...optionsOf(own) };
+  const options = mergedOptions(own, outer);
   const jsx = jsxOptionsFor(module, options);
-  if (!outer && !jsx) return { path: own?.path };
+  if (!outer && !jsx && !cache.hasUtf16) return { path: own?.path };
 
-  const paths = { ...aliasesOf(outer, reader), ...aliasesOf(own, reader) };
+  const paths = mergedAliases(own, outer, reader);
   const root = projectRoot(dirname(module)) ?? dirname(module);
   const jsxFiles = jsx ? [join(root, "**/*.tsx"), join(root, "**/*.jsx")] : [];
   const extended = {
@@ -44,7 +57,66 @@ export function tsconfigFor(module: string, reader: Reader, cwd = "."): ModuleTs
     include: [...listOf(outer, "include"), ...listOf(own, "include"), ...jsxFiles],
     exclude: listOf(own, "exclude"),
   };
-  return { path: own?.path, extended };
+  if (!own || !outer) return { path: own?.path, extended };
+  const hint =
+    `The code is compiled with ${own.path}, merged with ${outer.path}. ` +
+    "To use only one tsconfig, set TSX_TSCONFIG_PATH to its path.";
+  return { path: own.path, extended, hint, warning: classFieldsWarning(own, outer, options) };
+}
+
+/** The tsconfig that `TSX_TSCONFIG_PATH` names. It is copied only if tsx cannot read it. */
+export function namedTsconfig(named: string, reader: Reader): ModuleTsconfig {
+  const path = resolve(named);
+  const cache = createTsconfigCache();
+  const own = unlessBroken(() => ({ path, config: reader.parseTsconfig(path, cache) }));
+  if (!own || !cache.hasUtf16) return { path };
+  const extended = {
+    compilerOptions: { ...mergedOptions(own), paths: mergedAliases(own, undefined, reader) },
+    files: listOf(own, "files"),
+    include: listOf(own, "include"),
+    exclude: listOf(own, "exclude"),
+  };
+  return { path, extended };
+}
+
+function mergedOptions(own: Tsconfig | undefined, outer?: Tsconfig): Options {
+  const inherited: Options = Object.fromEntries(
+    Object.entries(optionsOf(outer)).filter(([name]) => !NOT_INHERITED.includes(name)),
+  );
+  const options = { ...inherited, ...optionsOf(own) };
+  return own && !options.target && targetsEs5(own) ? { ...options, target: "es5" } : options;
+}
+
+/**
+ * Whether the project's TypeScript has ES5 as its default target. tsx checks that too, but finds no
+ * TypeScript beside a temporary file.
+ */
+function targetsEs5({ path }: Tsconfig): boolean {
+  const version = unlessBroken<string>(() => {
+    const manifest = createRequire(path).resolve("typescript/package.json");
+    return JSON.parse(readFileSync(manifest, "utf8")).version;
+  });
+  return version !== undefined && Number.parseInt(version, 10) < 6;
+}
+
+function classFieldsWarning(own: Tsconfig, outer: Tsconfig, merged: Options): string | undefined {
+  const used = definesFields(merged) ?? true;
+  const differing = [own, outer].find((each) => {
+    const hasFiles = listOf(each, "files").length + listOf(each, "include").length > 0;
+    return hasFiles && definesFields(mergedOptions(each)) === !used;
+  });
+  if (!differing) return undefined;
+  return (
+    `${own.path} and ${outer.path} disagree on class fields. The code of both is compiled with ` +
+    `useDefineForClassFields: ${used}, although ${differing.path} implies ${!used}. ` +
+    (used ? "This resets every field without an initializer to undefined. " : "") +
+    "Set that option to the same value in both files, or set TSX_TSCONFIG_PATH to one of them."
+  );
+}
+
+/** `undefined` if the options leave it open; the compiler then defines the fields. */
+function definesFields({ useDefineForClassFields, target }: Options): boolean | undefined {
+  return useDefineForClassFields ?? (target ? !BEFORE_ES2022.test(target) : undefined);
 }
 
 /** As in tsx: a tsconfig may extend a package that is not installed in production. */
@@ -92,12 +164,41 @@ function optionsOf(tsconfig: Tsconfig | undefined): Options {
   return { ...options, baseUrl: resolve(dirname(tsconfig.path), options.baseUrl) };
 }
 
-function aliasesOf(tsconfig: Tsconfig | undefined, reader: Reader): Record<string, string[]> {
-  const match = tsconfig && reader.createPathsMatcher(tsconfig);
-  if (!match) return {};
-  // A pattern matches itself, which yields its targets with the `*` in place.
-  const patterns = Object.keys(optionsOf(tsconfig).paths ?? {});
-  return Object.fromEntries(patterns.map((pattern) => [pattern, match(pattern)]));
+/** Gives each alias the targets of both files. tsx takes the first that exists. */
+function mergedAliases(
+  own: Tsconfig | undefined,
+  outer: Tsconfig | undefined,
+  reader: Reader,
+): Record<string, string[]> {
+  const { paths: ownPaths = {}, baseUrl: ownBase } = optionsOf(own);
+  const { paths: outerPaths = {}, baseUrl: outerBase } = optionsOf(outer);
+  const patterns = Object.keys({ ...outerPaths, ...ownPaths });
+  // A tsconfig has only one `baseUrl`, but the alias `*` does the same.
+  if (ownBase && outerBase && ownBase !== outerBase) patterns.push("*");
+  const matchers = [matcherOf(own, reader), matcherOf(outer, reader)];
+  const targetsOf = (pattern: string) => {
+    // A pattern matches itself, which yields its targets with the `*` in place.
+    const targets = matchers.map((match) => match?.(pattern) ?? []);
+    if (pattern in outerPaths && !(pattern in ownPaths)) targets.reverse();
+    return [...new Set(targets.flat())];
+  };
+  return Object.fromEntries(patterns.map((pattern) => [pattern, targetsOf(pattern)]));
+}
+
+function matcherOf(tsconfig: Tsconfig | undefined, reader: Reader) {
+  if (!tsconfig) return null;
+  const { path, config } = tsconfig;
+  // The original options have a symbol with the folder to which their aliases are relative.
+  const compilerOptions = { ...config.compilerOptions, ...optionsOf(tsconfig) };
+  try {
+    return reader.createPathsMatcher({ path, config: { compilerOptions } });
+  } catch (cause) {
+    throw new InvalidOptionsError(
+      `Correct the paths in ${path}, or set TSX_TSCONFIG_PATH to another tsconfig. ` +
+        messageOf(cause),
+      { cause },
+    );
+  }
 }
 
 function listOf(tsconfig: Tsconfig | undefined, list: "files" | "include" | "exclude"): string[] {

@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { messageOf } from "../../base/errors.ts";
 import { firstFew } from "../../base/text/first-few.ts";
 import { APP_OVERRIDE } from "../../task/define/app-definition.ts";
+import { loadFailureText } from "../../task/define/compiler.ts";
 import type { RegisteredTask } from "../../task/define/task.ts";
 import { exportedTask, importModule, isTask } from "../../task/define/task-module.ts";
 import { NotInRunnerError, TaskNotLoadableError } from "./isolation-errors.ts";
@@ -58,7 +58,7 @@ async function loadTask({ name, modules }: TaskPlace): Promise<RegisteredTask> {
       );
     } catch (error) {
       cause ??= error;
-      reasons.push(`module ${shownModule(module)} threw while loading: ${messageOf(error)}`);
+      reasons.push(`module ${shownModule(module)} threw while loading: ${loadFailureText(error)}`);
     }
   }
   if (reasons.length === 0) reasons.push("the module that defines it is unknown");

@@ -97,5 +97,6 @@ export type FromRunner =
   | { readonly kind: "ready" }
   | { readonly kind: "crashed"; readonly failure: TaskFailure }
   | { readonly kind: "getters-lost"; readonly warning: LostGetters }
+  | { readonly kind: "tsconfig-conflict"; readonly warning: { readonly message: string } }
   | Report
   | RunnerAnswer;

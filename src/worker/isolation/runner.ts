@@ -15,6 +15,7 @@ import { publish } from "../../base/events/events.ts";
 import { warnOfLostGetters } from "../../base/events/lost-getters.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { shownBytes } from "../../base/values/byte-size.ts";
+import { warnOfTsconfigConflict } from "../../task/define/compiler.ts";
 import { type AbortReason, rebuildError, type TaskFailure } from "../../task/failure.ts";
 import { MemoryLimitError, RunnerDiedError } from "./isolation-errors.ts";
 import { startProcessRunner } from "./process-runner.ts";
@@ -150,6 +151,9 @@ export class Runner {
         break;
       case "getters-lost":
         warnOfLostGetters(message.warning);
+        break;
+      case "tsconfig-conflict":
+        warnOfTsconfigConflict(message.warning);
         break;
       case "crashed":
         this.#crash ??= message.failure;

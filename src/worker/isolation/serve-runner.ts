@@ -55,6 +55,7 @@ export function serveRunner(port: RunnerPort): void {
   });
   // A runner has no logger, so the worker has to warn.
   listen("etask:task:getters-lost", (warning) => port.send({ kind: "getters-lost", warning }));
+  listen("etask:tsconfig:conflict", (warning) => port.send({ kind: "tsconfig-conflict", warning }));
   const tasks = new Map<string, RegisteredTask>();
   let current: { abort: AttemptAbort; context: RunnerContext } | undefined;
   const load = async (place: TaskPlace): Promise<RegisteredTask> => {

@@ -1,3 +1,4 @@
+import { writeFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { makeProject, type ProjectFiles } from "./project.ts";
 
@@ -25,6 +26,11 @@ test.each<[string, string, ProjectFiles]>([
     "an alias that only the root has",
     "@/text",
     { "tsconfig.json": ALIAS, "web/tsconfig.json": {}, "lib/text.ts": PLAIN },
+  ],
+  [
+    "an alias of both that only the root resolves",
+    "@/text",
+    { "tsconfig.json": ALIAS, "web/tsconfig.json": ALIAS, "lib/text.ts": PLAIN },
   ],
   [
     "a referenced tsconfig",
@@ -84,4 +90,48 @@ test.each<[string, string, ProjectFiles]>([
 test("tsconfig: plain JavaScript that imports JSX is told how to get the compiler", async () => {
   await using project = await makeProject({ "tasks.js": 'import "./a.jsx";', "a.jsx": JSX });
   expect((await project.etask("worker --app tasks.js")).stderr).toContain("Rename it to .jsx");
+});
+
+const DISAGREEING = {
+  "tsconfig.json": { compilerOptions: { target: "es2017" } },
+  "web/tsconfig.json": { compilerOptions: { target: "es2022" } },
+};
+const NAMES_BOTH = /web\/tsconfig\.json.*(?<!web)\/tsconfig\.json.*TSX_TSCONFIG_PATH/;
+
+test("tsconfig: a command's warning and its load error name both files", async () => {
+  await using project = await makeProject({ ...DISAGREEING, "web/tasks.ts": 'import "@/absent";' });
+  const lines = (await project.etask("tasks list --app web/tasks.ts")).stderr.split("\n");
+  expect(lines.filter((line) => NAMES_BOTH.test(line))).toEqual([
+    expect.stringContaining("disagree on class fields"),
+    expect.stringContaining("could not be loaded"),
+  ]);
+});
+
+test.each(["web/tasks.ts", "tasks.js"])(
+  "tsconfig: a worker of %s and its runner warn of class fields once",
+  async (app) => {
+    const tasks = `import { defineTask } from "etask";
+      import { pathToFileURL } from "node:url";
+      const isolate = { kind: "thread", module: pathToFileURL("web/tasks.ts").href };
+      export const greet = defineTask({ name: "greet", isolate, run() {} });`;
+    const files = { ...DISAGREEING, "web/tasks.ts": tasks, "tasks.js": tasks };
+    await using project = await makeProject(files);
+    const worker = project.start(`worker --app ${app}`);
+    await worker.line("stdout", (line) => line.includes("worker started"));
+    worker.signal("SIGTERM");
+    const lines = (await worker.ended).stdout.split("\n");
+    expect(lines.filter((line) => NAMES_BOTH.test(line))).toHaveLength(1);
+  },
+);
+
+test("tsconfig: TSX_TSCONFIG_PATH may name a file in UTF-16, and stays set", async () => {
+  await using project = await makeProject({
+    ...DISAGREEING,
+    "lib/text.ts": PLAIN,
+    "web/tasks.ts": `import { text } from "@/text";
+      console.log(text, process.env.TSX_TSCONFIG_PATH);`,
+  });
+  await writeFile(project.path("one.json"), `\ufeff${JSON.stringify(ALIAS)}`, "utf16le");
+  const env = { TSX_TSCONFIG_PATH: "one.json" };
+  expect((await project.etask("worker --app web/tasks.ts", env)).stdout).toBe("hello one.json");
 });
