@@ -24,9 +24,18 @@ export function registerCompiler(module: string): Promise<void> {
   return registering;
 }
 
-/** Why a module could not be loaded. Names the tsconfig files if two were merged. */
+/**
+ * Why a module could not be loaded. A merge can cause any error, so merged tsconfig files are
+ * always named; a single one only if an import was not found.
+ */
 export function loadFailureText(error: unknown): string {
-  return chosen?.hint ? `${messageOf(error)} (${chosen.hint})` : messageOf(error);
+  const message = messageOf(error);
+  if (chosen?.hint) return `${message} (${chosen.hint})`;
+  if (!chosen?.path || !String(Object(error).code).endsWith("MODULE_NOT_FOUND")) return message;
+  return (
+    `${message} (Path aliases come from ${chosen.path}. ` +
+    "To use another tsconfig, set TSX_TSCONFIG_PATH to its path.)"
+  );
 }
 
 /** Warns once in a process, although each of its runners finds the same conflict. */

@@ -135,3 +135,9 @@ test("tsconfig: TSX_TSCONFIG_PATH may name a file in UTF-16, and stays set", asy
   const env = { TSX_TSCONFIG_PATH: "one.json" };
   expect((await project.etask("worker --app web/tasks.ts", env)).stdout).toBe("hello one.json");
 });
+
+test("tsconfig: a single one is named if an import is not found", async () => {
+  await using project = await makeProject({ "tsconfig.json": "", "tasks.ts": 'import "@/text";' });
+  const { stderr } = await project.etask("worker --app tasks.ts");
+  expect(stderr).toMatch(/aliases come from .*tsconfig\.json.*TSX_TSCONFIG_PATH/);
+});
