@@ -73,7 +73,7 @@ test("stored data: an embedded file of format 2 opens whole, and works go on", a
     await using app = await createApp({ store: `embedded:${directory}`, tasks, beat: false });
     await expectWhole(app);
     await app.createWorker({ queues: ["default", "disk"] }).start();
-    const ends = WAITING.map((id) => app.tasks.handle(id).settle({ timeout: "30s" }));
+    const ends = WAITING.map((id) => app.tasks.handle(id).settle());
     expect((await Promise.all(ends)).map(({ state }) => state)).toEqual(
       WAITING.map(() => "succeeded"),
     );
