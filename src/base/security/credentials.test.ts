@@ -38,6 +38,8 @@ test.each<[unknown]>([
   [{ headers: '{"authorization":"***"}', requestHeaders: "{ authorization: '***' }" }],
   ["sftp://shop:***@files/in/receipt@2x.png"],
   ["amqp://shop:***@broker:5672/shop@eu"],
+  ['Sent {"headers":{"common":{"accept":"*/*"},"Authorization":"***"},"authorization":"auth_1"}'],
+  [`400 ${JSON.stringify({ body: '{"url":"https://shop/?password=***"}' })}`],
   ['{"id":9007199254740993,"sum":[-1.10,1e999],"cookie":"***","note":"\\"7\\" 8"}'],
   [{ hostname: "db", auth: "shop:***" }],
   [{ "postgres://shop:***@db/shop": "refused" }],
@@ -69,6 +71,13 @@ test.each<[unknown]>([
   [{ headers: {}, steps: ["authorization", "capture"], "pre-authorization": "auth_8Hq2" }],
   ['400 {"image":"docker://node:alpine","user":"anna@example.com"}'],
   ["sqlserver://db:1433;user=anna@example.com"],
+  ["{'url':'http://shop:8080','user':'anna@example.com'}"],
+  ["<url>http://shop:8080</url><user>anna@example.com</user>"],
+  ["http://shop:8080#/users/anna@example.com"],
+  ["http://unix:/run/shop.sock:/users/anna@example.com"],
+  ["http://::1:3000/@vite/client"],
+  ["postgres://db:undefined refused anna@example.com"],
+  ["bq://shop:sales.orders is denied to robot@shop.iam.example.com."],
   ["Missing authorization: log in first"],
   [{ authorization: { id: "7" }, authorizationCode: "A1", password: "too short", cookie: null }],
   [{ missing: ["authorization", "cookie"], "www-authenticate": "Bearer", "retry-after": "3" }],
@@ -77,8 +86,17 @@ test.each<[unknown]>([
 });
 
 test.each(["12/b", "a@b/c"])("credentials: a database's password %s is no path", (password) => {
-  expect(masked(`mongodb+srv://shop:${password}@db/shop`)).toBe("mongodb+srv://shop:***@db/shop");
+  for (const scheme of ["mongodb+srv", "clickhouse", "oracle", "neo4j+s", "nats"]) {
+    expect(masked(`${scheme}://shop:${password}@db/shop`)).toBe(`${scheme}://shop:***@db/shop`);
+  }
 });
+
+test.each(["db", "db.example.com:5432", "db.example.com/shop", "10.0.0.7"])(
+  "credentials: a password of several words is masked before %s",
+  (host) => {
+    expect(masked(`postgres://shop:one two three@${host}`)).toBe(`postgres://shop:***@${host}`);
+  },
+);
 
 test.each([
   ["auth_8Hq2", "auth_8Hq2"],
@@ -104,6 +122,7 @@ test.each([
   ["https://a:", "/"],
   ["redis://a:1", "?a"],
   ["", "a://b:"],
+  ["https://a:", "b "],
   ["", "a-"],
   ["", "headers:{"],
   ["headers:", " "],

@@ -33,7 +33,7 @@ const IN_TEXT: readonly RegExp[] = [
 
 /** A member of JSON or of an inspected object, and an object of headers, within a text. */
 const MEMBER = new RegExp(String.raw`(\b(${HEADER})["']?: *(["']))((?:\\.|(?!\3).)+)`, "gi");
-const HEADERS_OBJECT = /headers?\b[^{},\n]{0,40}\{[^}]*/gi;
+const HEADERS_OBJECT = /headers?\b[^{},\n]{0,40}\{(?:\{[^{}]*\}|[^}])*/gi;
 
 /** In valid JSON, a string or, as the first group, a number. */
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d[\d.e+-]*)/gi;
