@@ -1,5 +1,6 @@
 /** Credentials in an error are masked before they are stored. */
 import { expect, test } from "vitest";
+import { z } from "zod";
 import { defineTask } from "../../../src/index.ts";
 import { errorOf, failureMessage } from "../../../src/kinds/rpc/failure-message.ts";
 import { failureOf } from "../../../src/task/failure.ts";
@@ -76,4 +77,22 @@ test("credentials: no message or stack has the password of a URL", async () => {
 test("credentials: a message is masked before it is shortened", () => {
   const error = new Error(`${" ".repeat(4_000)}redis://:${"hunter2".repeat(1_000)}@cache`);
   expect(JSON.stringify(failureOf(error))).not.toContain("hunter2");
+});
+
+test("credentials: the sender of a callback gets no password from the schema's error", async () => {
+  const schema = z.string().refine(() => false, "postgres://shop:hunter2@db is down");
+  let token = "";
+  const flow = defineTask({
+    name: "flow",
+    async run(_: null, ctx) {
+      const callback = await ctx.callback("approve", { timeout: "10m", schema });
+      token = callback.token;
+      return callback.result();
+    },
+  });
+  await using t = await testApp({ tasks: [flow] });
+  await flow.delay(null);
+  await t.skip("3s");
+  const completed = t.until(t.app.callbacks.complete(token, "yes"));
+  await expect(completed).rejects.toThrow("postgres://shop:***@db is down");
 });

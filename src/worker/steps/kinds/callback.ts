@@ -1,6 +1,7 @@
 /** The wait of `ctx.callback` (rule 15). It checks each value, and answers its sender. */
 import { within } from "../../../base/async/within.ts";
 import { messageOf } from "../../../base/errors.ts";
+import { withoutUrlPasswords } from "../../../base/security/url-passwords.ts";
 import { del, put, type Write } from "../../../store/part.ts";
 import type { Entry, RangePage, Revision } from "../../../store/store.ts";
 import type { CallbackOptions } from "../../../task/define/callback.ts";
@@ -109,7 +110,8 @@ export class CallbackWork implements StepWork, Mailbox {
       return { value: givenResultOf(of, parsed.output, resultBytesMax, "callbacks") };
     } catch (error) {
       // The sender may be a stranger, so it gets no stack.
-      return { error: { name: "Error", message: messageOf(error).slice(0, MESSAGE_LENGTH_MAX) } };
+      const message = withoutUrlPasswords(messageOf(error)).slice(0, MESSAGE_LENGTH_MAX);
+      return { error: { name: "Error", message } };
     }
   }
 }
