@@ -107,6 +107,16 @@ test.each([
   expect(match?.("a/b/c")).toEqual(places.map((place) => join(root, place)));
 });
 
+test("tsconfig: the root's baseUrl does not hide a dependency of the nearest's package", () => {
+  const files = { "web/package.json": { dependencies: { config: "3", "@shop/ui": "1" } } };
+  const outer = { baseUrl: "src", ...alias("@shop/*", "./*") };
+  const config = merged(outer, { baseUrl: "." }, files).extended ?? {};
+  const match = reader.createPathsMatcher({ path: "/elsewhere/tsconfig.json", config });
+  expect(match?.("config")).toEqual([join(root, "web/config")]);
+  expect(match?.("constants")).toContain(join(root, "src/constants"));
+  expect(match?.("@shop/ui")).toContain(join(root, "src/ui"));
+});
+
 test("tsconfig: an invalid alias is reported with its file", () => {
   expect(() => merged(alias("*/*", "./*"), {})).toThrow(join(root, "tsconfig.json"));
 });

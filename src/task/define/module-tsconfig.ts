@@ -173,8 +173,6 @@ function mergedAliases(
   const { paths: ownPaths = {}, baseUrl: ownBase } = optionsOf(own);
   const { paths: outerPaths = {}, baseUrl: outerBase } = optionsOf(outer);
   const patterns = Object.keys({ ...outerPaths, ...ownPaths });
-  // A tsconfig has only one `baseUrl`, but the alias `*` does the same.
-  if (ownBase && outerBase && ownBase !== outerBase) patterns.push("*");
   const matchers = [matcherOf(own, reader), matcherOf(outer, reader)];
   const targetsOf = (pattern: string) => {
     // A pattern matches itself, which yields its targets with the `*` in place.
@@ -182,7 +180,27 @@ function mergedAliases(
     if (pattern in outerPaths && !(pattern in ownPaths)) targets.reverse();
     return [...new Set(targets.flat())];
   };
-  return Object.fromEntries(patterns.map((pattern) => [pattern, targetsOf(pattern)]));
+  const aliases = Object.fromEntries(patterns.map((pattern) => [pattern, targetsOf(pattern)]));
+  if (!own || !ownBase || !outerBase || ownBase === outerBase) return aliases;
+
+  // A tsconfig has only one `baseUrl`, but the alias `*` does the same.
+  aliases["*"] = targetsOf("*");
+  // tsx tries aliases first, so the root's `config/` would replace the package `config`.
+  for (const name of dependenciesOf(own)) {
+    const targets = targetsOf(name);
+    const others = targets.filter((target) => resolve(target) !== join(outerBase, name));
+    if (others.length < targets.length) aliases[name] ??= others;
+  }
+  return aliases;
+}
+
+/** The packages that the package.json beside a tsconfig names. */
+function dependenciesOf({ path }: Tsconfig): string[] {
+  const manifest = unlessBroken<Record<string, object>>(() =>
+    JSON.parse(readFileSync(join(dirname(path), "package.json"), "utf8")),
+  );
+  const { dependencies, devDependencies, peerDependencies } = manifest ?? {};
+  return Object.keys({ ...dependencies, ...devDependencies, ...peerDependencies });
 }
 
 function matcherOf(tsconfig: Tsconfig | undefined, reader: Reader) {
