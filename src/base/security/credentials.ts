@@ -15,7 +15,7 @@ const ORDINARY_NAME = /^(?!http|proxy|x-).*authorization$/i;
 
 /** The starts of the values of an Authorization header. */
 const SCHEMES: readonly RegExp[] = [
-  /^ *(?:Bearer|Basic|Digest|Negotiate|NTLM|DPoP|JWT|Bot|SSWS|Splunk|AWS|HMAC[\w-]*) +\S/i,
+  /^ *(?:Bearer|Basic|Digest|Negotiate|NTLM|DPoP|JWT|Bot|Client-ID|SSWS|Splunk|AWS|HMAC[\w-]*) +\S/i,
   // Such as Token, ApiKey and OAuth.
   /^ *[\w-]*(?:token|key|auth) +\S/i,
   // Any scheme with parameters.
