@@ -43,8 +43,9 @@ export default class Runner extends VitestTestRunner {
 
 function leaveOut(task: Task): void {
   const { result } = task;
-  const missing = result?.errors?.find(({ name }) => name === "MissingProgram");
-  if (result === undefined || missing === undefined) return;
+  // Later errors come from cleaning up after it. An earlier one is a real failure.
+  const missing = result?.errors?.[0];
+  if (result === undefined || missing?.name !== "MissingProgram") return;
   task.mode = "skip";
   Object.assign(task.meta, { missing: { program: missing.program, message: missing.message } });
   Object.assign(result, { state: "skip", note: missing.message, errors: undefined });

@@ -60,22 +60,32 @@ function resultOf(state) {
   };
 }
 
-/** Records each file that passes at once, because the run may be interrupted. */
+/**
+ * Records each file that passes at once, because the run may be interrupted. Vitest reports a file
+ * as passed despite an unhandled error, whose cause may be any file that shares its process.
+ */
 function createRecorder(passOf) {
-  const recorded = [];
-  /** The files that ran during an unhandled error. Vitest still reports them as passed. */
-  const blamed = new Set();
+  let due = [];
+  const suspects = new Set();
   return {
+    onTestRunStart: (files) => {
+      due = files;
+    },
     onTestModuleEnd: (file) => {
-      if (!hasPassed(file) || blamed.has(file.moduleId)) return;
-      passOf(file).record();
-      recorded.push(file);
+      if (hasPassed(file) && !suspects.has(file.moduleId)) passOf(file).record();
     },
     onUnhandledError: ({ VITEST_TEST_PATH: path }) => {
-      blamed.add(path);
-      for (const file of recorded) if (file.moduleId === path) passOf(file).forget();
+      const running = due.filter(({ moduleId }) => moduleId === path);
+      for (const file of due.filter((each) => running.some((one) => mayShareProcess(one, each)))) {
+        suspects.add(file.moduleId);
+        passOf(file).forget();
+      }
     },
   };
+}
+
+function mayShareProcess(one, other) {
+  return one === other || (one.project === other.project && !one.project.config.isolate);
 }
 
 /** In a file with tags, all tests may belong to the other project. */

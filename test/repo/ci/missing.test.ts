@@ -22,10 +22,16 @@ test("missing: a long stage fails for each program that is not waived by name", 
   expect(repo.node(FOLDER)).toMatchObject({ status: 0, said: notTried });
 });
 
-test("missing: a test cannot skip itself", () => {
-  using repo = createSmallRepo({ "src/shy.test.ts": testFile("shy", "context.skip();") });
-  const said = expect.stringContaining("This test calls skip()");
-  expect(repo.node(STAGE)).toMatchObject({ status: 1, said });
+test("missing: a test cannot skip itself, and a waiver hides no earlier failure", () => {
+  const wrong = 'context.expect.soft(1).toBe(2); throw new MissingProgram("saw", "no saw");';
+  using repo = createSmallRepo({
+    "src/skips.test.ts": testFile("skips", "context.skip();"),
+    "src/wrong.test.ts": testFile("wrong", wrong),
+  });
+  const { status, said } = repo.node(STAGE, { ETASK_WAIVE: "saw" });
+  expect(said).toContain("FAILED src/skips.test.ts: skips\nThis test calls skip()");
+  expect(said).toContain("FAILED src/wrong.test.ts");
+  expect(status).toBe(1);
 });
 
 test("missing: a storm does not run without the previous release", () => {

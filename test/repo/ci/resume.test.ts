@@ -10,12 +10,8 @@ test("resume: only changed tests and those without a pass repeat, until a source
     "src/names.test.ts": testFile("names", "// Runs src/edited.test.ts."),
     "src/wrong.test.ts": testFile("wrong", "throw new Error();"),
     "src/lacks.test.ts": testFile("lacks", 'throw new MissingProgram("tool", "no tool");'),
-    "src/stray.test.ts": testFile(
-      "stray",
-      "Promise.reject(new Error()); await new Promise(setImmediate);",
-    ),
   });
-  const all = ["edited", "good", "lacks", "names", "stray", "wrong"];
+  const all = ["edited", "good", "lacks", "names", "wrong"];
   const allButGood = all.filter((name) => name !== "good");
   expect(repo.node(RESUME, { ETASK_WAIVE: "tool" })).toMatchObject({ status: 1, ran: all });
 
@@ -24,6 +20,16 @@ test("resume: only changed tests and those without a pass repeat, until a source
 
   repo.write("test/support/new-helper.ts", "");
   expect(repo.node(RESUME).ran).toEqual(all);
+});
+
+test("resume: after an unhandled error, no file that may have caused it has passed", () => {
+  const leak = "globalThis.leak = () => void Promise.reject(new Error());".padEnd(1_000);
+  using repo = createSmallRepo({
+    "src/cause.test.ts": testFile("cause", leak),
+    "src/later.test.ts": testFile("later", "globalThis.leak?.(); await new Promise(setImmediate);"),
+  });
+  expect(repo.node(RESUME).status).toBe(1);
+  expect(repo.node(RESUME)).toMatchObject({ status: 1, ran: ["cause", "later"] });
 });
 
 test("resume: a killed run keeps its passes", () => {

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { CORE, ONLY_FOR_RELEASE } from "../../../scripts/tests/ci-set.mjs";
-import { ROOT, textOf } from "../tidy/files.ts";
+import { ROOT, textOf } from "./files.ts";
 
 test("ci: the GitHub workflow calls each stage of .ci/run, and nothing else", () => {
   const [, stages = "no stages"] = /""\) set -- (.+) ;;/.exec(textOf(".ci/run")) ?? [];
