@@ -106,7 +106,7 @@ test("namespace: leaving the loop ends the watch of the store below", async () =
 
 test("namespace: leases belong to the whole store", async () => {
   const { whole, store } = setup();
-  const { id } = await store.grant(5_000);
+  const { id } = await store.grant(600_000);
   await store.keepAlive(id);
   await store.commit([{ guards: [], writes: [put("leased", bytes("1"), id)] }]);
   expect((await store.get("leased"))?.lease).toBe(id);

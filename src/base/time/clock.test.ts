@@ -3,7 +3,9 @@ import { createDeferred } from "../async/deferred.ts";
 import { systemClock } from "./clock.ts";
 
 test("clock: now is wall time and monotonic never goes back", () => {
-  expect(Math.abs(systemClock.now() - Date.now())).toBeLessThan(1_000);
+  const [before, now, after] = [Date.now(), systemClock.now(), Date.now()];
+  expect(now).toBeGreaterThanOrEqual(before);
+  expect(now).toBeLessThanOrEqual(after);
   const readings = Array.from({ length: 1_000 }, () => systemClock.monotonic());
   expect(readings).toEqual([...readings].sort((one, other) => one - other));
 });

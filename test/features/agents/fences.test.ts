@@ -9,6 +9,7 @@ import {
   type CallAbortedError,
   serveAgent,
 } from "../../../src/kinds/rpc/index.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { openMemory } from "./support/fleet.ts";
 import { RawCaller } from "./support/raw-call.ts";
 
@@ -34,6 +35,7 @@ async function openAgent(options: Partial<AgentOptions> = {}) {
   };
   const agent: Agent = await serveAgent({
     store: opened.store,
+    leaseTtl: LONG_LEASE_MS,
     name: "node-1",
     methods: { x },
     drain: 0,

@@ -6,6 +6,7 @@ import { LOG_BYTES_MAX } from "../../../src/kinds/rpc/call-log.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import type { CallEvent } from "../../../src/kinds/rpc/protocol.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { openFleet, openMemory } from "./support/fleet.ts";
 import { RawCaller } from "./support/raw-call.ts";
 
@@ -85,7 +86,12 @@ test("flow: a method that tells more than is taken keeps the newest, and little 
     flooded.resolve();
     return "done";
   };
-  await using agent = await serveAgent({ store: opened.store, name: "node-1", methods: { x } });
+  await using agent = await serveAgent({
+    store: opened.store,
+    leaseTtl: LONG_LEASE_MS,
+    name: "node-1",
+    methods: { x },
+  });
   using caller = new RawCaller(agent);
   const before = await usedBytes();
   const call = caller.call({});

@@ -8,12 +8,18 @@ import { decodeAgent } from "../../../src/task/records/decode-members.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { extent } from "../../support/extent.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { revokeLeaseOf } from "../../support/leases.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
+import { waitedMs } from "../../support/waited.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { AgentChild } from "./support/agent-child.ts";
 import { openBundle } from "./support/bundle.ts";
 
 const TTL_MS = 2_000;
+// Real time: for the tests of what happens when a server ends the lease of an agent.
+const EXPIRING = { leaseTtl: TTL_MS };
+/** An agent learns at its next renewal that its lease was revoked. */
+const RENEWING = { leaseTtl: "15s" };
 const KILLS = extent(1, 3);
 const WAIT = { timeout: HANG_MS } as const;
 
@@ -50,27 +56,34 @@ describe.each(extent(stores.slice(-1), stores))("$name:", ({ open }) => {
   test("a call at an agent that is killed fails with AGENT_GONE as soon as its lease is over", async () => {
     await using bundle = await setup();
     for (let kill = 0; kill < KILLS; kill += 1) {
-      await using agent = await AgentChild.start(bundle.url, "node-1");
+      await using agent = await AgentChild.start(bundle.url, "node-1", EXPIRING);
       const handle = await hold.delay();
       await agent.seen("called");
-      const killedAt = performance.now();
       agent.signal("SIGKILL");
-      expect(await handle.settle(WAIT)).toEqual(failedWith("AGENT_GONE"));
-      expect(performance.now() - killedAt).toBeLessThan(TTL_MS + 2_000);
+      const end = handle.settle(WAIT);
+      // Real time: the call must not wait for the 20 s that a silent host gets.
+      expect(await waitedMs(end, () => bundle.app.store.get("ping"))).toBeLessThan(TTL_MS + 2_000);
+      expect(await end).toEqual(failedWith("AGENT_GONE"));
     }
   });
 
   test("an agent that is started again at its address is told apart from one that is gone", async () => {
     await using bundle = await setup();
-    // Long enough for a process to start on a busy machine.
-    await using agent = await AgentChild.start(bundle.url, "node-1", { leaseTtl: 15_000 });
+    await using agent = await AgentChild.start(bundle.url, "node-1");
     const { address } = agent;
     const handle = await hold.delay();
     await agent.seen("called");
     agent.signal("SIGKILL");
     await agent.ended();
-    await using again = await AgentChild.start(bundle.url, "node-1", { address });
+    await using again = await AgentChild.start(
+      bundle.url,
+      "node-1",
+      { address },
+      { registered: false },
+    );
     expect(await handle.settle(WAIT)).toEqual(failedWith("AGENT_RESTARTED"));
+    await revokeLeaseOf(bundle.app.store, agentKey("node-1"));
+    await again.seen("registered");
     expect(again.address).toBe(address);
   });
 
@@ -155,7 +168,7 @@ describe.each(extent(stores.slice(-1), stores))("$name:", ({ open }) => {
 
   test("an agent that loses its lease goes on, and registers again", async () => {
     await using bundle = await setup();
-    await using agent = await AgentChild.start(bundle.url, "node-1");
+    await using agent = await AgentChild.start(bundle.url, "node-1", RENEWING);
     const handle = await wait.delay();
     await agent.seen("called");
     const { store } = bundle.app;
@@ -171,7 +184,7 @@ describe.each(extent(stores.slice(-1), stores))("$name:", ({ open }) => {
 
   test("an agent that is frozen past its lease is gone, and registers again when it thaws", async () => {
     await using bundle = await setup();
-    await using agent = await AgentChild.start(bundle.url, "node-1");
+    await using agent = await AgentChild.start(bundle.url, "node-1", EXPIRING);
     const handle = await hold.delay();
     await agent.seen("called");
     agent.freeze();
@@ -187,7 +200,7 @@ describe.each(extent(stores.slice(-1), stores))("$name:", ({ open }) => {
 
   test("a method does not begin after its cancel, although the agent was frozen meanwhile", async () => {
     await using bundle = await setup();
-    await using agent = await AgentChild.start(bundle.url, "node-1", { leaseTtl: "1m" });
+    await using agent = await AgentChild.start(bundle.url, "node-1");
     for (let times = 0; times < KILLS; times += 1) {
       agent.freeze();
       const handle = await wait.delay();
@@ -206,10 +219,11 @@ describe.each(extent(stores.slice(-1), stores))("$name:", ({ open }) => {
 
   test("an agent whose name another one has taken says so, and its tasks go on there", async () => {
     await using bundle = await setup();
-    await using agent = await AgentChild.start(bundle.url, "node-1");
+    await using agent = await AgentChild.start(bundle.url, "node-1", RENEWING);
     const handle = await holdTwice.delay();
     await agent.seen("called");
     agent.freeze();
+    await revokeLeaseOf(bundle.app.store, agentKey("node-1"));
     await using other = await AgentChild.start(bundle.url, "node-1");
     agent.signal("SIGCONT");
     expect((await agent.seen("replaced")).message).toContain(
@@ -226,6 +240,8 @@ describe.each(extent(stores.slice(-1), stores))("$name:", ({ open }) => {
     expect(await second.ended()).toBe(1);
     expect(second.complaints).toContain("code: 'AGENT_NAME_TAKEN'");
     agent.signal("SIGKILL");
+    await agent.ended();
+    await revokeLeaseOf(bundle.app.store, agentKey("node-1"));
     await using third = await AgentChild.start(bundle.url, "node-1");
     expect(third.address).not.toBe(agent.address);
   });

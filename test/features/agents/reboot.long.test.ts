@@ -1,7 +1,9 @@
 import { describe, expect, test, vi } from "vitest";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import { agentKey } from "../../../src/task/keys/keyspace.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { revokeLeaseOf } from "../../support/leases.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { AgentChild } from "./support/agent-child.ts";
 import { openBundle } from "./support/bundle.ts";
@@ -30,6 +32,7 @@ describe.each(scenarioStores.filter(({ name }) => name !== "etcd 3.4"))("$name:"
     const atNode = reasons.find(({ code }) => code === "at-node");
     expect(atNode?.text).toContain("which must be back within");
     expect(await handle.state()).toMatchObject({ state: "running", attempt: 1 });
+    await revokeLeaseOf(bundle.app.store, agentKey("node-1"));
     await using again = await AgentChild.start(bundle.url, "node-1");
     expect(await handle.result(WAIT)).toBe(result);
     expect(again.events.filter(({ event }) => event === "called")).toEqual([]);
@@ -45,6 +48,7 @@ describe.each(scenarioStores.filter(({ name }) => name !== "etcd 3.4"))("$name:"
     await using agent = await AgentChild.start(bundle.url, "node-1");
     const handle = await reboot.delay({ how: "killed", within: "1s" });
     await agent.ended();
+    await revokeLeaseOf(bundle.app.store, agentKey("node-1"));
     const { state, error } = (await handle.settle(WAIT)) as { state: string; error: object };
     expect([state, error]).toEqual(["failed", expect.objectContaining({ code: "AGENT_NOT_BACK" })]);
   });

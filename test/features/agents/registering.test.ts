@@ -94,6 +94,7 @@ test("registering: what a life promised goes with a task that ends without anoth
 test("registering: a crashed agent may start again although its key is older than the history", async () => {
   const storage = createMemoryStorage();
   await using store = storage.open();
+  // Real time: the new agent must wait for this lease to expire. Nobody has to renew it.
   const { id: lease } = await store.grant(1_000);
   const write = (key: string) =>
     store.commit([{ guards: [], writes: [put(key, Buffer.from("{}"), lease)] }]);

@@ -52,6 +52,7 @@ test("whereabouts: a task that waits for an agent tells since when that is away"
       (await fleet.app.agents.nodes()).items.filter(({ state }) => state === "off").length === 1,
     HANG_MS,
   );
+  const seenAt = Date.now();
   const handle = await format.delay({ node: "node-7" });
   for await (const { waitsFor } of handle.watch()) if (waitsFor !== undefined) break;
   const { reasons } = await fleet.app.tasks.why(handle.id);
@@ -60,7 +61,9 @@ test("whereabouts: a task that waits for an agent tells since when that is away"
     /^It is waiting for agent node-7, which has been offline since (\S+) \(/.exec(
       reasons[0].text,
     ) ?? [];
-  expect(Math.abs(Date.parse(since) - leftAt)).toBeLessThan(5_000);
+  // The text may omit the milliseconds.
+  expect(Date.parse(since)).toBeGreaterThan(leftAt - 1_000);
+  expect(Date.parse(since)).toBeLessThanOrEqual(seenAt);
   await fleet.agent({ name: "node-7", methods: { format: () => "done" } });
   await handle.result(WAIT);
   await vi.waitUntil(

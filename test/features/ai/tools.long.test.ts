@@ -16,6 +16,7 @@ import { approvalSignal, chatChunks } from "../../../src/client/chat-stream.ts";
 import { createApp, defineSignal, defineTask, type TaskContext } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { type Reply, startMockApi } from "./mock-api.ts";
 import { APIS, eventsOf, modelAt, startTurn, textOf, withProviders } from "./support.ts";
 
@@ -390,7 +391,9 @@ test("agents run in parallel in one workflow", async () => {
   expect(mock.requests).toHaveLength(4);
 });
 
-test("an agent of 100 turns has records and replays of linear size", async () => {
+test("an agent of 100 turns has records and replays of linear size", {
+  timeout: 5 * HANG_MS,
+}, async () => {
   const measure = async (turns: number) => {
     const toModelOutput = vi.fn(() => ({ type: "text" as const, value: "seen" }));
     const look = { ...toolOf(() => "x".repeat(1_000)), toModelOutput };

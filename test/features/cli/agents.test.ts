@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { openStore } from "../../../src/store/open-store.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { jsonLines, makePlace } from "./command.ts";
 
 const wipe = rpcTask({ name: "wipe", agent: "node-1", method: "wipe" });
@@ -20,7 +21,13 @@ test("agents: list shows who serves what where, and what it runs", async () => {
   await using place = await makePlace();
   await using store = await openStore(place.store);
   const methods = { "disk.wipe": () => 1, "disk.format": () => 1 };
-  await using agent = await serveAgent({ store, name: "node-1", labels: { zone: "a" }, methods });
+  await using agent = await serveAgent({
+    store,
+    leaseTtl: LONG_LEASE_MS,
+    name: "node-1",
+    labels: { zone: "a" },
+    methods,
+  });
   const text = await place.etask("agents", "list");
   expect(text).toMatchObject({ code: 0, stderr: "" });
   const [titles = "", row = ""] = text.stdout.split("\n");

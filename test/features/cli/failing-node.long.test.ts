@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
 import { readFailingNodes } from "../../../src/broker/nodes/faults.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { until } from "../fleets/cluster.ts";
 import { jsonLines, makePlace } from "./command.ts";
 
@@ -10,7 +11,7 @@ test("agents: list marks the node on which attempts fail", async () => {
   const trim = rpcTask<string>({ name: "trim", method: "trim", agent: (node) => node });
   await using app = await createApp({ store: place.store, tasks: [trim], logger: false });
   const serve = (name: string, method: () => unknown) =>
-    serveAgent({ store: app.store, name, methods: { trim: method } });
+    serveAgent({ store: app.store, leaseTtl: LONG_LEASE_MS, name, methods: { trim: method } });
   await using _good = await serve("good", () => null);
   await using _bad = await serve("bad", () => Promise.reject(new Error("no disk")));
   await app.createWorker().start();

@@ -41,7 +41,7 @@ test("findings: a worker is reported while its event loop is blocked", SLOW, asy
     logger: false,
     beat: false,
   });
-  await app.createWorker({ name: "busy", leaseTtl: "4s" }).start();
+  await app.createWorker({ name: "busy", leaseTtl: "10s" }).start();
   const blocked = "the event loop of worker busy";
   let said = "";
   // Waiting for the command blocks this process, and so the worker.

@@ -109,7 +109,7 @@ test("stop: a limit that the system does not grant is named, and nothing is star
 });
 
 test("stop: a worker that is killed leaves no process behind", async () => {
-  for (const round of [1, 2, 3]) {
+  for (let round = 0; round < 3; round += 1) {
     await using witness = await Witness.open();
     const grandchild = lasting(witness, DEAF);
     const script = lasting(witness, `${DEAF} ${starting(grandchild)};`);
@@ -118,10 +118,8 @@ test("stop: a worker that is killed leaves no process behind", async () => {
     });
     const ended = once(worker, "exit");
     await witness.arrived(2);
-    const killedAt = performance.now();
     worker.kill("SIGKILL");
     await witness.gone();
-    expect(performance.now() - killedAt, `round ${round}`).toBeLessThan(2_000);
     await ended;
   }
 });

@@ -1,7 +1,7 @@
 /** The feed reads the end of a removed task from the history, unless its tenant was erased. */
 import { expect, test } from "vitest";
 import { defineStream, defineTask } from "../../../src/index.ts";
-import { sharedStores } from "../../system/scenario/stores.ts";
+import { scenarioStores } from "../../system/scenario/stores.ts";
 import { serveFeed } from "./served-feed.ts";
 
 const answer = defineStream<string>("answer");
@@ -13,7 +13,7 @@ const task = defineTask({
   },
 });
 
-test.each(sharedStores)("feed: the history shows no erased task, on $name", async ({ open }) => {
+test.each(scenarioStores)("feed: the history shows no erased task, on $name", async ({ open }) => {
   await using place = await open();
   await using fed = await serveFeed({ store: place.url, tasks: [task] });
   const { app, feed, url } = fed;

@@ -7,6 +7,7 @@ import type { Right } from "../../../src/client/index.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { createWrongClock } from "../../support/wrong-clock.ts";
 import { failAll, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
@@ -71,7 +72,7 @@ test("glance: a remedy is a button that asks first, and a phone has the totals f
   const { app } = served;
   await failAll(app, [await send.delay(), await send.delay(), await bill.delay()]);
   const node = { name: "node-1", address: "127.0.0.1:0", methods: { scrub() {} } };
-  await using _agent = await serveAgent({ store: app.store, ...node });
+  await using _agent = await serveAgent({ store: app.store, leaseTtl: LONG_LEASE_MS, ...node });
   await app.agents.drain("node-1");
   // A node is worth resuming only if a task waits for it.
   const [{ id }, worker] = [await scrub.delay(), app.createWorker()];
@@ -120,6 +121,7 @@ test("glance: a failed format leads with cause and facts, and its retry asks fir
   const { app } = served;
   await using _agent = await serveAgent({
     store: app.store,
+    leaseTtl: LONG_LEASE_MS,
     name: "n1",
     address: "127.0.0.1:0",
     methods: {
@@ -166,7 +168,9 @@ test("glance: a dead rack looks graver than a leftover, and the totals stay in v
   const earlier = createWrongClock(systemClock, -300_000);
   for (const name of ["n1", "n2"]) {
     const node = { name, address: "127.0.0.1:0", labels: { rack: "r2" }, methods: { scrub() {} } };
-    await (await serveAgent({ store: app.store, clock: earlier, ...node })).stop();
+    await (
+      await serveAgent({ store: app.store, leaseTtl: LONG_LEASE_MS, clock: earlier, ...node })
+    ).stop();
   }
   await using watched = await openPage(browser, served.url);
   const { page } = watched;

@@ -3,6 +3,7 @@ import axe from "axe-core";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { serveAgent } from "../../../src/kinds/rpc/index.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { until } from "../fleets/cluster.ts";
 import { repair, rollout, TASKS } from "../fleets/rollout.ts";
 import { goTo, JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
@@ -16,7 +17,12 @@ afterAll(() => browser.close());
 test.each([1_280, 390])("tasks and steps name their nodes at %i px", async (width) => {
   await using served = await serveDashboard(TASKS);
   const { app, url } = served;
-  await using _agent = await serveAgent({ store: app.store, name: "a1", methods: { work() {} } });
+  await using _agent = await serveAgent({
+    store: app.store,
+    leaseTtl: LONG_LEASE_MS,
+    name: "a1",
+    methods: { work() {} },
+  });
   await app.createWorker({ drain: 0 }).start();
   await rollout.delay(["a1", "a2", "a3", "b1"], { id: "r" });
   await repair.delay(undefined, { id: "any" });

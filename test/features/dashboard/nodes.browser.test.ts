@@ -4,6 +4,7 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createDeferred } from "../../../src/base/async/deferred.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { writeNodes } from "./many-nodes.ts";
 import { JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
 
@@ -39,7 +40,14 @@ test("nodes: the page appears with the first one, and follows their work and reb
   const announced = createDeferred<void>();
   const start = (name: string, method = (_: unknown, _call: AgentCall): unknown => 1) => {
     const labels = { rack: "<b>a</b>", role: name };
-    return serveAgent({ store: app.store, name, labels, methods: { work: method }, drain: 0 });
+    return serveAgent({
+      store: app.store,
+      leaseTtl: LONG_LEASE_MS,
+      name,
+      labels,
+      methods: { work: method },
+      drain: 0,
+    });
   };
   await using _busy = await start("busy", (_, call) => {
     call.progress(40);

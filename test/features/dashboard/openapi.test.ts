@@ -6,6 +6,7 @@ import { openApiDocument } from "../../../src/dashboard/openapi.ts";
 import { serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { defineSignal } from "../../../src/task/define/signal.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { serveDashboard } from "./support.ts";
 
 const { paths, components } = Object(openApiDocument());
@@ -76,6 +77,7 @@ test("openapi: the real answer of every operation matches its schema", async () 
   {
     await using _agent = await serveAgent({
       store: api.app.store,
+      leaseTtl: LONG_LEASE_MS,
       name: "n",
       methods: { ping: () => 1 },
     });

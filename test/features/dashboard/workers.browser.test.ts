@@ -9,6 +9,7 @@ import { put } from "../../../src/store/part.ts";
 import { minuteStatKey } from "../../../src/task/keys/stat-keys.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { Statistics } from "../../../src/task/records/statistics.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { dropSessions } from "../../support/sessions.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 import { JUDGE, openPage, serveDashboard, startBrowser } from "./support.ts";
@@ -42,7 +43,13 @@ describe("workers", () => {
     const { app } = served;
     const end = createDeferred<void>();
     const methods = { format: () => end.promise };
-    await using _agent = await serveAgent({ store: app.store, name: "node-1", methods, drain: 0 });
+    await using _agent = await serveAgent({
+      store: app.store,
+      leaseTtl: LONG_LEASE_MS,
+      name: "node-1",
+      methods,
+      drain: 0,
+    });
     await app.createWorker({ drain: 0 }).start();
     await format.delay("node-1", { id: "sda" });
     await format.delay("node-1", { id: "sdb", in: "1h" });

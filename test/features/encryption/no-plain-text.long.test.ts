@@ -9,6 +9,7 @@ import { prefixRange } from "../../../src/store/range.ts";
 import { FAMILIES, familyOfKey } from "../../../src/task/keys/families.ts";
 import { currentRevision } from "../../../src/task/read/current-revision.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { methodFor, plantSecrets, secretsIn, TASKS } from "./everywhere.ts";
 import { KEY_A, withKeys } from "./keys.ts";
@@ -18,7 +19,13 @@ type Options = Pick<AppOptions, "codec">;
 async function plantAt(store: string, options: Options, tx?: () => Promise<unknown>) {
   await using app = await createApp({ store, tasks: TASKS, logger: false, ...options });
   const methods = { work: methodFor(app) };
-  await using _agent = await serveAgent({ store, name: "node", methods, ...options });
+  await using _agent = await serveAgent({
+    store,
+    leaseTtl: LONG_LEASE_MS,
+    name: "node",
+    methods,
+    ...options,
+  });
   await app.createWorker({ awake: 0 }).start();
   const after = await currentRevision(app.store);
   const planted = await plantSecrets(app, tx);

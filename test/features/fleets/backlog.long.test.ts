@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { waitedMs } from "../../support/waited.ts";
 import { openCluster, until } from "./cluster.ts";
 
 test.concurrent.each([["n"], [{ labels: {} }]])(
@@ -14,9 +15,11 @@ test.concurrent.each([["n"], [{ labels: {} }]])(
     await bulk.stop();
     await cluster.startWorker({ queues: ["default"] });
     await cluster.startAgent("n", { callsMax: 1 });
-    const startedAt = performance.now();
     await work.delayMany(Array.from({ length: 10 }));
-    for (let count = 1; count <= 10; count += 1) (await cluster.begun(count)).end.resolve(0);
-    expect(performance.now() - startedAt).toBeLessThan(25_000);
+    const endAll = async () => {
+      for (let count = 1; count <= 10; count += 1) (await cluster.begun(count)).end.resolve(0);
+    };
+    // Real time: an agent keeps a place for 5 s, and must not do so for each of the ten calls.
+    expect(await waitedMs(endAll())).toBeLessThan(25_000);
   },
 );

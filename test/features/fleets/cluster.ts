@@ -9,6 +9,7 @@ import type { RegisteredTask } from "../../../src/task/define/task.ts";
 import { agentKey, isHeartbeatKey, workerKey } from "../../../src/task/keys/keyspace.ts";
 import type { WorkerOptions } from "../../../src/worker/worker-options.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { STEADY_BEAT } from "../../support/leases.ts";
 import { TroubledStore } from "../../support/troubled-store.ts";
 
 export const WAIT = { timeout: HANG_MS } as const;
@@ -29,7 +30,13 @@ export interface Work {
 /** Workers and agents in this process, each with its own connection to one store. */
 export async function openCluster(tasks: readonly RegisteredTask[], shared: AppOptions = {}) {
   const storage = createMemoryStorage({ clock: systemClock });
-  const app: App = await createApp({ store: storage.open(), tasks, logger: false, ...shared });
+  const app: App = await createApp({
+    store: storage.open(),
+    tasks,
+    beat: STEADY_BEAT,
+    logger: false,
+    ...shared,
+  });
   app.createBeat().start();
   const connections: TroubledStore[] = [];
   const connect = () => connections[connections.push(new TroubledStore(storage.open())) - 1];

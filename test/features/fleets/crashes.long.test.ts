@@ -1,7 +1,9 @@
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
 import { rpcTask } from "../../../src/kinds/rpc/index.ts";
+import { agentKey } from "../../../src/task/keys/keyspace.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { revokeLeaseOf } from "../../support/leases.ts";
 import { scenarioStores } from "../../system/scenario/stores.ts";
 import { AgentChild } from "../agents/support/agent-child.ts";
 import { openBundle } from "../agents/support/bundle.ts";
@@ -14,6 +16,7 @@ test.concurrent.for(stores)(
   async ({ open }, { expect }) => {
     const block = rpcTask({ name: "block", agent: "n", method: "block", retry: { attempts: 3 } });
     await using bundle = await openBundle(await open(), [block]);
+    // Real time: the method must block for many times the lease.
     await using agent = await AgentChild.start(bundle.url, "n", { leaseTtl: "5s" });
     const handle = await block.delay();
     await handle.result(WAIT);
@@ -35,6 +38,8 @@ test.each(stores)(
     await agent.seen("called");
     await worker.stop();
     agent.signal("SIGKILL");
+    await agent.ended();
+    await revokeLeaseOf(app.store, agentKey("n"));
     await using again = await AgentChild.start(store.url, "n");
     await app.createWorker({ queues: ["other"] }).start();
     const used = async () => (await app.limits.list()).items.map(({ used }) => used);

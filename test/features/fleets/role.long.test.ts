@@ -6,6 +6,7 @@ import { listen } from "../../../src/base/events/events.ts";
 import { type AgentCall, rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { textOf } from "../../repo/tidy/files.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
+import { STEADY_BEAT } from "../../support/leases.ts";
 import { until, WAIT } from "./cluster.ts";
 
 /** The arguments of the etcdctl commands in the guide. */
@@ -65,7 +66,11 @@ test.each([
   await using server = await startEtcd({ auth: true });
   await grant(server, leftOut);
   const work = rpcTask<number>({ name: "work", agent: { labels: {} }, method: "work" });
-  await using app = await createApp({ store: `${server.url}/fleet`, tasks: [work] });
+  await using app = await createApp({
+    store: `${server.url}/fleet`,
+    tasks: [work],
+    beat: STEADY_BEAT,
+  });
   await app.createWorker().start();
   const failures: unknown[] = [];
   using _failures = { [Symbol.dispose]: listen("etask:loop:failed", (it) => failures.push(it)) };

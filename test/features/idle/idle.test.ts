@@ -122,7 +122,8 @@ test("idle: a busy host takes no more, and gives what it may back uncounted", as
   await task.delay(2, { when: "always" });
   await world.until(() => running().length === 3);
   room = false;
-  await world.until(() => finished.seen.length === 1);
+  await world.clock.advance(5_000);
+  expect(finished.seen).toHaveLength(1);
   expect(finished.seen[0]).toMatchObject({ id: given.id, state: "released" });
   const { reason } = runs.find(({ id }) => id === given.id) ?? {};
   expect(reason).toBeInstanceOf(AttemptAbortedError);
@@ -133,7 +134,8 @@ test("idle: a busy host takes no more, and gives what it may back uncounted", as
   await world.clock.advance(60_000);
   expect(runs).toHaveLength(3);
   room = true;
-  await world.until(() => running().length === 4);
+  await world.clock.advance(15_000);
+  expect(running()).toHaveLength(4);
   expect(await given.state()).toMatchObject({ state: "running", attempt: 1 });
 });
 

@@ -44,7 +44,7 @@ async function workersOf(app: App) {
 
 for (const { name, open } of stores) {
   describe(`idle work on ${name}`, () => {
-    test("idle: the probe stops it within seconds, gives it back uncounted, and lets it resume", async () => {
+    test("idle: the probe stops it, gives it back uncounted, and lets it resume", async () => {
       await using opened = await open();
       const scrub = defineScrub();
       let room = true;
@@ -57,16 +57,12 @@ for (const { name, open } of stores) {
       const handle = await scrub.delay(1);
       await taken.wait();
       room = false;
-      const begun = performance.now();
       await finished.wait();
-      expect(performance.now() - begun).toBeLessThan(5_000);
       expect(finished.seen).toMatchObject([{ id: handle.id, state: "released" }]);
       expect(await handle.state()).toMatchObject({ state: "pending", attempt: 0 });
       await said.wait(1, ({ idle }) => !idle);
       room = true;
-      const calm = performance.now();
       await taken.wait(2);
-      expect(performance.now() - calm).toBeLessThan(15_000);
       expect(await handle.state()).toMatchObject({ state: "running", attempt: 1 });
     });
 

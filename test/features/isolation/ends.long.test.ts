@@ -182,7 +182,7 @@ test("isolation: process: what the handler started dies with it", async () => {
 
 each("isolation: %s: after its worker lost the lease a deaf handler is ended", async (_k, task) => {
   using ended = noteEvents("etask:runner:ended");
-  await using world = await startWorker([task], { leaseTtl: "2s", concurrency: 1 });
+  await using world = await startWorker([task], { concurrency: 1 });
   const handle = await task.delay({ act: "deaf" });
   await placeOf(handle);
   await dropSessions(world.app);

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { createDashboard } from "../../../src/dashboard/index.ts";
 import { createApp, type DelayOptions, openStore, type TaskFilter } from "../../../src/index.ts";
+import { STEADY_BEAT } from "../../support/leases.ts";
 import { fails, hangs, OPTIONS } from "./bulk-tasks.ts";
 import { InflatingStore, LARGEST, STAND_IN } from "./inflating-store.ts";
 
@@ -29,9 +30,7 @@ subscribe("etask:loop:failed", (event) => failures.push(String(Object(event).err
 const setUp = (role: string) => promisify(execFile)(process.execPath, [setup, url, given, role]);
 await setUp("prepare");
 await using store = new InflatingStore(await openStore(url), measure);
-// This thread renews the Beat's lease, and large values block it for seconds on a slow machine.
-const beat = { leaseTtl: "5m" } as const;
-await using app = await createApp({ store, tasks: [fails, hangs], ...OPTIONS, beat });
+await using app = await createApp({ store, tasks: [fails, hangs], ...OPTIONS, beat: STEADY_BEAT });
 const { tasks, queues } = app;
 const dashboard = createDashboard(app, { authorize: () => ["read", "payloads"] });
 

@@ -9,6 +9,7 @@ import { fails, flow, hangs, OPTIONS, reports } from "./bulk-tasks.ts";
 const [store = "", given, role] = process.argv.slice(2);
 const count = Number(given);
 const app = await createApp({ store, tasks: [fails, flow, hangs, reports], ...OPTIONS });
+// Real time: the lease must expire while the other program reads its views.
 const options = { concurrency: count, leaseTtl: "2s" } as const;
 
 if (role === "hold") {

@@ -4,14 +4,15 @@ import { createApp } from "../../../src/index.ts";
 import { rpcTask, serveAgent } from "../../../src/kinds/rpc/index.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { HANG_MS } from "../../support/hang.ts";
-import { sharedStores } from "../../system/scenario/stores.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
+import { scenarioStores } from "../../system/scenario/stores.ts";
 import { jsonLines, makePlace } from "../cli/command.ts";
 import type * as isolated from "./eraser.ts";
 import { defineIngest, INDEXES, idsOf, keysWith } from "./support.ts";
 
 const tag = "tenant:acme";
 
-test.each(sharedStores)("erase: needs no key for encrypted tasks, on $name", async ({ open }) => {
+test.each(scenarioStores)("erase: needs no key for encrypted tasks, on $name", async ({ open }) => {
   await using place = await open();
   const options = { store: place.url, logger: false } as const;
   const ingest = defineIngest();
@@ -29,7 +30,7 @@ test.each(sharedStores)("erase: needs no key for encrypted tasks, on $name", asy
   expect(await keysWith(keyless.store, /tenant:|ingest/)).toEqual([]);
 });
 
-test.each(sharedStores.slice(-1))(
+test.each(scenarioStores.slice(1))(
   "erase: from a thread, it stops a call at an agent",
   async ({ open }) => {
     await using place = await open();
@@ -41,6 +42,7 @@ test.each(sharedStores.slice(-1))(
     let hasBegun = false;
     await using _agent = await serveAgent({
       store: app.store,
+      leaseTtl: LONG_LEASE_MS,
       name: "node",
       methods: {
         hold: (_input, { signal }) => {

@@ -15,6 +15,7 @@ import { type OtelOptions, otel } from "../../../src/otel/index.ts";
 import { createMemoryStorage } from "../../../src/store/memory/index.ts";
 import { defineTask, type RegisteredTask } from "../../../src/task/define/task.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { HttpServer, json } from "../http/http-server.ts";
 import { inProcess, inThread } from "../isolation/compiled-tasks.ts";
 
@@ -194,6 +195,7 @@ test("traces: the attempt's context goes on into threads, processes, agents, HTT
   await using app = await traced([http, command, rpc, inThread, inProcess]);
   await using _agent = await serveAgent({
     store: app.store,
+    leaseTtl: LONG_LEASE_MS,
     name: "node",
     drain: 0,
     methods: { headers: (_input, { headers }) => headers },

@@ -88,7 +88,7 @@ test("places: a workflow that goes on has not waited since it was enqueued, nor 
   });
   const app = await world.app([slow, later]);
   const task = await slow.delay(undefined);
-  const waitedMs = async (queue: string) => {
+  const waitMsOf = async (queue: string) => {
     await world.until(async () => (await app.queues.get(queue)).waiting === 1);
     const { waitingSince } = await app.queues.get(queue);
     return world.clock.now() - (waitingSince?.getTime() ?? 0);
@@ -98,7 +98,7 @@ test("places: a workflow that goes on has not waited since it was enqueued, nor 
   await world.until(async () => (await app.tasks.get(task.id))?.state === "scheduled");
   await world.drive(first.stop());
   app.createBeat().start();
-  expect(await waitedMs("default")).toBeLessThan(60_000);
+  expect(await waitMsOf("default")).toBeLessThan(60_000);
   await app.createWorker({ queues: ["default"] }).start();
-  expect(await waitedMs("late")).toBeLessThan(60_000);
+  expect(await waitMsOf("late")).toBeLessThan(60_000);
 });

@@ -54,18 +54,16 @@ test(
 test(
   "serverless: a cold function answers 503 within its timeout if the database is silent",
   async () => {
-    let connectedAt = 0;
     const silent = createServer((socket) => {
-      connectedAt ||= performance.now();
       socket.on("error", () => {}).resume();
     }).listen(0, "127.0.0.1");
     onTestFinished(() => void silent.close());
     await once(silent, "listening");
-    const store = `postgres://shop@127.0.0.1:${(silent.address() as AddressInfo).port}/shop`;
+    const { port } = silent.address() as AddressInfo;
+    // Without the function's timeout, etask would wait for the database longer than the test lasts.
+    const store = `postgres://shop@127.0.0.1:${port}/shop?connect_timeout=600`;
     await using project = await pageProject();
     expect(await invoke(join(project.folder, PAGE), store, 1)).toEqual(["response 503 Try again."]);
-    // Without the timeout, etask would wait 30 s for the database to wake up.
-    expect(performance.now() - connectedAt).toBeLessThan(25_000);
   },
   SESSION_MS_MAX,
 );

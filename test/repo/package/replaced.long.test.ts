@@ -7,6 +7,7 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { HANG_MS } from "../../support/hang.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 
 const PRELUDE = `
   import { subscribe } from "node:diagnostics_channel";
@@ -57,8 +58,9 @@ test("a worker goes on: its alerts, its Beat, and its first HTTP task", async ()
     await once(server.listen(0, "127.0.0.1"), "listening");
     const origin = "http://127.0.0.1:" + server.address().port;
     const call = httpTask({ name: "call", url: origin + "/task" });
+    const beat = { leaseTtl: ${LONG_LEASE_MS} };
     const alerts = { webhook: origin + "/alert" };
-    const app = await createApp({ store, tasks: [call], alerts, logger: false });
+    const app = await createApp({ store, tasks: [call], alerts, beat, logger: false });
     const failures = [];
     for (const name of ["etask:loop:failed", "etask:alert:failed"]) {
       subscribe(name, ({ error, reason }) => failures.push(reason ?? String(error)));
@@ -85,7 +87,7 @@ test.each([
       const url = served.url + "/livez";
       return [(await fetch(url)).status, (await own.fetch(new Request(url))).status];
     };
-    const worker = app.createWorker({ leaseTtl: "2s" });
+    const worker = app.createWorker();
     await worker.start();
     const ended = codeOf(worker.run());
     ${deploy};
@@ -122,7 +124,7 @@ test("an agent serves its first call, and ends when it cannot register again", a
     const app = await createApp({ store, tasks: [ping], logger: false });
     await app.createWorker().start();
     const methods = { ping: () => "pong" };
-    const agent = await serveAgent({ store, name: "node", methods, leaseTtl: "2s" });
+    const agent = await serveAgent({ store, name: "node", methods, leaseTtl: "15s" });
     const ended = codeOf(agent.run());
     remove();
     const result = await (await ping.delay()).result();

@@ -5,22 +5,24 @@ import { type StoreHarness, storeCases } from "../../../src/store/conformance/in
 import { createNamespacedStore } from "../../../src/store/namespaced-store.ts";
 import { put } from "../../../src/store/part.ts";
 import type { Store } from "../../../src/store/store.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openMemoryHarness } from "../../support/store-harness.ts";
 import { changed, wrongStores } from "../../support/wrong-stores.ts";
 
-/** A correct store in memory answers within a fraction of this; a wrong one may never answer. */
+/** A wrong store may never answer. Stores that must pass get the limit for hangs instead. */
 const PATIENCE_MS = 1_000;
 
 async function fails(
   run: (harness: StoreHarness) => Promise<void>,
   wrap: (store: Store) => Store,
+  patienceMs: number,
   namespaceBytes = 0,
 ): Promise<boolean> {
   await using inner = await openMemoryHarness();
   const another = async () => wrap(await inner.another());
   const harness = { ...inner, namespaceBytes, store: wrap(inner.store), another };
   const given = new AbortController();
-  const late = systemClock.sleep(PATIENCE_MS, given.signal).then(
+  const late = systemClock.sleep(patienceMs, given.signal).then(
     () => true,
     () => false,
   );
@@ -34,14 +36,19 @@ async function fails(
 }
 
 /** The first case that such a store fails, if any. */
-async function firstFailure(wrap: (store: Store) => Store): Promise<string | undefined> {
-  for (const [name, run] of Object.entries(storeCases)) if (await fails(run, wrap)) return name;
+async function firstFailure(
+  wrap: (store: Store) => Store,
+  patienceMs: number,
+): Promise<string | undefined> {
+  for (const [name, run] of Object.entries(storeCases)) {
+    if (await fails(run, wrap, patienceMs)) return name;
+  }
   return undefined;
 }
 
 describe("the conformance suite", () => {
   test("a correct store that is wrapped passes", async () => {
-    assert.equal(await firstFailure((store) => changed(store, () => ({}))), undefined);
+    assert.equal(await firstFailure((store) => changed(store, () => ({})), HANG_MS), undefined);
   });
 
   test("only cases that are marked so mind others who use the store", async () => {
@@ -61,12 +68,12 @@ describe("the conformance suite", () => {
     };
     const minding: string[] = [];
     for (const [name, run] of Object.entries(storeCases)) {
-      if (!run.alone && (await fails(run, busy, "mine/".length))) minding.push(name);
+      if (!run.alone && (await fails(run, busy, HANG_MS, "mine/".length))) minding.push(name);
     }
     assert.deepEqual(minding, []);
   });
 
   test.each(Object.entries(wrongStores))("notices a store that %s", async (_name, change) => {
-    assert.notEqual(await firstFailure((store) => changed(store, change)), undefined);
+    assert.notEqual(await firstFailure((store) => changed(store, change), PATIENCE_MS), undefined);
   });
 });

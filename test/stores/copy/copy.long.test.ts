@@ -13,11 +13,15 @@ import { jsonLines, makePlace } from "../../features/cli/command.ts";
 import { withinOn, withinTerminal } from "../../features/cli/within.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { newStoreIn, openDriverAt, postgresForFile } from "../../support/postgres-harness.ts";
 import { Program } from "../../support/program.ts";
 import { PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "../../system/compat/load-release.ts";
 import { createHastyClock } from "./hasty-clock.ts";
+
+// Some tests build the previous release, or copy a store many times.
+vi.setConfig({ testTimeout: 5 * HANG_MS });
 
 const server = postgresForFile();
 const KILLED = compiledProgram(new URL("./killed-copy.ts", import.meta.url));
@@ -217,7 +221,7 @@ test("store copy: refuses a live worker, a used target and a missing right befor
   const asShop = to.replace("admin@", "shop:secret@");
   expect(await copy(from, asShop)).toMatchObject(refusal("may not create the tables"));
   await pair.within(async (app) => {
-    const { id } = await app.store.grant(60_000);
+    const { id } = await app.store.grant(LONG_LEASE_MS);
     await app.store.commit([{ guards: [], writes: [put("worker/w", Buffer.from('{"v":1}'), id)] }]);
     expect(await copy(from, to)).toMatchObject(refusal("is in use by a worker"));
     await app.store.revoke(id);

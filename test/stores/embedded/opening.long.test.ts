@@ -35,16 +35,16 @@ describe("embedded store, processes that end", () => {
     await using place = await makeDirectory();
     await using other = await makeDirectory();
     await using leaver = new Program("exitLocked", place.directory, "30000");
-    const startedAt = performance.now();
     if (FIRST) {
       const program = compiledProgram(new URL("./program.ts", import.meta.url));
       const args = [...AS_FIRST, process.execPath, program, "exitLocked", other.directory, "30000"];
       const first = spawn("unshare", args, { stdio: "ignore", timeout: HANG_MS });
       const [code] = await once(first, "exit");
       assert.notEqual(code, 0);
+      assert.equal(first.killed, false);
     }
+    // Had it waited until the lock was free, its code would be 0.
     assert.equal(await leaver.ended(), "SIGKILL");
-    assert.ok(performance.now() - startedAt < 25_000);
   });
 
   test.each(Object.entries(THREADS))(

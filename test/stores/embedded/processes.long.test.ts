@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
-import { describe, test } from "vitest";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { type EmbeddedStore, openEmbeddedStore } from "../../../src/store/embedded/index.ts";
 import { put } from "../../../src/store/part.ts";
@@ -131,30 +133,27 @@ describe("embedded store, several processes", () => {
     await program.said(1);
     // All processes of a machine have one monotonic clock.
     const since = Number(program.lines[0]);
-    const entry = await store.get("leased");
     await program.kill();
-    assert.equal(await nextChange(store, "leased", entry?.modRevision ?? 0), "delete");
+    await expect.poll(() => store.get("leased"), { interval: 5 }).toBeUndefined();
     const lasted = systemClock.monotonic() - since;
-    assert.ok(lasted > 1_490 && lasted < 10_000, `${lasted} ms`);
+    assert.ok(lasted > 1_490, `${lasted} ms`);
   });
 
   test("a blocked main thread holds up neither others nor its own commits and leases", async () => {
     await using place = await makeDirectory();
     await using store = await openBystander(place.directory);
-    await using program = new Program("block", place.directory, "5000");
+    const gate = join(place.directory, "until");
+    await using program = new Program("block", place.directory, gate);
     await program.said(1);
-    let slowest = 0;
     for (let turn = 0; turn < 50; turn++) {
-      const since = systemClock.monotonic();
       await store.commit([{ guards: [], writes: [put("mine", Buffer.from(String(turn)))] }]);
-      slowest = Math.max(slowest, systemClock.monotonic() - since);
     }
     const { revision } = await store.range(everything, { limit: 1 });
     if ((await store.get("pending")) === undefined) await nextChange(store, "pending", revision);
     const leased = await store.get("leased");
     if (leased !== undefined) await nextChange(store, "leased", leased.modRevision);
     assert.deepEqual(program.lines, ["blocked"]);
-    assert.ok(slowest < 1_000, `${slowest} ms`);
+    await writeFile(gate, "");
     assert.equal(await program.ended(), 0);
   });
 

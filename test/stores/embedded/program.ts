@@ -1,4 +1,4 @@
-import { writeSync } from "node:fs";
+import { existsSync, writeSync } from "node:fs";
 import { systemClock } from "../../../src/base/time/clock.ts";
 import { openGate } from "../../../src/store/embedded/gate.ts";
 import { type EmbeddedStore, openEmbeddedStore } from "../../../src/store/embedded/index.ts";
@@ -78,15 +78,15 @@ const acts: Readonly<Record<string, (store: EmbeddedStore, args: string[]) => Pr
     say(String(askedAt));
     await systemClock.sleep(600_000);
   },
-  /** Commits once more without waiting for it, and then keeps its main thread busy. */
-  block: async (store, [busyMs = "1000"]) => {
-    const { id } = await store.grant(1_000);
+  /** Commits once more without waiting for it, and blocks its main thread until a file appears. */
+  block: async (store, [gate = ""]) => {
+    // Real time: the writing thread must end the lease while this one is blocked.
+    const { id } = await store.grant(3_000);
     await store.commit([{ guards: [], writes: [put("leased", Buffer.from("1"), id)] }]);
     const pending = store.commit([{ guards: [], writes: [put("pending", Buffer.from("1"))] }]);
     await Promise.resolve();
     say("blocked");
-    const end = systemClock.monotonic() + Number(busyMs);
-    while (systemClock.monotonic() < end);
+    while (!existsSync(gate)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
     say("free");
     await pending;
   },

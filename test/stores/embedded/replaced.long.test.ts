@@ -48,7 +48,7 @@ describe("a store whose folder was deleted while a process has it open", () => {
         }),
     });
     await using app = await createApp({ store, tasks: [never], beat: false, logger: false });
-    const worker = app.createWorker({ leaseTtl: "2s" });
+    const worker = app.createWorker();
     await worker.start();
     const ended = worker.run();
     const result = (await never.delay()).result();

@@ -269,6 +269,7 @@ describe("embedded store, commits and history", () => {
 
   test.each([true, false])("opening ends expired leases, inline: %s", async (inline) => {
     await using before = await setup();
+    // Real time: the lease is granted in virtual time, and must have expired on the real clock.
     await write(before.store, put("a", ONE, (await before.store.grant(2_000)).id));
     await before.store.close();
     // The virtual clock began at 0, so by the real one the lease has expired.

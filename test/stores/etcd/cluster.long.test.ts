@@ -2,7 +2,6 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { rm } from "node:fs/promises";
 import { describe, expect, test } from "vitest";
 import type { Events } from "../../../src/base/events/event-payloads.ts";
-import { systemClock } from "../../../src/base/time/clock.ts";
 import { systemRandom } from "../../../src/base/values/random.ts";
 import { type EtcdStore, openEtcdStore } from "../../../src/store/etcd/index.ts";
 import { keyAbsent, put } from "../../../src/store/part.ts";
@@ -11,7 +10,9 @@ import { isUnavailable } from "../../../src/store/store-errors.ts";
 import { optionsOf, putPart, takeEvents } from "../../support/etcd-driver.ts";
 import { type EtcdServer, startEtcd, startEtcdCluster } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
+import { waitedMs } from "../../support/waited.ts";
 
 /** Commits one key after another, each again under its guard until its outcome is known. */
 async function commitSurely(store: EtcdStore, key: string): Promise<void> {
@@ -40,7 +41,7 @@ describe.each(ETCD_LINES)("a cluster of etcd %s", (line) => {
     const [first] = await store.commit([putPart("first")]);
     const after = first?.revision ?? 0;
     const watching = takeEvents(store.watch(prefixRange("run/"), { after }), 60);
-    const { id } = await store.grant(30_000);
+    const { id } = await store.grant(LONG_LEASE_MS);
     await store.keepAlive(id);
     for (let n = 0; n < 20; n += 1) await commitSurely(store, `run/${n}`);
     await (await leaderOf(store, cluster.members)).kill();
@@ -123,13 +124,22 @@ describe.each(ETCD_LINES)("a cluster of etcd %s", (line) => {
     await using proxy = await TcpProxy.start(server.endpoint);
     proxy.mode = "blackhole";
     const gone = { host: "127.0.0.1", port: 1 };
-    const startedMs = systemClock.monotonic();
     await using store = await openEtcdStore({
       endpoints: [gone, proxy.endpoint, server.endpoint],
       tryMs: 500,
     });
-    expect(systemClock.monotonic() - startedMs).toBeLessThan(2_500);
     for (let n = 0; n < 5; n += 1) await commitSurely(store, `away/${n}`);
+    const opening = openEtcdStore({
+      endpoints: [server.endpoint, gone, proxy.endpoint],
+      random: { ...systemRandom, next: () => 0 },
+      tryMs: 60_000,
+      operationMs: 60_000,
+    });
+    // Real time: opening must end long before its try at the silent server does.
+    expect(await waitedMs(opening, () => store.get("ping"))).toBeLessThan(2_500);
+    await using _patient = await opening;
+    proxy.mode = "refuse";
+    proxy.reset();
   });
 
   test("a store that was emptied behind a watch is noticed as lost history", async () => {

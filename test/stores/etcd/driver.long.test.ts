@@ -14,6 +14,7 @@ import { optionsOf, putPart, takeEvents } from "../../support/etcd-driver.ts";
 import { callsOf } from "../../support/etcd-messages.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 
 describe.each(ETCD_LINES)("driver on etcd %s", (line) => {
   let server: EtcdServer;
@@ -192,9 +193,10 @@ describe.each(ETCD_LINES)("driver on etcd %s", (line) => {
   });
 
   test("lease: it expires, takes its keys along in one revision, and is then lost", async () => {
-    const { id, ttlMs } = await store.grant(1_000);
+    // Real time: etcd must end the lease by itself.
+    const { id, ttlMs } = await store.grant(5_000);
     expect(BigInt(id)).toBeGreaterThan(0n);
-    expect(ttlMs).toBeGreaterThanOrEqual(1_000);
+    expect(ttlMs).toBeGreaterThanOrEqual(5_000);
     const [put1] = await store.commit([
       { guards: [], writes: ["x", "y"].map((key) => put(`exp/${key}`, Buffer.from("1"), id)) },
     ]);
@@ -211,12 +213,13 @@ describe.each(ETCD_LINES)("driver on etcd %s", (line) => {
   });
 
   test("lease: kept alive, it outlives its time, and many leases share one stream", async () => {
-    const leases = await Promise.all(Array.from({ length: 5 }, () => store.grant(1_000)));
+    // Real time: only leases that would have expired show that they were renewed.
+    const leases = await Promise.all(Array.from({ length: 5 }, () => store.grant(5_000)));
     const [written] = await store.commit(
       leases.map(({ id }) => ({ guards: [], writes: [put(`keep/${id}`, Buffer.from("1"), id)] })),
     );
     const after = written?.revision ?? 0;
-    for (let round = 0; round < 4; round += 1) {
+    for (let round = 0; round < 8; round += 1) {
       await Promise.all(leases.map(({ id }) => store.keepAlive(id)));
       expect(await takeEvents(store.watch(prefixRange("keep/"), { after }), 1, 900)).toEqual([]);
     }
@@ -252,7 +255,7 @@ describe.each(ETCD_LINES)("driver on etcd %s", (line) => {
     const refused = { code: "STORE_CLOSED" };
     await expect(other.get("a")).rejects.toMatchObject(refused);
     await expect(other.commit([putPart("a")])).rejects.toMatchObject(refused);
-    await expect(other.grant(1_000)).rejects.toMatchObject(refused);
+    await expect(other.grant(LONG_LEASE_MS)).rejects.toMatchObject(refused);
     await expect(other.keepAlive("1")).rejects.toMatchObject(refused);
     await expect(other.status()).rejects.toMatchObject(refused);
   });

@@ -7,6 +7,7 @@ import {
 } from "../../../src/index.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { waitedMs } from "../../support/waited.ts";
 
 /** Without a bound it takes 10 s. */
 const SOON_MS = 5_000;
@@ -30,12 +31,12 @@ async function open(server: EtcdServer) {
 async function failure<Failure = { id: string; applied: string; message: string }>(
   call: Promise<unknown>,
 ): Promise<Failure> {
-  const since = performance.now();
-  const error = await call.then(
+  const error = call.then(
     () => expect.unreachable("It did not fail."),
     (thrown) => thrown,
   );
-  expect(performance.now() - since).toBeLessThan(SOON_MS);
+  // Real time: the caller's timeout must end the call, not the driver's.
+  expect(await waitedMs(error)).toBeLessThan(SOON_MS);
   return error;
 }
 

@@ -8,7 +8,10 @@ import { createSeededRandom } from "../../../src/testing/seeded-random.ts";
 import { optionsOf, putPart } from "../../support/etcd-driver.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
+import { waitedMs } from "../../support/waited.ts";
 
 const UNKNOWN = { code: "STORE_UNAVAILABLE", applied: "unknown" };
 const NOT_APPLIED = { code: "STORE_UNAVAILABLE", applied: "no" };
@@ -88,13 +91,13 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
     await store.commit([putPart("repeat")]);
     proxy.mode = "drop-replies";
     const read = store.get("repeat");
-    const grant = store.grant(2_000);
+    const grant = store.grant(LONG_LEASE_MS);
     await proxy.droppedReply();
     proxy.silence();
     proxy.mode = "pass";
     expect((await read)?.key).toBe("repeat");
     const { id, ttlMs } = await grant;
-    expect(ttlMs).toBeGreaterThanOrEqual(2_000);
+    expect(ttlMs).toBeGreaterThanOrEqual(LONG_LEASE_MS);
     await store.keepAlive(id);
     proxy.mode = "drop-replies";
     const revoke = store.revoke(id);
@@ -107,9 +110,9 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
 
   test("a read gives up within its time", async () => {
     proxy.mode = "blackhole";
-    const startedMs = systemClock.monotonic();
-    await expect(store.get("x")).rejects.toMatchObject(NOT_APPLIED);
-    expect(systemClock.monotonic() - startedMs).toBeLessThan(3_000);
+    const read = expect(store.get("x")).rejects.toMatchObject(NOT_APPLIED);
+    // Real time: the limit of an operation is the subject.
+    expect(await waitedMs(read)).toBeLessThan(3_000);
   });
 
   test("a read that was sent and not answered has changed nothing", async () => {
@@ -149,16 +152,16 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
 
   test("reads that wait behind others give up within their time, too", async () => {
     proxy.mode = "drop-replies";
-    const startedAt = performance.now();
-    const reads = await Promise.allSettled(Array.from({ length: 2_000 }, () => store.get("a")));
-    expect(performance.now() - startedAt).toBeLessThan(6_000);
-    for (const read of reads) {
+    const reads = Promise.allSettled(Array.from({ length: 2_000 }, () => store.get("a")));
+    // Real time: the limit must also run while a read waits for its turn.
+    expect(await waitedMs(reads)).toBeLessThan(6_000);
+    for (const read of await reads) {
       expect(read).toMatchObject({ status: "rejected", reason: { code: "STORE_UNAVAILABLE" } });
     }
   });
 
   test("keeping a lease alive survives a lost connection and a silent one", async () => {
-    const { id } = await direct.grant(20_000);
+    const { id } = await direct.grant(LONG_LEASE_MS);
     await store.keepAlive(id);
     proxy.reset();
     await store.keepAlive(id);
@@ -210,15 +213,21 @@ describe.each(ETCD_LINES)("errors on etcd %s", (line) => {
   });
 
   test("closing ends calls that wait for their next try", async () => {
+    let pauses = 0;
+    const sleep = (_ms: number, signal?: AbortSignal) => {
+      pauses += 1;
+      return systemClock.sleep(2 * HANG_MS, signal);
+    };
+    const clock = { ...systemClock };
+    const endpoints = [proxy.endpoint];
+    await using pausing = await openEtcdStore({ endpoints, discover: false, clock });
+    clock.sleep = sleep;
     proxy.mode = "refuse";
     proxy.reset();
-    const read = expect(store.get("x")).rejects.toMatchObject({
-      code: expect.stringMatching(/STORE_CLOSED|STORE_UNAVAILABLE/),
-    });
-    const startedMs = systemClock.monotonic();
-    await store.close();
+    const read = expect(pausing.get("x")).rejects.toMatchObject({ code: "STORE_CLOSED" });
+    await expect.poll(() => pauses).toBeGreaterThan(0);
+    await pausing.close();
     await read;
-    expect(systemClock.monotonic() - startedMs).toBeLessThan(1_000);
   });
 
   test("opening names the servers that do not answer, and no password", async () => {
@@ -252,7 +261,7 @@ describe.each(ETCD_LINES)("limits of etcd %s", (line) => {
     await expect(fill()).rejects.toMatchObject({ code: "STORE_FULL", applied: "unknown" });
     const [status] = await store.status();
     expect(status).toMatchObject({ alarms: ["NOSPACE"] });
-    await expect(store.grant(5_000)).rejects.toMatchObject({ code: "STORE_FULL" });
+    await expect(store.grant(LONG_LEASE_MS)).rejects.toMatchObject({ code: "STORE_FULL" });
     const deletes = [0, 1, 2, 3].map((n) => del(`full/${n}`));
     const [deleted] = await store.commit([{ guards: [], writes: deletes }]);
     expect(deleted?.applied).toBe(true);

@@ -12,7 +12,9 @@ import { defineTask } from "../../../src/task/define/task.ts";
 import { optionsOf, putMany, putPart, takeEvents } from "../../support/etcd-driver.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
+import { waitedMs } from "../../support/waited.ts";
 
 const BUMP = ["--bump-revision", "1000000000", "--mark-compacted"];
 const RESUMES_MS = 5_000;
@@ -199,7 +201,7 @@ test.for([
       for (let n = 0; n < 20; n += 1) await producer.enqueue("note", `${prefix}${n}`);
     };
     // With so long a lease, no renewal tells the worker in time that its session is gone.
-    const worker = app.createWorker({ leaseTtl: "2m" });
+    const worker = app.createWorker({ leaseTtl: LONG_LEASE_MS });
     if (started === "before") await worker.start();
     const snapshot = await saveSnapshot(server);
     if (started === "after") await worker.start();
@@ -211,6 +213,10 @@ test.for([
       await enqueue("new");
       await putMany(direct, "other/", 300);
     });
-    await expect.poll(() => ran.size, { timeout: RESUMES_MS }).toBe(40);
+    const resumed = vi.waitUntil(() => ran.size === 40, HANG_MS);
+    // Real time: the worker must learn of the restore when it reconnects, not at a later timer.
+    expect(await waitedMs(resumed, () => direct.commit([putPart("ping")]))).toBeLessThan(
+      RESUMES_MS,
+    );
   },
 );

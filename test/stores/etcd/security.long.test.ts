@@ -9,6 +9,7 @@ import { copiesOf, STRANGERS } from "../../support/certificates.ts";
 import { optionsOf, putPart } from "../../support/etcd-driver.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
 
 /** A server that does not understand is asked for so long; one that refuses says so at once. */
@@ -59,7 +60,7 @@ describe.each(ETCD_LINES)("TLS on etcd %s", (line) => {
     const server = kind === "secure" ? secure : mutual;
     await using store = await openEtcdStore(optionsOf(server.url));
     const [written] = await store.commit([putPart("tls/a")]);
-    const { id } = await store.grant(5_000);
+    const { id } = await store.grant(LONG_LEASE_MS);
     await store.keepAlive(id);
     const after = (written?.revision ?? 0) - 1;
     const watch = store.watch(prefixRange("tls/"), { after })[Symbol.asyncIterator]();

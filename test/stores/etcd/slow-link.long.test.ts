@@ -82,8 +82,7 @@ test("slow link: a trickle holds nobody for ever, and a shorter page may come th
   expect(more).toBe(true);
   await expect(link.store.get("large/0")).resolves.toMatchObject({ key: "large/0" });
   await using trickle = await openSlowly(20_000, TRY_MS);
-  const begun = performance.now();
   const refused = { code: "STORE_UNAVAILABLE", applied: "no" };
+  // The value would arrive after 5 s, so a refusal shows that the read gave up earlier.
   await expect(trickle.store.get("large/0")).rejects.toMatchObject(refused);
-  expect(performance.now() - begun).toBeLessThan(6_000);
 });

@@ -1,6 +1,7 @@
 /** A worker that moves money. It sends itself a signal before or after its nth commit. */
 import pg from "pg";
 import { createApp, defineTask, type TransactionRunner } from "../../../src/index.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 
 const [store = "", signal, when, nth] = process.argv.slice(2);
 const pool = new pg.Pool({ connectionString: store, max: 30 }).on("error", () => {});
@@ -52,5 +53,7 @@ const transfer = defineTask({
 
 process.on("disconnect", () => process.exit());
 const app = await createApp({ store, tasks: [transfer], logger: false });
-await app.createWorker({ concurrency: signal ? 4 : 25, leaseTtl: "2s" }).start();
+// Real time: a victim's lease must expire while its transaction is open. An early loss is harmless.
+const victim = { concurrency: 4, leaseTtl: "2s" } as const;
+await app.createWorker(signal ? victim : { concurrency: 25, leaseTtl: LONG_LEASE_MS }).start();
 process.on("message", () => app.close().then(() => process.exit()));

@@ -8,6 +8,7 @@ import { openSession } from "../../../src/coordination/session.ts";
 import { createApp, defineTask, openStore } from "../../../src/index.ts";
 import { postgresStore } from "../../../src/store/postgres/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 import { openDriverAt } from "../../support/postgres-harness.ts";
 import { backends, loseReplica, proxyFor, requireReplica } from "./server-states.ts";
 import { SETUPS, shopUrl } from "./setups.ts";
@@ -43,9 +44,10 @@ describe.concurrent.each(SETUPS)("$name", (setup) => {
     await using db = await setup.start({}, ROOMY);
     await using store = await openStore(db.url);
     const runtime = { clock: systemClock, random: systemRandom };
-    const open = (key: string) =>
-      openSession(store, runtime, { key, value: new Uint8Array(), ttlMs: 2_000 });
-    await using first = await open("first");
+    const open = (key: string, ttlMs = LONG_LEASE_MS) =>
+      openSession(store, runtime, { key, value: new Uint8Array(), ttlMs });
+    // Real time: the session must be lost because its renewals fail.
+    await using first = await open("first", 5_000);
     await loseReplica(db.server);
     await aborted(first.lost);
     // The error is that of the store's own write, so no thread was started.
@@ -65,12 +67,13 @@ describe.concurrent.each(SETUPS)("$name", (setup) => {
     await Promise.all(KEYS.map((_, n) => (n % 2 ? app : other).createWorker().start()));
     expect(proxy.openCount).toBeLessThanOrEqual(BOUND + 2);
     const runtime = { clock: systemClock, random: systemRandom };
-    const open = (key: string) =>
-      openSession(store, runtime, { key, value: new Uint8Array(), ttlMs: 2_000 });
-    await using first = await open("first");
+    const open = (key: string, ttlMs = LONG_LEASE_MS) =>
+      openSession(store, runtime, { key, value: new Uint8Array(), ttlMs });
+    // Real time: the session must be lost because its renewals fail.
+    await using first = await open("first", 5_000);
     await loseReplica(db.server);
     await aborted(first.lost);
-    const opening = Promise.allSettled(KEYS.map(open));
+    const opening = Promise.allSettled(KEYS.map((key) => open(key)));
     await first.close();
     expect(proxy.openCount).toBeLessThanOrEqual(BOUND + 2);
     await requireReplica(db.server, "");

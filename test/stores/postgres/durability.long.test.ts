@@ -7,6 +7,7 @@ import { prefixRange } from "../../../src/store/range.ts";
 import { openDriverAt } from "../../support/postgres-harness.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres-server.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
+import { waitedMs } from "../../support/waited.ts";
 import { begin, noteWatch, putText } from "./support.ts";
 
 const ALL = prefixRange("");
@@ -183,11 +184,13 @@ test.each(Object.entries(BACKUPS))("after %s, work resumes within 5 s", async (_
   await Promise.all([1, 2, 3].map(runs));
   const lost = (await job.delay(4, { in: "1h" })).result().catch(({ code }) => code);
   await restore();
-  const restoredAt = performance.now();
-  expect(await Promise.all([5, 6, 7].map(runs))).toEqual([5, 6, 7]);
+  const results = Promise.all([5, 6, 7].map(runs));
+  const resumed = Promise.all([results, lost]);
+  // Real time: the app must learn of the restore when it reconnects, not at a later timer.
+  expect(await waitedMs(resumed)).toBeLessThan(RESUMES_MS);
+  expect(await results).toEqual([5, 6, 7]);
   expect(await job.handle("before").result()).toBe(0);
   expect(await lost).toBe("TASK_NOT_FOUND");
-  expect(performance.now() - restoredAt).toBeLessThan(RESUMES_MS);
 });
 
 test("durability: watches end if revisions go back after all, and new ones work", async () => {
@@ -207,6 +210,7 @@ test("durability: watches end if revisions go back after all, and new ones work"
 test("durability: a lease does not expire for the time that the server was down", async () => {
   await using server = await startPostgres();
   await using store = await openStore(server.url);
+  // Real time: the server must be down for longer than the lease.
   const { id } = await store.grant(3_000);
   const grantedAt = performance.now();
   await store.commit([{ guards: [], writes: [put("mine", Buffer.from("1"), id)] }]);
@@ -242,12 +246,12 @@ test("durability: when connections fall silent, even a slow read is repeated soo
   await using store = await openStore(url, { tend: false });
   await putText(store, "a");
   proxy.silence();
-  const silentAt = performance.now();
   // It may take 30 s by itself.
   const counted = store.range(ALL, { count: true });
   // The count occupies the only connection, so this opens another.
-  await store.get("a");
+  const firstMs = await waitedMs(store.get("a"));
   proxy.silence();
-  await Promise.all([counted, store.get("a")]);
-  expect(performance.now() - silentAt).toBeLessThan(20_000);
+  const secondMs = await waitedMs(Promise.all([counted, store.get("a")]));
+  // Real time: the count must be repeated before its own limit.
+  expect(firstMs + secondMs).toBeLessThan(20_000);
 });

@@ -22,7 +22,9 @@ const ship = defineTask({
   name: "ship",
   run: (order, { attempt }) => (order % 50 === 1 && attempt === 1 ? sleep(1_000, order) : order),
 });
+// Real time: Beats are killed all the time, and an early expiry is only one more fault.
 const app = await createApp({ tasks: [ship], beat: { leaseTtl: "2s" }, logger: false });
+// Real time: the same goes for workers.
 await app.createWorker({ concurrency: 100, leaseTtl: "3s" }).start();
 console.log("started");
 `;

@@ -18,6 +18,7 @@ import { newStoreIn, openDriverAt, postgresForFile } from "../../support/postgre
 import { startPgBouncer } from "../../support/postgres-server.ts";
 import { Program } from "../../support/program.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
+import { waitedMs } from "../../support/waited.ts";
 import { begin, connect } from "./support.ts";
 
 const server = postgresForFile();
@@ -87,9 +88,11 @@ test("tx: the timeout of a wait holds while the server is silent", async () => {
   // Through another handle, so that the first one still has to find its task.
   await shop.app.tasks.handle(handle.id).state();
   proxy.mode = "blackhole";
-  const silentAt = performance.now();
-  await expect(handle.result({ timeout: 50 })).rejects.toMatchObject({ code: "WAIT_TIMEOUT" });
-  expect(performance.now() - silentAt).toBeLessThan(5_000);
+  const refused = expect(handle.result({ timeout: 50 })).rejects.toMatchObject({
+    code: "WAIT_TIMEOUT",
+  });
+  // Real time: the caller's timeout must end the wait, not the 9.5 s of a statement.
+  expect(await waitedMs(refused)).toBeLessThan(5_000);
   proxy.mode = "pass";
   proxy.reset();
 });

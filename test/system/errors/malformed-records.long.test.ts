@@ -7,6 +7,7 @@ import { put } from "../../../src/store/part.ts";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { noteEvents } from "../../support/events.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { STEADY_BEAT } from "../../support/leases.ts";
 
 const GOOD_TASKS = 50;
 /** Too large to be copied into a ready entry. */
@@ -138,7 +139,7 @@ const drivers = [
 ];
 
 describe.each(drivers)("damaged and foreign records on $name", ({ url }) => {
-  const setup = () => createApp({ store: url(), tasks: [double, flaky] });
+  const setup = () => createApp({ store: url(), tasks: [double, flaky], beat: STEADY_BEAT });
 
   /** All good tasks come out right. */
   async function expectGood(): Promise<void> {

@@ -12,6 +12,7 @@ import { STRANGERS as strangers } from "../../support/certificates.ts";
 import { type EtcdLine, type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
 import { ETCD_LINES } from "../../support/extent.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { waitedMs } from "../../support/waited.ts";
 import { refusal, SECRET } from "./refusal.ts";
 
 /** Opening tries for 10 s, and looks for the reason for 1 s. A second round would exceed this. */
@@ -41,9 +42,10 @@ afterAll(async () => {
 
 /** Refused in time with the code, all of `words` in the message, and without having written. */
 async function expectRefused(store: string, code: string, ...words: string[]): Promise<void> {
-  const start = performance.now();
-  const { error } = await refusal(() => createApp({ store }));
-  expect(performance.now() - start).toBeLessThan(OPENING_MS_MAX);
+  const refused = refusal(() => createApp({ store }));
+  // Real time: opening must give up after one round of tries.
+  expect(await waitedMs(refused)).toBeLessThan(OPENING_MS_MAX);
+  const { error } = await refused;
   expect({ code: error.code, message: error.message }).toEqual({
     code,
     message: expect.any(String),

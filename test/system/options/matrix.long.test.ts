@@ -12,6 +12,7 @@ import { type OptionRow, SETTING_TABLE } from "../../../src/task/define/option-c
 import { REFUSED_CALL } from "../../../src/task/indexes/refused.ts";
 import { readTask } from "../../../src/task/read/task-reader.ts";
 import { isFinal } from "../../../src/task/records/state.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { postgresForFile } from "../../support/postgres-harness.ts";
 import { type Option, PROBES, type Probe, type Seen } from "./probes.ts";
 import { openShop, type Shop, SOON } from "./shop.ts";
@@ -165,6 +166,7 @@ test("matrix: the ways cover every call of the table", () => {
 
 test.concurrent.for(WAYS)(
   "matrix: $name does with each option what the table says",
+  { timeout: 5 * HANG_MS },
   async (way) => {
     const trials = trialsOf(way);
     const tasks = trials.map(({ task }) => task);

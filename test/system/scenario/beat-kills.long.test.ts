@@ -4,16 +4,16 @@ import { listAll } from "../../../src/coordination/follower.ts";
 import { type App, createApp } from "../../../src/index.ts";
 import { parseTaskKey, tasksRange } from "../../../src/task/keys/keyspace.ts";
 import { extent } from "../../support/extent.ts";
-import { sharedStores } from "./stores.ts";
+import { scenarioStores } from "./stores.ts";
 import { tasks } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
 
 const NAME = "pulse";
-const TTL_MS = 2_000;
 const CANDIDATES = 3;
 const KILLS: Readonly<Record<string, number>> = {
   embedded: extent(10, 50),
   "etcd 3.5": extent(4, 10),
+  "PostgreSQL 15": extent(4, 10),
 };
 
 /** Processes of which one leads the Beat. */
@@ -28,8 +28,7 @@ class Candidates implements AsyncDisposable {
 
   /** Starts one more. */
   async add(): Promise<void> {
-    const options = { leaseTtl: TTL_MS };
-    this.#children.add(await WorkerChild.start(this.#url, options, { beat: { leaseTtl: TTL_MS } }));
+    this.#children.add(await WorkerChild.start(this.#url, {}));
   }
 
   /** Starts one more while the test goes on. */
@@ -54,11 +53,12 @@ class Candidates implements AsyncDisposable {
     }
   }
 
-  /** Ends a process without any warning. */
-  async kill(child: WorkerChild): Promise<void> {
+  /** Ends a process without any warning. Up to two ticks pass before its lease ends. */
+  async kill(child: WorkerChild, { store }: App): Promise<void> {
     this.#children.delete(child);
     child.signal("SIGKILL");
-    await child.ended();
+    await sleep(1_000 + Math.random() * 1_000);
+    await child.kill(store);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -76,7 +76,7 @@ async function specs(app: App) {
   });
 }
 
-const stores = sharedStores.filter(({ name }) => KILLS[name] !== undefined);
+const stores = scenarioStores.filter(({ name }) => KILLS[name] !== undefined);
 
 describe.each(stores)("$name", ({ name, open }) => {
   const kills = KILLS[name] ?? 0;
@@ -88,12 +88,12 @@ describe.each(stores)("$name", ({ name, open }) => {
     for (let count = 0; count < CANDIDATES; count += 1) await candidates.add();
     // Nobody takes from that queue: what counts is what was made.
     const pulse = { task: "pulse", queue: "pulse", every: "1s", overlap: "allow" } as const;
-    const made = await app.schedules.create(NAME, { ...pulse, catchUp: "1m" });
+    const made = await app.schedules.create(NAME, { ...pulse, catchUp: "10m" });
 
     for (let count = 0; count < kills; count += 1) {
       const leader = await candidates.leader();
       await sleep(Math.random() * 1_100);
-      await candidates.kill(leader);
+      await candidates.kill(leader, app);
       candidates.addMeanwhile();
     }
     const killedAt = Date.now();

@@ -65,13 +65,13 @@ describe.each(scenarioStores)("$name", ({ open }) => {
   test("a cancel survives the death of a worker that never heard of it", async () => {
     await using bundle = await setup(open);
     const { app, url, log } = bundle;
-    const options = { concurrency: 1, leaseTtl: "2s" } as const;
-    await using dying = await WorkerChild.start(url, options);
+    const options = { concurrency: 1 };
+    await using dying = await WorkerChild.start(url, options, { beat: false });
     const { id } = await gate.delay({ log, gate: `${log}.never` });
     await expect.poll(() => bundle.lines()).toHaveLength(1);
     dying.freeze();
     await app.broker.cancel(id, { ...WHO, grace: "1h" });
-    dying.signal("SIGKILL");
+    await dying.kill(app.store);
     await using other = await WorkerChild.start(url, options);
 
     const end = await app.handle(id).settle({ timeout: HANG_MS });

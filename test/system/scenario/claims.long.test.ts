@@ -41,7 +41,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const { apps, url, input } = bundle;
     const [app] = apps;
     const unique = { unique: "disk/sdb" };
-    await using first = await WorkerChild.start(url, { leaseTtl: 3_000 });
+    await using first = await WorkerChild.start(url, {});
     const handle = await app.enqueue(gate.name, input, unique);
     await first.seen("etask:task:taken");
     first.signal("SIGKILL");
@@ -49,7 +49,8 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const again = await app.enqueue(gate.name, input, unique);
     expect(again).toMatchObject({ id: handle.id, created: false });
 
-    await using second = await WorkerChild.start(url, { leaseTtl: 3_000 });
+    await first.kill(app.store);
+    await using second = await WorkerChild.start(url, {});
     await second.seen("etask:task:taken");
     expect(await app.enqueue(gate.name, input, unique)).toMatchObject({ id: handle.id });
     await writeFile(input.gate, "");
@@ -82,15 +83,20 @@ describe.each(scenarioStores)("$name", ({ open }) => {
   test("a debounce and a throttle of many calls from many producers run once each", async () => {
     await using bundle = await setup(open, PRODUCERS);
     const { apps, url, input } = bundle;
-    await using worker = await WorkerChild.start(url, { concurrency: 4 });
-    const claims = [{ debounce: { key: "a", wait: 1_000 } }, { throttle: { key: "a", per: "1m" } }];
+    const claims = [{ debounce: { key: "a", wait: 1_000 } }, { throttle: { key: "a", per: "1h" } }];
+    const handles = [];
     for (const claim of claims) {
       const calls = apps.flatMap((app) =>
         Array.from({ length: 4 }, () => app.enqueue(note.name, input, claim)),
       );
-      const [handle] = await Promise.all(calls);
-      expect(await handle?.result({ timeout: HANG_MS })).toEqual({ pid: worker.pid });
+      handles.push(...(await Promise.all(calls)));
     }
+    // Not earlier, or a slow call could come after the debounced task has started.
+    await using worker = await WorkerChild.start(url, { concurrency: 4 });
+    for (const handle of handles) {
+      expect(await handle.result({ timeout: HANG_MS })).toEqual({ pid: worker.pid });
+    }
+    await worker.seen("etask:task:taken", 2);
     expect(worker.all("etask:task:taken")).toHaveLength(2);
   });
 });

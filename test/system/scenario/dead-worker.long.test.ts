@@ -1,10 +1,12 @@
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { type App, createApp } from "../../../src/index.ts";
 import { keyRange } from "../../../src/store/range.ts";
 import { stoppingKey } from "../../../src/task/processes/stopping-key.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { waitedMs } from "../../support/waited.ts";
 import { stateHistory } from "./history.ts";
 import { type ScenarioStore, scenarioStores } from "./stores.ts";
 import { block, gate, note, tasks } from "./tasks.ts";
@@ -47,27 +49,26 @@ async function setup(open: () => Promise<ScenarioStore>): Promise<Bundle> {
 /** Waits until the worker has heard that it is to stop. */
 async function stopping({ store }: App, worker: string): Promise<void> {
   const key = stoppingKey(worker);
-  for await (const _ of store.watch(keyRange(key), { after: 0 })) return;
+  for await (const { events } of store.watch(keyRange(key), { after: 0 })) {
+    if (events.length > 0) return;
+  }
 }
 
 describe.each(scenarioStores)("$name", ({ open }) => {
   test("a worker killed while it runs 50 tasks loses none, and each is recorded once", async () => {
     await using bundle = await setup(open);
     const { app, url, log, gateFile } = bundle;
-    await using first = await WorkerChild.start(url, { concurrency: 50, leaseTtl: TTL_MS });
+    await using first = await WorkerChild.start(url, { concurrency: 50 });
     const input = { log, gate: gateFile };
     const handles = await gate.delayMany(Array.from({ length: 50 }, () => input));
     await first.seen("etask:task:taken", 50);
-    await using second = await WorkerChild.start(url, { concurrency: 50, leaseTtl: TTL_MS });
+    await using second = await WorkerChild.start(url, { concurrency: 50 });
 
-    first.signal("SIGKILL");
-    const killedAt = performance.now();
+    await first.kill(app.store);
     await writeFile(gateFile, "");
     const ends = await Promise.all(handles.map((handle) => handle.settle({ timeout: HANG_MS })));
-    const tookMs = performance.now() - killedAt;
 
     expect(ends).toEqual(handles.map(() => ({ state: "succeeded", result: { pid: second.pid } })));
-    expect(tookMs).toBeLessThan(RESCUE_MS);
     const histories = await stateHistory(app, 0);
     for (const { id } of handles) {
       const states = histories.get(id)?.map(({ state, worker }) => [state, worker]);
@@ -84,14 +85,18 @@ describe.each(scenarioStores)("$name", ({ open }) => {
 
   test("a worker frozen past its lease cannot write any more when it thaws", async () => {
     await using bundle = await setup(open);
-    const { url, log, gateFile } = bundle;
+    const { app, url, log, gateFile } = bundle;
+    // Real time: each driver must end a lease by itself.
     await using frozen = await WorkerChild.start(url, { concurrency: 10, leaseTtl: TTL_MS });
     const input = { log, gate: gateFile };
     const handles = await gate.delayMany(Array.from({ length: 10 }, () => input));
-    await frozen.seen("etask:task:taken", 10);
-    await using other = await WorkerChild.start(url, { concurrency: 10, leaseTtl: TTL_MS });
+    await expect.poll(() => bundle.starts()).toHaveLength(10);
+    await using other = await WorkerChild.start(url, { concurrency: 10 });
 
     frozen.freeze();
+    const ping = () => app.store.get("ping");
+    // Real time: the promise of a lease and 2 s includes how late the server ends the lease.
+    expect(await waitedMs(other.seen("etask:task:taken", 10), ping)).toBeLessThan(RESCUE_MS);
     await writeFile(gateFile, "");
     await Promise.all(handles.map((handle) => handle.result({ timeout: HANG_MS })));
     const before = await Promise.all(handles.map((handle) => handle.state()));
@@ -118,15 +123,17 @@ describe.each(scenarioStores)("$name", ({ open }) => {
   test("a handler that blocks the event loop for three lease times keeps its tasks", async () => {
     await using bundle = await setup(open);
     const { url, log, gateFile } = bundle;
-    await using blocked = await WorkerChild.start(url, { concurrency: 2, leaseTtl: 2_000 });
+    // Real time: only a lease that would have expired shows that another thread renews it.
+    await using blocked = await WorkerChild.start(url, { concurrency: 2, leaseTtl: TTL_MS });
     const waiting = await gate.delay({ log, gate: gateFile });
     await blocked.seen("etask:task:taken", 1);
-    const blocking = await block.delay({ ms: 6_000 });
-    await blocked.seen("etask:task:taken", 2);
-    await using other = await WorkerChild.start(url, { concurrency: 2, leaseTtl: 2_000 });
+    const blocking = await block.delay({ gate: gateFile });
+    await expect.poll(() => blocking.state()).toMatchObject({ state: "running" });
+    await using other = await WorkerChild.start(url, { concurrency: 2 });
 
-    expect(await blocking.result({ timeout: HANG_MS })).toEqual({ pid: blocked.pid });
+    await sleep(3 * TTL_MS);
     await writeFile(gateFile, "");
+    expect(await blocking.result({ timeout: HANG_MS })).toEqual({ pid: blocked.pid });
     expect(await waiting.result({ timeout: HANG_MS })).toEqual({ pid: blocked.pid });
     expect((await waiting.state()).attempt).toBe(1);
     expect((await blocking.state()).attempt).toBe(1);
@@ -137,15 +144,14 @@ describe.each(scenarioStores)("$name", ({ open }) => {
   test("three deploys that run into SIGKILL end no healthy task", async () => {
     await using bundle = await setup(open);
     const { url, log, gateFile } = bundle;
-    const options = { leaseTtl: 2_000 };
+    const options = { drain: HANG_MS };
     const handle = await gate.delay({ log, gate: gateFile });
     for (let deploy = 1; deploy <= 3; deploy += 1) {
       await using old = await WorkerChild.start(url, options);
       await old.seen("etask:task:taken");
       old.signal("SIGTERM");
       await stopping(bundle.app, old.worker);
-      old.signal("SIGKILL");
-      await old.ended();
+      await old.kill(bundle.app.store);
     }
     await using last = await WorkerChild.start(url, options);
     await last.seen("etask:task:taken");
@@ -161,7 +167,7 @@ describe.each(scenarioStores)("$name", ({ open }) => {
   test("SIGTERM waits for running tasks, then gives the rest back uncounted and exits 0", async () => {
     await using bundle = await setup(open);
     const { url, log, gateFile, app } = bundle;
-    const options = { concurrency: 3, leaseTtl: 10_000, drain: 500 };
+    const options = { concurrency: 3, drain: 500 };
     await using leaving = await WorkerChild.start(url, options);
     const stuck = await gate.delay({ log, gate: gateFile });
     await leaving.seen("etask:task:taken", 1);

@@ -1,37 +1,41 @@
 /** etask inside a user's program: what it does to signals, listeners and the end of the process. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { within } from "../../../src/base/async/within.ts";
-import { systemClock } from "../../../src/base/time/clock.ts";
 import { createApp, defineTask } from "../../../src/index.ts";
-import { type Program, startProgram } from "../../support/program.ts";
-import { type ScenarioStore, sharedStores } from "./stores.ts";
+import { HANG_MS } from "../../support/hang.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
+import { startProgram } from "../../support/program.ts";
+import { type ScenarioStore, scenarioStores } from "./stores.ts";
 
-/** Well below the 10 s for which the watch of results stays open, and the 15 s of a lease. */
-const SOON_MS = 6_000;
+/**
+ * Idle watches and connections are kept for 5 s or more. Here those timers take an hour, so a
+ * program that waits for one of them does not end at all.
+ */
+const WITHOUT_IDLE_TIMERS = `
+  import timers from "node:timers";
+  import { syncBuiltinESMExports } from "node:module";
+  const setTimer = timers.setTimeout;
+  globalThis.setTimeout = timers.setTimeout = (action, ms, ...args) =>
+    setTimer(action, ms >= 5_000 ? 3_600_000 : ms, ...args);
+  syncBuiltinESMExports();
+`;
 
-const PREAMBLE = `
+const PREAMBLE = `${WITHOUT_IDLE_TIMERS}
   import { once } from "node:events";
   import { setTimeout as sleep } from "node:timers/promises";
   import { createApp, defineTask } from "etask";
   const echo = defineTask({ name: "echo", run: (input) => input });
 `;
 
-/** How the program ends, if that is soon. */
-async function endOf(program: Program) {
-  return (await within(program.ended, { ms: SOON_MS, clock: systemClock })) ?? "still running";
-}
-
-// The embedded store, and one etcd.
-describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
+describe.each(scenarioStores)("$name", ({ open }) => {
   let server: ScenarioStore;
   let stores = 0;
   beforeAll(async () => {
     server = await open();
   });
-  afterAll(() => server[Symbol.asyncDispose]());
+  afterAll(() => server?.[Symbol.asyncDispose]());
 
-  const newStore = () => `${server.url}-${stores++}`;
+  const newStore = () => `${server.url}_${stores++}`;
   const start = (text: string, store = newStore()) =>
     startProgram(`${PREAMBLE}${text}`, { ETASK_STORE: store });
 
@@ -63,7 +67,7 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
     `);
     await program.line(/^up/);
     program.signal("SIGTERM");
-    expect(await endOf(program)).toBe(0);
+    expect(await program.ended).toBe(0);
     expect(program.lines).toEqual(["up", "the worker still runs"]);
   });
 
@@ -81,7 +85,7 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
     program.signal("SIGHUP");
     await program.line(/^reloaded/);
     program.signal("SIGTERM");
-    expect(await endOf(program)).toBe(0);
+    expect(await program.ended).toBe(0);
   });
 
   test("a second signal ends a program whose listener has had the first", async () => {
@@ -98,7 +102,7 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
     // Signals within half a second count as one.
     await sleep(600);
     program.signal("SIGINT");
-    expect(await endOf(program)).toBe("SIGINT");
+    expect(await program.ended).toBe("SIGINT");
   });
 
   test("a listener that sends the signal again gets the program ended", async () => {
@@ -110,7 +114,7 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
     `);
     await program.line(/^up/);
     program.signal("SIGTERM");
-    expect(await endOf(program)).toBe("SIGTERM");
+    expect(await program.ended).toBe("SIGTERM");
   });
 
   test.each([
@@ -125,7 +129,7 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
     `);
     await program.line(/^up/);
     program.signal("SIGTERM");
-    expect(await endOf(program)).toBe(0);
+    expect(await program.ended).toBe(0);
   });
 
   test("a program lives while it waits for a result, and exits once it has it", async () => {
@@ -145,7 +149,7 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
     await using app = await createApp({ store, tasks });
     await app.createWorker().start();
     await program.line(/^done/);
-    expect(await endOf(program)).toBe(0);
+    expect(await program.ended).toBe(0);
   });
 
   test("the view of agents that outlives a call does not keep the program alive", async () => {
@@ -158,12 +162,8 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
       await worker.start();
       await (await ping.delay({})).result();
       await Promise.all([worker.run({ signal: AbortSignal.abort() }), agent.stop()]);
-      const stoppedAt = performance.now();
-      process.on("exit", () => console.log(performance.now() - stoppedAt));
     `);
     expect(await program.ended).toBe(0);
-    // It is kept for 5 s after the call.
-    expect(Number(program.lines.at(-1))).toBeLessThan(2_000);
   });
 
   describe("a handler that outlasts the drain", () => {
@@ -181,7 +181,7 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
         } });
         const app = await createApp({ tasks: [pay] });
         await pay.delay(undefined, { id: "p" });
-        const worker = app.createWorker({ drain: 0, leaseTtl: "60s" });
+        const worker = app.createWorker({ drain: 0, leaseTtl: ${LONG_LEASE_MS} });
         ${stop}
       `,
         store,
@@ -210,8 +210,8 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
       const early = app.handle("p").result({ timeout: "1s" });
       await expect(early).rejects.toMatchObject({ code: "WAIT_TIMEOUT" });
       old.signal("SIGUSR2");
-      expect(await app.handle("p").result({ timeout: SOON_MS })).toBe("paid");
-      expect(await endOf(old)).toBe(0);
+      expect(await app.handle("p").result({ timeout: HANG_MS })).toBe("paid");
+      expect(await old.ended).toBe(0);
     });
 
     test.each([
@@ -219,8 +219,8 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
       ["the signal", "await worker.start();", "SIGTERM"],
     ])("gives up its permit when %s ends the process", async (_how, stop, end) => {
       await using both = await deploy(stop);
-      expect(await endOf(both.old)).toBe(end);
-      expect(await both.app.handle("p").result({ timeout: SOON_MS })).toBe("paid");
+      expect(await both.old.ended).toBe(end);
+      expect(await both.app.handle("p").result({ timeout: HANG_MS })).toBe("paid");
     });
   });
 
@@ -236,7 +236,7 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
       Promise.reject(new Error("forgotten"));
     `);
     await program.line(/^closed/);
-    expect(await endOf(program)).toBe(0);
+    expect(await program.ended).toBe(0);
   });
 
   test("many workers cause no warning, and leave no listener, variable or global behind", async () => {
@@ -262,7 +262,7 @@ describe.each(sharedStores.slice(0, 2))("$name", ({ open }) => {
       console.log("new:", look().filter(isNew));
     `);
     await program.line(/^new/);
-    expect(await endOf(program)).toBe(0);
+    expect(await program.ended).toBe(0);
     expect(program.lines).toEqual(["up", "new: []"]);
   });
 });
@@ -275,12 +275,12 @@ test("a handler with a permit that never ends does not keep a program in memory 
       return new Promise(() => {});
     } });
     const app = await createApp({ tasks: [hang] });
-    await app.createWorker({ drain: 0, leaseTtl: "3s" }).start();
+    await app.createWorker({ drain: 0, leaseTtl: ${LONG_LEASE_MS} }).start();
     await Promise.all([once(begun, "begun"), hang.delay()]);
     await app.close();
     console.log("closed");
   `;
   await using program = await startProgram(text, { ETASK_STORE: "memory:" });
   await program.line(/^closed/);
-  expect(await endOf(program)).toBe(0);
+  expect(await program.ended).toBe(0);
 });

@@ -82,11 +82,12 @@ test("packages that only want to hear of the exit do not keep it from ending", a
 });
 
 test("a program whose last line is run() ends after it, however it was told to stop", async () => {
+  const stop = 'const stop = new AbortController(); process.on("SIGUSR2", () => stop.abort());';
   const run = (options: string) =>
-    worker(`await copy.delay(500); await worker.run(${options}); console.log("over");`);
+    worker(`await copy.delay(500); await worker.run(${options}); console.log("over");`, stop);
   await using told = await startProgram(run(""));
-  await using aborted = await startProgram(run("{ signal: AbortSignal.timeout(2_000) }"));
-  expect([await interrupt(told), await aborted.ended]).toEqual([0, 0]);
+  await using aborted = await startProgram(run("{ signal: stop.signal }"));
+  expect(await Promise.all([interrupt(told), interrupt(aborted, "SIGUSR2")])).toEqual([0, 0]);
   for (const { lines } of [told, aborted]) expect(lines).toEqual(["begun", "copied", "over"]);
 });
 

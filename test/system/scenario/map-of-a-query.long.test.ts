@@ -21,14 +21,13 @@ test.each(extent(scenarioStores.slice(-1), scenarioStores))(
     const app = await createApp({ store: store.url, tasks });
     await using others = await WorkerChild.start(store.url, { concurrency: 50 });
     const handle = await rows.delay({ log, count: COUNT, open: COUNT / 4 });
-    const flows = { queues: ["flows"], leaseTtl: 2_000 };
+    const flows = { queues: ["flows"] };
     for (const done of [100, COUNT / 2]) {
-      await using worker = await WorkerChild.start(store.url, flows);
+      await using worker = await WorkerChild.start(store.url, flows, { beat: false });
       await others.seen("etask:task:finished", done);
-      worker.signal("SIGKILL");
-      await worker.ended();
+      await worker.kill(app.store);
     }
-    await using _last = await WorkerChild.start(store.url, flows);
+    await using _last = await WorkerChild.start(store.url, flows, { beat: false });
     expect(await handle.result({ timeout: TIMEOUT_MS })).toBe(COUNT);
     const noted = (await readFile(log, "utf8")).trimEnd().split("\n");
     expect(noted).toHaveLength(COUNT);

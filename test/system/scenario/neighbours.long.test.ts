@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
 import { HANG_MS } from "../../support/hang.ts";
+import { STEADY_BEAT } from "../../support/leases.ts";
 import { scenarioStores } from "./stores.ts";
 import { crash, tasks, work } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
@@ -10,7 +11,8 @@ import { WorkerChild } from "./worker-child.ts";
 describe.each(scenarioStores)("$name", ({ open }) => {
   test("a task that ends its process fails, and those that ran beside it succeed", async () => {
     await using store = await open();
-    await using _app = await createApp({ store: store.url, tasks });
+    await using app = await createApp({ store: store.url, tasks, beat: STEADY_BEAT });
+    app.createBeat().start();
     const log = join(store.directory, "log");
     await writeFile(log, "");
     const input = { log, ms: 2_000 };
@@ -20,8 +22,11 @@ describe.each(scenarioStores)("$name", ({ open }) => {
     const end = culprit.settle({ timeout: HANG_MS });
     const ended = end.then(() => "over" as const);
     for (;;) {
-      await using worker = await WorkerChild.start(store.url, { concurrency: 5, leaseTtl: "2s" });
-      if ((await Promise.race([worker.ended(), ended])) !== "over") continue;
+      await using worker = await WorkerChild.start(store.url, { concurrency: 5 }, { beat: false });
+      if ((await Promise.race([worker.ended(), ended])) !== "over") {
+        await worker.kill(app.store);
+        continue;
+      }
       const ends = await Promise.all(neighbours.map((each) => each.settle({ timeout: HANG_MS })));
       expect(ends.map(({ state }) => state)).toEqual(neighbours.map(() => "succeeded"));
       break;

@@ -10,11 +10,11 @@ import { WorkerChild } from "./worker-child.ts";
 const WORKERS = 3;
 const TASKS = 3_000;
 const BATCH = 100;
-const WORKER = { concurrency: 20, leaseTtl: "10s", drain: "20s" } as const;
+const WORKER = { concurrency: 20, drain: HANG_MS };
 
 describe.each(scenarioStores)("$name", ({ open }) => {
   test("a rolling restart of all workers under load loses nothing and starts nothing twice", {
-    timeout: 180_000,
+    timeout: 5 * HANG_MS,
   }, async () => {
     await using store = await open();
     await using _app = await createApp({ store: store.url, tasks });

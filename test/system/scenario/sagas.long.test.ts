@@ -3,6 +3,8 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
+import { STEADY_BEAT } from "../../support/leases.ts";
 import { scenarioStores } from "./stores.ts";
 import { saga, tasks, whichRound } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
@@ -33,16 +35,16 @@ async function play(id: string, log: string, fate: string): Promise<string> {
 
 test.each(scenarioStores)(
   "$name: sagas loop, answer and undo each step in order, while workers are killed",
-  { timeout: 180_000 },
+  { timeout: 5 * HANG_MS },
   async ({ open }) => {
     await using store = await open();
     const log = join(store.directory, "log");
     await writeFile(log, "");
-    await using app = await createApp({ store: store.url, tasks });
+    await using app = await createApp({ store: store.url, tasks, beat: STEADY_BEAT });
     // A Beat that outlives the workers spares the wait for its lease.
     app.createBeat().start();
     const start = (awake: number) =>
-      WorkerChild.start(store.url, { concurrency: 8, leaseTtl: 2_000, awake }, { beat: false });
+      WorkerChild.start(store.url, { concurrency: 8, awake }, { beat: false });
     await using _steady = await start(0);
     const fates = Array.from({ length: COUNT }, (_, n) => Object.keys(AFTER)[n % 3] as "failed");
     let [isOver, kills] = [false, 0];
@@ -52,6 +54,7 @@ test.each(scenarioStores)(
     for (; !isOver; kills += 1) {
       await using victim = await start(kills % 2 === 0 ? 5_000 : 0);
       await Promise.race([victim.seen("etask:task:taken", COUNT / 2).catch(() => {}), ends]);
+      await victim.kill(app.store);
     }
     expect(await ends).toEqual(fates);
     expect(kills).toBeGreaterThan(1);

@@ -3,10 +3,12 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type EtcdServer, startEtcd } from "../../support/etcd-server.ts";
-import { ETCD_LINES, WITHOUT_ETCD } from "../../support/extent.ts";
+import { ETCD_LINES, POSTGRES_VERSIONS } from "../../support/extent.ts";
+import { startPostgres } from "../../support/postgres-server.ts";
 
 /** A store for one scenario, and a directory for its files. */
 export interface ScenarioStore extends AsyncDisposable {
+  /** With a suffix such as `_2`, it names another store on the same server. */
   readonly url: string;
   readonly directory: string;
 }
@@ -34,11 +36,21 @@ const etcds = ETCD_LINES.map(
   }),
 );
 
-/** Every kind of store that processes can share. */
-export const sharedStores: readonly StoreKind[] = [embedded, ...etcds];
+const postgreses = POSTGRES_VERSIONS.map(
+  (version): StoreKind => ({
+    name: `PostgreSQL ${version}`,
+    open: async () => {
+      const server = await startPostgres({}, version);
+      return withDirectory(
+        () => `${server.url}?schema=scenario`,
+        () => server[Symbol.asyncDispose](),
+      );
+    },
+  }),
+);
 
-/** Those of them that this machine has. */
-export const scenarioStores: readonly StoreKind[] = WITHOUT_ETCD ? [embedded] : sharedStores;
+/** Every kind of store that processes can share. A missing server throws `MissingProgram`. */
+export const scenarioStores: readonly StoreKind[] = [embedded, ...postgreses, ...etcds];
 
 async function withDirectory(
   urlIn: (directory: string) => string,

@@ -1,6 +1,7 @@
 /** A worker whose handlers leave errors behind that nobody handles: how, says an argument. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createApp, defineTask } from "../../../src/index.ts";
+import { LONG_LEASE_MS } from "../../support/leases.ts";
 
 const [store = "", how = ""] = process.argv.slice(2);
 
@@ -62,6 +63,6 @@ const stray = defineTask({
 
 if (how === "own") process.on("unhandledRejection", () => console.log("heard by the program"));
 const app = await createApp({ store, tasks: [slow, broken, branches, row, rows, beside, stray] });
-const worker = app.createWorker({ leaseTtl: "2s", concurrency: 10 });
+const worker = app.createWorker({ leaseTtl: LONG_LEASE_MS, concurrency: 10 });
 await worker.start();
 console.log(`ready ${worker.id}`);

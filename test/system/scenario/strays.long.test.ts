@@ -4,6 +4,7 @@ import { createApp } from "../../../src/index.ts";
 import { decodeState } from "../../../src/task/records/decode.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { openFolder, Program } from "../../support/program.ts";
+import { dropSessions } from "../../support/sessions.ts";
 import { note } from "./tasks.ts";
 
 const IS_KNOWN = Number.parseInt(process.versions.node, 10) >= 24;
@@ -56,6 +57,7 @@ test.each([
     for (let deaths = 0; deaths < 3; deaths += 1) {
       await using worker = await world.start(how);
       expect(await worker.ended).toBe(1);
+      await dropSessions(world.app);
       // Before Node 24 it is known from the second time on.
       const first = deaths > 0 || IS_KNOWN ? "came from task" : "came from one of the tasks";
       expect(await worker.line(new RegExp(`${first}.* ${stray.id} \\(stray\\)`))).toBeTruthy();

@@ -27,11 +27,11 @@ export const note = defineTask({
   },
 });
 
-/** Blocks the event loop of its process. */
+/** Blocks the event loop of its process until a file appears. */
 export const block = defineTask({
   name: "scenario.block",
-  run({ ms }: { readonly ms: number }) {
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  run({ gate }: Pick<GateInput, "gate">) {
+    while (!existsSync(gate)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
     return { pid: process.pid };
   },
 });

@@ -1,8 +1,12 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import type { AppOptions, WorkerOptions } from "../../../src/index.ts";
+import type { Store } from "../../../src/store/store.ts";
+import { LEADER_KEY, workerKey } from "../../../src/task/keys/keyspace.ts";
+import { readLeader } from "../../../src/task/read/live-agents.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { freeze } from "../../support/freeze.ts";
+import { LONG_LEASE_MS, revokeLeaseOf, STEADY_BEAT } from "../../support/leases.ts";
 
 /** An event that a worker process published. */
 export interface ChildEvent {
@@ -31,14 +35,18 @@ export class WorkerChild implements AsyncDisposable {
     });
   }
 
-  /** Starts the process and waits until its worker is registered. */
+  /** Starts the process and waits until its worker is registered. Leases are long by default. */
   static async start(
     store: string,
     options: WorkerOptions,
     appOptions: Pick<AppOptions, "beat"> = {},
     program = new URL("./worker-process.ts", import.meta.url),
   ): Promise<WorkerChild> {
-    const args = [store, JSON.stringify(options), JSON.stringify(appOptions)];
+    const args = [
+      store,
+      JSON.stringify({ leaseTtl: LONG_LEASE_MS, ...options }),
+      JSON.stringify({ beat: STEADY_BEAT, ...appOptions }),
+    ];
     const child = new WorkerChild(fork(compiledProgram(program), args), store);
     await child.seen("etask:worker:started");
     return child;
@@ -89,6 +97,13 @@ export class WorkerChild implements AsyncDisposable {
   /** Sends a signal to the process. */
   signal(signal: NodeJS.Signals): void {
     process.kill(this.pid, signal);
+  }
+
+  /** Kills the process, and ends the leases of its worker and its Beat as their expiry would. */
+  async kill(store: Store): Promise<void> {
+    await this[Symbol.asyncDispose]();
+    await revokeLeaseOf(store, workerKey(this.worker));
+    if ((await readLeader(store))?.pid === this.pid) await revokeLeaseOf(store, LEADER_KEY);
   }
 
   /** Waits for the end of the process; its exit code, or `null` when a signal ended it. */

@@ -2,6 +2,7 @@
 import { channel } from "node:diagnostics_channel";
 import { aborted } from "../../../../src/base/async/aborted.ts";
 import { type AgentCall, serveAgent } from "../../../../src/kinds/rpc/index.ts";
+import { LONG_LEASE_MS } from "../../../support/leases.ts";
 
 const [store = "", name = "", options = "{}"] = process.argv.slice(2);
 const tell = (event: string, facts: object = {}) => process.send?.({ event, ...facts });
@@ -12,7 +13,7 @@ for (const event of ["registered", "lease-lost", "replaced", "stopped"]) {
 const agent = await serveAgent({
   store,
   name,
-  leaseTtl: 2_000,
+  leaseTtl: LONG_LEASE_MS,
   methods: {
     /** Goes on until it is told to stop, or for good when it is deaf. */
     hold: async (input: { deaf?: boolean } | undefined, call: AgentCall) => {

@@ -3,5 +3,9 @@ import { commandTask } from "../../../../src/kinds/command/index.ts";
 import { run } from "../../../support/attempt.ts";
 
 const [, , script = ""] = process.argv;
-await run(commandTask({ name: "victim", command: [process.execPath, "-e", script] }), undefined);
+// The grace outlasts the test, because nothing may wait for it after a kill.
+await run(
+  commandTask({ name: "victim", command: [process.execPath, "-e", script], killGrace: "10m" }),
+  undefined,
+);
 throw new Error("The command ended.");
