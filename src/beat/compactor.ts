@@ -59,6 +59,11 @@ export async function runCompactor(
   const { upkeep } = store;
   await noteChoice(store, isCompactionSet);
   if (!upkeep || compactionMs === undefined) return;
+  // A restart with the missing right ends the warning at once. A full store may refuse that write,
+  // and must still be compacted.
+  if (upkeep.mayCompact && (await store.get(COMPACTION_KEY)) && (await upkeep.mayCompact())) {
+    await noteAllowed(store).catch(() => {});
+  }
   let samples: Sample[] = [];
   for (let compactedAt = clock.monotonic(); !signal.aborted; ) {
     const revision = await currentRevision(store);

@@ -201,6 +201,18 @@ test("compactor: a guest that may not compact warns, and doctor promises nothing
   await end(...loops);
 });
 
+test("compactor: a new leader that may compact ends the warning at once", async () => {
+  const { clock, store, world, deny, signal, loops, end } = await setupGuest("hidden");
+  deny(true);
+  await clock.advance(200_000);
+  expect(JSON.stringify(await checkSpace(store, clock.now()))).toMatch("not-compacted");
+  deny(false);
+  const next = runCompactor({ ...world, store, options: THREE_MINUTES }, signal);
+  await clock.advance(1_000);
+  expect(JSON.stringify(await checkSpace(store, clock.now()))).not.toMatch("not-compacted");
+  await end(...loops, next);
+});
+
 test("compactor: two of them and an operator's do not disturb each other", async () => {
   const { clock, storage, store, world, write, compacted, signal, end } = setup();
   const loops = [1, 2].map(() => runCompactor({ ...world, store, options: THREE_MINUTES }, signal));
