@@ -60,7 +60,8 @@ import type { Waiters } from "./waiters.ts";
 const WAIT_OPTIONS = ["timeout", "signal"];
 const OUTAGE_PAUSE_MS = 500;
 const STILL_OPEN = "Its transaction is still open. Commit it first, or roll it back.";
-const ROLLED_BACK = "Its transaction was rolled back, or its retention period has passed.";
+const ROLLED_BACK =
+  "Its transaction was rolled back or lost in a failover, or its retention period has passed.";
 
 /** The parts of a backend that its handles use. */
 export interface BackendHandleDeps {

@@ -25,14 +25,15 @@ function postgresFindings({ schema }: PostgresLocation, report: PostgresReport):
   const used = connectionsText(report);
   const size = bytes === null ? "" : `schema ${schema} has ${mebibytes(bytes)}; `;
   const outdated = outdatedText(schema, report);
+  // Opening the store reports a schema that it cannot create.
+  const hasTables = bytes !== null || report.lockedBy !== null;
+  const warnings = hasTables ? schemaWarnings(schema, report) : [];
   const found = [
     ok(CHECK, `PostgreSQL ${version}; ${size}${used}`),
     ...roleTexts(schema, report).map((text) => ok(CHECK, text)),
     ...(outdated ? [ok(CHECK, outdated)] : []),
     ...postgresProblems(report),
-    ...schemaWarnings(schema, report).map(({ problem, advice }) =>
-      warning("postgres-setup", problem, advice),
-    ),
+    ...warnings.map(({ problem, advice }) => warning("postgres-setup", problem, advice)),
   ];
   if (!report.listens) {
     const message =

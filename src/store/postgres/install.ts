@@ -265,10 +265,10 @@ export function explained(
   const sql = `npx etask postgres sql --schema ${schema} ${shellOption("--role", user)}`;
   const why = cause instanceof Error ? `${cause.message}.` : (error as Error).message;
   const text = isInstalled
-    ? `may not use the tables in schema ${schema} at ${address}: ${why} Let their owner run the ` +
-      `GRANT statements at the end of: ${sql}\nThose let the role change and delete every task. ` +
-      `A role that should only read can query the views ${schema}.tasks, ${schema}.steps and ` +
-      `${schema}.schedules instead.`
+    ? `may not use the tables in schema ${schema} at ${address}: ${why} That right lets a role ` +
+      "change and delete every task. A role that should only read can query the views " +
+      `${schema}.tasks, ${schema}.steps and ${schema}.schedules instead. To grant the right, ` +
+      `let the tables' owner run the GRANT statements at the end of: ${sql}`
     : `may not create the tables in schema ${schema} at ${address}: ${why} Nothing was created. ` +
       `Let an administrator run the output of: ${sql}`;
   return new StoreDeniedError(`The role ${user} ${text}`, { cause });

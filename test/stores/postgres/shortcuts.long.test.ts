@@ -32,6 +32,12 @@ describe.each(SETUPS)("$name", (setup) => {
     expect(await information(db.url)).not.toMatch("tasks may be changed by");
   });
 
+  test("doctor says nothing about the functions of a schema that does not exist", async () => {
+    await using db = await setup.start();
+    const findings = await checkPostgres(parseStoreUrl(db.directUrl) as PostgresLocation);
+    expect(JSON.stringify(findings)).not.toMatch("SQL functions");
+  });
+
   test("doctor mentions a role that only reads, and outdated functions", async () => {
     await using db = await setup.start();
     await using _store = await openStore(db.url);
