@@ -366,7 +366,10 @@ class ServerProcess implements EtcdServer {
       const { ca, clientCert, clientKey } = this.certificates;
       flags.push("--cacert", ca, "--cert", clientCert, "--key", clientKey);
     }
-    flags.push(`--dial-timeout=${HANG_MS}ms`, `--command-timeout=${HANG_MS}ms`);
+    // etcd may never answer a change of members during an election, so callers repeat those.
+    const changesMembers = args[0] === "member" && args[1] !== "list";
+    if (!changesMembers)
+      flags.push(`--dial-timeout=${HANG_MS}ms`, `--command-timeout=${HANG_MS}ms`);
     if (this.usersOn) {
       flags.push("--user", "root", "--password", ROOT_PASSWORD);
     }

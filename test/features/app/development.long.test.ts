@@ -1,7 +1,6 @@
 import { createRequire } from "node:module";
 import { expect, test } from "vitest";
 import { readPages } from "../../repo/docs/pages.ts";
-import { HANG_MS } from "../../support/hang.ts";
 import { makeProject } from "../cli/project.ts";
 
 test.each([
@@ -46,7 +45,7 @@ test("hot reload: under Vite, the manual's recipe leaves one worker, with the ne
       const app = await (await vite.ssrLoadModule("/queue.ts")).app;
       const count = async () => (await app.workers.list()).items.length;
       while ((await count()) > 1 && process.uptime() < 90) await setTimeout(50);
-      console.log(await count(), await (await app.tasks.enqueue("c")).result({ timeout: ${HANG_MS} }));
+      console.log(await count(), await (await app.tasks.enqueue("c")).result());
       process.exit();`,
   });
   expect((await project.node("server.js")).stdout).toBe("1 c\n");
