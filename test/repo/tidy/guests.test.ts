@@ -44,6 +44,7 @@ const OFFERED: Readonly<Record<string, readonly string[]>> = {
     "codec/encoding-store",
     "codec/user-fields",
     "define/app-definition",
+    "define/compiler",
     "define/bindings",
     "define/enqueuer",
     "define/input",
