@@ -106,7 +106,7 @@ function programs(etcd, version) {
 
 async function versionOf(etcd) {
   try {
-    const { stdout } = await run(etcd, ["--version"], { timeout: 10_000 });
+    const { stdout } = await run(etcd, ["--version"], { timeout: 300_000 });
     return /etcd Version: (\S+)/.exec(stdout)?.[1];
   } catch {
     return undefined;

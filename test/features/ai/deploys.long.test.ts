@@ -5,6 +5,7 @@ import { z } from "zod";
 import { runAgent } from "../../../src/ai/index.ts";
 import { defineTask } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { loadRelease } from "../../system/compat/load-release.ts";
 import { CURRENT, callOf, modelOf, type Release, startDeployed } from "./deployed-turn.ts";
@@ -17,7 +18,7 @@ beforeAll(async () => {
     const agents = await import(`${await buildRelease(version)}/dist/ai/index.js`);
     releases[version] = { ...(await loadRelease(version)), ...agents };
   }
-}, 600_000);
+}, 2 * HANG_MS);
 
 describe.each(["current", PREVIOUS_RELEASE, "0.6.0", "0.5.0"])("recorded by %s", (version) => {
   const start = (...[code, plan]: Parameters<typeof startDeployed>) =>

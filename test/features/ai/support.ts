@@ -12,6 +12,7 @@ import { chatChunks } from "../../../src/client/chat-stream.ts";
 import { type App, type AppOptions, defineTask, type TaskContext } from "../../../src/index.ts";
 import { testApp } from "../../../src/testing/index.ts";
 import { ROOT } from "../../repo/tidy/files.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { type Api, type Script, startMockApi } from "./mock-api.ts";
 
 const PACKAGES = "test/repo/demo/packages";
@@ -25,7 +26,8 @@ export function withProviders(): void {
   beforeEach(() => {
     if (isOld) throw new MissingProgram("node-22", "the AI SDK needs Node 22; run .ci/run long");
   });
-  if (!isOld) beforeAll(() => installIn(PACKAGES, "the providers", "--ignore-scripts"), 600_000);
+  if (!isOld)
+    beforeAll(() => installIn(PACKAGES, "the providers", "--ignore-scripts"), 2 * HANG_MS);
 }
 
 export async function modelAt(baseURL: string, api: Api, id = "mock"): Promise<LanguageModel> {

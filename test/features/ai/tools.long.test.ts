@@ -392,7 +392,7 @@ test("agents run in parallel in one workflow", async () => {
 });
 
 test("an agent of 100 turns has records and replays of linear size", {
-  timeout: 5 * HANG_MS,
+  timeout: 2 * HANG_MS,
 }, async () => {
   const measure = async (turns: number) => {
     const toModelOutput = vi.fn(() => ({ type: "text" as const, value: "seen" }));

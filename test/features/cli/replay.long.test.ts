@@ -2,14 +2,11 @@
 import { existsSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
-import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { jsonLines, makePlace, type Place } from "./command.ts";
-
-vi.setConfig({ testTimeout: 2 * HANG_MS });
 
 const LIBRARY = new URL("../../../dist/index.js", import.meta.url).href;
 const CLEAN = { code: 0, stdout: "Checked 2 workflows: none affected." };

@@ -1,12 +1,10 @@
 import { mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { freePort } from "../../../scripts/etcd.mjs";
 import { HANG_MS } from "../../support/hang.ts";
 import { makePlace, type Place } from "./command.ts";
-
-vi.setConfig({ testTimeout: 2 * HANG_MS });
 
 const INDEX = pathToFileURL(join(import.meta.dirname, "../../../dist/index.js")).href;
 

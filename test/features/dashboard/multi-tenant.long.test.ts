@@ -44,7 +44,7 @@ async function serveGuide() {
   };
 }
 
-test("the guide to multi-tenant apps goes as it says", { timeout: 180_000 }, async () => {
+test("the guide to multi-tenant apps goes as it says", async () => {
   await using guide = await serveGuide();
   await using browser = await startBrowser();
   await poll(guide.output).toMatch(/port: \d+ /);

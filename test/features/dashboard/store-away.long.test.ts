@@ -21,4 +21,4 @@ test("the page names a store that hangs, without its password, and recovers with
     etcd.resume();
   }
   await page.getByText("Live", { exact: true }).waitFor();
-}, 240_000);
+});

@@ -4,6 +4,7 @@ import { join, relative } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { findNode } from "../../../scripts/node.mjs";
 import { ROOT, runIn } from "../../repo/package/installed.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { HttpServer, json } from "./http-server.ts";
 
 const FILES = [
@@ -39,7 +40,7 @@ let bun: string;
 
 beforeAll(async () => {
   bun = join(await findNode("1.5", "bun"), "bun");
-}, 600_000);
+}, 2 * HANG_MS);
 
 test("on Bun, the guard refuses a private host, and Bun's own undici sends nothing", async () => {
   await using server = await HttpServer.open((_request, response) => json(response, "inside"));
@@ -51,7 +52,7 @@ test("on Bun, the guard refuses a private host, and Bun's own undici sends nothi
   expect(server.connections).toBe(0);
 });
 
-test("the tests of HTTP tasks and alerts pass on Bun", { timeout: 900_000 }, async () => {
+test("the tests of HTTP tasks and alerts pass on Bun", { timeout: 3 * HANG_MS }, async () => {
   const options = ["--maxWorkers=1", "--reporter=json"];
   const args = ["node_modules/vitest/vitest.mjs", "run", ...options, ...FILES];
   const { code, stdout, stderr } = await runIn(ROOT, bun, args, 600_000);

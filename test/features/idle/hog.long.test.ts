@@ -47,9 +47,9 @@ async function start(
 }
 
 for (const { name, open } of scenarioStores.filter(({ name }) => name !== "etcd 3.4")) {
-  test(`hog: idle work stops on a busy host and resumes on a calm one, on ${name}`, {
-    timeout: 240_000,
-  }, async ({ annotate }) => {
+  test(`hog: idle work stops on a busy host and resumes on a calm one, on ${name}`, async ({
+    annotate,
+  }) => {
     await using place = await start(open, 0.9);
     const { app, worker, takenIdle } = place;
     await app.enqueue("scrub", 3_600_000, { when: "idle", preempt: true, id: "given" });
@@ -82,9 +82,9 @@ for (const { name, open } of scenarioStores.filter(({ name }) => name !== "etcd 
   });
 }
 
-test("hog: idle work of one's own is none, so it ends although it wants a whole processor", {
-  timeout: 180_000,
-}, async ({ annotate }) => {
+test("hog: idle work of one's own is none, so it ends although it wants a whole processor", async ({
+  annotate,
+}) => {
   const { open } = scenarioStores[0] as (typeof scenarioStores)[number];
   await using place = await start(open, 0.6);
   const { app, worker } = place;
@@ -97,9 +97,9 @@ test("hog: idle work of one's own is none, so it ends although it wants a whole 
   if (!(await happensWhenCalm(worker.pid, handle.result()))) await annotate(ONLY_BUSY);
 });
 
-test("autoscale: a worker grows while tasks wait, and shrinks when they have ended", {
-  timeout: 240_000,
-}, async ({ annotate }) => {
+test("autoscale: a worker grows while tasks wait, and shrinks when they have ended", async ({
+  annotate,
+}) => {
   const { open } = scenarioStores[0] as (typeof scenarioStores)[number];
   await using place = await start(open, 0.9, { min: 1, max: 4 });
   const { app, worker } = place;

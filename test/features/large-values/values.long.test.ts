@@ -134,13 +134,9 @@ test("large: no small task shares a commit with a large input or result", async 
 test.each([
   ["embedded", 36, 256],
   ["postgres", 3, 256],
-])(
-  "large: on %s, %d tasks of 8 MiB are read with a heap of %d MiB",
-  async (kind, count, heap) => {
-    const program = compiledProgram(new URL("./many-program.ts", import.meta.url));
-    const args = [`--max-old-space-size=${heap}`, program, await storeOf(kind), `${count}`];
-    const { stdout } = await promisify(execFile)(process.execPath, args);
-    expect(JSON.parse(stdout)).toEqual({ byId: count, latest: count, watched: count, done: count });
-  },
-  180_000,
-);
+])("large: on %s, %d tasks of 8 MiB are read with a heap of %d MiB", async (kind, count, heap) => {
+  const program = compiledProgram(new URL("./many-program.ts", import.meta.url));
+  const args = [`--max-old-space-size=${heap}`, program, await storeOf(kind), `${count}`];
+  const { stdout } = await promisify(execFile)(process.execPath, args);
+  expect(JSON.parse(stdout)).toEqual({ byId: count, latest: count, watched: count, done: count });
+});

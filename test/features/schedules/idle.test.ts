@@ -71,7 +71,6 @@ function enqueueDelayed({ clock, random, storage }: World, count: number): void 
 
 test("delayed: many tasks for next week cost the Beat nothing but its paced scan", {
   tags: "long",
-  timeout: 240_000,
 }, async () => {
   await using empty = createWorld();
   await empty.app();

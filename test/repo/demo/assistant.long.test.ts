@@ -94,7 +94,7 @@ function held(reply: Reply) {
 
 withProviders();
 
-describe("assistant", { timeout: 300_000 }, () => {
+describe("assistant", () => {
   test("it compiles, and its guide quotes it", async () => {
     await using project = await copyExample();
     const path = join(project.folder, "tsconfig.json");

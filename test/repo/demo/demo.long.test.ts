@@ -5,22 +5,17 @@ import { openFolder, Program } from "../../support/program.ts";
 import { expectDemo } from "./stories.ts";
 
 const run = promisify(exec);
-const TIMEOUT_MS = 240_000;
 const DEMO = ["--import", "tsx", "examples/demo/demo.ts"];
 
-test.concurrent(
-  "demo: the tasks of a killed worker run again, and what it says to do next works as typed",
-  async () => {
-    await using demo = new Program(["scripts/demo.mjs"]);
-    await expectDemo(demo);
-    await using folder = await openFolder();
-    const env = { ...process.env, ETASK_STORE: `embedded:${folder.path}` };
-    const [first = "", second = ""] = demo.lines.filter((line) => /^ {2}(node|npx) /.test(line));
-    expect((await run(first, { env })).stdout).toContain("Hello, world!");
-    expect((await run(second, { env })).stdout).toMatch(/greet .*succeeded/);
-  },
-  TIMEOUT_MS,
-);
+test.concurrent("demo: the tasks of a killed worker run again, and what it says to do next works as typed", async () => {
+  await using demo = new Program(["scripts/demo.mjs"]);
+  await expectDemo(demo);
+  await using folder = await openFolder();
+  const env = { ...process.env, ETASK_STORE: `embedded:${folder.path}` };
+  const [first = "", second = ""] = demo.lines.filter((line) => /^ {2}(node|npx) /.test(line));
+  expect((await run(first, { env })).stdout).toContain("Hello, world!");
+  expect((await run(second, { env })).stdout).toMatch(/greet .*succeeded/);
+});
 
 test.concurrent.each([
   [
@@ -33,13 +28,9 @@ test.concurrent.each([
   ["a store within one process", 2, ["--store", "memory:"], "the demo has three"],
   ["an unknown option", 2, ["--stor", "x"], "Usage: npm run demo"],
   ["--help", 0, ["--help"], "Usage: npm run demo"],
-])(
-  "demo: %s ends it with exit code %i and a clear message",
-  async (_what, code, args, message) => {
-    await using demo = new Program([...DEMO, ...args]);
-    expect(await demo.ended, demo.text).toBe(code);
-    expect(demo.text).toContain(message);
-    expect(demo.text).not.toMatch(/^\s+at /m);
-  },
-  TIMEOUT_MS,
-);
+])("demo: %s ends it with exit code %i and a clear message", async (_what, code, args, message) => {
+  await using demo = new Program([...DEMO, ...args]);
+  expect(await demo.ended, demo.text).toBe(code);
+  expect(demo.text).toContain(message);
+  expect(demo.text).not.toMatch(/^\s+at /m);
+});

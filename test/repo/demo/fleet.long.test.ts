@@ -3,17 +3,12 @@ import { expect, test } from "vitest";
 import { Program } from "../../support/program.ts";
 import { expectFleet } from "./stories.ts";
 
-const TIMEOUT_MS = 240_000;
 const RUN = ["--import", "tsx", "examples/fleet/run.ts"];
 
-test(
-  "fleet: on an embedded store, a week with Python methods passes its checks",
-  async () => {
-    await using run = new Program(RUN);
-    await expectFleet(run);
-  },
-  TIMEOUT_MS,
-);
+test("fleet: on an embedded store, a week with Python methods passes its checks", async () => {
+  await using run = new Program(RUN);
+  await expectFleet(run);
+});
 
 test("fleet: without python3, it says what to install", () => {
   const env = { ...process.env, PATH: import.meta.dirname };

@@ -7,4 +7,4 @@ test("examples: observability sees numbers arrive, workers die and the alarm", a
   await using program = new Program([...args, "--store", `embedded:${folder.path}`], {});
   expect(await program.ended, program.text).toBe(0);
   expect(program.lines.at(-1), program.text).toBe("all was seen");
-}, 130_000);
+});

@@ -1,6 +1,6 @@
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
 import { createApp, defineTask } from "../../../src/index.ts";
 import { jsonLines, makePlace } from "../../features/cli/command.ts";
@@ -10,8 +10,6 @@ import { newStoreIn, postgresForFile } from "../../support/postgres-harness.ts";
 import { openFolder, Program } from "../../support/program.ts";
 import { textOf } from "../tidy/files.ts";
 import { expectDemo, expectFleet } from "./stories.ts";
-
-vi.setConfig({ testTimeout: 240_000 });
 
 const server = postgresForFile();
 const FIRST_PROGRAM = new URL("../../../examples/first-program.ts", import.meta.url);

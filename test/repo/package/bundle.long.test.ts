@@ -9,7 +9,7 @@ let project: Project;
 beforeAll(async () => {
   packed = await pack();
   project = await packed.install();
-}, 180_000);
+});
 
 afterAll(() => packed?.[Symbol.asyncDispose]());
 

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { findNode } from "../../../scripts/node.mjs";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { type Packed, type Project, pack, ROOT, runIn, runsTasks } from "./installed.ts";
 
 const TASKS = `
@@ -34,7 +35,7 @@ describe.each([...NODES, ["bun", "1.5"] as const])("on %s %s", (name, line) => {
     node = join(await findNode(line, name), name);
     project = await packed.install();
     await writeFile(join(project.folder, "package.json"), '{ "type": "module" }');
-  }, 600_000);
+  }, 2 * HANG_MS);
 
   test("a program with an embedded store", async () => {
     await writeFile(join(project.folder, "first.mjs"), runsTasks("embedded:first"));

@@ -3,6 +3,7 @@ import { cp, mkdir, mkdtemp, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease } from "../../support/releases.ts";
 import { runIn } from "../package/installed.ts";
 import { ROOT } from "../tidy/files.ts";
@@ -28,5 +29,5 @@ test.each(["0.5.0", "0.6.0", "0.7.0"] as const)(
       expect(await compile(release, root), root).toMatchObject({ code: 0, stdout: "" });
     }
   },
-  600_000,
+  2 * HANG_MS,
 );

@@ -21,7 +21,7 @@ import { loadRelease } from "../../system/compat/load-release.ts";
 import { createHastyClock } from "./hasty-clock.ts";
 
 // Some tests build the previous release, or copy a store many times.
-vi.setConfig({ testTimeout: 5 * HANG_MS });
+vi.setConfig({ testTimeout: 2 * HANG_MS });
 
 const server = postgresForFile();
 const KILLED = compiledProgram(new URL("./killed-copy.ts", import.meta.url));

@@ -47,7 +47,7 @@ describe("an embedded store whose processes are killed", () => {
     const report = await tryKills({ directory: place.directory, seed: 1, times: KILLS });
     assert.deepEqual(report.wrong, []);
     assert.ok(report.commits > COMMITS_MIN, `${report.commits}`);
-  }, 180_000);
+  });
 
   test("is found to have lost something when it has", async () => {
     await using place = await makePlace();

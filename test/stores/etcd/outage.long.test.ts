@@ -3,7 +3,7 @@ import { startEtcd } from "../../support/etcd-server.ts";
 import { cutOff, expectToSurvive } from "../../support/outage.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
 
-describe.concurrent("tasks with atMostOnce survive", { timeout: 300_000 }, () => {
+describe.concurrent("tasks with atMostOnce survive", () => {
   test("a restart that takes longer than a lease", async () => {
     await using server = await startEtcd();
     await expectToSurvive(server.url, { begin: () => server.kill(), end: () => server.restart() });

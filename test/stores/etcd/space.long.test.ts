@@ -1,5 +1,5 @@
 import { channel } from "node:diagnostics_channel";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { createApp } from "../../../src/app/app.ts";
 import { runLoop } from "../../../src/base/async/loop.ts";
 import type { Events } from "../../../src/base/events/event-payloads.ts";
@@ -22,7 +22,6 @@ import { HANG_MS } from "../../support/hang.ts";
 import { defineHeldTask } from "../../support/tasks.ts";
 
 const MIB = 1024 ** 2;
-vi.setConfig({ testTimeout: 300_000 });
 
 /** Resolves with the next event for which `wanted` holds. */
 function nextEvent<Name extends keyof Events>(

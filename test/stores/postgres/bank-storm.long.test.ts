@@ -62,4 +62,4 @@ test("every transfer is booked once, whatever is killed, frozen or restarted", a
     Array.from({ length: 50 }, (_, id) => ({ balance: sent((id + 49) % 50) - sent(id) })),
   );
   expect((await app.tasks.list({ state: "failed" })).items).toEqual([]);
-}, 240_000);
+});

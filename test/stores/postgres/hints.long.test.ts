@@ -14,7 +14,7 @@ const NO_TICKS = { tend: false };
 let old: typeof current;
 beforeAll(async () => {
   old = await import(join(await buildRelease("0.5.0"), "dist/index.js"));
-}, 300_000);
+});
 
 /** All stores write at once into the range of each, and each must get just its own changes. */
 async function expectGapless(stores: readonly Store[]): Promise<void> {

@@ -29,7 +29,7 @@ const FUNCTIONS = "etask.enqueue, etask.signal, etask.signal_or_start, etask.can
 let old: typeof current;
 beforeAll(async () => {
   old = await import(join(await buildRelease("0.4.0"), "dist/index.js"));
-}, 300_000);
+});
 
 /** Opens the store, enqueues tasks with these ids, and returns the warnings. */
 async function enqueue(store: string, ids: string[] = [], { createApp } = current) {

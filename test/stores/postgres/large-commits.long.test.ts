@@ -41,53 +41,49 @@ function partOf(drawn: Drawn, index: number, before: ReadonlyMap<string, Entry>)
   return { guards, writes, otherwise: guards.map(({ key }) => key) };
 }
 
-test.each(["this release", "0.4.0"])(
-  "each part is judged alone by the SQL of %s",
-  async (by) => {
-    let url = newStoreIn(server().url);
-    if (by === "0.4.0") {
-      const old = await import(join(await buildRelease("0.4.0"), "dist/index.js"));
-      await (await old.openStore(url)).close();
-      // This role may not upgrade the functions.
-      const schema = new URL(url).searchParams.get("schema");
-      await server().sql(`create role shop login password 'shop';
+test.each(["this release", "0.4.0"])("each part is judged alone by the SQL of %s", async (by) => {
+  let url = newStoreIn(server().url);
+  if (by === "0.4.0") {
+    const old = await import(join(await buildRelease("0.4.0"), "dist/index.js"));
+    await (await old.openStore(url)).close();
+    // This role may not upgrade the functions.
+    const schema = new URL(url).searchParams.get("schema");
+    await server().sql(`create role shop login password 'shop';
       grant usage on schema ${schema} to shop; grant all on all tables in schema ${schema} to shop;
       grant all on all routines in schema ${schema} to shop`);
-      url = url.replace("admin@", "shop:shop@");
-    }
-    await using store = await openDriverAt(url);
-    const schema = new URL(url).searchParams.get("schema");
-    const [installed] = await server().sql(`select ${schema}.functions_version() as version`);
-    expect(installed?.version === 3).toBe(by === "0.4.0");
-    expect(store.limits.commitPartsMax).toBe(by === "0.4.0" ? 96 : 512);
-    const read = async () =>
-      new Map((await store.range(prefixRange(""))).entries.map((entry) => [entry.key, entry]));
-    await store.commit([
-      { guards: [], writes: [put("shared/there", VALUE), put("shared/also", VALUE)] },
-    ]);
-    const outcomes = new Set<string>();
-    let before = await read();
-    for (const drawn of fc.sample(fc.array(PART, { minLength: 1 }), { seed: 1, numRuns: 300 })) {
-      const parts = drawn.map((part, index) => partOf(part, index, before));
-      const results = await store.commit(parts);
-      const expected = new Map([...before].map(([key, { version }]) => [key, version]));
-      for (const [index, { guards, writes }] of parts.entries()) {
-        const applied = guards.every((guard) => guardHolds(guard, before.get(guard.key)));
-        const reads = applied ? [] : guards.map(({ key }) => before.get(key));
-        expect(results[index]).toMatchObject({ applied, reads });
-        for (const { op, key } of applied ? writes : []) {
-          if (op === "put") expected.set(key, (expected.get(key) ?? 0) + 1);
-          else expected.delete(key);
-        }
+    url = url.replace("admin@", "shop:shop@");
+  }
+  await using store = await openDriverAt(url);
+  const schema = new URL(url).searchParams.get("schema");
+  const [installed] = await server().sql(`select ${schema}.functions_version() as version`);
+  expect(installed?.version === 3).toBe(by === "0.4.0");
+  expect(store.limits.commitPartsMax).toBe(by === "0.4.0" ? 96 : 512);
+  const read = async () =>
+    new Map((await store.range(prefixRange(""))).entries.map((entry) => [entry.key, entry]));
+  await store.commit([
+    { guards: [], writes: [put("shared/there", VALUE), put("shared/also", VALUE)] },
+  ]);
+  const outcomes = new Set<string>();
+  let before = await read();
+  for (const drawn of fc.sample(fc.array(PART, { minLength: 1 }), { seed: 1, numRuns: 300 })) {
+    const parts = drawn.map((part, index) => partOf(part, index, before));
+    const results = await store.commit(parts);
+    const expected = new Map([...before].map(([key, { version }]) => [key, version]));
+    for (const [index, { guards, writes }] of parts.entries()) {
+      const applied = guards.every((guard) => guardHolds(guard, before.get(guard.key)));
+      const reads = applied ? [] : guards.map(({ key }) => before.get(key));
+      expect(results[index]).toMatchObject({ applied, reads });
+      for (const { op, key } of applied ? writes : []) {
+        if (op === "put") expected.set(key, (expected.get(key) ?? 0) + 1);
+        else expected.delete(key);
       }
-      before = await read();
-      expect(new Map([...before].map(([key, { version }]) => [key, version]))).toEqual(expected);
-      outcomes.add([...new Set(results.map(({ applied }) => applied))].sort().join());
     }
-    expect(outcomes).toEqual(new Set(["true", "false", "false,true"]));
-  },
-  300_000,
-);
+    before = await read();
+    expect(new Map([...before].map(([key, { version }]) => [key, version]))).toEqual(expected);
+    outcomes.add([...new Set(results.map(({ applied }) => applied))].sort().join());
+  }
+  expect(outcomes).toEqual(new Set(["true", "false", "false,true"]));
+});
 
 test("a commit looks up each key once, however many guards and writes name it", async () => {
   const url = newStoreIn(server().url);

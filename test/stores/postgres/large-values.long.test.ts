@@ -25,7 +25,7 @@ const COMMIT = fc.uniqueArray(CHANGE, { minLength: 1, selector: ({ key }) => key
 let old: typeof current;
 beforeAll(async () => {
   old = await import(join(await buildRelease("0.3.0"), "dist/index.js"));
-}, 300_000);
+});
 
 function noise(outputLength: number, seed: unknown): Buffer {
   return createHash("shake256", { outputLength }).update(String(seed)).digest();

@@ -10,7 +10,7 @@ import { newStoreIn } from "../../support/postgres-harness.ts";
 import { ensureLibraries, importLibrary } from "./packages/import-library.ts";
 import { type Database, SETUPS } from "./setups.ts";
 
-beforeAll(ensureLibraries, 600_000);
+beforeAll(ensureLibraries, 2 * HANG_MS);
 
 /** A library that is connected to a database. */
 interface Connected {
@@ -386,7 +386,7 @@ describe.each(SETUPS)("$name", (setup) => {
     await database.server.sql("create role tenant role shop");
     await database.server.sql("create database elsewhere");
     return () => database[Symbol.asyncDispose]();
-  }, 600_000);
+  }, 2 * HANG_MS);
 
   test("a BEGIN of Drizzle that fails leaves no connection checked out", async () => {
     const { drizzle } = await importLibrary("drizzle-orm/node-postgres");

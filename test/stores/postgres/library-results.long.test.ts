@@ -1,6 +1,7 @@
 /** What the database libraries really return, as results of steps and of tasks. */
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { ensureLibraries, importLibrary } from "./packages/import-library.ts";
 import { type Database, SETUPS, type Setup } from "./setups.ts";
 
@@ -12,7 +13,7 @@ beforeAll(async () => {
   await database.server.sql("create table orders (id int primary key)", "shop");
   await database.server.sql("grant all on orders to shop", "shop");
   return () => database[Symbol.asyncDispose]();
-}, 600_000);
+}, 2 * HANG_MS);
 
 /** A call of a library, and a part of the plain value that must arrive. */
 type Query = readonly [call: () => unknown, arrives: object];

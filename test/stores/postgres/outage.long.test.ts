@@ -6,7 +6,7 @@ import { cutOff, expectToSurvive } from "../../support/outage.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { proxyFor } from "./server-states.ts";
 
-describe.concurrent("tasks with atMostOnce survive", { timeout: 300_000 }, () => {
+describe.concurrent("tasks with atMostOnce survive", () => {
   test("a restart that takes longer than a lease", async () => {
     await using server = await startPostgres();
     await expectToSurvive(server.url, { begin: () => server.crash(), end: () => server.start() });

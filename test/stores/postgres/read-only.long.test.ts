@@ -11,7 +11,7 @@ import { begin } from "./support.ts";
 
 const SOON = { timeout: HANG_MS, interval: 250 };
 
-test("a read-only or locked database is reported as that", { timeout: 300_000 }, async () => {
+test("a read-only or locked database is reported as that", async () => {
   await using server = await startPostgres();
   using hook = await startReceiver();
   const logged: string[] = [];

@@ -226,7 +226,6 @@ test("requests and calls pass a large transaction, unless they concern its tasks
   const urgent = await shop.enqueue("urgent", {});
   const stateOf = (id: string) => shop.sql("select state from etask.task($1)", id);
   await vi.waitUntil(async () => (await stateOf(urgent)) === "succeeded", {
-    timeout: HANG_MS,
     ...SOON,
     interval: 50,
   });

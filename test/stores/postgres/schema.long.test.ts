@@ -14,7 +14,7 @@ import { begin } from "./support.ts";
 let old: typeof current;
 beforeAll(async () => {
   old = await import(join(await buildRelease("0.3.0"), "dist/index.js"));
-}, 300_000);
+});
 
 /** An app with a worker. */
 async function open(store: string, { createApp, defineTask } = current) {

@@ -154,4 +154,4 @@ test("ticks work with the functions of 0.6.0, and 0.6.0 works after the upgrade"
   await using restarted = await old.openStore(url);
   await putText(restarted, "in/restarted");
   expect([await next(), await version()]).toEqual([["in/restarted"], FUNCTIONS_VERSION]);
-}, 300_000);
+});

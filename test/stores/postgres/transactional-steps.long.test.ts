@@ -83,7 +83,7 @@ describe.each([...SETUPS.slice(0, 1), ...SETUPS.slice(-1)])("$name", (setup) => 
     await database.server.sql("create role tenant role shop");
     await database.server.sql("create database other owner shop");
     return () => pool.end().then(() => database[Symbol.asyncDispose]());
-  }, 600_000);
+  }, 2 * HANG_MS);
   beforeEach(async () => {
     await pool.query("truncate bookings; drop schema if exists etask_transactions cascade");
   });

@@ -114,4 +114,4 @@ test("compat: tasks with steps and limits stand where older processes do not loo
     await clock.advance(2 * HOUR);
   });
   await expect(`${forms.join("\n")}\n`).toMatchFileSnapshot("apart-writes.txt");
-}, 60_000);
+});

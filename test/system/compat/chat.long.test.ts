@@ -8,7 +8,7 @@ import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 let folder: string;
 beforeAll(async () => {
   folder = await buildRelease(PREVIOUS_RELEASE);
-}, 300_000);
+});
 
 const load = (path: string) => import(`${folder}/dist/${path}`);
 

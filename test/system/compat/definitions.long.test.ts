@@ -9,7 +9,7 @@ import { loadRelease } from "./load-release.ts";
 let release: Release;
 beforeAll(async () => {
   release = await loadRelease(PREVIOUS_RELEASE);
-}, 300_000);
+});
 
 test.each(["worker", "beat"] as const)(
   "definitions: none returns while a %s of the previous release declares another",

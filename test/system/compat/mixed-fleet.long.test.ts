@@ -1,5 +1,6 @@
 /** New runs during a deploy from the previous release, and during its rollback. */
 import { beforeAll, describe, expect, test } from "vitest";
+import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { type Fleet, type Member, openFleet, type Release } from "./mixed-fleet.ts";
 import { endFirstRun, FIRST, ID, requestRun, WAYS, type Way } from "./new-runs.ts";
@@ -9,7 +10,7 @@ const NEW: Member[] = ["new worker", "new Beat"];
 
 beforeAll(async () => {
   await buildRelease(PREVIOUS_RELEASE);
-}, 600_000);
+}, 2 * HANG_MS);
 
 /** Who runs the first run, who is live at the call, who calls, and who is live afterwards. */
 type Mix = readonly [first: Member[], atCall: Member[], caller: Release, after: Member[]];

@@ -1,6 +1,7 @@
 /** Waits for hooks and for replaced tasks during a deploy from the previous release. */
 import { beforeAll, expect, test } from "vitest";
 import * as current from "../../../src/index.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { createWorld } from "../../support/world.ts";
 import { loadRelease } from "./load-release.ts";
@@ -9,7 +10,7 @@ type Release = "old" | "new";
 
 const WAIT_MS = 9_300;
 
-beforeAll(() => buildRelease(PREVIOUS_RELEASE).then(() => {}), 600_000);
+beforeAll(() => buildRelease(PREVIOUS_RELEASE).then(() => {}), 2 * HANG_MS);
 
 /** A task whose second run has to wait, and the times of what happens. */
 async function play(way: "hook" | "replace", mix: readonly [Release, Release, Release | "no"]) {

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { ROOT } from "../../../scripts/setup.mjs";
+import { HANG_MS } from "../../support/hang.ts";
 import { buildRelease, PREVIOUS_RELEASE } from "../../support/releases.ts";
 import { breakingChanges, readUserTypes } from "./user-types.ts";
 
@@ -7,42 +8,50 @@ test("types: the record is that of the previous release (regenerate it with -u)"
   const types = readUserTypes(await buildRelease(PREVIOUS_RELEASE));
   const text = `${JSON.stringify(types, null, 2)}\n`;
   await expect(text).toMatchFileSnapshot(`./user-types-${PREVIOUS_RELEASE}.json`);
-}, 300_000);
+});
 
-test("types: the comparison finds what 0.5.0 broke", async () => {
-  const before = readUserTypes(await buildRelease("0.4.0"));
-  const after = readUserTypes(await buildRelease("0.5.0"), { like: before });
-  expect(breakingChanges(before, after)).toEqual(
-    expect.arrayContaining([
-      "subclasses now inherit BaseTask.onFailed",
-      "StepContext now requires setCost",
-      "UndoContext now requires stepIdempotencyKey",
-    ]),
-  );
-}, 600_000);
+test(
+  "types: the comparison finds what 0.5.0 broke",
+  async () => {
+    const before = readUserTypes(await buildRelease("0.4.0"));
+    const after = readUserTypes(await buildRelease("0.5.0"), { like: before });
+    expect(breakingChanges(before, after)).toEqual(
+      expect.arrayContaining([
+        "subclasses now inherit BaseTask.onFailed",
+        "StepContext now requires setCost",
+        "UndoContext now requires stepIdempotencyKey",
+      ]),
+    );
+  },
+  2 * HANG_MS,
+);
 
-test("types: the comparison finds what 0.6.0 broke", async () => {
-  const before = readUserTypes(await buildRelease("0.5.0"));
-  const after = readUserTypes(await buildRelease("0.6.0"), { like: before });
-  expect(breakingChanges(before, after)).toEqual(
-    expect.arrayContaining([
-      "dashboard/ChatHandlerOptions.authorize now requires argument 4",
-      "UniqueOptions.replace may now be of type string",
-    ]),
-  );
-}, 600_000);
+test(
+  "types: the comparison finds what 0.6.0 broke",
+  async () => {
+    const before = readUserTypes(await buildRelease("0.5.0"));
+    const after = readUserTypes(await buildRelease("0.6.0"), { like: before });
+    expect(breakingChanges(before, after)).toEqual(
+      expect.arrayContaining([
+        "dashboard/ChatHandlerOptions.authorize now requires argument 4",
+        "UniqueOptions.replace may now be of type string",
+      ]),
+    );
+  },
+  2 * HANG_MS,
+);
 
 test("types: code of 0.5.0 meets only the changes that upgrading.md names", async () => {
   const before = readUserTypes(await buildRelease("0.5.0"));
   const changes = breakingChanges(before, readUserTypes(ROOT, { like: before }));
   const named = /(\.unique|^UniqueOptions)\.replace may now be of type string$/;
   expect(changes.filter((change) => !named.test(change))).toEqual([]);
-}, 300_000);
+});
 
 test("types: code of 0.6.0 meets no change", async () => {
   const before = readUserTypes(await buildRelease("0.6.0"));
   expect(breakingChanges(before, readUserTypes(ROOT, { like: before }))).toEqual([]);
-}, 300_000);
+});
 
 test("types: the comparison finds breaking members, and allows harmless ones", () => {
   const added: Readonly<Record<string, string>> = {
@@ -80,4 +89,4 @@ test("types: the comparison finds breaking members, and allows harmless ones", (
     ]),
   );
   expect(changes.filter((change) => /harmless|\.start /.test(change))).toEqual([]);
-}, 300_000);
+});

@@ -18,7 +18,7 @@ const SOON = { timeout: HANG_MS };
 let old: typeof current;
 beforeAll(async () => {
   old = await loadRelease(PREVIOUS_RELEASE);
-}, 300_000);
+});
 
 /** Starts a worker of a release. Its task with the input "late" succeeds once it is cancelled. */
 async function work(release: typeof current, store: NonNullable<current.AppOptions["store"]>) {

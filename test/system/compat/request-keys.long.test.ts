@@ -22,7 +22,7 @@ let old: typeof current;
 beforeAll(async () => {
   creator = await loadRelease("0.5.0");
   old = await loadRelease(PREVIOUS_RELEASE);
-}, 300_000);
+});
 
 /** An app of this release, in a schema that an app of 0.5.0 has created. */
 async function open() {

@@ -11,7 +11,7 @@ const server = postgresForFile();
 let old: typeof current;
 beforeAll(async () => {
   old = await loadRelease("0.7.0");
-}, 300_000);
+});
 
 async function install() {
   const store = newStoreIn(server().url);

@@ -21,7 +21,7 @@ let now: ReadonlySet<string>;
 
 beforeAll(async () => {
   now = await surfaceOf(ROOT);
-}, 300_000);
+});
 
 test.each(RELEASES)(
   "every export, option, flag, route and error code of %s is still there",
@@ -37,5 +37,4 @@ test.each(RELEASES)(
     expect(before).toEqual(expect.arrayContaining(samples));
     expect(before.filter((name) => !now.has(name))).toEqual([]);
   },
-  300_000,
 );

@@ -1,5 +1,6 @@
 import { beforeAll, describe, expect, test } from "vitest";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { idleHour, type Situation, THINGS } from "./idle-hour.ts";
 
 type Thing = Situation["thing"];
@@ -25,7 +26,7 @@ function expectAtMost(factor: number, hour: Hour, base: Hour) {
 describe.each([
   { isLossy: false, things: TASKS, calls: 9_000, bytes: 720_000 },
   { isLossy: true, things: extent(CHECKED, TASKS), calls: 27_500, bytes: 2_700_000 },
-])("an idle hour, lossy: $isLossy", { timeout: 600_000 }, ({ isLossy, things, ...most }) => {
+])("an idle hour, lossy: $isLossy", { timeout: 2 * HANG_MS }, ({ isLossy, things, ...most }) => {
   let empty: Hour;
   beforeAll(async () => {
     empty = await idleHour({ thing: "nothing", isLossy });

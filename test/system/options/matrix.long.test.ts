@@ -166,7 +166,7 @@ test("matrix: the ways cover every call of the table", () => {
 
 test.concurrent.for(WAYS)(
   "matrix: $name does with each option what the table says",
-  { timeout: 5 * HANG_MS },
+  { timeout: 2 * HANG_MS },
   async (way) => {
     const trials = trialsOf(way);
     const tasks = trials.map(({ task }) => task);

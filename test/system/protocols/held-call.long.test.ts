@@ -10,7 +10,7 @@ test("held calls: no order of steps and faults breaks a rule, and every task can
   const { states, wrong } = search(2);
   expect(wrong).toBeUndefined();
   expect(states).toBeGreaterThan(1_000);
-}, 300_000);
+});
 
 test.each([...MISTAKES])("held calls: the search finds it if %s", (mistake) => {
   expect(search(1, mistake).wrong ?? search(2, mistake).wrong).toBeDefined();

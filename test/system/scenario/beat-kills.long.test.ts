@@ -4,6 +4,7 @@ import { listAll } from "../../../src/coordination/follower.ts";
 import { type App, createApp } from "../../../src/index.ts";
 import { parseTaskKey, tasksRange } from "../../../src/task/keys/keyspace.ts";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { scenarioStores } from "./stores.ts";
 import { tasks } from "./tasks.ts";
 import { WorkerChild } from "./worker-child.ts";
@@ -81,40 +82,44 @@ const stores = scenarioStores.filter(({ name }) => KILLS[name] !== undefined);
 describe.each(stores)("$name", ({ name, open }) => {
   const kills = KILLS[name] ?? 0;
 
-  test(`a Beat killed ${kills} times at a random moment fires every tick exactly once`, async () => {
-    await using store = await open();
-    await using app = await createApp({ store: store.url, tasks });
-    await using candidates = new Candidates(store.url);
-    for (let count = 0; count < CANDIDATES; count += 1) await candidates.add();
-    // Nobody takes from that queue: what counts is what was made.
-    const pulse = { task: "pulse", queue: "pulse", every: "1s", overlap: "allow" } as const;
-    const made = await app.schedules.create(NAME, { ...pulse, catchUp: "10m" });
+  test(
+    `a Beat killed ${kills} times at a random moment fires every tick exactly once`,
+    async () => {
+      await using store = await open();
+      await using app = await createApp({ store: store.url, tasks });
+      await using candidates = new Candidates(store.url);
+      for (let count = 0; count < CANDIDATES; count += 1) await candidates.add();
+      // Nobody takes from that queue: what counts is what was made.
+      const pulse = { task: "pulse", queue: "pulse", every: "1s", overlap: "allow" } as const;
+      const made = await app.schedules.create(NAME, { ...pulse, catchUp: "10m" });
 
-    for (let count = 0; count < kills; count += 1) {
-      const leader = await candidates.leader();
-      await sleep(Math.random() * 1_100);
-      await candidates.kill(leader, app);
-      candidates.addMeanwhile();
-    }
-    const killedAt = Date.now();
-    await candidates.leader();
-    await expect
-      .poll(async () => (await app.schedules.get(NAME))?.nextRun?.getTime())
-      .toBeGreaterThan(killedAt + 5_000);
-    const paused = await app.schedules.pause(NAME);
+      for (let count = 0; count < kills; count += 1) {
+        const leader = await candidates.leader();
+        await sleep(Math.random() * 1_100);
+        await candidates.kill(leader, app);
+        candidates.addMeanwhile();
+      }
+      const killedAt = Date.now();
+      await candidates.leader();
+      await expect
+        .poll(async () => (await app.schedules.get(NAME))?.nextRun?.getTime())
+        .toBeGreaterThan(killedAt + 5_000);
+      const paused = await app.schedules.pause(NAME);
 
-    const first = made.nextRun?.getTime() ?? 0;
-    const last = paused.lastRun?.getTime() ?? 0;
-    const ids: string[] = [];
-    for (let tick = first; tick <= last; tick += 1_000) {
-      ids.push(`${NAME}@${new Date(tick).toISOString()}`);
-    }
-    const found = await specs(app);
-    expect(found.map(({ id }) => id)).toEqual(ids);
-    expect(ids.length).toBeGreaterThan(kills);
-    expect(found.every(({ version }) => version === 1)).toBe(true);
-    const revisions = found.map(({ createRevision }) => createRevision);
-    expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => a - b));
-    expect(paused).toMatchObject({ fired: ids.length, skipped: 0 });
-  }, 420_000);
+      const first = made.nextRun?.getTime() ?? 0;
+      const last = paused.lastRun?.getTime() ?? 0;
+      const ids: string[] = [];
+      for (let tick = first; tick <= last; tick += 1_000) {
+        ids.push(`${NAME}@${new Date(tick).toISOString()}`);
+      }
+      const found = await specs(app);
+      expect(found.map(({ id }) => id)).toEqual(ids);
+      expect(ids.length).toBeGreaterThan(kills);
+      expect(found.every(({ version }) => version === 1)).toBe(true);
+      const revisions = found.map(({ createRevision }) => createRevision);
+      expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => a - b));
+      expect(paused).toMatchObject({ fired: ids.length, skipped: 0 });
+    },
+    2 * HANG_MS,
+  );
 });

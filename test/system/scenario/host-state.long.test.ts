@@ -8,6 +8,7 @@ import { ROOT, runIn } from "../../repo/package/installed.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { startEtcd } from "../../support/etcd-server.ts";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { startPostgres } from "../../support/postgres-server.ts";
 import { openFolder } from "../../support/program.ts";
 
@@ -104,7 +105,7 @@ describe.each(LINES)("on Node %s, the process is unchanged", (line) => {
 
   beforeAll(async () => {
     if (line !== CURRENT) node = join(await findNode(line), "node");
-  }, 600_000);
+  }, 2 * HANG_MS);
 
   /** Runs `code`, and then an upload by the application's own `fetch`. */
   async function changesBy(code: string): Promise<string[]> {

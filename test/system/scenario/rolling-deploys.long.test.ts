@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { createApp, type TaskHandle } from "../../../src/index.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { extent } from "../../support/extent.ts";
+import { HANG_MS } from "../../support/hang.ts";
 import { openFolder, Program } from "../../support/program.ts";
 
 const ORDERS = 1_000;
@@ -49,7 +50,7 @@ class Fleet implements AsyncDisposable {
 }
 
 test("1,000 strict orders are charged and shipped once through ten deploys and rollbacks", {
-  timeout: 900_000,
+  timeout: 3 * HANG_MS,
 }, async () => {
   await using folder = await openFolder();
   const store = `embedded:${folder.path}/store`;

@@ -14,7 +14,7 @@ const WORKER = { concurrency: 20, drain: HANG_MS };
 
 describe.each(scenarioStores)("$name", ({ open }) => {
   test("a rolling restart of all workers under load loses nothing and starts nothing twice", {
-    timeout: 5 * HANG_MS,
+    timeout: 2 * HANG_MS,
   }, async () => {
     await using store = await open();
     await using _app = await createApp({ store: store.url, tasks });

@@ -35,7 +35,7 @@ async function play(id: string, log: string, fate: string): Promise<string> {
 
 test.each(scenarioStores)(
   "$name: sagas loop, answer and undo each step in order, while workers are killed",
-  { timeout: 5 * HANG_MS },
+  { timeout: 2 * HANG_MS },
   async ({ open }) => {
     await using store = await open();
     const log = join(store.directory, "log");

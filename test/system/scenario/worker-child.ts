@@ -1,9 +1,9 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
+import { decodeJson } from "../../../src/base/values/json.ts";
 import type { AppOptions, WorkerOptions } from "../../../src/index.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { LEADER_KEY, workerKey } from "../../../src/task/keys/keyspace.ts";
-import { readLeader } from "../../../src/task/read/live-agents.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { freeze } from "../../support/freeze.ts";
 import { LONG_LEASE_MS, revokeLeaseOf, STEADY_BEAT } from "../../support/leases.ts";
@@ -103,7 +103,10 @@ export class WorkerChild implements AsyncDisposable {
   async kill(store: Store): Promise<void> {
     await this[Symbol.asyncDispose]();
     await revokeLeaseOf(store, workerKey(this.worker));
-    if ((await readLeader(store))?.pid === this.pid) await revokeLeaseOf(store, LEADER_KEY);
+    const leader = await store.get(LEADER_KEY);
+    if (leader && Object(decodeJson(leader.value)).pid === this.pid) {
+      await revokeLeaseOf(store, LEADER_KEY);
+    }
   }
 
   /** Waits for the end of the process; its exit code, or `null` when a signal ended it. */

@@ -14,7 +14,7 @@ test(`cluster: tasks start in time and in order in ${SEEDS.length} worlds`, asyn
     expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
     expect(takes).toBeGreaterThan(0);
   }
-}, 300_000);
+});
 
 test("cluster: a seed does the same twice, event by event", async () => {
   expect((await runCluster(5)).digest).toBe((await runCluster(5)).digest);

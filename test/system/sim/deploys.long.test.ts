@@ -20,7 +20,7 @@ test("deploys: their rules hold in random worlds", async () => {
     pauses += played?.get("pause for new work") ?? 0;
   }
   expect(pauses).toBeGreaterThan(0);
-}, 300_000);
+});
 
 function step(name: string, more: Partial<Work> = {}): Work {
   return { is: "step", name, effect: name, ms: 0, hasUndo: false, fails: "never", ...more };
@@ -47,7 +47,7 @@ test("deploys: a step that is renamed and moved may leave an undo to each versio
     left += played?.get("undos of both versions") ?? 0;
   }
   expect(left).toBeGreaterThan(0);
-}, 300_000);
+});
 
 interface KnownBug {
   readonly name: string;
@@ -108,7 +108,6 @@ test.each<KnownBug>([
   },
 ])(
   "deploys: the simulation finds that $name",
-  { timeout: 300_000 },
   async ({ name, caughtBy, isStrict, code, ...edit }) => {
     const built = await builtWith({ name, edits: [edit] }, "sim/deploys/run-deploys.ts");
     const versions = [ORDER, code] as const;

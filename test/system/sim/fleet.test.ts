@@ -12,7 +12,7 @@ test(`fleet: the rules of agents hold up to seed ${SEEDS}`, async () => {
     expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
     expect(takes).toBeGreaterThan(0);
   }
-}, 300_000);
+});
 
 // Seeds that have found a fault.
 test.each([2129500451, 3740000431, 7078, 102000546, 102001567, 107001261, 107101639])(

@@ -14,7 +14,7 @@ test("hooks: their rules hold in 16 worlds", async () => {
     hooks += played?.get("hook") ?? 0;
   }
   expect(hooks).toBeGreaterThan(2 * SEEDS.length);
-}, 300_000);
+});
 
 test.each([
   {
@@ -59,15 +59,11 @@ test.each([
     find: "await activeReplaced(store, task);",
     replace: "undefined;",
   },
-])(
-  "hooks: the simulation finds that $name",
-  { timeout: 300_000 },
-  async ({ name, caughtBy, ...edit }) => {
-    const built = await builtWith({ name, edits: [edit] }, "sim/hooks/run-hooks.ts");
-    let found: string | undefined;
-    for (const seed of SEEDS) {
-      found ??= (await (built.runHooks as typeof runHooks)(seed)).findings[0]?.invariant;
-    }
-    expect(found).toBe(caughtBy);
-  },
-);
+])("hooks: the simulation finds that $name", async ({ name, caughtBy, ...edit }) => {
+  const built = await builtWith({ name, edits: [edit] }, "sim/hooks/run-hooks.ts");
+  let found: string | undefined;
+  for (const seed of SEEDS) {
+    found ??= (await (built.runHooks as typeof runHooks)(seed)).findings[0]?.invariant;
+  }
+  expect(found).toBe(caughtBy);
+});

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { builtWith } from "../../../sim/mutations/run-mutation.ts";
 import { runOperator } from "../../../sim/operator/run-operator.ts";
 import { findingText } from "../../../sim/oracle/finding.ts";
+import { HANG_MS } from "../../support/hang.ts";
 
 const seedsTo = (length: number) => Array.from({ length }, (_, index) => index + 1);
 
@@ -14,7 +15,7 @@ test("operator: a cancel without undos keeps its rules in random worlds", async 
     skipped += played?.get("undo shown as UndoSkipped") ?? 0;
   }
   expect(skipped).toBeGreaterThan(0);
-}, 300_000);
+});
 
 test.each([
   {
@@ -47,7 +48,7 @@ test.each([
   },
 ])(
   "operator: the simulation finds that $name",
-  { timeout: 600_000 },
+  { timeout: 2 * HANG_MS },
   async ({ name, caughtBy, ...edit }) => {
     const built = await builtWith({ name, edits: [edit] }, "sim/operator/run-operator.ts");
     // The calm seeds are the cheapest, and have the strictest checks.

@@ -14,7 +14,7 @@ test("replace: its rules hold", async () => {
     expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
     expect(takes).toBeGreaterThan(0);
   }
-}, 300_000);
+});
 
 const HOLDERS = "src/broker/moves/earlier-holders.ts";
 const REPLACE = "src/broker/enqueue/replace.ts";
@@ -90,16 +90,12 @@ test.each([
     replace: "false &&",
     caughtBy: "U2",
   },
-])(
-  "replace: the simulation finds that $name",
-  async ({ name, caughtBy, ...edit }) => {
-    const entry = "sim/replace/run-replace.ts";
-    const broken = await builtWith({ name, edits: [edit] }, entry);
-    let found: string | undefined;
-    for (let seed = 2; !found && seed <= SEARCH_MAX; seed += 2) {
-      found = (await (broken.runReplace as typeof runReplace)(seed)).findings[0]?.invariant;
-    }
-    expect(caughtBy.split(" ")).toContain(found);
-  },
-  300_000,
-);
+])("replace: the simulation finds that $name", async ({ name, caughtBy, ...edit }) => {
+  const entry = "sim/replace/run-replace.ts";
+  const broken = await builtWith({ name, edits: [edit] }, entry);
+  let found: string | undefined;
+  for (let seed = 2; !found && seed <= SEARCH_MAX; seed += 2) {
+    found = (await (broken.runReplace as typeof runReplace)(seed)).findings[0]?.invariant;
+  }
+  expect(caughtBy.split(" ")).toContain(found);
+});

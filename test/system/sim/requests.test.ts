@@ -12,7 +12,7 @@ test(`requests: their rules hold in ${SEEDS} worlds`, async () => {
     expect(findings.map((finding) => `seed ${seed}: ${findingText(finding)}`)).toEqual([]);
     expect(tasks).toBeGreaterThan(0);
   }
-}, 300_000);
+});
 
 // Seeds that have found a fault.
 test.each([295, 900_150, 900_151, 9_105_081, 9_106_089])(

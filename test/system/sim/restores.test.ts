@@ -20,7 +20,6 @@ const WORLDS: [string, number][] = [
 // `npm run sim -- --restores --hooks --seed N` shows all of a failure.
 test.each(WORLDS)(
   "restores: a loss is no worse than a crash in %s worlds, up to seed %d",
-  { timeout: 300_000 },
   async (mode, count) => {
     const modes: Modes = { [mode]: true, restores: true };
     const { failures, faults } = await runSeeds({ ...modes, first: 1, count });

@@ -24,7 +24,7 @@ test(`sagas: ${WORLDS} worlds play every operation, and break no invariant`, asy
     for (const what of report.played?.keys() ?? []) played.add(what);
   }
   expect(PLAYED.filter((what) => !played.has(what))).toEqual([]);
-}, 300_000);
+});
 
 test.each([3650100006, 3650104104])(
   "sagas: a step that a retry keeps is not reported as renamed, seed %i",

@@ -49,9 +49,7 @@ test.each(TWICE)("simulation: seed %d does the same twice, event by event", asyn
   expect(second.digest).toBe(first.digest);
 });
 
-test("simulation: no task needs the search for forgotten workflows or unknown tasks", {
-  timeout: 300_000,
-}, async () => {
+test("simulation: no task needs the search for forgotten workflows or unknown tasks", async () => {
   const run = await simulationWith({
     name: "no safety nets",
     edits: [
@@ -68,9 +66,7 @@ test("simulation: no task needs the search for forgotten workflows or unknown ta
   }
 });
 
-test("simulation: one line is enough for a feature that older versions must not touch", {
-  timeout: 300_000,
-}, async () => {
+test("simulation: one line is enough for a feature that older versions must not touch", async () => {
   const last = '{ version: 3, mark: ",", shard: 70, needs: beginsOnce },';
   // As if only the next version knew how to run steps that are tasks.
   const next = `{ version: 4, mark: "-", shard: 60, needs: ({ parent }, _counts, ended) =>
@@ -84,9 +80,7 @@ test("simulation: one line is enough for a feature that older versions must not 
   }
 });
 
-test("simulation: seeds differ, and together they use every kind of fault", {
-  timeout: 300_000,
-}, async () => {
+test("simulation: seeds differ, and together they use every kind of fault", async () => {
   const digests = new Set<string>();
   const faults = new Set<string>();
   for (let seed = 201; seed < 201 + SEEDS_FOR_ALL_FAULTS; seed += 1) {
