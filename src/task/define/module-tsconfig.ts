@@ -93,10 +93,17 @@ function mergedOptions(own: Tsconfig | undefined, outer?: Tsconfig): Options {
  */
 function targetsEs5({ path }: Tsconfig): boolean {
   const version = unlessBroken<string>(() => {
-    const manifest = createRequire(path).resolve("typescript/package.json");
+    const manifest = resolveFrom(path, "typescript/package.json");
     return JSON.parse(readFileSync(manifest, "utf8")).version;
   });
   return version !== undefined && Number.parseInt(version, 10) < 6;
+}
+
+/** The file of a user's package. Throws if `importer` cannot find it. */
+function resolveFrom(importer: string, specifier: string): string {
+  // webpack would take a direct call for an import of our own, and try to bundle it.
+  const resolver: NodeJS.Require = Reflect.apply(createRequire, undefined, [importer]);
+  return resolver.resolve(specifier);
 }
 
 function classFieldsWarning(own: Tsconfig, outer: Tsconfig, merged: Options): string | undefined {
@@ -146,7 +153,7 @@ function jsxOptionsFor(module: string, options: Options): Options | undefined {
   const { jsx, jsxFactory, jsxImportSource = "react" } = options;
   if (jsx === "react" || jsxFactory !== undefined) return undefined;
   try {
-    createRequire(module).resolve(`${jsxImportSource}/jsx-runtime`);
+    resolveFrom(module, `${jsxImportSource}/jsx-runtime`);
   } catch {
     return undefined;
   }
