@@ -76,8 +76,11 @@ end $$;
 
 /** Selects the roles that can read the secret, but may not write entries. A server may deny it. */
 export function secretReadersSql(s: string): string {
+  // By its name, the table would cause an error if it is missing, or the schema is not usable.
+  const entries = `(select oid from pg_class
+    where relnamespace = to_regnamespace('${s}') and relname = 'entries')`;
   return `select r.rolname from pg_roles r where r.rolname !~ '^pg_'
-    and (has_column_privilege(r.oid, '${s}.entries', 'value', 'select')
+    and (has_column_privilege(r.oid, ${entries}, 'value', 'select')
       or pg_has_role(r.oid, 'pg_read_all_data', 'member'))
-    and not has_table_privilege(r.oid, '${s}.entries', 'insert')`;
+    and not has_table_privilege(r.oid, ${entries}, 'insert')`;
 }
