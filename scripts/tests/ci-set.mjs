@@ -10,7 +10,22 @@ const TABLE = join(ROOT, "test/cpu-seconds.json");
 const CPU_SECONDS_MAX = 8;
 
 /** CI runs these whatever they cost. */
-export const CORE = [];
+export const CORE = [
+  "test/stores/conformance/embedded.test.ts",
+  "test/stores/conformance/etcd-3.5.test.ts",
+  "test/stores/conformance/memory.test.ts",
+  "test/stores/conformance/postgres.long.test.ts",
+  // The data of all earlier releases, and the API of the previous one.
+  "test/system/compat/stored-data.test.ts",
+  "test/system/compat/copied-stores.long.test.ts",
+  "test/system/compat/surface.long.test.ts",
+  "test/repo/package/package.long.test.ts",
+  "test/features/dashboard/page.browser.test.ts",
+  "test/system/sim/modes.test.ts",
+  // Killed and frozen workers on each store.
+  "test/system/scenario/dead-worker.long.test.ts",
+  "test/system/cost/costs.long.test.ts",
+];
 
 /** CI omits these whatever they cost. */
 export const ONLY_FOR_RELEASE = [
