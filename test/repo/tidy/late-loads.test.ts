@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 
 const SOURCE = join(import.meta.dirname, "../../../src");
 const IMPORT = /(?<!typeof )\bimport\(/;
-const OWN_FILE = /\b(packageRequire|packageFolder|createRequire)\(|import\.meta/;
+const OWN_FILE = /\b(packageRequire|packageFolder|createRequire)[(,]|import\.meta/;
 
 /**
  * Why each file may use the package's files after it was loaded itself. "later" is allowed only
