@@ -3,9 +3,9 @@
  *
  * Priority comes first, and idle tasks come after all others. Among tasks of one priority, queues
  * take turns, so that a flood in one does not delay the others; within a queue, the oldest task
- * comes first. Nothing is picked if an unread part of a shard may contain something that goes
- * before it. A queue is skipped if it is paused, or if this worker runs as many of its tasks as it
- * may.
+ * comes first, except that keyed tasks alternate with the others (`limits/alternation.ts`). Nothing
+ * is picked if an unread part of a shard may contain something that goes before it. A queue is
+ * skipped if it is paused, or if this worker runs as many of its tasks as it may.
  *
  * Whether the next task may start is decided by `may-start.ts`, and whether this worker takes it by
  * `turns/`. If a task waits for a slot, no other task that needs one goes before it.
@@ -16,7 +16,7 @@ import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
 import { idlePrefix, isIdleOrder, levelOf, readyLevel } from "../../task/keys/ready-keys.ts";
 import { type Here, isStrict, obstacleTo, roomIn } from "./may-start.ts";
-import type { TakingSource, TakingWindow } from "./taking-source.ts";
+import type { KindTurns, NextTask, TakingSource, TakingWindow } from "./taking-source.ts";
 import type { Fit, TaskBatches } from "./task-batches.ts";
 import type { Helping } from "./turns/helping.ts";
 import type { Turns } from "./turns/turns.ts";
@@ -97,9 +97,10 @@ export class Picker {
     const most = pickedMax(this.#deps.store);
     let hasSkipped = false;
     while (picked.size < most && (fit.places < fit.most || fit.gathers())) {
-      const window = this.#nextOrClaimed(queues, shared);
-      const head = window?.head;
-      if (!window || !head) break;
+      const next = this.#nextOrClaimed(queues, shared, fit);
+      const head = next?.window.head;
+      if (!next || !head) break;
+      const { window, alternation } = next;
       const { queue, idle } = head.position;
       const obstacle = obstacleTo(head, this.#deps, fit);
       const isOver = obstacle?.code === "over";
@@ -123,7 +124,11 @@ export class Picker {
         hasSkipped = true;
         continue;
       }
-      const putBack = () => window.putBack(entry);
+      const undoTurn = alternation && !joinsBatch(entry, fit) && alternation.count(entry);
+      const putBack = () => {
+        if (undoTurn) undoTurn();
+        window.putBack(entry);
+      };
       // A moved task may be seen at both positions for a moment, but one commit takes it only once.
       if (picked.has(entry.record.id)) {
         putBack();
@@ -142,24 +147,24 @@ export class Picker {
   }
 
   /** Whether this worker takes the head of a window now, rather than another worker. */
-  #isTurnOf(window: TakingWindow, head: ReadyEntry, fit: Fit): boolean {
+  #isTurnOf(window: NextTask, head: ReadyEntry, fit: Fit): boolean {
     const { turns, slots } = this.#deps;
     if (!window.claimAbove) {
       return turns.isOwnersTurn(head) || isStrict(head.position.queue, this.#deps);
     }
     // A task that is taken ahead would wait here, beside the free slot of another worker.
-    const hasSlot = fit.places < slots.free || fit.joins(fit.kindOf(head));
+    const hasSlot = fit.places < slots.free || joinsBatch(head, fit);
     return hasSlot || !window.isHeadOfOthers || !turns.hasPeerWithRoom(head);
   }
 
   /** The window to take from, after the `shared` ones have claimed what must go before it. */
-  #nextOrClaimed(queues: Windows, shared: readonly TakingSource[]): TakingWindow | undefined {
-    let next = this.#next(queues);
+  #nextOrClaimed(queues: Windows, shared: readonly TakingSource[], fit: Fit): Choice | undefined {
+    let next = this.#next(queues, fit);
     for (const { queue, window } of shared) {
-      let level = next?.headOrder && readyLevel(next.headOrder);
+      let level = next?.level;
       while (queues.has(queue) && window.claimAbove?.(level)) {
-        next = this.#next(queues);
-        const claimed = next?.headOrder && readyLevel(next.headOrder);
+        next = this.#next(queues, fit);
+        const claimed = next?.level;
         if (claimed === level) break;
         level = claimed;
       }
@@ -168,23 +173,23 @@ export class Picker {
   }
 
   /** The window to take from; `undefined` if the first task may not have been read yet. */
-  #next(queues: Windows): TakingWindow | undefined {
-    let next: { window: TakingWindow; level: string; turn: number } | undefined;
+  #next(queues: Windows, fit: Fit): Choice | undefined {
+    let next: Choice | undefined;
     let unread: string | undefined;
     for (const [queue, windows] of queues) {
-      const { window, knownBefore } = firstInOrder(windows);
+      const { window, knownBefore, alternation } = firstInOrder(windows, fit);
       if (window?.headOrder !== undefined) {
         const level = readyLevel(window.headOrder);
         const turn = this.#turns.get(queue) ?? 0;
         if (!next || level < next.level || (level === next.level && turn < next.turn)) {
-          next = { window, level, turn };
+          next = { window, level, turn, alternation };
         }
       } else if (knownBefore !== undefined) {
         const level = readyLevel(knownBefore);
         if (unread === undefined || level < unread) unread = level;
       }
     }
-    return next && (unread === undefined || next.level <= unread) ? next.window : undefined;
+    return next && (unread === undefined || next.level <= unread) ? next : undefined;
   }
 
   /** Where tasks that are not idle wait because all slots are in use. */
@@ -228,20 +233,36 @@ function byQueue(followers: readonly TakingSource[]): Windows {
   return queues;
 }
 
+/** The next task of a queue. */
+interface Choice {
+  readonly window: NextTask;
+  readonly level: string;
+  /** Number of the queue's last turn. */
+  readonly turn: number;
+  readonly alternation: KindTurns | undefined;
+}
+
+function joinsBatch(entry: ReadyEntry, fit: Fit): boolean {
+  return fit.joins(fit.kindOf(entry));
+}
+
 interface First {
   /** The window with the first task, if that is known to be the first. */
-  readonly window: TakingWindow | undefined;
+  readonly window: NextTask | undefined;
+  readonly alternation: KindTurns | undefined;
   /** Everything before this position in taking order is known; `undefined`: everything is. */
   readonly knownBefore: string | undefined;
 }
 
 /** Finds the first task of one queue. */
-function firstInOrder(windows: readonly TakingWindow[]): First {
-  let window: TakingWindow | undefined;
+function firstInOrder(windows: readonly TakingWindow[], fit: Fit): First {
+  let window: NextTask | undefined;
+  let alternation: KindTurns | undefined;
   let order: string | undefined;
   let knownBefore: string | undefined;
   for (const each of windows) {
     const { headOrder, knownBefore: known } = each;
+    alternation ??= each.alternation;
     if (headOrder !== undefined && (order === undefined || headOrder < order)) {
       window = each;
       order = headOrder;
@@ -251,5 +272,12 @@ function firstInOrder(windows: readonly TakingWindow[]): First {
     }
   }
   const isFirst = order !== undefined && (knownBefore === undefined || order < knownBefore);
-  return { window: isFirst ? window : undefined, knownBefore };
+  if (!isFirst) {
+    window = undefined;
+    order = knownBefore;
+  }
+  if (alternation && order !== undefined) {
+    window = alternation.choose(window, order, (entry) => joinsBatch(entry, fit));
+  }
+  return { window, knownBefore, alternation };
 }

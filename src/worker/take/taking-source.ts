@@ -23,6 +23,8 @@ export interface TakingWindow {
   putBack(entry: ReadyEntry): void;
   /** Forgets a removed task that no worker should take. */
   pass(entry: ReadyEntry): void;
+  /** Only lines have this. Without it, their keyed tasks come last in their priority. */
+  readonly alternation?: KindTurns;
   /** Whether another worker was to take {@link head}. */
   readonly isHeadOfOthers?: boolean;
   /**
@@ -44,6 +46,27 @@ export interface TakingWindow {
   neededOf?(pool: string): Iterable<readonly LimitRecord[]>;
   /** The limits of such tasks whose permits are free by now, while it is another worker's turn. */
   awaitingTurn?(): Iterable<readonly LimitRecord[]>;
+}
+
+/** The part of a window that is needed to take its head. */
+export type NextTask = Pick<
+  TakingWindow,
+  "head" | "headOrder" | "takeHead" | "putBack" | "pass" | "isHeadOfOthers" | "claimAbove"
+>;
+
+/** The turns of keyed and plain tasks in one queue; see `limits/alternation.ts`. */
+export interface KindTurns {
+  /**
+   * Returns `first`, the first task of the queue, or a keyed task that goes before it. `order` is
+   * the position of `first`, or the earliest that it can have if it has not been read yet.
+   */
+  choose(
+    first: NextTask | undefined,
+    order: string,
+    joinsBatch: (entry: ReadyEntry) => boolean,
+  ): NextTask | undefined;
+  /** Notes that the chosen task gets a slot. Returns a function that undoes it. */
+  count(entry: ReadyEntry): () => void;
 }
 
 /** Tasks of one queue that this worker follows. */

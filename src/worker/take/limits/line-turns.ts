@@ -1,5 +1,6 @@
 /**
- * The turns of lines: a line that had its turn goes behind everything that waited by then.
+ * The turns of keyed lines: a line that had its turn goes behind all that waited by then. Plain
+ * lines have no turns.
  *
  * Turns are not stored, so a new worker cannot know which keys of a backlog were served last. By
  * age, each deploy would serve the same ones first. So keys with several waiting tasks draw lots
@@ -35,6 +36,15 @@ export interface LineName {
   readonly mark: string;
   readonly group: string;
   readonly turn: Turn;
+  /** See {@link areKeyed}. */
+  readonly isKeyed: boolean;
+}
+
+/** Whether tasks with these limits take turns. A paid rate looks like `ready`, but has a cost. */
+export function areKeyed(limits: readonly LimitRecord[]): boolean {
+  return limits.some(
+    ({ key, kind, cost }) => key !== undefined || (kind === "ready" && cost === undefined),
+  );
 }
 
 /** First number of a turn: numbers have 16 digits, so they sort as text. */
@@ -68,12 +78,13 @@ export class LineTurns {
   begin(key: string, limits: readonly LimitRecord[]): LineName | undefined {
     const first = limits.find(({ kind }) => kind === "ready") ?? limits[0];
     if (!first) return undefined;
-    const group = poolOf(first);
+    const isKeyed = areKeyed(limits);
+    const group = isKeyed ? poolOf(first) : key;
     const turn = this.#turns.get(group) ?? { after: "", served: 0, lines: 0 };
     turn.lines += 1;
     this.#turns.set(group, turn);
     this.#named += 1;
-    return { key, mark: this.#named.toString(36), group, turn };
+    return { key, mark: this.#named.toString(36), group, turn, isKeyed };
   }
 
   /** Removes a line that is empty or forgotten. */
@@ -83,9 +94,9 @@ export class LineTurns {
   }
 
   /** Notes a line that was read with so many `tasks`, the first of which has this `sequence`. */
-  found({ turn }: LineName, sequence: string, tasks: number): void {
+  found({ turn, isKeyed }: LineName, sequence: string, tasks: number): void {
     const isSingle = tasks === 1 && turn.lines === 1;
-    if (isSingle || sequence >= this.#backlogEnd) return;
+    if (!isKeyed || isSingle || sequence >= this.#backlogEnd) return;
     const { random } = this.#runtime;
     this.#lotsAt ??= random.next() < 0.5 ? sequenceFloor(0) : this.#backlogEnd;
     turn.lot ??= `${this.#lotsAt}${TURNS_MIN + Math.floor(random.next() * TURNS_MIN)}`;
@@ -126,7 +137,8 @@ export class LineTurns {
   }
 
   /** Notes that a task with these limits has started from the line; without them, its turn ends. */
-  had({ turn }: LineName, limits: readonly LimitRecord[] = []): void {
+  had({ turn, isKeyed }: LineName, limits: readonly LimitRecord[] = []): void {
+    if (!isKeyed) return;
     const fair = limits.find(({ kind }) => kind === "ready");
     turn.served += 1;
     if (fair && turn.served < this.#numberOf(fair).count) return;
@@ -140,7 +152,7 @@ export class LineTurns {
 }
 
 /** The position of a line: `order`, that of its first task, or that of its last turn if later. */
-export function placeOf(order: string, { mark, turn }: LineName): string {
+function placeOf(order: string, { mark, turn }: LineName): string {
   const level = readyLevel(order);
   const since = order.slice(level.length);
   const hadTurn = turn.after > since;

@@ -1,11 +1,11 @@
 /**
  * The lines in which tasks with limits wait, as one window from which a worker takes.
  *
- * Lines take turns: after its turn, a line goes behind everything that waited by then, so a
+ * Keyed lines take turns: after its turn, a line goes behind all that waited by then, so a
  * customer with 100,000 tasks does not delay one with ten. Lines with the same first key share
- * their turns; a `ready` limit sets the number of tasks per turn. Priority comes before turns.
- * Among the other tasks of the queue, a line has the position of its first task, or that of its
- * last turn if later (`line-turns.ts`).
+ * their turns; a `ready` limit sets the number of tasks per turn (`line-turns.ts`). Priority comes
+ * before turns. A plain line, whose limits have neither a key nor `ready`, has the position of its
+ * first task. Each kind has its own next task, and `alternation.ts` chooses between them.
  *
  * A line whose limit has no permit left is put aside until the limit may have one again. Other
  * lines that wait for the same limit stay behind it, in turn (`blocked-lines.ts`).
@@ -13,8 +13,8 @@
  * A task that waits for a budget keeps its position (`budget-turns.ts`). One that costs more than
  * the whole budget is skipped, and read again when the budget is raised.
  *
- * Any number of lines get their turns. Beyond {@link NEAR_MAX}, only the position of a line is
- * known until its turn comes (`far-lines.ts`). One turn of the event loop checks at most
+ * Any number of lines get their turns. Beyond {@link NEAR_MAX}, only the position of a keyed line
+ * is known until its turn comes (`far-lines.ts`). One turn of the event loop checks at most
  * {@link READS_MAX} lines, so that the process can do other work.
  *
  * All workers of a queue see all lines; `turns/line-choice.ts` decides which worker takes what.
@@ -27,13 +27,13 @@ import { afterKey, prefixRange } from "../../../store/range.ts";
 import { MonotonicStore } from "../../../store/read-since.ts";
 import type { Revision, WatchEvent } from "../../../store/store.ts";
 import { lineRange, poolOf } from "../../../task/keys/limit-keys.ts";
-import { readyOrder } from "../../../task/keys/ready-keys.ts";
+import { readyLevel, readyOrder } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import { PickedEntries } from "../picked-entries.ts";
 import { readReady } from "../read-ready.ts";
 import { type FeedDeps, ReadyFeed } from "../ready-feed.ts";
-import type { TakingWindow } from "../taking-source.ts";
+import type { NextTask, TakingWindow } from "../taking-source.ts";
 import {
   type ChosenTask,
   LineChoice,
@@ -41,10 +41,12 @@ import {
   type SharedLine,
 } from "../turns/line-choice.ts";
 import { BRIEF_MS } from "../turns/turns.ts";
+import { Alternation, behindPlain } from "./alternation.ts";
 import { BlockedLines } from "./blocked-lines.ts";
 import { FarLines } from "./far-lines.ts";
+import { LineAges } from "./line-ages.ts";
 import type { LineHead } from "./line-heads.ts";
-import { type LineName, LineTurns, placeAmongLines, placeOf } from "./line-turns.ts";
+import { type LineName, LineTurns, placeAmongLines } from "./line-turns.ts";
 import type { PermitView } from "./permit-view.ts";
 
 /** Tasks known per line, at first and at most. */
@@ -79,8 +81,18 @@ interface Next extends ChosenTask {
   readonly order: string;
 }
 
+/** The plain lines or the keyed ones. */
+interface Kind {
+  /** Lines that may have a task to take. */
+  readonly open: OrderedMap<Line>;
+  /** Lines that wait for a permit. */
+  readonly aside: BlockedLines<Line>;
+  next?: Next | "none" | undefined;
+}
+
 /** The lines of one queue. */
 export class Lines implements TakingWindow {
+  readonly alternation: Alternation;
   readonly #deps: LinesDeps;
   readonly #lines = new Map<string, Line>();
   readonly #turns: LineTurns;
@@ -88,10 +100,9 @@ export class Lines implements TakingWindow {
   readonly #undoTurn = new WeakMap<object, () => void>();
   /** Kept here, because a line is forgotten with its window when its last task is picked. */
   readonly #picked = new PickedEntries();
-  /** Lines that may have a task to take. */
-  readonly #open = new OrderedMap<Line>();
-  /** Lines that wait for a permit. */
-  readonly #aside: BlockedLines<Line>;
+  readonly #plain: Kind;
+  readonly #keyed: Kind;
+  readonly #ages = new LineAges();
   readonly #choice: LineChoice<Line>;
   readonly #low = new Set<Line>();
   readonly #far: FarLines<LineName>;
@@ -105,29 +116,38 @@ export class Lines implements TakingWindow {
   readonly #servedUnread = new Set<string>();
   /** Refuses reads that are older than an event, because they would hide its task for good. */
   #store: MonotonicStore;
-  #next: Next | "none" | undefined;
   #isReading = false;
 
   constructor(deps: LinesDeps) {
     this.#deps = deps;
     this.#store = new MonotonicStore(deps.store, 0);
     const changed = () => {
-      this.#next = undefined;
+      this.#reconsider();
       deps.changed();
     };
-    this.#aside = new BlockedLines(deps.clock, changed);
+    this.#plain = { open: new OrderedMap(), aside: new BlockedLines(deps.clock, changed) };
+    this.#keyed = { open: new OrderedMap(), aside: new BlockedLines(deps.clock, changed) };
+    this.alternation = new Alternation({
+      keyed: () => this.#nextKeyed(),
+      oldestIn: (level) => this.#ages.oldestIn(level),
+      isPlainBlocked: () => this.#plain.aside.isShort,
+    });
     this.#choice = new LineChoice(deps);
     this.#far = new FarLines(deps.clock, changed);
     this.#turns = new LineTurns(deps.runtime, (limit) => deps.permits.numberOf(limit));
   }
 
   get size(): number {
-    return this.#open.size + this.#aside.freed;
+    return this.#openCount + this.#plain.aside.freed + this.#keyed.aside.freed;
+  }
+
+  get #openCount(): number {
+    return this.#plain.open.size + this.#keyed.open.size;
   }
 
   get ordinary(): number {
     const { head } = this;
-    return head && !head.position.idle ? Math.max(1, this.#open.size) : 0;
+    return head && !head.position.idle ? Math.max(1, this.#openCount) : 0;
   }
 
   get head(): ReadyEntry | undefined {
@@ -136,8 +156,7 @@ export class Lines implements TakingWindow {
 
   get headOrder(): string | undefined {
     const next = this.#find();
-    // A lot does not move a line past tasks without limits.
-    return next?.line.turn.lot === undefined ? next?.order : this.#orderOf(next.line, placeOf);
+    return next?.line.isKeyed ? behindPlain(readyLevel(next.order)) : next?.order;
   }
 
   get isHeadOfOthers(): boolean {
@@ -159,9 +178,12 @@ export class Lines implements TakingWindow {
 
   /** Removes and returns the next task, with the permits that it needs. */
   takeHead(): ReadyEntry | undefined {
-    const next = this.#find();
+    return this.#take(this.#find());
+  }
+
+  #take(next: Next | undefined): ReadyEntry | undefined {
     // If the permits are gone by now, another task is next.
-    this.#next = undefined;
+    this.#reconsider();
     const permits = next && this.#deps.permits.reserve(limitsOf(next.entry), next.entry);
     if (!permits) return undefined;
     const { line, entry } = next;
@@ -195,7 +217,11 @@ export class Lines implements TakingWindow {
   }
 
   waitsFor(pool: string): boolean {
-    return this.#aside.waitsFor(pool) || this.#far.waitsFor(pool);
+    return (
+      this.#plain.aside.waitsFor(pool) ||
+      this.#keyed.aside.waitsFor(pool) ||
+      this.#far.waitsFor(pool)
+    );
   }
 
   mayNeed(pool: string): boolean {
@@ -204,7 +230,7 @@ export class Lines implements TakingWindow {
 
   onlyHeadFor(pool: string): ReadyEntry | undefined {
     if (!this.#areAllBlocked || this.#far.waitsFor(pool)) return undefined;
-    return this.#aside.only(pool)?.feed.window.head;
+    return this.#onlyLineFor(pool)?.feed.window.head;
   }
 
   hasRivalOf({ key }: ReadyEntry, pool: string): boolean {
@@ -212,7 +238,13 @@ export class Lines implements TakingWindow {
     this.#find();
     const own = this.#lines.get(lineRange(key).start);
     if ((own?.feed.window.head?.key ?? key) < key) return true;
-    return this.waitsFor(pool) && !(own && this.#aside.only(pool) === own);
+    return this.waitsFor(pool) && !(own && this.#onlyLineFor(pool) === own);
+  }
+
+  /** The near line that waits for this pool, if it is the only one. */
+  #onlyLineFor(pool: string): Line | undefined {
+    const [kind, other] = [this.#plain, this.#keyed].filter(({ aside }) => aside.waitsFor(pool));
+    return other ? undefined : kind?.aside.only(pool);
   }
 
   /** Whether all lines have been read and checked, and this worker can start none of them. */
@@ -221,14 +253,16 @@ export class Lines implements TakingWindow {
   }
 
   get lacksPermit(): boolean {
-    return this.#aside.isShort;
+    return this.#plain.aside.isShort || this.#keyed.aside.isShort;
   }
 
-  /** The limits of tasks that are not idle and wait for a permit of this pool, in order. */
+  /** The limits of tasks that are not idle and wait for a permit of this pool, plain ones first. */
   *neededOf(pool: string): Iterable<readonly LimitRecord[]> {
-    for (const { feed } of this.#aside.ordinary(pool)) {
-      const { entries, ordinary } = feed.window;
-      for (let at = 0; at < ordinary; at += 1) yield limitsOf(entries[at] as ReadyEntry);
+    for (const { aside } of [this.#plain, this.#keyed]) {
+      for (const { feed } of aside.ordinary(pool)) {
+        const { entries, ordinary } = feed.window;
+        for (let at = 0; at < ordinary; at += 1) yield limitsOf(entries[at] as ReadyEntry);
+      }
     }
   }
 
@@ -320,8 +354,9 @@ export class Lines implements TakingWindow {
 
   /** Notes that a pool may have a permit again; `undefined`: any pool. */
   room(pool: string | undefined): boolean {
-    const waited = [this.#aside.room(pool), this.#far.room(pool)].includes(true);
-    if (waited || pool === undefined) this.#next = undefined;
+    const blocked = [this.#plain.aside, this.#keyed.aside, this.#far];
+    const waited = blocked.map((lines) => lines.room(pool)).includes(true);
+    if (waited || pool === undefined) this.#reconsider();
     return waited;
   }
 
@@ -339,7 +374,8 @@ export class Lines implements TakingWindow {
 
   /** Cancels all pending work. */
   end(): void {
-    this.#aside.end();
+    this.#plain.aside.end();
+    this.#keyed.aside.end();
     this.#far.end();
   }
 
@@ -363,19 +399,53 @@ export class Lines implements TakingWindow {
     if (gone) this.#choice.takenByOther(line, modRevision);
     const hasPeer = this.#deps.turns.hasPeerFor(task);
     if (!gone && !hasPeer) return;
-    this.#turns.hadElsewhere(line, limitsOf(task), hasPeer ? this.#open.size - 1 : 0);
+    this.#turns.hadElsewhere(line, limitsOf(task), hasPeer ? this.#keyed.open.size - 1 : 0);
     this.#file(line);
   }
 
-  #find(): Next | undefined {
-    this.#next ??= this.#check() ?? "none";
-    return this.#next === "none" ? undefined : this.#next;
+  #kindOf({ isKeyed }: Line): Kind {
+    return isKeyed ? this.#keyed : this.#plain;
   }
 
-  #check(): Next | undefined {
+  /** Forgets which tasks are next. */
+  #reconsider(): void {
+    this.#plain.next = undefined;
+    this.#keyed.next = undefined;
+  }
+
+  /** The next task; within a priority, the plain one. */
+  #find(): Next | undefined {
+    const plain = this.#nextOf(this.#plain);
+    const keyed = this.#nextOf(this.#keyed);
+    if (!plain) return keyed;
+    // A line that has yet to be checked may need the same permit more urgently.
+    const order = keyed?.order ?? firstLine(this.#keyed)?.at?.order;
+    return order !== undefined && order < readyLevel(plain.order) ? keyed : plain;
+  }
+
+  #nextKeyed(): NextTask | undefined {
+    const next = this.#nextOf(this.#keyed);
+    if (!next) return undefined;
+    return {
+      head: next.entry,
+      headOrder: next.order,
+      isHeadOfOthers: !next.turn.isFirst,
+      takeHead: () => this.#take(next),
+      putBack: (entry) => this.putBack(entry),
+      pass: (entry) => this.pass(entry),
+      claimAbove: (level) => this.claimAbove(level),
+    };
+  }
+
+  #nextOf(kind: Kind): Next | undefined {
+    kind.next ??= this.#check(kind) ?? "none";
+    return kind.next === "none" ? undefined : kind.next;
+  }
+
+  #check(kind: Kind): Next | undefined {
     if (!this.#deps.permits.known) return undefined;
     for (let looks = 0; looks < READS_MAX; looks += 1) {
-      const line = this.#firstLine();
+      const line = firstLine(kind);
       if (!line) return undefined;
       const { head } = line.feed.window;
       const order = this.#orderOf(line);
@@ -393,7 +463,7 @@ export class Lines implements TakingWindow {
       }
     }
     this.#deps.clock.nextTurn(() => {
-      this.#next = undefined;
+      this.#reconsider();
       this.#deps.changed();
     });
     return undefined;
@@ -412,29 +482,23 @@ export class Lines implements TakingWindow {
   }
 
   /** The position of a line: that of its first task, or that of its last turn if later. */
-  #orderOf(line: Line, place = placeAmongLines): string {
+  #orderOf(line: Line): string {
     const { head, headOrder = "" } = line.feed.window;
-    const rank = head && this.#deps.permits.rankOf(head);
-    return rank === undefined ? place(headOrder, line) : `${rank}${line.mark}`;
-  }
-
-  /** The line whose turn it is, among those that may have a task to take. */
-  #firstLine(): Line | undefined {
-    const { first } = this.#open;
-    const freed = this.#aside.first;
-    return (freed && !(first && first[0] <= freed[0]) ? freed : first)?.[1];
+    const rank = head && line.isKeyed ? this.#deps.permits.rankOf(head) : undefined;
+    return rank === undefined ? placeAmongLines(headOrder, line) : `${rank}${line.mark}`;
   }
 
   #putAside(line: Line, order: string, { pool, until }: { pool: string; until: number }): void {
     this.#leave(line);
     line.wasBlocked = true;
     line.lacked = pool;
-    const isFar = this.#lines.size > NEAR_MAX;
+    const { aside } = this.#kindOf(line);
+    const isFar = line.isKeyed && this.#lines.size > NEAR_MAX;
     if (isFar) this.#moveAway(line, order, pool);
-    else line.at = { map: this.#aside.put(pool, order, line), order };
+    else line.at = { map: aside.put(pool, order, line), order };
     if (!Number.isFinite(until)) return;
     const ms = Math.max(1, until - this.#deps.clock.now());
-    (isFar ? this.#far : this.#aside).wakeAt(pool, until, ms);
+    (isFar ? this.#far : aside).wakeAt(pool, until, ms);
   }
 
   /** The lines that wait behind it for the same permits are left with it, for a moment. */
@@ -442,21 +506,22 @@ export class Lines implements TakingWindow {
     this.#leave(line);
     const pool = this.#choice.contestedPool(line, head);
     if (pool === undefined) return;
-    line.at = { map: this.#aside.put(pool, order, line), order };
-    this.#aside.wakeAt(pool, this.#deps.clock.now() + BRIEF_MS, BRIEF_MS);
+    const { aside } = this.#kindOf(line);
+    line.at = { map: aside.put(pool, order, line), order };
+    aside.wakeAt(pool, this.#deps.clock.now() + BRIEF_MS, BRIEF_MS);
   }
 
   /** Forgets everything about a line except its position. */
   #moveAway(line: Line, order: string, pool?: string): void {
     this.#forget(line);
-    const { key, mark, group, turn } = line;
-    this.#far.put(order, { key, mark, group, turn }, pool);
+    const { key, mark, group, turn, isKeyed } = line;
+    this.#far.put(order, { key, mark, group, turn, isKeyed }, pool);
   }
 
   /** Starts to read far lines whose turn has come, or for which there is room. */
   #bringNear(): void {
     if (this.#far.firstOrder === undefined) return;
-    const next = this.#find()?.order;
+    const next = this.#nextOf(this.#keyed)?.order;
     while (this.#coming.size < COMING_MAX) {
       const order = this.#far.firstOrder;
       const isNext = order !== undefined && (next === undefined || order < next);
@@ -472,13 +537,16 @@ export class Lines implements TakingWindow {
   #isFar(key: string): boolean {
     const { start } = lineRange(key);
     const line = this.#far.get(start);
-    if (line) this.#far.sooner(start, placeAmongLines(readyOrder(key), line));
-    return line !== undefined;
+    if (!line) return false;
+    this.#far.sooner(start, placeAmongLines(readyOrder(key), line));
+    this.#ages.add(line, readyOrder(key));
+    return true;
   }
 
   /** Moves a line to where it belongs; an empty one is forgotten. */
   #file(line: Line): void {
-    this.#next = undefined;
+    const kind = this.#kindOf(line);
+    kind.next = undefined;
     this.#leave(line);
     this.#choice.forget(line);
     this.#coming.delete(line);
@@ -486,6 +554,7 @@ export class Lines implements TakingWindow {
     if (feed.window.size === 0 && feed.window.complete) {
       this.#forget(line);
       this.#turns.end(line);
+      this.#ages.delete(line);
       return;
     }
     if (feed.isLow) this.#low.add(line);
@@ -495,10 +564,12 @@ export class Lines implements TakingWindow {
       return;
     }
     const order = this.#orderOf(line);
-    this.#open.set(order, line);
-    line.at = { map: this.#open, order };
-    const [last, furthest] = this.#open.last ?? [];
-    const isFull = this.#lines.size > NEAR_MAX && this.#open.size > OPEN_MIN;
+    kind.open.set(order, line);
+    line.at = { map: kind.open, order };
+    if (!line.isKeyed) return;
+    this.#ages.set(line, readyOrder(feed.window.head.key));
+    const [last, furthest] = kind.open.last ?? [];
+    const isFull = this.#lines.size > NEAR_MAX && kind.open.size > OPEN_MIN;
     if (isFull && last !== undefined && furthest) this.#moveAway(furthest, last);
   }
 
@@ -552,11 +623,16 @@ export class Lines implements TakingWindow {
     };
     const feed = new ReadyFeed({ store, knows, changed }, prefixRange(name.key), KNOWN_MIN);
     feed.restart();
-    const { key, mark, group, turn } = name;
-    const line: Line = { key, mark, group, turn, feed, at: undefined };
+    const { key, mark, group, turn, isKeyed } = name;
+    const line: Line = { key, mark, group, turn, isKeyed, feed, at: undefined };
     this.#lines.set(line.key, line);
     return line;
   }
+}
+
+/** The first line among those that may have a task to take. */
+function firstLine({ open: { first }, aside: { first: freed } }: Kind): Line | undefined {
+  return (freed && !(first && first[0] <= freed[0]) ? freed : first)?.[1];
 }
 
 /** Fills an empty feed. `decoded` is one of the entries, if that was decoded already. */

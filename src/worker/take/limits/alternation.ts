@@ -1,0 +1,71 @@
+/**
+ * Divides a worker's starts in one queue between keyed and plain tasks of the same priority.
+ *
+ * Keyed tasks have a limit with a key or with `ready`, and take turns (`line-turns.ts`). All others
+ * are plain, and start by age. While any keyed task is older than the first plain one, the two
+ * kinds alternate, so a flood of either does not hold up the other. Otherwise the plain one starts.
+ *
+ * A turn is one slot: a task that joins a batch needs no turn.
+ */
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
+import { levelOf } from "../../../task/keys/ready-keys.ts";
+import { openLimits } from "../../../task/records/index-entries.ts";
+import type { KindTurns, NextTask } from "../taking-source.ts";
+import { areKeyed } from "./line-turns.ts";
+
+/** The position of keyed tasks unless it is their turn: after every sequence of their level. */
+export function behindPlain(level: string): string {
+  return `${level}z`;
+}
+
+/** What an {@link Alternation} needs of a queue's lines. */
+interface AlternationDeps {
+  /** The keyed task whose turn it is among the keys. */
+  keyed(): NextTask | undefined;
+  /** The position of the oldest keyed task of a level. */
+  oldestIn(level: string): string | undefined;
+  /** Whether a plain task waits for a permit. */
+  isPlainBlocked(): boolean;
+}
+
+/** The turns of the two kinds. */
+export class Alternation implements KindTurns {
+  readonly #deps: AlternationDeps;
+  /** How many more turns keyed tasks have had than plain ones. */
+  #lead = 0;
+  /** Whether the last choice was between both kinds. */
+  #isContested = false;
+
+  constructor(deps: AlternationDeps) {
+    this.#deps = deps;
+  }
+
+  choose(
+    first: NextTask | undefined,
+    order: string,
+    joinsBatch: (entry: ReadyEntry) => boolean,
+  ): NextTask | undefined {
+    this.#isContested = false;
+    const keyed = this.#deps.keyed();
+    if (!keyed?.head) return first;
+    const level = levelOf(keyed.head.position);
+    if (order === behindPlain(level)) return first;
+    this.#isContested = (this.#deps.oldestIn(level) ?? order) < order;
+    if (!this.#isContested || (first?.head && joinsBatch(first.head))) return first;
+    return this.#lead <= 0 || joinsBatch(keyed.head) ? keyed : first;
+  }
+
+  count({ record }: ReadyEntry): () => void {
+    const step = this.#stepOf(areKeyed(openLimits(record, record)));
+    this.#lead += step;
+    return () => {
+      this.#lead -= step;
+    };
+  }
+
+  #stepOf(isKeyed: boolean): number {
+    if (this.#isContested) return isKeyed ? 1 : -1;
+    // A blocked task keeps the turn, or keyed tasks would get every permit of a shared limit.
+    return isKeyed || this.#lead <= 0 || this.#deps.isPlainBlocked() ? 0 : -1;
+  }
+}
