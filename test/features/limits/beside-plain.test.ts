@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { batched } from "../../../src/task/define/batch.ts";
 import type { LimitsOption } from "../../../src/task/define/limit-options.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -143,4 +144,28 @@ test.each<[Limit, number, number]>([
   const count = countOf("a", await queue.firstStarts(60, 3));
   expect(count).toBeGreaterThanOrEqual(least);
   expect(count).toBeLessThanOrEqual(most);
+});
+
+test("limits: keyed and plain tasks alternate at a rate that they share", async () => {
+  await using world = createWorld();
+  const shared = { across: "api", starts: "1/1s" } as const;
+  const queue = await createQueue(world, { k: [{ key, ready: 1 }, shared], a: shared });
+  for (const labels of ["kkkkkk", "aaa", "p".repeat(100)]) await queue.add(labels);
+  expect((await queue.firstStarts(90)).replaceAll("p", "").slice(0, 6)).toBe("kakaka");
+});
+
+test("limits: a whole batch alternates with a keyed task", async () => {
+  await using world = createWorld();
+  const started: string[] = [];
+  const run = (label: string) => started.push(label);
+  const keyed = defineTask<string>({ name: "k", run, limit: FAIR });
+  const rows = batched({ name: "p" }, { size: 3 }, async (labels: string[]) => labels.map(run));
+  const app = await world.app([keyed, rows]);
+  await world.drive(app.queues.pause("default"));
+  await world.drive(app.createWorker({ concurrency: 1 }).start());
+  await world.drive(keyed.delayMany([..."kkk"]));
+  await world.drive(rows.delayMany([..."pppppp"]));
+  await world.drive(app.queues.resume("default"));
+  await world.until(() => started.length === 9);
+  expect(started.join("")).toBe("kpppkpppk");
 });
