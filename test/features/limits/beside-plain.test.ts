@@ -10,11 +10,11 @@ const key = (label: string) => label;
 const FAIR: Limit = { key, ready: 1 };
 
 /** Task types by letter, and `p` without a limit. A task's label begins with its type's letter. */
-async function createQueue(world: World, limits: Record<string, Limit>) {
+async function createQueue(world: World, limits: Record<string, Limit>, runMs = 100) {
   const started: string[] = [];
   const run = (label: string) => {
     started.push(label);
-    return new Promise<void>((resolve) => world.clock.after(100, resolve));
+    return new Promise<void>((resolve) => world.clock.after(runMs, resolve));
   };
   const plain = defineTask<string>({ name: "p", run });
   const limited = new Map(
@@ -26,6 +26,7 @@ async function createQueue(world: World, limits: Record<string, Limit>) {
   return {
     wait,
     started,
+    purge: () => world.drive(app.queues.purge("default", { confirm: "default" })),
     /** Enqueues tasks of one type. */
     async add(labels: Iterable<string>, priority = 5) {
       const inputs = [...labels];
@@ -168,4 +169,29 @@ test("limits: a whole batch alternates with a keyed task", async () => {
   await world.drive(app.queues.resume("default"));
   await world.until(() => started.length === 9);
   expect(started.join("")).toBe("kpppkpppk");
+});
+
+test("limits: purged keyed tasks do not let a newer one pass a plain task", async () => {
+  await using world = createWorld();
+  const queue = await createQueue(world, { k: FAIR }, 10_000);
+  await queue.add("p");
+  await queue.firstStarts(1);
+  // The worker is full, and knows only the first tasks of this line.
+  await queue.add(Array.from({ length: 12 }, () => "k1"));
+  expect(await queue.purge()).toBe(12);
+  for (const labels of ["p", ["k2"]]) await queue.add(labels);
+  await world.until(() => queue.started.length === 3);
+  expect(queue.started).toEqual(["p", "p", "k2"]);
+});
+
+test("limits: urgent tasks do not use up the turns of plain tasks", async () => {
+  await using world = createWorld();
+  const queue = await createQueue(world, { k: FAIR }, 1_000);
+  for (const labels of ["kkkkkk", "ppp"]) await queue.add(labels);
+  await queue.firstStarts(1);
+  for (let round = 1; round <= 5; round += 1) {
+    await queue.add("u", 9);
+    await world.until(() => queue.started.length > 2 * round);
+  }
+  expect(queue.started.join("")).toBe("kupukupukup");
 });

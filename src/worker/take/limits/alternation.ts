@@ -31,8 +31,8 @@ interface AlternationDeps {
 /** The turns of the two kinds. */
 export class Alternation implements KindTurns {
   readonly #deps: AlternationDeps;
-  /** How many more turns keyed tasks have had than plain ones. */
-  #lead = 0;
+  /** How many more turns keyed tasks have had than plain ones, by level. */
+  readonly #leads = new Map<string, number>();
   /** Whether the last choice was between both kinds. */
   #isContested = false;
 
@@ -52,20 +52,25 @@ export class Alternation implements KindTurns {
     if (order === behindPlain(level)) return first;
     this.#isContested = (this.#deps.oldestIn(level) ?? order) < order;
     if (!this.#isContested || (first?.head && joinsBatch(first.head))) return first;
-    return this.#lead <= 0 || joinsBatch(keyed.head) ? keyed : first;
+    return this.#leadIn(level) <= 0 || joinsBatch(keyed.head) ? keyed : first;
   }
 
-  count({ record }: ReadyEntry): () => void {
-    const step = this.#stepOf(areKeyed(openLimits(record, record)));
-    this.#lead += step;
+  count({ record, position }: ReadyEntry): () => void {
+    const level = levelOf(position);
+    const step = this.#stepOf(level, areKeyed(openLimits(record, record)));
+    this.#leads.set(level, this.#leadIn(level) + step);
     return () => {
-      this.#lead -= step;
+      this.#leads.set(level, this.#leadIn(level) - step);
     };
   }
 
-  #stepOf(isKeyed: boolean): number {
+  #leadIn(level: string): number {
+    return this.#leads.get(level) ?? 0;
+  }
+
+  #stepOf(level: string, isKeyed: boolean): number {
     if (this.#isContested) return isKeyed ? 1 : -1;
     // A blocked task keeps the turn, or keyed tasks would get every permit of a shared limit.
-    return isKeyed || this.#lead <= 0 || this.#deps.isPlainBlocked() ? 0 : -1;
+    return isKeyed || this.#leadIn(level) <= 0 || this.#deps.isPlainBlocked() ? 0 : -1;
   }
 }

@@ -551,10 +551,10 @@ export class Lines implements TakingWindow {
     this.#choice.forget(line);
     this.#coming.delete(line);
     const { feed } = line;
+    if (!feed.window.head) this.#ages.delete(line);
     if (feed.window.size === 0 && feed.window.complete) {
       this.#forget(line);
       this.#turns.end(line);
-      this.#ages.delete(line);
       return;
     }
     if (feed.isLow) this.#low.add(line);
