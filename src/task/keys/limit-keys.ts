@@ -124,9 +124,14 @@ function bucketText(bucket: number): string {
   return String(bucket).padStart(2, "0");
 }
 
+/** The prefix of the keys of all tasks in a line. */
+export function linePrefix(queue: string, line: string): string {
+  return `${linesPrefix(queue)}${line}/`;
+}
+
 /** The key of a task that waits in a line. */
 export function lineKey(line: string, at: ReadyPosition): string {
-  return `${linesPrefix(at.queue)}${line}/${levelOf(at)}${at.sequence}`;
+  return `${linePrefix(at.queue, line)}${levelOf(at)}${at.sequence}`;
 }
 
 /** The range of the line in which the task with this key waits. */

@@ -34,11 +34,11 @@ async function createQueue(world: World, limits: Record<string, Limit>, runMs = 
       await world.drive(task.delayMany(inputs, { priority }));
       await wait(10);
     },
-    /** Starts workers with one slot each, and returns the labels of the first starts. */
-    async firstStarts(count: number, workers = 1) {
+    /** Starts workers, and returns the labels of the first starts. */
+    async firstStarts(count: number, workers = 1, concurrency = 1) {
       await world.drive(app.queues.pause("default"));
       for (let at = 0; at < workers; at += 1) {
-        await world.drive(app.createWorker({ concurrency: 1 }).start());
+        await world.drive(app.createWorker({ concurrency }).start());
       }
       await wait(1_000);
       await world.drive(app.queues.resume("default"));
@@ -194,4 +194,14 @@ test("limits: urgent tasks do not use up the turns of plain tasks", async () => 
     await world.until(() => queue.started.length > 2 * round);
   }
   expect(queue.started.join("")).toBe("kupukupukup");
+});
+
+test("limits: several workers alternate at a permit that both kinds share", async () => {
+  await using world = createWorld();
+  const shared = { across: "api", running: 1 } as const;
+  const queue = await createQueue(world, { k: [{ key, ready: 1 }, shared], a: shared });
+  for (const letter of "ka") await queue.add(letter.repeat(30));
+  const count = countOf("k", await queue.firstStarts(30, 3, 4));
+  expect(count).toBeGreaterThanOrEqual(13);
+  expect(count).toBeLessThanOrEqual(17);
 });

@@ -12,7 +12,7 @@
 import type { Runtime } from "../../../base/async/loop.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
 import type { Revision } from "../../../store/store.ts";
-import { poolOf } from "../../../task/keys/limit-keys.ts";
+import { lineOf, linePrefix, poolOf } from "../../../task/keys/limit-keys.ts";
 import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
 import type { PermitView } from "../limits/permit-view.ts";
@@ -194,7 +194,11 @@ export class LineChoice<Line extends SharedLine> {
       return { entry: head, turn: { at: since.at + BRIEF_MS, isFirst: false } };
     }
     if (!line.isScarce) return this.#among(entries, since, now);
-    const candidates = turns.candidates.ofLine(head.position.queue, pool ?? line.key);
+    // Tasks that have only the contested limit wait for it too, so all use the list of their line.
+    const { queue } = head.position;
+    const contested = limits.find((limit) => poolOf(limit) === pool);
+    const key = contested ? linePrefix(queue, lineOf([contested])) : line.key;
+    const candidates = turns.candidates.ofLine(queue, key);
     return { entry: head, turn: turns.turnAt(head, candidates, since) };
   }
 
