@@ -196,12 +196,17 @@ test("limits: urgent tasks do not use up the turns of plain tasks", async () => 
   expect(queue.started.join("")).toBe("kupukupukup");
 });
 
-test("limits: several workers alternate at a permit that both kinds share", async () => {
-  await using world = createWorld();
-  const shared = { across: "api", running: 1 } as const;
-  const queue = await createQueue(world, { k: [{ key, ready: 1 }, shared], a: shared });
-  for (const letter of "ka") await queue.add(letter.repeat(30));
-  const count = countOf("k", await queue.firstStarts(30, 3, 4));
-  expect(count).toBeGreaterThanOrEqual(13);
-  expect(count).toBeLessThanOrEqual(17);
-});
+test.each([
+  { across: "api", running: 1 },
+  { across: "api", starts: "1/1s" },
+] as const)(
+  "limits: several workers alternate at a limit that both kinds share: %o",
+  async (shared) => {
+    await using world = createWorld();
+    const queue = await createQueue(world, { k: [{ key, ready: 1 }, shared], a: shared });
+    for (const letter of "ka") await queue.add(letter.repeat(30));
+    const count = countOf("k", await queue.firstStarts(30, 3, 4));
+    expect(count).toBeGreaterThanOrEqual(13);
+    expect(count).toBeLessThanOrEqual(17);
+  },
+);

@@ -27,7 +27,7 @@ interface Freed<Waiting> {
  */
 export class BlockedLines<Waiting> {
   readonly #clock: Clock;
-  readonly #changed: () => void;
+  readonly #changed: (due?: readonly string[]) => void;
   /** Items by pool that has no permit. */
   readonly #lacking = new Map<string, OrderedMap<Waiting>>();
   /** Items by pool that may have a permit again. */
@@ -41,8 +41,8 @@ export class BlockedLines<Waiting> {
   /** Pools still to be opened, after many may have got a permit. */
   #toOpen: string[] = [];
 
-  /** `changed` is called when an item may start because time has passed. */
-  constructor(clock: Clock, changed: () => void) {
+  /** `changed` is called when an item may start because time has passed, with the `due` pools. */
+  constructor(clock: Clock, changed: (due?: readonly string[]) => void) {
     this.#clock = clock;
     this.#changed = changed;
   }
@@ -178,7 +178,7 @@ export class BlockedLines<Waiting> {
     const waiting = pools.filter((pool) => this.#itemsOf(pool)).reverse();
     if (waiting.length === 0) return;
     this.#openAll([...this.#toOpen, ...waiting]);
-    this.#changed();
+    this.#changed(waiting);
   }
 
   #sleepOn(pool: string, until: number): void {

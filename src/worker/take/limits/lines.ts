@@ -125,8 +125,16 @@ export class Lines implements TakingWindow {
       this.#reconsider();
       deps.changed();
     };
-    this.#plain = { open: new OrderedMap(), aside: new BlockedLines(deps.clock, changed) };
-    this.#keyed = { open: new OrderedMap(), aside: new BlockedLines(deps.clock, changed) };
+    const createKind = (other: () => Kind): Kind => ({
+      open: new OrderedMap(),
+      aside: new BlockedLines(deps.clock, (due = []) => {
+        // Otherwise the kind whose timer fires first would get every start of a shared rate.
+        for (const pool of due) other().aside.room(pool);
+        changed();
+      }),
+    });
+    this.#plain = createKind(() => this.#keyed);
+    this.#keyed = createKind(() => this.#plain);
     this.alternation = new Alternation({
       keyed: () => this.#nextKeyed(),
       oldestIn: (level) => this.#ages.oldestIn(level),

@@ -15,6 +15,7 @@ import type { Revision } from "../../../store/store.ts";
 import { lineOf, linePrefix, poolOf } from "../../../task/keys/limit-keys.ts";
 import { levelOf, readyOrder } from "../../../task/keys/ready-keys.ts";
 import { openLimits } from "../../../task/records/index-entries.ts";
+import type { LimitRecord } from "../../../task/records/limit-record.ts";
 import type { PermitView } from "../limits/permit-view.ts";
 import type { ReadyFeed } from "../ready-feed.ts";
 import { listFor } from "./candidates.ts";
@@ -114,11 +115,17 @@ export class LineChoice<Line extends SharedLine> {
   }
 
   /** The pool whose last permits this line and others wait for, if there is one. */
-  contestedPool({ lacked }: Line, { record }: ReadyEntry): string | undefined {
+  contestedPool(line: Line, head: ReadyEntry): string | undefined {
+    const limit = this.#contestedLimit(line, head);
+    return limit && limit.kind !== "starts" ? line.lacked : undefined;
+  }
+
+  /** The one of several limits that the line has lacked last, if it has few permits left. */
+  #contestedLimit({ lacked }: Line, { record }: ReadyEntry): LimitRecord | undefined {
     const limits = lacked === undefined ? [] : openLimits(record, record);
     if (limits.length < 2) return undefined;
-    const limit = limits.find((each) => each.kind !== "starts" && poolOf(each) === lacked);
-    return limit && this.#deps.permits.room([limit]) <= LAST_PERMITS ? lacked : undefined;
+    const limit = limits.find((each) => poolOf(each) === lacked);
+    return limit && this.#deps.permits.room([limit]) <= LAST_PERMITS ? limit : undefined;
   }
 
   /** Notes that another worker has taken a task of the line at `revision`. */
@@ -196,7 +203,7 @@ export class LineChoice<Line extends SharedLine> {
     if (!line.isScarce) return this.#among(entries, since, now);
     // Tasks that have only the contested limit wait for it too, so all use the list of their line.
     const { queue } = head.position;
-    const contested = limits.find((limit) => poolOf(limit) === pool);
+    const contested = this.#contestedLimit(line, head);
     const key = contested ? linePrefix(queue, lineOf([contested])) : line.key;
     const candidates = turns.candidates.ofLine(queue, key);
     return { entry: head, turn: turns.turnAt(head, candidates, since) };
