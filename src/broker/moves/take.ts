@@ -12,6 +12,7 @@ import type { Attempt, LentPermit } from "../../task/attempts/attempt.ts";
 import { handKey, queueKey, taskKey } from "../../task/keys/keyspace.ts";
 import { lineRange } from "../../task/keys/limit-keys.ts";
 import {
+  levelOf,
   type ReadyPosition,
   readyLevel,
   readyOrder,
@@ -233,6 +234,9 @@ function isWrittenBy(worker: string, batch: number, entry: ReadyEntry, permit: E
  * Splits tasks into batches that can each be one commit; usually one batch holds all. Its tasks
  * have one form. A worker whose view is behind may give a task the permit that another one has
  * kept; these go apart, because a commit whose parts write the same key is refused as a whole.
+ *
+ * Tasks that are taken ahead start batch by batch, so no task goes into an earlier batch than one
+ * of a higher priority.
  */
 export function takenTogether<Taken extends { readonly entry: ReadyEntry }>(
   taken: readonly Taken[],
@@ -245,7 +249,8 @@ export function takenTogether<Taken extends { readonly entry: ReadyEntry }>(
     const clashes = (other: Taken) =>
       namesKept(entry, other.entry) || namesKept(other.entry, entry);
     const fits = formIn(entry) === form && !(entry.record.limits && batch.some(clashes));
-    (fits ? batch : rest).push(each);
+    const passes = rest[0] && levelOf(rest[0].entry.position) < levelOf(entry.position);
+    (fits && !passes ? batch : rest).push(each);
   }
   return rest.length === 0 ? [taken] : [batch, ...takenTogether(rest)];
 }

@@ -155,6 +155,11 @@ export function isLineKey(key: string): boolean {
   return key.startsWith("9/", key.indexOf("/", PREFIX.ready.length) + 1);
 }
 
+/** Whether a waiting task's key is in a line whose limits have no keys. */
+export function isInKeylessLine(key: string): boolean {
+  return /\/\d\d\/[+#]*\/[^/]+$/.test(key);
+}
+
 /** The names of the limits, joined, in a key or prefix of a line; `undefined` for other keys. */
 export function namesOfLine(key: string): string | undefined {
   return /^ready\/[^/]+\/9\/([^/]+)\//.exec(key)?.[1];

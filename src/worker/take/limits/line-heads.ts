@@ -6,7 +6,8 @@
  * read skips the rest of a long line, and is shorter if most of a page was not needed.
  *
  * A starting worker fills its slots from the lines that it reads first. So it begins at a random
- * bucket, and gets the lines of several buckets together.
+ * bucket, and gets the lines of several buckets together. A long line without keys does not wait
+ * for its bucket if a page has shown its head: newer tasks of other lines would pass it.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
@@ -14,6 +15,7 @@ import type { RangeSource } from "../../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../../store/range.ts";
 import type { Entry, RangePage } from "../../../store/store.ts";
 import {
+  isInKeylessLine,
   LINE_BUCKETS,
   lineRange,
   linesOf,
@@ -47,14 +49,17 @@ export async function* readLineHeads(
   first: RangePage,
 ): AsyncGenerator<readonly LineHead[], void> {
   const large: { names: string; limit: number }[] = [];
+  const early = new EarlyHeads();
   for (let page = first; ; ) {
     const heads = headsIn(page);
     const last = page.more ? page.entries.at(-1) : undefined;
     const names = last && namesOfLine(last.key);
-    if (names === undefined) yield heads;
+    if (names === undefined) yield early.addTo(heads);
     else {
       large.push({ names, limit: limitAfter(heads) });
-      yield heads.filter(({ entries }) => namesOfLine(entries[0]?.key ?? "") !== names);
+      const isOfLarge = (head: LineHead) => namesOfLine(firstKeyOf(head)) === names;
+      early.keep(heads.filter((head) => isOfLarge(head) && isInKeylessLine(firstKeyOf(head))));
+      yield early.addTo(heads.filter((head) => !isOfLarge(head)));
     }
     if (!last) break;
     const start = names === undefined ? afterKey(last.key) : linesOf(queue, names).end;
@@ -67,7 +72,31 @@ export async function* readLineHeads(
   const reads = buckets.flatMap((bucket) =>
     large.map(({ names, limit }) => ({ range: linesOf(queue, names, bucket), limit })),
   );
-  yield* readBuckets(source, runtime, reads);
+  for await (const heads of readBuckets(source, runtime, reads)) yield early.addTo(heads);
+}
+
+/**
+ * Heads that are known before their buckets are read. They go with the next other heads, because
+ * alone they would fill all slots before any line of a higher priority is known.
+ */
+class EarlyHeads {
+  readonly #lines = new Set<string>();
+  readonly #waiting: LineHead[] = [];
+
+  keep(heads: readonly LineHead[]): void {
+    for (const head of heads) this.#lines.add(lineRange(firstKeyOf(head)).start);
+    this.#waiting.push(...heads);
+  }
+
+  addTo(heads: readonly LineHead[]): readonly LineHead[] {
+    if (heads.length === 0 || this.#lines.size === 0) return heads;
+    const others = heads.filter((head) => !this.#lines.has(lineRange(firstKeyOf(head)).start));
+    return [...this.#waiting.splice(0), ...others];
+  }
+}
+
+function firstKeyOf({ entries }: LineHead): string {
+  return entries[0]?.key ?? "";
 }
 
 async function* readBuckets(

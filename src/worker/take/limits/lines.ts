@@ -43,6 +43,7 @@ import {
 import { BRIEF_MS } from "../turns/turns.ts";
 import { Alternation, behindPlain } from "./alternation.ts";
 import { BlockedLines } from "./blocked-lines.ts";
+import { DrainedLines } from "./drained-lines.ts";
 import { FarLines } from "./far-lines.ts";
 import { LineAges } from "./line-ages.ts";
 import type { LineHead } from "./line-heads.ts";
@@ -105,6 +106,7 @@ export class Lines implements TakingWindow {
   readonly #ages = new LineAges();
   readonly #choice: LineChoice<Line>;
   readonly #low = new Set<Line>();
+  readonly #drained: DrainedLines;
   readonly #far: FarLines<LineName>;
   /** Lines that were far, and are being read. */
   readonly #coming = new Set<Line>();
@@ -141,6 +143,7 @@ export class Lines implements TakingWindow {
       isPlainBlocked: () => this.#plain.aside.isShort,
     });
     this.#choice = new LineChoice(deps);
+    this.#drained = new DrainedLines(deps.clock, deps.turns);
     this.#far = new FarLines(deps.clock, changed);
     this.#turns = new LineTurns(deps.runtime, (limit) => deps.permits.numberOf(limit));
   }
@@ -181,8 +184,10 @@ export class Lines implements TakingWindow {
     return false;
   }
 
-  /** A line that has not been read yet counts as one that starts later. */
-  readonly knownBefore = undefined;
+  /** Unread tasks count as starting later, except those of {@link DrainedLines}. */
+  get knownBefore(): string | undefined {
+    return this.#drained.firstUnread();
+  }
 
   /** Removes and returns the next task, with the permits that it needs. */
   takeHead(): ReadyEntry | undefined {
@@ -198,6 +203,7 @@ export class Lines implements TakingWindow {
     const { window } = line.feed;
     window.takeAt(window.entries.indexOf(entry));
     this.#picked.add(entry);
+    if (!line.isKeyed) this.#drained.tookFrom(window);
     this.#undoTurn.set(permits, this.#turns.tries(line, limitsOf(entry)));
     this.#file(line);
     const { key, modRevision, record, bytes, position } = entry;
@@ -286,6 +292,7 @@ export class Lines implements TakingWindow {
     this.#bringNear();
     const low = [...this.#low];
     this.#low.clear();
+    this.#drained.reading();
     return low.map(async (line) => {
       line.feed.window.grow(Math.min(KNOWN_MAX, 2 * line.feed.window.capacity));
       try {
@@ -598,6 +605,7 @@ export class Lines implements TakingWindow {
     this.#low.delete(line);
     this.#coming.delete(line);
     this.#outdated.delete(line);
+    this.#drained.delete(line.feed.window);
     this.#lines.delete(line.key);
   }
 
@@ -625,6 +633,7 @@ export class Lines implements TakingWindow {
     const store = this.#store;
     const { knows } = this.#deps;
     const changed = () => {
+      this.#drained.delete(line.feed.window);
       // It may have been forgotten during the read.
       if (this.#lines.get(line.key) === line) this.#file(line);
       this.#deps.changed();
