@@ -7,7 +7,8 @@
  *
  * A line without a task for this worker is left to the others until its turn comes, or the marks
  * change. In a backlog, all workers are full and any may take any task. While others are taking,
- * the worker then prefers lines with a task that it owns, for a short time.
+ * the worker then prefers lines with a task that it owns, for a short time. It passes no plain
+ * line that has room, because such tasks start by age.
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { givesBack, type ReadyEntry } from "../../../broker/moves/take.ts";
@@ -40,6 +41,7 @@ export interface LineChoiceDeps {
 export interface SharedLine {
   readonly key: string;
   readonly feed: ReadyFeed;
+  readonly isKeyed: boolean;
   /** Its head lacked a permit when it was last checked. */
   wasBlocked?: boolean;
   /** The pool of the permit that it has lacked last. */
@@ -98,9 +100,10 @@ export class LineChoice<Line extends SharedLine> {
       chosen = { entry: chosen.entry, turn: { ...chosen.turn, at: line.since.at + BRIEF_MS } };
     }
     const { entry, turn } = chosen;
+    const mayPass = line.isKeyed || line.isScarce;
     let until = turn.at;
     if (this.#isLeftRetry(entry)) until = now + BRIEF_MS;
-    else if (until <= now && !turn.isFirst && this.#isContested(now)) {
+    else if (until <= now && !turn.isFirst && mayPass && this.#isContested(now)) {
       if (line.passed?.key !== head.key) line.passed = { key: head.key, at: now };
       until = line.passed.at + turns.contestedMs;
     }
