@@ -34,6 +34,7 @@ import { MUTATIONS } from "./mutations/mutations.ts";
 import { isCaught, runMutation } from "./mutations/run-mutation.ts";
 import { STORY as OPERATOR_STORY } from "./operator/scene.ts";
 import { findingText } from "./oracle/finding.ts";
+import { tallyLines } from "./promises/verdicts.ts";
 import {
   addCounts,
   MODES,
@@ -117,6 +118,7 @@ async function many(first: number, runs: number): Promise<void> {
   say(`${all.tasks} orders, ${all.takes} attempts, ${all.ends} ends`);
   if (!values.fleet) say(`played: ${textOf(all.played)}`);
   if (values.cluster) say(costText(all.played));
+  for (const line of tallyLines(all.verdicts)) say(line);
   say(`went wrong: ${textOf(all.faults)}`);
   say(
     `${all.runs} seeds at ${commit()} in ${seconds.toFixed(1)} s ` +
@@ -223,6 +225,7 @@ function sumOf(answers: readonly SeedsAnswer[]): SeedsAnswer {
     sum.ends += answer.ends;
     sum.virtualMs += answer.virtualMs;
     sum.failures.push(...answer.failures);
+    addCounts(sum.verdicts, Object.entries(answer.verdicts));
     addCounts(sum.faults, Object.entries(answer.faults));
     addCounts(sum.played, Object.entries(answer.played));
   }

@@ -90,6 +90,7 @@ export interface SeedsAnswer {
   virtualMs: number;
   readonly faults: Record<string, number>;
   readonly played: Record<string, number>;
+  readonly verdicts: Record<string, number>;
   readonly failures: Failure[];
 }
 
@@ -117,7 +118,7 @@ export async function runSeeds(task: SeedsTask): Promise<SeedsAnswer> {
 /** Sums without any run. */
 export function nothing(): SeedsAnswer {
   const sums = { runs: 0, events: 0, revisions: 0, tasks: 0, takes: 0, ends: 0, virtualMs: 0 };
-  return { ...sums, faults: {}, played: {}, failures: [] };
+  return { ...sums, faults: {}, played: {}, verdicts: {}, failures: [] };
 }
 
 const SUMS = ["events", "revisions", "tasks", "takes", "ends", "virtualMs"] as const;
@@ -125,6 +126,7 @@ const SUMS = ["events", "revisions", "tasks", "takes", "ends", "virtualMs"] as c
 function add(answer: SeedsAnswer, report: Counts): void {
   answer.runs += 1;
   for (const sum of SUMS) answer[sum] += report[sum];
+  addCounts(answer.verdicts, report.verdicts);
   addCounts(answer.faults, report.faults);
   addCounts(answer.played, report.played ?? []);
 }

@@ -11,6 +11,7 @@ import type {
   TerminateInvariant,
 } from "../../sim/oracle/finding.ts";
 import { Oracle } from "../../sim/oracle/oracle.ts";
+import type { PromiseName } from "../../sim/promises/manual.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { LINEAR_PREFIX } from "../actors/store-client.ts";
 import { type GroupVerdict, judgeStoreOps, staleAnswers } from "../linear/store-model.ts";
@@ -19,10 +20,13 @@ import type { Recorded } from "../recorder.ts";
 import { checkAcceptances } from "./acceptance-check.ts";
 import type { Evidence, HandlerRun } from "./evidence.ts";
 import type { ChaosFinding } from "./finding.ts";
+import { IdentityCheck } from "./identity-check.ts";
 import { checkKeys } from "./key-check.ts";
 import { checkMethods } from "./method-check.ts";
 import { RerunCheck } from "./rerun-check.ts";
 import { type Tally, tallyOf } from "./tally.ts";
+import { TimeCheck } from "./time-check.ts";
+import { WatchCheck } from "./watch-check.ts";
 import { validateWatch } from "./watch-validators.ts";
 
 /** The data of a run. */
@@ -69,16 +73,25 @@ export interface Verdict {
 export function judge(run: Case): Verdict {
   const { history, evidence, timeOf, skewMs, placeRows = [] } = run;
   const findings: Finding[] = [...run.findings];
-  const oracle = new Oracle(evidence.ledger, { ordered: false });
+  const oracle = new Oracle(evidence.ledger);
+  const identity = new IdentityCheck(oracle.history, evidence.ledger);
+  const times = new TimeCheck(evidence.ledger);
+  const watches = new WatchCheck(evidence.ledger);
   for (const { revision, events, wall } of history) {
-    oracle.step({ revision, events }, { at: timeOf(wall), late: false }, skewMs);
+    const [batch, at] = [{ revision, events }, timeOf(wall)];
+    identity.before(batch, at);
+    const steps = oracle.step(batch, at, skewMs);
+    times.step(batch, steps, at, skewMs);
+    watches.step(batch, steps);
   }
   const last = history.at(-1)?.revision ?? 0;
   for (const each of evidence.ledger.runs) {
     if (each.fence <= last) oracle.attempts.started(each);
   }
-  oracle.finish();
-  findings.push(...oracle.findings);
+  oracle.collect();
+  identity.finish();
+  watches.finish();
+  for (const check of [oracle, identity, times, watches]) findings.push(...check.findings);
   // A late request may create a task again after its removal; the new one has its own story.
   const again = madeAgain(history);
   const own = evidence.otherwise.filter(({ subject }) => !again.has(subject.replace(/#.*/, "")));
@@ -175,7 +188,7 @@ type CommonInvariant = Exclude<
   | "C1"
   | `E${number}`
   | "I19"
-  | "I20"
+  | PromiseName
   | "P1"
   | "P2"
   | "V1"
@@ -198,7 +211,6 @@ const TITLES: Readonly<Record<CommonInvariant, readonly [title: string, broken?:
   I5: ["only holders write", "by others"],
   I6: ["results as returned", "changed"],
   I7: ["one call for each take", "without a take"],
-  I8: ["order"],
   I9: ["never early", "early"],
   I10: ["each instant once", "missed or doubled"],
   I11: ["only culprits fail as lost", "blamed unduly"],
@@ -219,7 +231,6 @@ const TITLES: Readonly<Record<CommonInvariant, readonly [title: string, broken?:
   W8: ["permits within limits", "too many or without need"],
   W9: ["no permit is forgotten", "forgotten"],
   W10: ["starts within limits", "too many"],
-  W11: ["keys take turns"],
   W12: ["what is over starts nothing", "started below an end"],
   W13: ["each row of a query has one task", "wrong"],
   A1: ["one method at once for a task", "unduly"],
@@ -277,7 +288,6 @@ function countsOf(
     I5: `${n(tally.ends + tally.reports)} outcomes, reports and logs`,
     I6: `${n(tally.succeeded)} results`,
     I7: `${n(evidence.runs.length)} calls, ${n(unfinished)} cut off, ${n(overlaps)} side by side`,
-    I8: "judged without faults, by the simulation",
     I9: `${n(tally.promoted)} made ready, clocks within ${run.skewMs} ms`,
     I10: `${n(tally.ticks)} tasks of schedules`,
     I11: `${n(tally.rescued)} rescues`,
@@ -302,7 +312,6 @@ function countsOf(
     W8: `${n(tally.permits)} permits given, ${n(run.calls)} calls of a service that counts them`,
     W9: `${n(tally.permits)} permits given`,
     W10: `${n(run.calls)} calls of a service that counts them`,
-    W11: "judged without faults, by the simulation",
     W12: `${n(tally.takes)} attempts`,
     W13: `${n(tally.children)} tasks that are steps`,
     A1: `${n(methods.length)} calls of methods, ${n(beside)} side by side`,

@@ -11,14 +11,15 @@ import type { Network } from "../network/network.ts";
 import type { Finding, Invariant } from "../oracle/finding.ts";
 import { HistoryCheck } from "../oracle/history-check.ts";
 import type { TaskStep } from "../oracle/task-step.ts";
+import { hadFault } from "../promises/faults.ts";
 import type { Member } from "./member.ts";
 import { Permits } from "./permits.ts";
+
+const AFTER_RESTORE_MS = 15_000;
 
 /** A task, from when it becomes ready until its handler starts. */
 export interface Waiting {
   readonly spec: SpecRecord;
-  /** The revision at which the wait began. */
-  readonly revision: number;
   key: string;
   /** When its ready entry was last written. */
   readyAt: number;
@@ -31,7 +32,6 @@ export interface Waiting {
 interface Events {
   /** Something has changed that may let a task start, or keep it from starting. */
   change: [];
-  take: [task: Waiting, taker: Member];
   /** A take has got a permit of this pool that was never free. */
   handover: [task: Waiting, taker: Member, pool: string];
 }
@@ -73,8 +73,10 @@ export class Journal {
   }
 
   fail(invariant: Invariant, subject: string, what: string): void {
-    // The times of M1 to M5 assume a store that answers promptly.
-    if (invariant.startsWith("M") && this.network.restores?.begun) return;
+    // The times of M1 and M5 assume a store that answers promptly.
+    const recently = { from: this.now - AFTER_RESTORE_MS, until: this.now };
+    const { journal } = this.network.recorder;
+    if (invariant.startsWith("M") && hadFault(journal, "restore", recently)) return;
     const { revision } = this.network.storage;
     const workers = `At ${this.now.toFixed(0)}: ${this.members.join(", ")}`;
     this.findings.push({ invariant, revision, subject, what: `${what}. ${workers}` });
@@ -135,7 +137,6 @@ export class Journal {
     }
     const taken = steps.flatMap((step) => this.#applyState(step) ?? []);
     this.#changed();
-    for (const task of taken) if (task.holder) this.events.emit("take", task, task.holder);
     for (const task of taken) this.#noteHandover(task, steps);
   }
 
@@ -168,11 +169,11 @@ export class Journal {
     // The wait of a task that is given back continues.
     const known = this.waiting.get(id);
     if (known) Object.assign(known, entry);
-    else this.waiting.set(id, { spec, revision: event.modRevision, ...entry });
+    else this.waiting.set(id, { spec, ...entry });
   }
 
   /** Returns the task if this step takes it. */
-  #applyState({ id, before, next, revision, task: { spec } }: TaskStep): Waiting | undefined {
+  #applyState({ id, before, next, task: { spec } }: TaskStep): Waiting | undefined {
     if (next?.state === "pending") return undefined;
     if (next?.state !== "running" || !spec) {
       if (next && isFinal(next.state)) this.ends += 1;
@@ -183,7 +184,7 @@ export class Journal {
     this.takes += 1;
     // A task may be taken in the commit that makes it ready.
     const key = waitingKey(spec, before);
-    const task: Waiting = this.waiting.get(id) ?? { spec, revision, key, readyAt: this.now };
+    const task: Waiting = this.waiting.get(id) ?? { spec, key, readyAt: this.now };
     task.holder = this.#memberOf(next.worker ?? "");
     this.waiting.set(id, task);
     return task;

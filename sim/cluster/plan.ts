@@ -23,6 +23,7 @@ export interface Arrival extends Work {
   readonly type?: TaskType;
   readonly queue?: string;
   readonly priority?: number;
+  readonly delayMs?: number;
 }
 
 /** A worker stops responding. It is skipped while another one is frozen, or dead and registered. */

@@ -116,6 +116,7 @@ function arrivalsOf(workers: readonly PlannedWorker[], shape: Shape): Arrival[] 
   const priorities = chance.pick([[0], [0, 0, 0, 9], [0, 3, 5, 9]]);
   const keys = chance.pick([1, 3, 12]);
   const failing = chance.pick([0, 0, 0, 0.15]);
+  const delayed = chance.pick([0, 0.3]);
   const arrival = (at: number, ms: number): Arrival => ({
     at,
     ms,
@@ -125,6 +126,7 @@ function arrivalsOf(workers: readonly PlannedWorker[], shape: Shape): Arrival[] 
     key: `k${chance.below(keys)}`,
     failures: chance.happens(failing) ? 1 + chance.below(2) : 0,
     children: 1 + chance.below(3),
+    delayMs: chance.happens(delayed) ? chance.below(2_000) : 0,
   });
   const anyTime = () => chance.between(SETUP_MS, busyMs);
   const bursts = Array.from({ length: chance.pick([0, 0, 1, 3]) }, anyTime);

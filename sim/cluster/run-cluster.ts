@@ -9,10 +9,10 @@ import { Restores } from "../restores/restores.ts";
 import { Actor, type Role, type SimLife } from "../world/actor.ts";
 import { Ledger } from "../world/ledger.ts";
 import { measuresOf, noteErrors, type Report } from "../world/run.ts";
+import { checkHandovers } from "./handover-check.ts";
 import { Journal } from "./journal.ts";
 import { Member } from "./member.ts";
 import { createPromptNetwork, PRODUCER } from "./network.ts";
-import { checkOrder } from "./order-check.ts";
 import { type ClusterPlan, type Outage, SETUP_MS } from "./plan.ts";
 import { clusterPlanOf } from "./random-plan.ts";
 import { checkSlots } from "./slot-check.ts";
@@ -40,7 +40,7 @@ export async function runClusterPlan(plan: ClusterPlan): Promise<Omit<Report, "p
   const { findings, history } = journal;
   using _errors = noteErrors(journal);
   checkSlots(journal, plan);
-  checkOrder(journal);
+  checkHandovers(journal);
   if (plan.restores) {
     const fail = journal.fail.bind(journal);
     new Restores({ seed: plan.seed, network, victims: () => workers, fail }, plan.restores);
@@ -76,10 +76,11 @@ function planProducer(journal: Journal, plan: ClusterPlan): void {
     scheduler.after(SETUP_MS / 2, () => void app().queues.set(queue, { concurrency }));
   }
   for (const [index, arrival] of plan.arrivals.entries()) {
-    const { at, type = "plain", queue = "default", priority = 0, ...work } = arrival;
+    const { at, type = "plain", queue = "default", priority = 0, delayMs, ...work } = arrival;
     const id = `t${index}-${plan.seed % 1_000}`;
     scheduler.after(at, () => {
-      const enqueued = app().tasks.enqueue(type, work, { id, queue, priority });
+      const options = { id, queue, priority, ...(delayMs && { in: delayMs }) };
+      const enqueued = app().tasks.enqueue(type, work, options);
       if (plan.restores) enqueued.catch(ignoreStoreError);
     });
   }
@@ -124,6 +125,7 @@ function beginOutage(journal: Journal, member: Member, actor: Actor, { frozenMs 
     actor.kill();
     return;
   }
+  network.recorder.fault("pause", frozenMs, actor.process.name);
   // The journal must learn of the end before the worker acts again.
   actor.process.pausedUntil = now + frozenMs + 0.001;
   network.scheduler.after(frozenMs, () => {

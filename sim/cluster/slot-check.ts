@@ -11,7 +11,7 @@ const UNRESPONSIVE_MS = 2_000;
 const SUSPECT_FROM = 2;
 
 /** When workers must have reacted to something that has been true since `since`. */
-export function deadlineFor(journal: Journal, since: number): number {
+function deadlineFor(journal: Journal, since: number): number {
   return since + (journal.hadUnresponsive(since) ? UNRESPONSIVE_MS : PROMPT_MS);
 }
 

@@ -130,6 +130,7 @@ function createHost(name: string, { seed, network, types, check }: Scene): Host 
     if (next === version) return;
     version = next;
     network.count(next === 1 ? "deploy" : "rollback");
+    network.recorder.fault("deploy", 0);
     if (restarts) actor.stop().then(() => actor.start(), restart);
   };
   return { actor, deploy };

@@ -265,7 +265,7 @@ export const ATTEMPT_MUTATIONS: readonly Mutation[] = [
         replace: "index === 0 ? this.#entries.pop()",
       },
     ],
-    caughtBy: ["I8"],
+    caughtBy: ["order"],
     when: "No fault: more tasks wait than the worker can run.",
     plan: definePlan({
       cast: [worker("worker", { concurrency: 1, from: 2_000 })],

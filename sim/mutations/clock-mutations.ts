@@ -50,7 +50,7 @@ export const CLOCK_MUTATIONS: readonly Mutation[] = [
         replace: "    if (aheadMs > Number.MAX_VALUE) {\n      const slept",
       },
     ],
-    caughtBy: ["I9"],
+    caughtBy: ["once", "time"],
     when: "The clocks of all processes are days ahead for 8 s, one after another.",
     plan: definePlan({
       cast: [beat("beat"), beat("other"), worker("worker")],
@@ -75,7 +75,7 @@ export const CLOCK_MUTATIONS: readonly Mutation[] = [
         replace: "  if (gapMs > 0) return 0;",
       },
     ],
-    caughtBy: ["I9"],
+    caughtBy: ["time"],
     when: "The Beat that leads is killed, and the clock of the next one is days ahead.",
     plan: definePlan({
       cast: [beat("beat"), beat("next", { from: 1_000 }), worker("worker")],

@@ -67,7 +67,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
         replace: "",
       },
     ],
-    caughtBy: ["M2"],
+    caughtBy: ["order"],
     when: "No fault: one worker is full, the other has a backlog, and urgent tasks arrive.",
     plan: {
       seed: 1,
@@ -91,7 +91,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
         replace: "const LEAD_MS = 3_600_000;",
       },
     ],
-    caughtBy: ["M3"],
+    caughtBy: ["order"],
     when: "No fault: one worker is full, and the other always has tasks of its own.",
     plan: {
       seed: 1,
@@ -115,7 +115,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
         replace: "permits.room(limits) < 1",
       },
     ],
-    caughtBy: ["M4"],
+    caughtBy: ["order"],
     when: "No fault: three workers serve two keys that each have a backlog.",
     plan: {
       seed: 1,

@@ -300,7 +300,7 @@ export const FLOW_MUTATIONS: readonly Mutation[] = [
         replace: "if (false)",
       },
     ],
-    caughtBy: ["I20"],
+    caughtBy: ["free slot", "order"],
     when: "No fault: one worker runs a long task, the other a long workflow, and tasks are enqueued.",
     plan: definePlan({
       cast: [

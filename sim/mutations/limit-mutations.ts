@@ -200,7 +200,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
         replace: "if (permit?.worker !== worker) continue;",
       },
     ],
-    caughtBy: ["W8", "W10"],
+    caughtBy: ["W8", "limits"],
     when: "A worker with a rate-limited task is killed.",
     plan: definePlan({
       steps: [
@@ -306,7 +306,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
         replace: "if (start.by > 0) return false;",
       },
     ],
-    caughtBy: ["W10"],
+    caughtBy: ["limits"],
     when: "A worker reads a large task, which takes longer than the period of the rate.",
     plan: definePlan({
       steps: [1, 2].map((n) => {
@@ -365,7 +365,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     bug: "A worker's watch stops silently, and it never learns that a permit is free.",
     source: "found by this simulation; etcd 3.4 (watches that starve)",
     edits: [{ file: "src/beat/heartbeat.ts", find: "  PREFIX.permit,\n]", replace: "]" }],
-    caughtBy: ["I15"],
+    caughtBy: ["W9"],
     when: "A task waits for another one, and its worker's watch of permits is dead.",
     plan: definePlan({
       cast: TWO_QUEUES,
@@ -388,7 +388,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
         replace: "",
       },
     ],
-    caughtBy: ["I15"],
+    caughtBy: ["W9"],
     when: "A task with a limit is enqueued while its worker's watch of lines is dead.",
     plan: definePlan({
       cast: TWO_QUEUES,
@@ -410,7 +410,7 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
         replace: "    if (fair) return;\n    this.#turnsHad += 1;\n",
       },
     ],
-    caughtBy: ["W11"],
+    caughtBy: ["turns"],
     when: "No fault: one key has many tasks, and another one a few that came later.",
     plan: definePlan({
       cast: [beat("beat"), worker("worker", { concurrency: 1 })],

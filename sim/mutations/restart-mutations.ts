@@ -178,6 +178,7 @@ export const RESTART_MUTATIONS: readonly Mutation[] = [
     caughtBy: ["R4", "R5"],
     when: "No fault: a sleep wins against a map, and the workflow starts over.",
     plan: definePlan({
+      cast: [worker("worker", { concurrency: 5 }), beat("beat")],
       steps: [
         at(
           500,

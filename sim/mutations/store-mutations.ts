@@ -24,7 +24,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         replace: "    if (!unknown || parts.length > 0) return this.below.commit(parts);",
       },
     ],
-    caughtBy: ["I1", "I6", "I15", "I3", "I2"],
+    caughtBy: ["once", "I6", "I15", "I3", "I2"],
     when: "The answer to a take is lost.",
     plan: definePlan({
       steps: [{ at: 500, act: order(1) }],
@@ -199,7 +199,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         replace: "",
       },
     ],
-    caughtBy: ["I15", "I13"],
+    caughtBy: ["I15", "watches"],
     when: "A caller waits for a task that has ended, and reads its earlier state.",
     plan: definePlan({
       steps: [
@@ -221,7 +221,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         replace: 'before.filter(({ key }) => !has.has(key) && !key.startsWith("expire/"))',
       },
     ],
-    caughtBy: ["I1", "I2", "I3"],
+    caughtBy: ["once", "I2", "I3"],
     when: "No fault: a failed task is retried by hand.",
     plan: definePlan({
       steps: [
@@ -241,7 +241,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         replace: "    guards: [],",
       },
     ],
-    caughtBy: ["I1", "I2", "I3"],
+    caughtBy: ["once", "I2", "I3"],
     when: "A task is retried by hand while its removal is under way.",
     plan: definePlan({
       cast: [worker("worker"), beat("beat", { from: 15_000 })],
@@ -264,7 +264,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         replace: "      this.#makeReady(call);",
       },
     ],
-    caughtBy: ["I1", "I15", "I2", "I3"],
+    caughtBy: ["once", "I15", "I2", "I3"],
     when: "A process enqueues one id twice while its earlier commits are slow.",
     plan: definePlan({
       steps: [

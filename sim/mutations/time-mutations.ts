@@ -32,7 +32,7 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
         replace: "    const { end } = this.#index.range(now + 1_000);",
       },
     ],
-    caughtBy: ["I9"],
+    caughtBy: ["time"],
     when: "No fault: a delayed task is due shortly after another one.",
     plan: definePlan({
       steps: [
@@ -90,7 +90,7 @@ export const TIME_MUTATIONS: readonly Mutation[] = [
     writes: [put(key, encodeSchedule(next)), ...enqueue.writes],`,
       },
     ],
-    caughtBy: ["I1", "I2", "I3", "I10"],
+    caughtBy: ["once", "I2", "I3", "I10"],
     when: "The commit of a tick arrives a second time.",
     plan: definePlan({
       steps: [{ at: 500, act: { kind: "schedule", name: "s", everyMs: 1_000, n: 1 } }],

@@ -13,6 +13,8 @@ import { type WrongState, wrongStateIn } from "../../test/support/written-states
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Life, Scheduler } from "../engine/scheduler.ts";
+import { Recorder } from "../recording/recorder.ts";
+import { StateRecorder } from "../recording/states.ts";
 import type { Database } from "../requests/database.ts";
 import type { Link } from "../restores/link.ts";
 import type { Restores } from "../restores/restores.ts";
@@ -20,8 +22,6 @@ import { type Aim, ETCD_FAULTS, type Fault, type FaultRates, NO_FAULTS } from ".
 
 /** A life that uses the store. */
 export interface Process extends Life {
-  /** Whether its app has a codec or a budget. */
-  needsLayout?: boolean;
   /** Until this time nothing that it sends arrives. */
   mutedUntil: number;
   /** Until this time nothing that is sent to it arrives. */
@@ -68,11 +68,27 @@ export const CALL_MS_MAX = 3_000;
 /** A request may still arrive this long after its sender gave up. */
 export const LATE_MS_MAX = 12_000;
 
+/** How long each fault may hold up the request or watch that it hits. */
+const FAULT_MS: Readonly<Record<Fault, number>> = {
+  slow: SLOW_MS_MAX,
+  refuse: 0,
+  dropRequest: CALL_MS_MAX,
+  dropReply: CALL_MS_MAX,
+  late: CALL_MS_MAX + LATE_MS_MAX,
+  full: 0,
+  stale: 0,
+  watchLag: SLOW_MS_MAX,
+  // Unless it is replaced sooner. The slowest check of a watch is in `line-check.ts`.
+  watchSilent: 180_000,
+  leaseLate: LEASE_LATE_MS_MAX,
+};
+
 /** The network and the store of a simulated world. */
 export class Network {
   readonly scheduler: Scheduler;
   readonly chance: Chance;
   readonly storage: MemoryStorage;
+  readonly recorder: Recorder;
   /** Whether the store states lossless watches, and so has none of the {@link ETCD_FAULTS}. */
   isLossless: boolean;
   rates: FaultRates = NO_FAULTS;
@@ -88,8 +104,6 @@ export class Network {
   onResults: (writer: Writer, results: readonly PartResult[]) => void = () => {};
   /** The usual time that a message takes, one way. */
   latencyMs = { min: 0.1, max: 2 };
-  /** Whether tasks of this world have tags. */
-  hasTags = false;
   /** The database in which the store lives, if it has an inbox. */
   database: Database | undefined;
   /** Only if the store returns to earlier states. */
@@ -106,6 +120,9 @@ export class Network {
     this.chance = chanceFor(seed, "network");
     this.isLossless = seed % 3 === 0;
     this.storage = createMemoryStorage({ clock: this.#serverClock(), limits });
+    this.recorder = new Recorder(scheduler);
+    const states = new StateRecorder(this.recorder);
+    this.listen((batch) => states.step(batch, this.#writer));
   }
 
   /** The writer of the current revision; `undefined` when a lease ends. */
@@ -132,6 +149,7 @@ export class Network {
     const rate = this.isLossless && ETCD_FAULTS.includes(fault) ? 0 : this.rates[fault];
     if (!aim && (rate === 0 || !this.chance.happens(rate))) return undefined;
     this.count(fault);
+    this.recorder.fault(fault, FAULT_MS[fault] + (aim?.ms ?? 0), asked?.process.name);
     if (!aim) return {};
     this.aims = this.aims.filter((each) => each !== aim);
     this.scheduler.note(`incident: ${fault}: ${asked.process.name} ${asked.what}`);

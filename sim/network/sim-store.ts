@@ -22,8 +22,6 @@ import {
   StoreUnavailableError,
 } from "../../src/store/store-errors.ts";
 import type { StoreUpkeep } from "../../src/store/upkeep.ts";
-import { cleanupRange } from "../../src/task/keys/cleanup-keys.ts";
-import { META_KEY } from "../../src/task/keys/keyspace.ts";
 import { undeclaredIn } from "../../test/support/declared-keys.ts";
 import { type Ask, SimInbox } from "../requests/sim-inbox.ts";
 import { ANSWER, CALL_MS_MAX, LATE_MS_MAX, type Network, type Process } from "./network.ts";
@@ -52,7 +50,6 @@ export class SimStore implements Store {
   readonly epochs: Epochs | undefined;
   readonly #network: Network;
   readonly #process: Process;
-  #lacksMeta = false;
   #closed = false;
   #underWay = 0;
   #idle: (() => void) | undefined;
@@ -100,24 +97,11 @@ export class SimStore implements Store {
         ? storage.get(key)
         : storage.range(keyRange(key), { revision: at }).entries[0];
     };
-    const noting = () => {
-      const entry = act();
-      if (key === META_KEY) this.#lacksMeta = entry === undefined;
-      return entry;
-    };
-    return this.#ask({ what, writes: false, act: noting });
+    return this.#ask({ what, writes: false, act });
   }
 
   range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
-    const { storage, hasTags, restores } = this.#network;
-    // Without tags the Beat's cleaner has no work. It gets no answer, because its requests and
-    // timers would draw random numbers, and so change what recorded seeds do.
-    const isIdle = !hasTags && !restores;
-    if (isIdle && range.start === cleanupRange().start) return new Promise(() => {});
-    // For the same reason, the check whether the store is empty takes no time in some processes.
-    const isFree = this.#lacksMeta && range.start === "" && !this.#process.needsLayout;
-    this.#lacksMeta = false;
-    if (isFree && !restores) return Promise.resolve(storage.range(range, options));
+    const { storage } = this.#network;
     const what = `read ${range.start}`;
     const act = () => {
       if (options.revision === undefined) this.#network.database?.reveal(range);

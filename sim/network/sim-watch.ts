@@ -2,6 +2,7 @@ import { onAbort } from "../../src/base/async/aborted.ts";
 import { createDeferred, type Deferred } from "../../src/base/async/deferred.ts";
 import { inRange, type KeyRange } from "../../src/store/range.ts";
 import type { Revision, WatchBatch, WatchOptions } from "../../src/store/store.ts";
+import type { Span } from "../promises/spans.ts";
 import type { Asked, Network, OpenWatch, Process } from "./network.ts";
 
 /**
@@ -22,7 +23,7 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
   #position: Revision;
   #asked: Deferred<IteratorResult<WatchBatch>> | undefined;
   #onItsWay = false;
-  #silent = false;
+  #silence: Span | undefined;
   #ended = false;
 
   constructor(network: Network, process: Process, range: KeyRange, options: WatchOptions) {
@@ -67,6 +68,8 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
   forget(): void {
     this.#ended = true;
     this.#unlisten();
+    const silence = this.#silence;
+    if (silence) silence.until = Math.min(silence.until, this.#network.scheduler.now);
     this.#forgetEpoch?.();
     this.#process.watches.delete(this);
     this.#signal?.removeEventListener("abort", this.end);
@@ -83,9 +86,9 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
   }
 
   #deliverSoon(): void {
-    if (this.#onItsWay || this.#silent) return;
+    if (this.#onItsWay || this.#silence) return;
     if (this.#network.strike("watchSilent", this.#asks)) {
-      this.#silent = true;
+      this.#silence = this.#network.recorder.journal.faults.at(-1);
       return;
     }
     this.#onItsWay = true;
@@ -111,6 +114,7 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
     try {
       batch = this.#network.storage.changes(this.#range, this.#position);
     } catch (error) {
+      this.#network.recorder.fault("lost history", 0, this.#process.name);
       this.#fail(error);
       return;
     }

@@ -1,5 +1,8 @@
+import type { PromiseName } from "../promises/manual.ts";
+
 /** The invariants of the queue; `sim/README.md` describes them, and `chaos/README.md` P1 and P2. */
 export type Invariant =
+  | PromiseName
   | "C1"
   | "V1"
   | "I1"
@@ -9,7 +12,6 @@ export type Invariant =
   | "I5"
   | "I6"
   | "I7"
-  | "I8"
   | "I9"
   | "I10"
   | "I11"
@@ -21,7 +23,6 @@ export type Invariant =
   | "I17"
   | "I18"
   | "I19"
-  | "I20"
   | "W1"
   | "W2"
   | "W3"
@@ -32,7 +33,6 @@ export type Invariant =
   | "W8"
   | "W9"
   | "W10"
-  | "W11"
   | "W12"
   | "W13"
   | SagaInvariant
@@ -78,7 +78,7 @@ export type ReplaceInvariant = `U${1 | 2 | 3 | 4 | 5 | 6 | 7}`;
 export type RequestInvariant = `Q${1 | 2 | 3 | 4}`;
 
 /** The same in `sim/cluster`. */
-export type ClusterInvariant = `M${1 | 2 | 3 | 4 | 5}`;
+export type ClusterInvariant = "M1" | "M5";
 
 /** The same in `sim/restores`. */
 export type RestoreInvariant = `E${1 | 2 | 3 | 4 | 5 | 6}`;

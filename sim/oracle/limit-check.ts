@@ -45,8 +45,6 @@ interface Take {
   readonly limits: readonly LimitRecord[];
   /** Its handler is left standing between two steps. */
   readonly stands: boolean;
-  /** For limits of starts: the settings at the time, and since when they had held. */
-  readonly starts: readonly (LimitRecord & { readonly since: number })[];
 }
 
 /** Clocks show whole milliseconds. */
@@ -68,8 +66,6 @@ export class LimitCheck {
   readonly #lastTake = new Map<string, Take>();
   /** Takes that use a permit of their worker. */
   readonly #lentTakes = new Set<Take>();
-  /** Start times of handlers by pool, for limits of starts. */
-  readonly #starts = new Map<string, number[]>();
   /** Since when a temporary violation has lasted. */
   readonly #since = new Map<string, number>();
   #now: LimitMoment = { at: 0, skewMs: 0 };
@@ -109,7 +105,7 @@ export class LimitCheck {
         task.spec?.limits?.some((limit) => poolOf(limit) === permit.pool);
       this.#checkGiven(revision, key, permit, permit.id ?? steps.find(its)?.id ?? "nobody");
     }
-    for (const event of events) this.#numbers.apply(revision, event);
+    for (const event of events) this.#numbers.apply(event);
     for (const step of steps) {
       if (step.next?.state === "running" && !isNoted(step)) this.#noteTake(step);
       touched.add(step.id);
@@ -119,7 +115,7 @@ export class LimitCheck {
   }
 
   /** A handler starts. */
-  started({ id, fence, startedAt, byHand }: Run): void {
+  started({ id, fence, byHand }: Run): void {
     const take = this.#takes.get(`${id}@${fence}`);
     if (!take) return;
     if (!byHand && this.#history.isAlive(take.worker)) {
@@ -128,7 +124,6 @@ export class LimitCheck {
         this.#find("W8", fence, id, `its handler starts without ${key}, which it has lost`);
       }
     }
-    for (const limit of take.starts) this.#checkStart(id, fence, limit, startedAt);
   }
 
   /** Permits that have been unused for too long. Call it repeatedly while there are no faults. */
@@ -311,14 +306,7 @@ export class LimitCheck {
     const { worker = "", kept = [] } = state;
     const stands =
       ["flow", ...SAGAS].includes(task.spec?.name ?? "") || "stages" in Object(task.spec?.input);
-    // A workflow pays to a budget only once in each run.
-    const starts = limits
-      .filter(({ kind, cost }) => kind === "starts" && !(stands && cost !== undefined))
-      .map((limit) => {
-        const since = this.#numbers.changedAt(limit);
-        return { ...limit, ...this.#numbers.of(limit), since };
-      });
-    const take = { id, fence: revision, worker, lent, permits, kept, limits, stands, starts };
+    const take = { id, fence: revision, worker, lent, permits, kept, limits, stands };
     this.#takes.set(`${id}@${revision}`, take);
     this.#lastTake.set(id, take);
     if (lent.length > 0) this.#lentTakes.add(take);
@@ -383,19 +371,6 @@ export class LimitCheck {
     const { state } = this.#history.tasks.get(id) ?? {};
     if (perMs !== undefined || (state && permitsOf(state).includes(key))) return false;
     return this.#runOf(id, key) === undefined;
-  }
-
-  /** A permit remembers a single start, so starts before a change of the limit are not counted. */
-  #checkStart(id: string, fence: number, limit: Take["starts"][number], at: number): void {
-    const pool = `${poolOf(limit)} since ${limit.since}`;
-    const starts = this.#starts.get(pool) ?? [];
-    this.#starts.set(pool, starts);
-    const { count, perMs = 0, cost = 1 } = limit;
-    starts.push(...Array<number>(cost).fill(at));
-    const from = at - perMs + this.#now.skewMs + ROUNDING_MS;
-    const within = starts.filter((start) => start > from).length;
-    if (within <= count || from >= at) return;
-    this.#find("W10", fence, id, `start ${within} of ${pool} within ${perMs} ms, of ${count}`);
   }
 
   get #wall(): number {

@@ -1,9 +1,6 @@
 /**
  * A free place and a task that may start meet soon, or the worker says what is in the way.
  *
- * A worker that takes a task in the commit that makes it ready had a free place, too, although the
- * store never shows it. So it must not do that while another task has waited for as long.
- *
  * What is in the way is found here in the store alone: who runs what, and what is set for queues.
  * Left out is what the store does not tell or others judge: idle tasks, which depend on how busy a
  * host is, tasks with limits (`limit-check.ts`), and those whose time to start may be over.
@@ -49,7 +46,6 @@ interface Busy {
 
 /** See the essay above. */
 export class StartCheck {
-  readonly findings: Finding[] = [];
   /** The longest that a task has waited beside a free place. */
   longestMs = 0;
   readonly #history: HistoryCheck;
@@ -57,10 +53,6 @@ export class StartCheck {
   readonly #queues = new Map<string, QueueRecord>();
   /** When tasks were taken that run. */
   readonly #takenAt = new Map<string, number>();
-  /** When the entries of the ready index were written, by key. */
-  readonly #readyAt = new Map<string, number>();
-  /** When the settings of a queue last changed. */
-  #settingsAt = 0;
   /** Since when something has been so, whenever somebody looked. */
   #since = new Map<string, number>();
 
@@ -76,11 +68,7 @@ export class StartCheck {
       if (key.startsWith("worker/")) {
         if (event.type === "delete") this.#workers.delete(nameOfKey(key));
         else this.#workers.set(nameOfKey(key), decodeWorker(event.entry.value));
-      } else if (key.startsWith("ready/")) {
-        if (event.type === "delete") this.#readyAt.delete(key);
-        else this.#readyAt.set(key, at);
       } else if (key.startsWith("queue/")) {
-        this.#settingsAt = at;
         if (event.type === "delete") this.#queues.delete(nameOfKey(key));
         else this.#queues.set(nameOfKey(key), decodeQueue(event.entry.value));
       }
@@ -89,32 +77,6 @@ export class StartCheck {
       if (step.next?.state !== "running") this.#takenAt.delete(step.id);
       else if (!isNoted(step)) this.#takenAt.set(step.id, at);
     }
-  }
-
-  /** In a world without faults, checks the tasks that this revision takes past their queue. */
-  checkPassing({ revision, events }: WatchBatch, steps: readonly TaskStep[], at: number): void {
-    if (events.some(({ type, key }) => type === "delete" && key.startsWith("ready/"))) return;
-    for (const { id: subject, before, next } of steps) {
-      if (next?.state !== "running" || before?.state === "running") continue;
-      const worker = this.#workers.get(next.worker ?? "");
-      for (const [id, task] of this.#history.tasks) {
-        if (!worker || !this.#isOverdue(task, worker, at)) continue;
-        const what = `${next.worker} took it past the queue, although ${id} has waited for long`;
-        this.findings.push({ invariant: "I20", revision, subject, what });
-      }
-    }
-  }
-
-  /** Whether the worker could start the task, and must have found it by now. */
-  #isOverdue(task: TaskNow, { queues, kinds }: WorkerRecord, at: number): boolean {
-    const { spec, state, ready } = task;
-    const queue = state?.queue ?? spec?.queue ?? "";
-    if (!this.#mayStart(task) || !queues.includes(queue)) return false;
-    // Handlers that outlive their attempts count for a queue's limit, which only the worker knows.
-    const { paused, concurrency } = this.#queues.get(queue) ?? {};
-    if (paused || concurrency !== undefined || !kinds.includes(spec?.name ?? "")) return false;
-    const readyAt = [...ready.keys()].map((key) => this.#readyAt.get(key) ?? at);
-    return at - Math.max(this.#settingsAt, ...readyAt) > START_MS + LEFT_MS;
   }
 
   /** What has been wrong for too long; to be asked again and again while all is well. */

@@ -74,7 +74,7 @@ export async function runReplace(
     await scheduler.run(scheduler.now + 500, hasFailed);
   }
   if (!hasFailed()) for (const id of open()) fail("I15", id, "it does not end");
-  if (!hasFailed()) oracle.finish();
+  oracle.collect();
   const played = new Map([...replacing.played, ["hook", hooks.hooks.size]]);
   played.set("released", works.released.size);
   const counts = { tasks: ledger.runsOf.size, takes: oracle.attempts.takes, ends: oracle.ends };
@@ -93,13 +93,13 @@ function release(works: WorkCheck, producers: readonly Actor[]): void {
 
 /** Connects all checks to a world. `hasFailed` collects their findings in those of the oracle. */
 function checksOf(network: Network, ledger: Ledger) {
-  const oracle = new Oracle(ledger, { ordered: false });
+  const oracle = new Oracle(ledger);
   const hooks = new HookCheck();
   const replacing = new ReplaceCheck(oracle.history);
   const works = new WorkCheck(oracle.history, ledger);
   network.listen((batch) => {
     const at = network.scheduler.now;
-    const steps = oracle.step(batch, { at, late: network.writer?.late === true }, 0);
+    const steps = oracle.step(batch, at);
     hooks.step(batch);
     works.step(steps);
     replacing.step(batch, steps, EPOCH_MS + at);

@@ -1,9 +1,11 @@
 /** The users of a world: they call etask directly, in transactions and from SQL, and erase. */
+
 import type { App } from "../../src/app/app.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Process } from "../network/network.ts";
+import { jsonOf } from "../recording/recorder.ts";
 import type { Actor } from "../world/actor.ts";
 import type { Transaction } from "./database.ts";
 import { beginErasure } from "./erase-check.ts";
@@ -168,6 +170,10 @@ export class Users {
       at,
     };
     database.leaveRequest(tx, name ? call.id : "", asJsonb(record));
+    const { recorder } = this.#world.network;
+    const process = recorder.process({ name: `SQL ${number}` });
+    const given = { tx: true, ...(name && { input: payload }), value: jsonOf(payload) };
+    recorder.call({ process, method: op, subject: call.id, options: given });
     journal.requests(call, tx);
     journal.note(call, `begins in SQL, ${textOf(call)}`);
     if (name) topic.ids.push(call.id);

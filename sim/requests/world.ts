@@ -64,7 +64,6 @@ export function createWorld(seed: number, ms: number, { restores }: WorldOptions
     large: chance.pick([2, 50]),
   });
   network.database = database;
-  network.hasTags = true;
   const tenants = ["tenant:a", "tenant:b", "tenant:c"].slice(0, 2 + chance.below(2));
   const from = chance.between(0, ms / 2);
   const where = chance.pick(["", "", "w"]);

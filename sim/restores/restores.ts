@@ -29,6 +29,8 @@ const JUMP = 100;
 const RECONNECT_MS_MAX = 1_000;
 /** By then it has opened its app, too. */
 const RETURN_MS = 2_000;
+/** The restored leases of lost workers and Beats last for this time. */
+const OLD_LEASES_MS = 30_000;
 /** The longest lease, the grace for reclaimed tasks, and a search for lost workers. */
 const RESCUE_MS_MAX = 180_000;
 
@@ -108,6 +110,7 @@ export class Restores {
     this.#kept.push(storage.revision);
     const restoreRows = network.database?.backUp();
     network.count("restore");
+    network.recorder.fault("restore", restore.lostMs + restore.awayMs + OLD_LEASES_MS);
     scheduler.note(`incident: restore keeps @${storage.revision}: ${JSON.stringify(restore)}`);
     scheduler.after(restore.lostMs, () => {
       const killed = this.#fail(restore);

@@ -13,7 +13,6 @@ import { createGroupCommitStore } from "../../src/store/group-commit-store.ts";
 import { createResolvingStore } from "../../src/store/resolving-store.ts";
 import type { Store } from "../../src/store/store.ts";
 import type { Codec } from "../../src/task/codec/codec.ts";
-import { hasBudget } from "../../src/task/define/limit-options.ts";
 import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Worker } from "../../src/worker/worker.ts";
 import type { WorkerOptions } from "../../src/worker/worker-options.ts";
@@ -21,6 +20,12 @@ import { type Chance, chanceFor } from "../engine/chance.ts";
 import { lifeClock } from "../engine/life-clock.ts";
 import type { Network, Process } from "../network/network.ts";
 import { SimStore } from "../network/sim-store.ts";
+import type { Fault } from "../promises/journal.ts";
+import { NEVER } from "../promises/spans.ts";
+import { recordCalls, recordTaskCalls } from "../recording/calls.ts";
+import { recordHandler } from "../recording/handlers.ts";
+import type { Witness } from "../recording/recorder.ts";
+import { recordWatches } from "../recording/watches.ts";
 import { defineSagas } from "../sagas/handlers.ts";
 import { defineFlows } from "./flows.ts";
 import { aroundFor, defineTasks } from "./handlers.ts";
@@ -98,6 +103,29 @@ function replayOf({ seed, changesCode }: ActorWorld): { replay?: "strict" } {
   return !changesCode && chanceFor(seed, "replay").happens(0.75) ? { replay: "strict" } : {};
 }
 
+/** Enters a life into the journal, and records what its tasks do. */
+function witnessOf(network: Network, life: Process, role: Role, tasks: readonly BaseTask[]) {
+  const { recorder } = network;
+  const { concurrency = 0, queues = ["default"] } = role.kind === "worker" ? role.options : {};
+  const witness: Witness = {
+    recorder,
+    process: recorder.process({
+      name: life.name,
+      hasBeat: role.kind === "worker" ? role.beat : role.kind === "beat",
+      slots: Number(concurrency),
+      queues: [...queues],
+      types: tasks.filter(({ callsAgent }) => !callsAgent).map(({ name }) => name),
+    }),
+    span: () => life.link?.span() ?? (() => true),
+    isLost: (revision) => life.link?.isLost(revision) === true,
+  };
+  for (const task of tasks) {
+    recordHandler(witness, task);
+    recordTaskCalls(witness, task);
+  }
+  return witness;
+}
+
 const RETRY_MS = 500;
 
 /** A simulated process. */
@@ -113,6 +141,8 @@ export class Actor {
   #worker: Worker | undefined;
   #stopping: Promise<void> | undefined;
   #retired = false;
+  #witness: Witness | undefined;
+  #wrongClock: Fault | undefined;
 
   constructor(world: ActorWorld, name: string, role: Role) {
     this.#with = world;
@@ -138,6 +168,10 @@ export class Actor {
     return this.#process;
   }
 
+  get witness(): Witness | undefined {
+    return this.#witness;
+  }
+
   get alive(): boolean {
     return this.#process?.dead === false;
   }
@@ -158,16 +192,20 @@ export class Actor {
     const { role } = this;
     const beat = role.kind === "worker" ? role.beat && BEAT : BEAT;
     const codec = this.#with.codecOf?.(life);
-    process.needsLayout = codec !== undefined || tasks.some(({ limit }) => hasBudget(limit));
+    const witness = witnessOf(network, process, role, tasks);
+    this.#witness = witness;
     void this.#run(async () => {
       const isLarge = network.storage.limits.valueBytesMax === SCALED_LIMITS.valueBytesMax;
       const options = { store, tasks, clock, random, beat, codec, logger: false } as const;
       const large = isLarge && { payloadBytesMax: SCALED_PAYLOAD_BYTES };
       this.#app = await createApp({ ...options, ...large, ...replayOf(this.#with) });
+      recordCalls(witness, this.#app, tasks);
+      recordWatches(witness, this.#app);
       program?.opened(this.#app);
       this.#worker = role.kind === "worker" ? this.#app.createWorker(role.options) : undefined;
       await this.#worker?.start();
       if (role.kind === "beat") this.#app.createBeat().start();
+      witness.process.readyAt = network.scheduler.now;
     }, clock);
     network.scheduler.note(`${process.name} is born`);
   }
@@ -178,6 +216,7 @@ export class Actor {
     if (!process || process.dead) return;
     this.#with.network.scheduler.note(`${process.name} is killed`);
     process.dead = true;
+    this.#recordEnd(this.#witness, "until");
     for (const watch of [...process.watches]) watch.forget();
   }
 
@@ -191,12 +230,15 @@ export class Actor {
       return;
     }
     this.#with.network.scheduler.note(`${process.name} stops`);
+    const witness = this.#witness;
+    this.#recordEnd(witness, "stopsAt");
     if (chanceFor(this.#with.seed, `${process.name} signal`).happens(0.5)) {
       this.#worker?.noteStopSignal();
     }
     this.#stopping = app.close().then(() => app.store.close());
     await this.#stopping;
     process.dead = true;
+    this.#recordEnd(witness, "until");
     this.#with.network.scheduler.note(`${process.name} has stopped`);
   }
 
@@ -210,6 +252,17 @@ export class Actor {
   setSkew(ms: number): void {
     this.#skewMs = ms;
     if (this.#process) this.#process.skewMs = ms;
+    const { recorder } = this.#with.network;
+    if (this.#wrongClock) this.#wrongClock.until = recorder.now;
+    // Every process reads the times that this one writes.
+    this.#wrongClock = ms === 0 ? undefined : recorder.fault("skew", NEVER, undefined, ms);
+  }
+
+  #recordEnd(witness: Witness | undefined, end: "stopsAt" | "until"): void {
+    if (!witness) return;
+    const { process, recorder } = witness;
+    process[end] = Math.min(process[end], recorder.now);
+    process.stopsAt = Math.min(process.stopsAt, recorder.now);
   }
 
   async #run(begin: () => Promise<void>, clock: Clock): Promise<void> {

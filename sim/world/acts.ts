@@ -8,14 +8,19 @@ import type {
   SetLimitOptions,
 } from "../../src/broker/limits.ts";
 import type { QueueOptions } from "../../src/broker/queues/queue-settings.ts";
+import type { ScheduleOptions } from "../../src/index.ts";
 import type { Revision } from "../../src/store/store.ts";
 import { StoreError } from "../../src/store/store-errors.ts";
 import type { EditOptions } from "../../src/task/define/control.ts";
 import type { DelayOptions } from "../../src/task/define/enqueue-options.ts";
 import { requestOf } from "../../src/task/define/enqueue-request.ts";
-import type { EnqueueRequest } from "../../src/task/define/enqueuer.ts";
+import { EnqueuePartialError, type EnqueueRequest } from "../../src/task/define/enqueuer.ts";
 import type { SendSignalOptions } from "../../src/task/define/signal.ts";
+import type { BaseTask } from "../../src/task/define/task.ts";
 import type { Chance } from "../engine/chance.ts";
+import { recordEnqueue } from "../recording/calls.ts";
+import type { Witness } from "../recording/recorder.ts";
+import { followTask, recordWait } from "../recording/watches.ts";
 import { type OperatorAct, operate } from "../sagas/operations.ts";
 import { type Visit, visit } from "../sagas/visits.ts";
 import { type Means, planStages, SIGNAL } from "./flows.ts";
@@ -33,10 +38,21 @@ export type Act =
       /** Wait for the end of the task. */
       readonly wait: boolean;
     }
+  | {
+      readonly kind: "enqueue many";
+      readonly name: string;
+      readonly inputs: readonly Input[];
+      readonly options: DelayOptions;
+    }
   | { readonly kind: "cancel"; readonly id: string; readonly graceMs: number }
   | { readonly kind: "update"; readonly id: string; readonly change: EditOptions }
   | { readonly kind: "retry"; readonly id: string }
-  | { readonly kind: "signal"; readonly id: string; readonly options?: SendSignalOptions }
+  | {
+      readonly kind: "signal";
+      readonly id: string;
+      readonly value?: number;
+      readonly options?: SendSignalOptions;
+    }
   | { readonly kind: "retry many"; readonly queue: string }
   | { readonly kind: "remove"; readonly id: string }
   | { readonly kind: "take"; readonly id: string; readonly end: "succeed" | "fail" | "release" }
@@ -45,8 +61,10 @@ export type Act =
   | {
       readonly kind: "schedule";
       readonly name: string;
-      readonly everyMs: number;
+      readonly everyMs?: number;
       readonly n: number;
+      readonly moves?: Input["moves"];
+      readonly options?: Pick<ScheduleOptions, "cron" | "overlap" | "priority" | "retry">;
     }
   | { readonly kind: "unschedule" | "trigger"; readonly name: string }
   | {
@@ -147,8 +165,9 @@ function planEnqueue(chance: Chance, uses: Uses): Act {
 
 /** Signals have few ids, so that some are repeated. */
 function planSignal(chance: Chance, id: string): Act {
-  if (chance.happens(0.5)) return { kind: "signal", id };
-  return { kind: "signal", id, options: { id: chance.pick(["e1", "e2"]) } };
+  const value = chance.below(1_000_000);
+  if (chance.happens(0.5)) return { kind: "signal", id, value };
+  return { kind: "signal", id, value, options: { id: chance.pick(["e1", "e2"]) } };
 }
 
 function planClaim(chance: Chance, mayDebounce: boolean): DelayOptions {
@@ -199,6 +218,8 @@ export interface Doer {
   readonly clock: Clock;
   readonly process: string;
   readonly ledger: Ledger;
+  /** Absent in a storm, which has no journal of promises. */
+  readonly witness?: Witness | undefined;
   note(what: string): void;
   /** Starts another act in parallel. */
   also(act: Act): void;
@@ -224,6 +245,8 @@ async function performs(act: Act, doer: Doer): Promise<void> {
   switch (act.kind) {
     case "enqueue":
       return enqueue(act, doer);
+    case "enqueue many":
+      return enqueueMany(act, app);
     case "cancel":
       return void (await app.broker.cancel(act.id, { grace: act.graceMs }));
     case "update":
@@ -232,7 +255,7 @@ async function performs(act: Act, doer: Doer): Promise<void> {
     case "retry":
       return void (await ledger.retrying(act.id, app.broker.retry(act.id)));
     case "signal":
-      return void (await app.broker.signal(act.id, SIGNAL, 1, act.options));
+      return void (await app.broker.signal(act.id, SIGNAL, act.value ?? 1, act.options));
     case "retry many":
       return void (await app.broker.retryMany({ queue: act.queue, limit: 5 }));
     case "remove":
@@ -276,9 +299,12 @@ async function performs(act: Act, doer: Doer): Promise<void> {
   }
 }
 
-/** The request of a producer that lacks the task's definition. */
-function byName({ name, input, options }: Act & { kind: "enqueue" }): EnqueueRequest {
-  return requestOf(name, input, Number.POSITIVE_INFINITY, options) as EnqueueRequest;
+/** Enqueues as a producer that lacks the task's definition. */
+function enqueueByName({ name, input, options }: Act & { kind: "enqueue" }, doer: Doer) {
+  const { app, witness } = doer;
+  const send = (given: DelayOptions) =>
+    app.broker.enqueue(requestOf(name, input, Number.POSITIVE_INFINITY, given) as EnqueueRequest);
+  return witness ? recordEnqueue(witness, { name }, input, options, send) : send(options);
 }
 
 async function enqueue(act: Act & { kind: "enqueue" }, doer: Doer): Promise<void> {
@@ -291,7 +317,7 @@ async function enqueue(act: Act & { kind: "enqueue" }, doer: Doer): Promise<void
   try {
     const handle =
       act.name === DECLARED
-        ? app.backend.handle(await app.broker.enqueue(byName(act)))
+        ? app.backend.handle(await enqueueByName(act, doer))
         : await app.enqueue(act.name, input, options);
     order.answer = { kind: handle.created ? "created" : "joined", id: handle.id };
     doer.note(`order ${input.n} ${order.answer.kind} ${handle.id}`);
@@ -305,6 +331,15 @@ async function enqueue(act: Act & { kind: "enqueue" }, doer: Doer): Promise<void
     throw error;
   } finally {
     if (!isKept()) order.answer = { kind: "unknown" };
+  }
+}
+
+async function enqueueMany({ name, inputs, options }: Act & { kind: "enqueue many" }, app: App) {
+  try {
+    await (app.registry.find(name) as BaseTask).delayMany(inputs, options);
+  } catch (error) {
+    if (!(error instanceof EnqueuePartialError)) throw error;
+    await error.resume();
   }
 }
 
@@ -324,8 +359,10 @@ async function wait({ id, since }: Act & { kind: "wait" }, doer: Doer): Promise<
   ledger.waits.push(waiting);
   const isKept = ledger.span(process);
   try {
-    const { state } = await handle.settle({ timeout: WAIT_MS_MAX });
-    waiting.outcome = state;
+    const settled = handle.settle({ timeout: WAIT_MS_MAX });
+    if (doer.witness) recordWait(doer.witness, { id, isOwn: waiting.exists }, settled);
+    if (doer.witness && since !== undefined) followTask(doer.witness, handle);
+    waiting.outcome = (await settled).state;
   } catch (error) {
     waiting.outcome = isEtaskError(error) ? error.code : String(error);
     throw error;
@@ -373,14 +410,15 @@ async function takeByHand({ id, end }: Act & { kind: "take" }, doer: Doer): Prom
 }
 
 async function schedule(act: Act & { kind: "schedule" }, { app }: Doer): Promise<void> {
-  const input: Input = { n: act.n, moves: ["succeed"] };
+  const input: Input = { n: act.n, moves: act.moves ?? ["succeed"] };
   await app.schedules.upsert(act.name, {
     task: "plain",
     input,
-    every: act.everyMs,
+    ...(act.everyMs && { every: act.everyMs }),
     queue: "a",
     retention: 20_000,
     catchUp: "10m",
     overlap: "allow",
+    ...act.options,
   });
 }

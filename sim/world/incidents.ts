@@ -1,10 +1,13 @@
-import { LEAP_MS } from "../../src/beat/steady-clock.ts";
 import { del } from "../../src/store/part.ts";
 import { isHeartbeatKey, WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
 import type { Chance } from "../engine/chance.ts";
 import type { Network } from "../network/network.ts";
 import type { Actor } from "./actor.ts";
-import type { Accident, Incident } from "./plan.ts";
+import type { Accident, AccidentKind, Incident } from "./plan.ts";
+
+/** Whom an accident holds up. An actor records its own death and its wrong clock. */
+const OF_ONE: readonly AccidentKind[] = ["pause", "mute", "deafen", "cut off"];
+const OF_ALL: readonly AccidentKind[] = ["outage", "fill", "end a lease", "delete a worker"];
 
 /** A process to which something can happen. */
 export type Victim = Pick<Actor, "name" | "process" | "start" | "stop" | "kill" | "setSkew">;
@@ -13,8 +16,6 @@ export type Victim = Pick<Actor, "name" | "process" | "start" | "stop" | "kill" 
 export class Incidents {
   /** Largest difference so far between any two clocks. */
   skewMsMax = 0;
-  /** The same without leaps, which do not excuse a Beat. */
-  beatSkewMsMax = 0;
   readonly #range = { least: 0, most: 0 };
   readonly #network: Network;
   readonly #actors: ReadonlyMap<string, Victim>;
@@ -39,6 +40,8 @@ export class Incidents {
     const { process } = actor;
     scheduler.note(`incident: ${kind} ${name} ${ms.toFixed(0)}`);
     this.#network.count(kind);
+    if (OF_ALL.includes(kind)) this.#network.recorder.fault(kind, ms);
+    if (OF_ONE.includes(kind)) this.#network.recorder.fault(kind, ms, process?.name ?? name);
     switch (kind) {
       case "kill":
         actor.kill();
@@ -120,8 +123,6 @@ export class Incidents {
     this.#range.most = Math.max(this.#range.most, ms);
     const skews = [...this.#actors.values()].map(({ process }) => process?.skewMs ?? 0);
     this.skewMsMax = Math.max(this.skewMsMax, apart(skews));
-    const ordinary = skews.filter((skewMs) => Math.abs(skewMs) <= LEAP_MS);
-    this.beatSkewMsMax = Math.max(this.beatSkewMsMax, apart(ordinary));
   }
 
   /** Imitates a server bug: a lease ends although it is renewed. */

@@ -8,7 +8,7 @@ import type { Step } from "./plan.ts";
 
 const WORLDS = 0.35;
 const BY_NAME_WORLDS = 0.15;
-const BACKLOG_WORLDS = 0.25;
+const SINGLE_PERMIT_WORLDS = 0.25;
 const TASKS = 0.75;
 const CHANGES = 0.12;
 /** The share of those worlds in which some tasks are idle work, which gives its permits back. */
@@ -56,9 +56,9 @@ export function withByName(seed: number, steps: readonly Step[]): readonly Step[
  * In some of the worlds, most tasks of a queue succeed one at a time, so that their permit passes
  * from one to the next. Users change that limit too.
  */
-export function withBacklogs(seed: number, steps: readonly Step[]): readonly Step[] {
+export function withSinglePermit(seed: number, steps: readonly Step[]): readonly Step[] {
   const chance = chanceFor(seed, "backlogs");
-  if (!chance.happens(BACKLOG_WORLDS)) return steps;
+  if (!chance.happens(SINGLE_PERMIT_WORLDS)) return steps;
   return steps.flatMap((step): Step[] => {
     const { act } = step;
     if (act.kind !== "enqueue" || !chance.happens(0.85)) return [step];

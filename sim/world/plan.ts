@@ -9,7 +9,8 @@ import { type Restore, restoresOf } from "../restores/plan.ts";
 import { hasSagas, withSagas } from "../sagas/plan-sagas.ts";
 import type { Role } from "./actor.ts";
 import { type Act, planAct, type Uses } from "./acts.ts";
-import { withBacklogs, withByName, withLimits } from "./limits.ts";
+import { withBacklog } from "./backlog.ts";
+import { withByName, withLimits, withSinglePermit } from "./limits.ts";
 
 /** One process. */
 export interface Cast {
@@ -97,6 +98,10 @@ const ACCIDENTS: readonly AccidentKind[] = [
 /** The queues of every world. */
 export const QUEUES: readonly string[] = ["a", "b"];
 
+/** The share of the worlds without faults. Each has a backlog, and so do some of the others. */
+const CALM_WORLDS = 1 / 3;
+const BACKLOGS_WITH_FAULTS = 0.4;
+const AT_MOST_ONCE = 0.1;
 const PAUSE_MS_MAX = 16_000;
 const SKEW_MS_MAX = 20_000;
 
@@ -106,7 +111,7 @@ export function planOf(seed: number): Plan {
   const busyMs = chance.between(10_000, 25_000);
   const queues = chance.happens(0.5) ? QUEUES : QUEUES.slice(0, 1);
   const cast = planCast(chance, queues, chanceFor(seed, "awake"));
-  const calm = chance.happens(0.07);
+  const calm = chance.happens(CALM_WORLDS);
   const plan = withSagas({
     seed,
     cast,
@@ -116,24 +121,25 @@ export function planOf(seed: number): Plan {
     busyMs,
     clean: chance.happens(0.3),
   });
-  return hasSagas(plan) ? plan : { ...plan, steps: withBacklogs(seed, plan.steps) };
+  const steps = hasSagas(plan) ? plan.steps : withSinglePermit(seed, plan.steps);
+  const mixed = { ...plan, steps: withAtMostOnce(chanceFor(seed, "once"), steps) };
+  return calm || chance.happens(BACKLOGS_WITH_FAULTS)
+    ? withBacklog(mixed, { hasFaults: !calm })
+    : mixed;
 }
 
-/** The plan with the restores of its seed. Some tasks get `atMostOnce`, to outlive those. */
+/** The plan with the restores of its seed. More tasks get `atMostOnce`, to outlive those. */
 export function withRestores(plan: Plan): Plan {
   const bounds = { from: 500, until: plan.busyMs * 0.8, mayRepeat: true };
-  const chance = chanceFor(plan.seed, "at most once");
-  const steps = plan.steps.map(({ act, ...step }) => {
-    if (act.kind !== "enqueue" || !chance.happens(0.2)) return { ...step, act };
-    return { ...step, act: { ...act, options: { ...act.options, atMostOnce: true } } };
-  });
+  const steps = withAtMostOnce(chanceFor(plan.seed, "at most once"), plan.steps);
   return { ...plan, steps, restores: restoresOf(plan.seed, bounds) };
 }
 
-/** Whether it has no faults, and nobody takes tasks by id. */
-export function isOrdered({ rates, incidents, steps, restores }: Plan): boolean {
-  const calm = !restores && incidents.length === 0 && FAULTS.every((fault) => rates[fault] === 0);
-  return calm && steps.every(({ act }) => act.kind !== "take");
+function withAtMostOnce(chance: Chance, steps: readonly Step[]): Step[] {
+  return steps.map(({ act, ...step }) => {
+    if (act.kind !== "enqueue" || !chance.happens(AT_MOST_ONCE)) return { ...step, act };
+    return { ...step, act: { ...act, options: { ...act.options, atMostOnce: true } } };
+  });
 }
 
 /** `patience` decides how long handlers stay awake, from not at all to the end. */

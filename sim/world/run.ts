@@ -25,6 +25,8 @@ import { CALL_MS_MAX, LATE_MS_MAX, Network } from "../network/network.ts";
 import { checkCounts } from "../oracle/count-check.ts";
 import type { Finding } from "../oracle/finding.ts";
 import { Oracle } from "../oracle/oracle.ts";
+import type { Journal } from "../promises/journal.ts";
+import { judge } from "../promises/judge.ts";
 import type { Restore } from "../restores/plan.ts";
 import { Restores } from "../restores/restores.ts";
 import { hasSagas } from "../sagas/plan-sagas.ts";
@@ -37,8 +39,7 @@ import { Incidents } from "./incidents.ts";
 import { SCALED_LIMITS, sharedLargeKeyIn } from "./large.ts";
 import { Ledger } from "./ledger.ts";
 import { DECLARED, resumeLimits } from "./limits.ts";
-import { isOrdered, type Plan, QUEUES, type Step } from "./plan.ts";
-import { hasTags } from "./tags.ts";
+import { type Plan, QUEUES, type Step } from "./plan.ts";
 
 /** The result of a run. */
 export interface Report {
@@ -55,6 +56,9 @@ export interface Report {
   readonly ends: number;
   readonly virtualMs: number;
   readonly faults: ReadonlyMap<string, number>;
+  readonly journal: Journal;
+  /** The number of verdicts and excuses; see `Tally`. */
+  readonly verdicts: ReadonlyMap<string, number>;
   /** How often each operation on sagas has taken effect. */
   readonly played?: ReadonlyMap<string, number>;
 }
@@ -133,7 +137,7 @@ class World {
     const { seed } = plan;
     this.#plan = plan;
     this.#calmAt = calmFrom(plan);
-    this.#oracle = new Oracle(this.#ledger, { ordered: isOrdered(plan) });
+    this.#oracle = new Oracle(this.#ledger);
     this.#scheduler = new Scheduler(chanceFor(seed, "order"), this.#trace);
     const limits = plan.large ? SCALED_LIMITS : undefined;
     this.#network = new Network(this.#scheduler, seed, limits);
@@ -145,7 +149,6 @@ class World {
     };
     this.#runs = new RunsOracle(this.#oracle, this.#ledger.diary, this.#network);
     const sagas = hasSagas(plan);
-    this.#network.hasTags = hasTags(plan) || sagas;
     const declares = plan.steps.some(({ act }) => act.kind === "enqueue" && act.name === DECLARED);
     const hasFaults = () => this.#scheduler.now < Math.min(plan.busyMs, this.#calmAt);
     const codecOf = (life: SimLife) => (plan.codec ? codecFor(life, hasFaults) : undefined);
@@ -156,12 +159,9 @@ class World {
     this.#network.listen((stored) => {
       for (const key of plan.codec ? plainKeysIn(stored) : []) this.fail("C1", key, "it is plain");
       const batch = plan.codec ? decodedBatch(stored) : stored;
-      const when = { at: this.#scheduler.now, late: this.#network.writer?.late === true };
-      const { skewMsMax, skewRangeMs, beatSkewMsMax } = this.#incidents;
-      const skews = { rangeMs: skewRangeMs, beatMs: beatSkewMsMax };
-      this.#runs.step(batch, this.#oracle.step(batch, when, skewMsMax, skews));
+      const { skewRangeMs } = this.#incidents;
+      this.#runs.step(batch, this.#oracle.step(batch, this.#scheduler.now, skewRangeMs));
     });
-    this.#ledger.isCompacted = (revision) => revision < this.#network.storage.compactRevision;
     this.#ledger.onRun = (run) => {
       this.#oracle.attempts.started(run);
       this.#oracle.limits.started(run);
@@ -210,7 +210,7 @@ class World {
     if (!this.#over()) await this.#removals();
     await this.#network.restores?.expectRescued(() => this.#over());
     if (!this.#over() && this.#plan.clean) await this.#clean();
-    if (!this.#over()) this.#oracle.finish();
+    this.#oracle.collect();
   }
 
   async #counts(): Promise<void> {
@@ -260,6 +260,7 @@ class World {
       clock,
       process: process.name,
       ledger: this.#ledger,
+      witness: actor?.witness,
       note: (what) => this.#scheduler.note(`${process.name} ${what}`),
       also: (more) => this.#begin(more, doer),
       die: () => {
@@ -336,25 +337,27 @@ class World {
     return awaitingRestart(this.#network.storage, this.#oracle.history.tasks);
   }
 
-  /** A watch that fell silent for good is noticed only after minutes. */
+  /** When the last silent watch has been replaced. */
+  #silentUntil(): number {
+    const { faults } = this.#network.recorder.journal;
+    return Math.max(0, ...faults.map(({ kind, until }) => (kind === "watchSilent" ? until : 0)));
+  }
+
   #lookAtPlaces(): void {
     const at = this.#scheduler.now;
-    if (at < this.#calmAt || this.#network.faults.has("watchSilent")) return;
+    if (at < Math.max(this.#calmAt, this.#silentUntil())) return;
     const living = new Set([...this.#actors.values()].map(({ worker }) => worker));
     const lives = (worker: string) => living.has(worker);
     const zombies = this.#oracle.limits.zombies();
     this.#oracle.findings.push(...this.#oracle.starts.late({ at, lives, zombies }));
   }
 
-  /**
-   * It may take minutes to notice a watch that fell silent for good, and a killed worker seems to
-   * have free places until its lease expires.
-   */
+  /** A killed worker seems to have free slots until its lease expires. */
   #stuck(): readonly string[] {
     const { faults } = this.#network;
     const wasKilled = faults.has("kill") || faults.has("restore");
     const hasDead = wasKilled && this.#scheduler.now < this.#peaceAt + LEASE_MS_MAX;
-    if (faults.has("watchSilent") || hasDead) return [];
+    if (hasDead || this.#scheduler.now < this.#silentUntil()) return [];
     return this.#oracle.limits.stuck(this.#scheduler.now);
   }
 
@@ -485,7 +488,7 @@ export function measuresOf(
   scheduler: Scheduler,
   network: Network,
   findings: readonly Finding[],
-): Pick<Report, "findings" | "trace" | "digest" | "events" | "virtualMs" | "revisions" | "faults"> {
+): Omit<Report, "plan" | "tasks" | "takes" | "ends"> {
   const { wrongState } = network;
   const wrong: Finding | undefined = wrongState && {
     invariant: "I3",
@@ -493,9 +496,15 @@ export function measuresOf(
     subject: wrongState.id,
     what: wrongState.what,
   };
+  const { journal } = network.recorder;
+  journal.endedAt = scheduler.now;
+  const { breaches, counts } = judge(journal);
+  const broken = breaches.map(({ promise, ...it }) => ({ invariant: promise, revision: 0, ...it }));
   return {
-    // The oracles' findings come first, because they say what a user would lose.
-    findings: wrong ? [...findings, wrong] : findings,
+    // A finding that has stopped the world comes first. A wrong state says least about users.
+    findings: [...findings, ...broken, ...(wrong ? [wrong] : [])],
+    journal,
+    verdicts: counts,
     trace: scheduler.trace,
     digest: scheduler.trace.digest(),
     events: scheduler.handled,

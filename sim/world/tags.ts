@@ -15,8 +15,3 @@ export function taggedPlanOf(seed: number): Plan {
   });
   return { ...plan, steps, clean: true };
 }
-
-/** Whether a plan has tasks with tags. */
-export function hasTags({ steps }: Plan): boolean {
-  return steps.some(({ act }) => act.kind === "enqueue" && act.options.tags !== undefined);
-}

@@ -11,13 +11,13 @@ const WITH_LATE_RESULT = { ...REPORT, late: { agent: "node0", result: "formatted
 
 /** The revisions, from 1, at which these progress records of an ended task break I5. */
 function refusedAmong(...records: object[]): number[] {
-  const oracle = new Oracle(new Ledger(), { ordered: false });
+  const oracle = new Oracle(new Ledger());
   for (const [index, record] of records.entries()) {
     const revision = index + 1;
     const change = { key: KEY, modRevision: revision };
     const entry = { ...change, value: encodeRecord(record), createRevision: 1, version: revision };
     const events = [{ ...change, type: "put" as const, entry }];
-    oracle.step({ revision, events }, { at: 0, late: false }, 1e9);
+    oracle.step({ revision, events }, 0, 1e9);
   }
   return oracle.findings.filter(({ invariant }) => invariant === "I5").map((it) => it.revision);
 }

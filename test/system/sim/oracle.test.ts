@@ -42,8 +42,8 @@ async function findingsFor(asked: (place: number) => number): Promise<readonly s
   await (await all.delay({ n: 0 })).result();
   await recorder.caughtUp(5_000);
   await recorder.stop();
-  const oracle = new Oracle(new Ledger(), { ordered: false });
-  for (const batch of recorder.history) oracle.step(batch, { at: 0, late: false }, 1e9);
+  const oracle = new Oracle(new Ledger());
+  for (const batch of recorder.history) oracle.step(batch, 0, 1e9);
   return oracle.findings.filter(({ invariant }) => invariant === "W13").map(({ what }) => what);
 }
 

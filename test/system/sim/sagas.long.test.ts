@@ -1,7 +1,9 @@
+import { readFileSync } from "node:fs";
+import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { findingText } from "../../../sim/oracle/finding.ts";
 import { hasSagas } from "../../../sim/sagas/plan-sagas.ts";
-import { planOf } from "../../../sim/world/plan.ts";
+import { type Plan, planOf } from "../../../sim/world/plan.ts";
 import { runPlan } from "../../../sim/world/run.ts";
 
 const WORLDS = 80;
@@ -26,10 +28,16 @@ test(`sagas: ${WORLDS} worlds play every operation, and break no invariant`, asy
   expect(PLAYED.filter((what) => !played.has(what))).toEqual([]);
 });
 
+/** The plans that have shown a bug. Their seeds lead to other plans whenever `planOf` changes. */
+function storedPlan(seed: number): Plan {
+  const packed = readFileSync(new URL("saga-plans.json.gz", import.meta.url));
+  return JSON.parse(gunzipSync(packed).toString())[seed];
+}
+
 test.each([3650100006, 3650104104])(
   "sagas: a step that a retry keeps is not reported as renamed, seed %i",
   async (seed) => {
-    const { findings } = await runPlan(planOf(seed));
+    const { findings } = await runPlan(storedPlan(seed));
     expect(findings.map(findingText)).toEqual([]);
   },
 );
@@ -43,6 +51,6 @@ test.each([
   ["the removal of a workflow finishes that of a forgotten child", 3671000386],
   ["a removal sees an undo that was retried after its workflow had ended", 3672002080],
 ])("sagas: %s", async (_rule, seed) => {
-  const { findings } = await runPlan(planOf(seed));
+  const { findings } = await runPlan(storedPlan(seed));
   expect(findings.map(findingText)).toEqual([]);
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { IdentityCheck } from "../../../chaos/oracle/identity-check.ts";
 import { HistoryCheck } from "../../../sim/oracle/history-check.ts";
-import { IdentityCheck } from "../../../sim/oracle/identity-check.ts";
 import { Ledger } from "../../../sim/world/ledger.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
 import { createWorld } from "../../support/world.ts";
@@ -22,7 +22,7 @@ async function findingsFor(refused: number, removedAt: readonly number[]): Promi
     ledger.orders.push({ n, sentAt: 0, answer });
     await world.drive(app.enqueue("plain", { n }, { id: "t" }));
     await world.drive(app.broker.remove("t"));
-    for (const batch of world.storage.log.slice(judged)) check.before(batch, { at, late: false });
+    for (const batch of world.storage.log.slice(judged)) check.before(batch, at);
     judged = world.storage.log.length;
   }
   check.finish();
@@ -51,7 +51,18 @@ test.each([
   ledger.orders.push({ n: 1, sentAt: 0, answer, ...(resent && { resent }) });
   await world.drive(app.enqueue("plain", { n: 1 }));
   const check = new IdentityCheck(new HistoryCheck(), ledger);
-  for (const batch of world.storage.log) check.before(batch, { at: 0, late: false });
+  for (const batch of world.storage.log) check.before(batch, 0);
   check.finish();
   expect(check.findings.map(({ what }) => what)).toEqual(found);
+});
+
+test("identity check: a second task is not excused while the first exists", async () => {
+  await using world = createWorld();
+  const app = await world.app([plain], { beat: false });
+  const ledger = new Ledger();
+  ledger.orders.push({ n: 1, sentAt: 0, answer: { kind: "unknown" } });
+  for (const id of ["one", "twin"]) await world.drive(app.enqueue("plain", { n: 1 }, { id }));
+  const check = new IdentityCheck(new HistoryCheck(), ledger);
+  for (const batch of world.storage.log) check.before(batch, 0);
+  expect(check.findings).toMatchObject([{ what: "order 1 was carried out 2 times" }]);
 });

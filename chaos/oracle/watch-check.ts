@@ -1,8 +1,8 @@
+import type { Finding } from "../../sim/oracle/finding.ts";
+import type { TaskStep } from "../../sim/oracle/task-step.ts";
+import type { Ledger, Sighting } from "../../sim/world/ledger.ts";
 import type { Revision, WatchBatch } from "../../src/store/store.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
-import type { Ledger, Sighting } from "../world/ledger.ts";
-import type { Finding } from "./finding.ts";
-import type { TaskStep } from "./task-step.ts";
 
 /**
  * Checks that watches see every change of a state in order and once, and that waits resolve to a

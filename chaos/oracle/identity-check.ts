@@ -1,21 +1,15 @@
+import type { Finding } from "../../sim/oracle/finding.ts";
+import type { HistoryCheck } from "../../sim/oracle/history-check.ts";
+import type { Input } from "../../sim/world/handlers.ts";
+import type { Ledger, Order } from "../../sim/world/ledger.ts";
 import type { Entry, WatchBatch } from "../../src/store/store.ts";
 import { nameOfKey, parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { currentState } from "../../src/task/records/current.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
 import { isFinal } from "../../src/task/records/state.ts";
-import type { Input } from "../world/handlers.ts";
-import type { Ledger, Order } from "../world/ledger.ts";
-import type { Finding } from "./finding.ts";
-import type { HistoryCheck } from "./history-check.ts";
 
 /** How long a request may be on its way or be repeated. */
 const UNSETTLED_MS = 30_000;
-
-/** The time of a revision, and whether it was made by a request that its sender had given up. */
-export interface Moment {
-  readonly at: number;
-  readonly late: boolean;
-}
 
 /**
  * Checks that each ordered task exists exactly once, and is removed only after its end or on
@@ -31,8 +25,6 @@ export class IdentityCheck {
   readonly #goneAt = new Map<number, number>();
   readonly #orderOf = new Map<string, number>();
   readonly #idOf = new Map<number, string>();
-  /** Orders that were executed by a request which its sender had given up. */
-  readonly #late = new Set<number>();
   readonly #byTick = new Map<string, number>();
 
   constructor(history: HistoryCheck, ledger: Ledger) {
@@ -41,14 +33,14 @@ export class IdentityCheck {
   }
 
   /** Call it before `HistoryCheck` replays the revision. */
-  before({ revision, events }: WatchBatch, when: Moment): void {
+  before({ revision, events }: WatchBatch, at: number): void {
     for (const event of events) {
       if (event.type === "delete") this.#forgetSchedule(event.key);
       const parsed = parseTaskKey(event.key);
       if (parsed?.part !== "spec") continue;
       const { id } = parsed;
-      if (event.type === "delete") this.#gone(revision, id, when);
-      else if (event.entry.version === 1) this.#created(revision, when, event.entry);
+      if (event.type === "delete") this.#gone(revision, id, at);
+      else if (event.entry.version === 1) this.#created(revision, at, event.entry);
     }
   }
 
@@ -62,7 +54,7 @@ export class IdentityCheck {
       // The store refused a second copy, and the first one arrived when it was no longer refused.
       // A store error must say that this can happen.
       const deniesWrite = answer.kind === "refused" && answer.code?.startsWith("STORE_");
-      const late = !deniesWrite && (this.#late.has(order.n) || order.resent);
+      const late = !deniesWrite && order.resent;
       // A second copy found the task of the first one, which somebody else had changed since.
       const own = answer.kind === "joined" && answer.id === this.#idOf.get(order.n);
       // Or the task of the first copy was removed before the second one arrived.
@@ -73,7 +65,7 @@ export class IdentityCheck {
     }
   }
 
-  #created(revision: number, { at, late }: Moment, entry: Entry): void {
+  #created(revision: number, at: number, entry: Entry): void {
     const { id, schedule, input, parent } = decodeSpec(entry.value);
     // Its parent has ordered it.
     if (parent) return;
@@ -91,10 +83,10 @@ export class IdentityCheck {
     this.#byOrder.set(n, count);
     this.#idOf.set(n, id);
     this.#orderOf.set(id, n);
-    if (late) this.#late.add(n);
     const sentAt = this.#ledger.orders.find((order) => order.n === n)?.sentAt ?? 0;
     // Nobody remembers a task that was removed while a copy of its request was still on its way.
-    if (count > 1 && at - sentAt > UNSETTLED_MS) find(`order ${n} was carried out ${count} times`);
+    const wasRemoved = this.#goneAt.has(n) && at - sentAt <= UNSETTLED_MS;
+    if (count > 1 && !wasRemoved) find(`order ${n} was carried out ${count} times`);
   }
 
   /** A schedule that is created again starts from the beginning. */
@@ -105,7 +97,7 @@ export class IdentityCheck {
     }
   }
 
-  #gone(revision: number, id: string, { at }: Moment): void {
+  #gone(revision: number, id: string, at: number): void {
     const n = this.#orderOf.get(id);
     if (n !== undefined && !this.#goneAt.has(n)) this.#goneAt.set(n, at);
     const task = this.#history.tasks.get(id);

@@ -1,19 +1,19 @@
+import { EPOCH_MS } from "../../sim/engine/life-clock.ts";
+import type { Finding } from "../../sim/oracle/finding.ts";
+import { beginsUndo, type TaskStep } from "../../sim/oracle/task-step.ts";
+import type { Ledger } from "../../sim/world/ledger.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
 import { claimOf } from "../../src/task/define/claim.ts";
 import { parseTaskKey } from "../../src/task/keys/keyspace.ts";
 import { currentState } from "../../src/task/records/current.ts";
 import { decodeSpec } from "../../src/task/records/decode.ts";
-import { EPOCH_MS } from "../engine/life-clock.ts";
-import type { Ledger } from "../world/ledger.ts";
-import type { Finding } from "./finding.ts";
-import { beginsUndo, type TaskStep } from "./task-step.ts";
 
 /** Only for rounding to whole milliseconds. */
 const ROUNDING_MS = 1;
 
 /**
  * Checks that nothing happens too early by the true time, apart from differences between clocks.
- * `skewMs` is the largest difference between any two clocks, `beatMs` the same for a leading Beat.
+ * `skewMs` is the largest difference between any two clocks.
  */
 export class TimeCheck {
   readonly findings: Finding[] = [];
@@ -24,12 +24,12 @@ export class TimeCheck {
     this.#ledger = ledger;
   }
 
-  /** Checks one revision with its virtual time. */
+  /** Checks one revision with its time. */
   step(
     { revision, events }: WatchBatch,
     steps: readonly TaskStep[],
     now: number,
-    { skewMs, beatMs }: { readonly skewMs: number; readonly beatMs: number },
+    skewMs: number,
   ): void {
     const at = EPOCH_MS + now;
     for (const { id, before, next, task } of steps) {
@@ -43,7 +43,7 @@ export class TimeCheck {
       if (this.#ledger.moved.has(id) || waited.asleep || waited.calls) continue;
       if (beginsUndo(before, next)) continue;
       if ([...this.#ledger.retries].some((retry) => id.startsWith(`${retry.id}/`))) continue;
-      const early = dueAt - at - beatMs;
+      const early = dueAt - at - skewMs;
       if (early > ROUNDING_MS) {
         const what = `it was made ready ${Math.round(early)} ms before its time`;
         this.findings.push({ invariant: "I9", revision, subject: id, what });

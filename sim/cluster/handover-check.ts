@@ -1,0 +1,28 @@
+/** M5: no line keeps a permit that another line waits for. */
+import { isLineKey, lineRange, poolOf } from "../../src/task/keys/limit-keys.ts";
+import type { Journal, Waiting } from "./journal.ts";
+import { PROMPT_MS } from "./slot-check.ts";
+
+/** The judge of promises does not see a task whose limit never has room. */
+export function checkHandovers(journal: Journal): void {
+  const firstPassedAt = new WeakMap<Waiting, number>();
+  journal.events.on("handover", (taken, taker, pool) => {
+    // A worker that was frozen may act on what it knew before.
+    if (journal.now - taker.resumedAt < PROMPT_MS) return;
+    for (const left of journal.ready()) {
+      const needsIt = left.spec.limits?.every((limit) => poolOf(limit) === pool);
+      if (!needsIt || lineOf(left) === lineOf(taken)) continue;
+      if (!journal.members.some((member) => member.id && member.serves(left.spec))) continue;
+      const since = firstPassedAt.get(left) ?? journal.now;
+      firstPassedAt.set(left, since);
+      if (journal.now - since <= PROMPT_MS) continue;
+      const other = `${taken.spec.id} ${journal.describe(taken)}`;
+      const what = `it ${journal.describe(left)} is passed by a line that keeps its permit: ${other}`;
+      journal.fail("M5", left.spec.id, what);
+    }
+  });
+}
+
+function lineOf({ key }: Waiting): string | undefined {
+  return isLineKey(key) ? lineRange(key).start : undefined;
+}

@@ -1,0 +1,73 @@
+/** A task gets the attempts of its policy, no more and no fewer, and with `atMostOnce` one. */
+import { type Attempt, attemptsOf } from "./attempts.ts";
+import { disturbances, hadFault, isLost, isRescued, lateExcuse } from "./faults.ts";
+import type { Journal, Phase, Task } from "./journal.ts";
+import { timeText, without } from "./spans.ts";
+import { isEnd, isWorkflow } from "./tasks.ts";
+import type { Verdicts } from "./verdicts.ts";
+
+const RESCUE_MS = 2_000;
+
+/** Judges what has followed each attempt. */
+export function checkAttempts(journal: Journal, verdicts: Verdicts): void {
+  for (const task of journal.tasks) {
+    for (const attempt of attemptsOf(journal, task)) checkOutcome(attempt, verdicts);
+    if (task.runs[0]?.asked.atMostOnce) checkAtMostOnce(journal, task, verdicts);
+    else for (const phase of task.phases.filter(isLost)) checkRescue(journal, phase, verdicts);
+  }
+}
+
+function checkOutcome(attempt: Attempt, verdicts: Verdicts): void {
+  const { run, next, outcome, used } = attempt;
+  // `once-check.ts` judges whether a cancel was wanted.
+  if (outcome === "unsure" || next.state === "cancelled") return;
+  const actual = isEnd(next) ? next.state : "waiting";
+  verdicts.expect("attempts: outcome", next.task.id, allowedAfter(attempt).includes(actual), () => [
+    `it is ${actual} (${next.reason}) at ${timeText(next.from)} after "${outcome}", with ` +
+      `${used.min} of ${run.asked.attempts} attempts used`,
+    (next.reason === "worker-lost" && isLost(run.phase) && "crashing task") ||
+      (next.reason === "total-timeout" && "total timeout"),
+  ]);
+}
+
+function allowedAfter({ run: { asked, end }, outcome, used }: Attempt): string[] {
+  if (outcome === "success") return ["succeeded"];
+  if (outcome === "snooze") return ["waiting"];
+  const asksForRetry = outcome === "failure" && end?.is === "retryAt";
+  if (outcome === "final" || (asked.atMostOnce && !asksForRetry)) return ["failed"];
+  if (outcome === "given back" || used.max < asked.attempts) return ["waiting"];
+  return used.min < asked.attempts ? ["waiting", "failed"] : ["failed"];
+}
+
+function checkAtMostOnce(journal: Journal, task: Task, verdicts: Verdicts): void {
+  const runs = task.runs.toSorted((one, other) => one.phase.from - other.phase.from);
+  for (const [index, run] of runs.entries()) {
+    const before = runs[index - 1];
+    const since = { from: before?.phase.from ?? 0, until: run.from };
+    const mayBegin =
+      !before ||
+      ["snooze", "retryAt", "again"].includes(before.end?.is ?? "") ||
+      (isWorkflow(task) && (!isRescued(before.phase) || run.phase.isUndoing)) ||
+      task.phases.some((each) => isEnd(each) && each.from > since.from && each.from < run.from);
+    verdicts.expect("at most once: start", task.id, mayBegin, () => [
+      `it has begun at ${timeText(since.from)}, and again at ${timeText(run.from)}`,
+      hadFault(journal, "restore", since) && "restore",
+    ]);
+  }
+}
+
+/** Any live worker returns the tasks of a lost one. */
+function checkRescue(journal: Journal, phase: Phase, verdicts: Verdicts): void {
+  const until = Math.min(phase.until, journal.endedAt);
+  const wait = { from: phase.holder?.lease.until ?? until, until };
+  if (wait.from > until || phase.runs.length === 0) return;
+  verdicts.expect("attempts: lost worker", phase.task.id, until - wait.from <= RESCUE_MS, () => {
+    const workers = journal.processes.filter(({ slots }) => slots > 0);
+    const others = workers.filter((each) => each !== phase.holder?.process);
+    const serving = others.map(({ readyAt, stopsAt }) => ({ from: readyAt, until: stopsAt }));
+    return [
+      `its worker was lost at ${timeText(wait.from)}, and had it until ${timeText(until)}`,
+      lateExcuse(wait, RESCUE_MS, [...disturbances(journal, others), ...without(wait, serving)]),
+    ];
+  });
+}

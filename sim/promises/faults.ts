@@ -1,0 +1,81 @@
+/** Whom a fault touches, and for how long. No fault excuses anything outside of that time. */
+import type { Fault, Journal, Phase, Process } from "./journal.ts";
+import type { Excuse } from "./manual.ts";
+import { covers, extended, longest, overlaps, type Span, without } from "./spans.ts";
+
+/** Clocks show whole milliseconds. */
+export const ROUNDING_MS = 2;
+/** A Beat whose clock is further ahead steps down, so that clock excuses nothing. */
+const LEAP_MS = 60_000;
+/** After a fault, a process repeats its requests and registers again within this time. */
+const RECOVERY_MS = 3_000;
+/** The longest `leaseTtl` of any world. */
+const LEASE_MS_MAX = 30_000;
+/** These delay nothing that the judge measures. */
+const HARMLESS = ["deploy", "lost history"];
+
+/** The faults that touch any of these processes. */
+export function faultsOf({ faults }: Journal, processes: readonly Process[]): Fault[] {
+  const names = processes.map(({ name }) => name);
+  return faults.filter(({ process }) => process === undefined || names.includes(process));
+}
+
+/** Whether there was a fault of this kind during a span, anywhere or in one process. */
+export function hadFault(journal: Journal, kind: string, span: Span, process?: Process): boolean {
+  const faults = process ? faultsOf(journal, [process]) : journal.faults;
+  return faults.some((fault) => fault.kind === kind && overlaps(fault, span));
+}
+
+/** The times that do not count towards a deadline of these processes. */
+export function disturbances(journal: Journal, processes: readonly Process[]): Span[] {
+  return faultsOf(journal, processes)
+    .filter(({ kind }) => !HARMLESS.includes(kind))
+    .map((fault) => extended(fault, RECOVERY_MS + Math.abs(fault.skewMs ?? 0)));
+}
+
+/** When a worker may not have noticed yet that a fault has ended its lease or deleted its key. */
+export function unlistedSpans(journal: Journal, worker: Process): Span[] {
+  const disturbed = disturbances(journal, [worker]);
+  return worker.leases
+    .map(({ until }, index) => ({
+      from: until,
+      until: Math.min(worker.leases[index + 1]?.from ?? worker.stopsAt, until + LEASE_MS_MAX),
+    }))
+    .filter((gap) => gap.from < gap.until && disturbed.some((span) => covers(span, gap.from)))
+    .map((gap) => extended(gap, RECOVERY_MS));
+}
+
+/** The disturbances for the duties of a Beat, which also wait for an election. */
+export function beatDisturbances(journal: Journal): Span[] {
+  const beats = journal.processes.filter(({ hasBeat }) => hasBeat);
+  const serving = beats.map(({ readyAt, stopsAt }) => ({ from: readyAt, until: stopsAt }));
+  return [
+    ...without({ from: 0, until: journal.endedAt }, serving),
+    ...beats.map(({ stopsAt }) => ({ from: stopsAt, until: stopsAt + RECOVERY_MS })),
+    ...disturbances(journal, beats),
+  ];
+}
+
+/** The excuse for a wait beyond `ms`, unless that much of it has passed without a disturbance. */
+export function lateExcuse(wait: Span, ms: number, disturbed: readonly Span[]): Excuse | false {
+  return longest(without(wait, disturbed)) <= ms && "slow store";
+}
+
+/** The excuse for a time that is wrong by `ms`, if clocks differed by as much during a span. */
+export function clockExcuse(journal: Journal, span: Span, ms: number): Excuse | false {
+  const skews = journal.faults
+    .filter((fault) => overlaps(fault, span))
+    .map(({ skewMs = 0 }) => (skewMs > LEAP_MS ? 0 : skewMs));
+  const apartMs = Math.max(0, ...skews) - Math.min(0, ...skews);
+  return apartMs > 0 && ms <= apartMs + ROUNDING_MS && "clocks";
+}
+
+/** Whether the worker of an attempt has lost its lease before the attempt's end. */
+export function isLost({ holder, until }: Phase): boolean {
+  return holder !== undefined && holder.lease.until <= until;
+}
+
+/** Whether another process has ended a lost attempt. Until then, its own worker still may. */
+export function isRescued(phase: Phase): boolean {
+  return isLost(phase) && phase.next?.by !== phase.holder?.process.name;
+}

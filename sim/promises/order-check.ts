@@ -1,0 +1,197 @@
+/** Tasks start by priority, then age. Keys take turns, and keyed tasks alternate with others. */
+import { valuesIn } from "./calls.ts";
+import { clockExcuse, ROUNDING_MS } from "./faults.ts";
+import type { Limit, Phase, Process, Task } from "./journal.ts";
+import type { Excuse, Rule } from "./manual.ts";
+import { isSuspect, PROMPT_MS, type Room, servingSpan, UNRESPONSIVE_MS } from "./room.ts";
+import { limitNumbers, poolOf } from "./settings.ts";
+import { overlaps, type Span, timeText, within } from "./spans.ts";
+import { groupBy, hasStarted } from "./tasks.ts";
+import type { Verdicts } from "./verdicts.ts";
+
+/** Takes that are sent together may arrive in any order. */
+const TOGETHER_MS = 15;
+/** With several workers, a task may be passed by those that are "a few seconds" younger. */
+const APPROXIMATE_MS = 5_000;
+
+/** A take, and a task of the same queue that its worker has left although it could start it. */
+interface Pass {
+  readonly taken: Phase;
+  readonly left: Phase;
+  readonly worker: Process;
+  /** From when the task could start, until the take. */
+  readonly waited: Span;
+}
+
+/** Judges each take against each task that it leaves waiting. */
+export function checkOrder(room: Room, verdicts: Verdicts): void {
+  const chosen = room.takes.filter(({ runs, task }) => runs.length > 0 && !task.isIdle);
+  const takesByQueue = groupBy(chosen, ({ queue }) => queue);
+  for (const left of room.waits) {
+    const passes = (takesByQueue.get(left.queue) ?? []).flatMap((it) => passOf(room, it, left));
+    const equal = passes.filter(({ taken }) => taken.priority === left.priority);
+    for (const pass of passes) {
+      if (pass.taken.priority === left.priority) checkAge(room, pass, verdicts);
+      else checkPriority(room, pass, verdicts);
+    }
+    checkTurns(room, "turns: kinds", equal, (phase) => String(keyOf(phase) === ""), verdicts);
+    const keyed = equal.filter(({ taken }) => keyOf(taken) !== "" && keyOf(left) !== "");
+    checkTurns(room, "turns: keys", keyed, keyOf, verdicts);
+  }
+}
+
+function passOf(room: Room, taken: Phase, left: Phase): Pass[] {
+  const at = taken.from;
+  if (!taken.holder || at < left.from + PROMPT_MS || at > left.until - TOGETHER_MS) return [];
+  // A task that joins a batch needs no slot.
+  if (taken.runs[0]?.isBatched && taken.task.name !== left.task.name) return [];
+  const worker = taken.holder.process;
+  const spans = needsSamePermits(taken, left) ? room.unpaused(left) : room.allowed(left);
+  return within(servingSpan(worker, left.task), spans)
+    .filter(({ from, until }) => from + PROMPT_MS <= at && at + TOGETHER_MS <= until)
+    .map(({ from }) => ({ taken, left, worker, waited: { from, until: at } }));
+}
+
+/** A task that has started keeps its `unfinished` permits. */
+function neededLimits(phase: Phase): Limit[] {
+  return phase.limits.filter(({ kind }) => kind !== "unfinished" || !hasStarted(phase));
+}
+
+function poolsOf(phase: Phase): string {
+  return neededLimits(phase).map(poolOf).join();
+}
+
+function needsSamePermits(taken: Phase, left: Phase): boolean {
+  return taken.limits.every(({ cost }) => cost === undefined) && poolsOf(taken) === poolsOf(left);
+}
+
+/** The key whose turns a task shares; empty if it starts by age. */
+function keyOf(phase: Phase): string {
+  const limits = neededLimits(phase);
+  const first = limits.find(({ kind }) => kind === "ready") ?? limits[0];
+  const isKeyed = limits.some(({ kind, key }) => kind === "ready" || key !== undefined);
+  return first && isKeyed ? poolOf(first) : "";
+}
+
+function checkPriority(room: Room, pass: Pass, verdicts: Verdicts): void {
+  const { taken, left, waited } = pass;
+  if (hasPeers(room, pass) && waited.until - waited.from < UNRESPONSIVE_MS) return;
+  verdicts.expect("order: priority", left.task.id, taken.priority > left.priority, () => [
+    `at ${timeText(taken.from)}, ${taken.task.id} has passed it with a lower priority`,
+    excuseFor(room, pass),
+  ]);
+}
+
+function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
+  const { taken, left } = pass;
+  if (keyOf(left) !== "" ? poolsOf(taken) !== poolsOf(left) : kindsAlternate(room, pass)) return;
+  const youngerMs = enqueuedAt(room, taken.task) - left.from;
+  const isOlder = youngerMs <= ROUNDING_MS && !wasSentLater(room, pass);
+  verdicts.expect("order: age", left.task.id, isOlder, () => {
+    const isExact =
+      needsSamePermits(taken, left) &&
+      neededLimits(left).some(
+        ({ kind, count }) => count === 1 && ["running", "unfinished"].includes(kind),
+      );
+    return [
+      `at ${timeText(taken.from)}, ${taken.task.id} has passed it, ${timeText(youngerMs)} ms younger`,
+      (!isExact && youngerMs <= APPROXIMATE_MS && hasPeers(room, pass) && "several workers") ||
+        excuseFor(room, pass) ||
+        clockExcuse(room.journal, { from: 0, until: taken.from }, youngerMs),
+    ];
+  });
+}
+
+/** A keyed task may pass a plain one while any keyed task is older than that. */
+function kindsAlternate(room: Room, { taken, left }: Pass): boolean {
+  const recently = { from: taken.from - PROMPT_MS, until: taken.from };
+  const isOlder = (wait: Phase) =>
+    overlaps(wait, recently) &&
+    wait.queue === left.queue &&
+    keyOf(wait) !== "" &&
+    enqueuedAt(room, wait.task) <= left.from + ROUNDING_MS;
+  return keyOf(taken) !== "" && room.waits.some(isOlder);
+}
+
+/** The tasks of one process are in the order of its calls, and of each list. */
+function wasSentLater({ journal: { orders } }: Room, { taken, left }: Pass): boolean {
+  const [one, other] = [taken.task.order, left.task.order];
+  if (!one || !other || one.call.process !== other.call.process) return false;
+  const isDirect = left === left.task.phases[0] && !other.call.options.tx && !other.asked.claim;
+  return isDirect && orders.indexOf(one) > orders.indexOf(other);
+}
+
+/** While a task waits and nothing of its group starts, no other group has two turns. */
+function checkTurns(
+  room: Room,
+  rule: Rule,
+  passes: readonly Pass[],
+  groupOf: (phase: Phase) => string,
+  verdicts: Verdicts,
+): void {
+  const left = passes[0]?.left;
+  if (!left) return;
+  const ownTurns = room.waits
+    .filter((wait) => wait.queue === left.queue && groupOf(wait) === groupOf(left))
+    .map(({ until }) => until);
+  const others = passes.filter(
+    ({ taken }) => groupOf(taken) !== groupOf(left) && !isOlderAndPlain(room, taken, left),
+  );
+  const byGroup = groupBy(others, ({ taken, worker }) => `${worker.name} ${groupOf(taken)}`);
+  for (const its of byGroup.values()) {
+    for (const [index, pass] of its.entries()) {
+      const { taken, waited } = pass;
+      const from = its[index - turnLength(room, pass)]?.taken.from;
+      // A key without waiting tasks leaves the turns, and returns to them by age.
+      const waitedSince = taken.task.phases.find(({ next }) => next === taken)?.from ?? taken.from;
+      if (from === undefined || from < Math.max(waited.from, waitedSince + TOGETHER_MS)) continue;
+      const hadTurn = ownTurns.some(
+        (at) => from - TOGETHER_MS <= at && at <= taken.from + TOGETHER_MS,
+      );
+      verdicts.expect(rule, left.task.id, hadTurn, () => {
+        const lastTurn = Math.max(waited.from, ...ownTurns.filter((at) => at < from));
+        const firstPass = its.find((each) => each.taken.from >= lastTurn)?.taken.from ?? from;
+        const isBrief = from - firstPass <= APPROXIMATE_MS;
+        return [
+          `it has waited from ${timeText(from)} to ${timeText(taken.from)}, while ` +
+            `${keyOf(taken) || "tasks without a key"} had two turns, up to ${taken.task.id}`,
+          (isBrief && hasPeers(room, pass) && "several workers") || excuseFor(room, pass, from),
+        ];
+      });
+    }
+  }
+}
+
+/** Such a task goes first, however many there are. */
+function isOlderAndPlain(room: Room, taken: Phase, left: Phase): boolean {
+  return keyOf(taken) === "" && enqueuedAt(room, taken.task) <= left.from + ROUNDING_MS;
+}
+
+/** The earliest time from which a task's age may count. A child has that of its workflow. */
+function enqueuedAt(room: Room, { id, parent, order, tick }: Task): number {
+  if (parent) return enqueuedAt(room, parent);
+  if (tick) return tick.at - room.journal.epochMs;
+  return (order?.call ?? room.journal.calls.find(({ subject }) => subject === id))?.from ?? 0;
+}
+
+/** The tasks that a key starts in one turn. */
+function turnLength({ journal }: Room, { taken, waited }: Pass): number {
+  const fair = taken.limits.find(({ kind }) => kind === "ready");
+  const numbers = fair ? valuesIn(limitNumbers(journal, fair), waited) : [];
+  return Math.max(1, ...numbers.map(({ count }) => count));
+}
+
+function hasPeers(room: Room, { left, worker, waited }: Pass): boolean {
+  return room
+    .workersOf(left)
+    .some((peer) => peer !== worker && peer.leases.some((lease) => overlaps(lease, waited)));
+}
+
+function excuseFor(room: Room, pass: Pass, since = pass.taken.from): Excuse | false {
+  const { left, worker, taken } = pass;
+  if (isSuspect(left) || isSuspect(taken)) return "crashing task";
+  const span = { from: since, until: taken.from };
+  if (room.leftToOthers(worker, left).some((it) => overlaps(it, span))) return "retry elsewhere";
+  const isDisturbed = room.disturbed(worker, left).some((it) => overlaps(it, span));
+  return isDisturbed && "slow store";
+}

@@ -1,0 +1,196 @@
+/**
+ * When a worker could have started a waiting task. Whatever may have been in the way counts, so the
+ * remaining time is certain.
+ */
+import type { Possible } from "./calls.ts";
+import { disturbances, isLost, unlistedSpans } from "./faults.ts";
+import type { Journal, Limit, Phase, Process, Task } from "./journal.ts";
+import { limitNumbers, limitPauses, poolOf, queuePauses, queueSlots } from "./settings.ts";
+import { atLeast, byStart, extended, NEVER, type Span, within, without } from "./spans.ts";
+import { deadlineOf, heldSpan, isEnd } from "./tasks.ts";
+
+/** The time in which a worker reacts to a change. */
+export const PROMPT_MS = 250;
+/** The same while another worker is frozen or dead. */
+export const UNRESPONSIVE_MS = 2_000;
+/** A task with this many lost workers may run alone. */
+const SUSPECT_FROM = 2;
+
+/** The waits and takes of a journal, and what was in the way of each wait. */
+export class Room {
+  readonly journal: Journal;
+  /** The pending phases of tasks that are not idle work. */
+  readonly waits: readonly Phase[];
+  /** All running phases, in order. */
+  readonly takes: readonly Phase[];
+  readonly #known = new Map<string | Phase, readonly Span[]>();
+
+  constructor(journal: Journal) {
+    this.journal = journal;
+    const phases = journal.tasks.flatMap((task) => task.phases).sort(byStart);
+    this.waits = phases.filter(({ state, task }) => state === "pending" && !task.isIdle);
+    this.takes = phases.filter(({ holder }) => holder);
+  }
+
+  /** The workers of a phase's queue, whether or not they know its type. */
+  workersOf({ queue }: Phase): Process[] {
+    return this.journal.processes.filter(({ slots, queues }) => slots && queues.includes(queue));
+  }
+
+  /** When a task waits for nothing but a slot and its permits. */
+  unpaused(wait: Phase): Span[] {
+    const { task, queue, limits } = wait;
+    const pauses = this.#once(`pauses of ${queue}`, () =>
+      queuePauses(this.journal, queue).filter(({ value }) => value),
+    );
+    const ofLimits = limits.flatMap((limit) =>
+      this.#once(`pauses of pool ${poolOf(limit)}`, () => limitPauses(this.journal, limit).may),
+    );
+    const until = Math.min(wait.until, this.journal.endedAt, deadlineOf(task), abandonedAt(wait));
+    return without({ from: wait.from, until }, [...pauses, ...ofLimits]);
+  }
+
+  /** When a task waits for nothing but a slot. */
+  allowed(wait: Phase): readonly Span[] {
+    return this.#once(wait, () => {
+      const full = wait.limits.flatMap((limit) => this.#full(limit));
+      return this.unpaused(wait).flatMap((span) => without(span, full));
+    });
+  }
+
+  /** When a worker has no slot for a queue. */
+  occupied(worker: Process, queue: string): readonly Span[] {
+    return this.#once(`${worker.name} for ${queue}`, () => {
+      const own = this.takes.filter(({ holder }) => holder?.process === worker);
+      const ofQueue = own.filter((take) => take.queue === queue).map(heldSpan);
+      return [
+        ...atLeast(worker.slots, own.map(heldSpan)),
+        ...reached(queueSlots(this.journal, queue), (count) => atLeast(count, ofQueue)),
+      ];
+    });
+  }
+
+  /** When a worker runs a task that may crash it, or has one of those to start. */
+  besideSuspect(worker: Process): readonly Span[] {
+    return this.#once(`suspects of ${worker.name}`, () =>
+      this.takes.filter((take) => take.holder?.process === worker && isSuspect(take)),
+    );
+  }
+
+  /** When a worker may leave a task to the others, because it has failed there. */
+  leftToOthers(worker: Process, wait: Phase): Span[] {
+    const hasFailed = wait.task.phases.some(
+      ({ holder, from, next }) => holder?.process === worker && from < wait.from && next?.hasError,
+    );
+    const hasPeers = this.workersOf(wait).length > 1;
+    return hasFailed && hasPeers ? [{ from: wait.from, until: wait.from + UNRESPONSIVE_MS }] : [];
+  }
+
+  /** When faults may delay a worker's take of a task. Any worker may hold up a permit. */
+  disturbed(worker: Process, wait: Phase): Span[] {
+    const peers = this.unresponsivePeers(worker, wait);
+    const unlisted = this.#once(`gaps of ${worker.name}`, () =>
+      unlistedSpans(this.journal, worker),
+    );
+    return [
+      ...this.#disturbances(worker),
+      ...unlisted,
+      ...atLeast(wait.limits.length > 0 ? 1 : 2, peers),
+    ];
+  }
+
+  /** When other workers of the queue may be unresponsive, with separate spans for each. */
+  unresponsivePeers(worker: Process, wait: Phase): Span[] {
+    const { processes } = this.journal;
+    const peers = wait.limits.length > 0 ? processes : this.workersOf(wait);
+    return peers
+      .filter((peer) => peer !== worker && peer.leases.length > 0)
+      .flatMap((peer) => this.#disturbances(peer));
+  }
+
+  #disturbances(worker: Process): readonly Span[] {
+    return this.#once(`faults of ${worker.name}`, () => {
+      const listedUntil = Math.max(worker.until, ...worker.leases.map(({ until }) => until));
+      const dead = { from: worker.until, until: listedUntil + UNRESPONSIVE_MS };
+      const faults = within({ ...dead, from: worker.from }, disturbances(this.journal, [worker]));
+      return atLeast(1, listedUntil > worker.until ? [...faults, dead] : faults);
+    });
+  }
+
+  /** When a limit may have no permit for one more task. */
+  #full(limit: Limit): readonly Span[] {
+    const pool = poolOf(limit);
+    return this.#once(`pool ${pool}`, () => {
+      if (limit.kind === "ready") return [];
+      const takes = this.takes.filter(({ limits }) => limits.some((its) => poolOf(its) === pool));
+      // A node that is down counts under the limits of its task and that task's workflows.
+      const atNode = takes.find(({ task }) => this.#callsAgent(task));
+      if (atNode) return [{ from: takes[0]?.from ?? 0, until: NEVER }];
+      return reached(limitNumbers(this.journal, limit), ({ count, perMs = 0 }) => {
+        if (limit.kind === "running") return atLeast(count, takes.map(heldSpan));
+        if (limit.kind === "unfinished") return atLeast(count, unfinishedSpans(takes));
+        const counting = takes.map((take) => extended(startSpan(take), perMs));
+        // A budget reserves room for dearer tasks, so any use may be in the way.
+        return atLeast(limit.cost === undefined ? count : 1, counting);
+      });
+    });
+  }
+
+  #callsAgent({ id }: Task): boolean {
+    const { tasks, agentTypes } = this.journal;
+    return tasks.some((task) => agentTypes.has(task.name) && `${task.id}/`.startsWith(`${id}/`));
+  }
+
+  #once(key: string | Phase, compute: () => readonly Span[]): readonly Span[] {
+    const spans = this.#known.get(key) ?? compute();
+    this.#known.set(key, spans);
+    return spans;
+  }
+}
+
+/** When a worker takes tasks of this type. */
+export function servingSpan({ readyAt, stopsAt, types }: Process, { name }: Task): Span {
+  return { from: types.includes(name) ? readyAt : NEVER, until: stopsAt };
+}
+
+/** Whether the task had lost several workers before this phase. */
+export function isSuspect({ task, from }: Phase): boolean {
+  return task.phases.filter((each) => each.from < from && isLost(each)).length >= SUSPECT_FROM;
+}
+
+function reached<Value>(numbers: Possible<Value>[], full: (value: Value) => Span[]): Span[] {
+  return numbers.flatMap((each) => within(each, full(each.value)));
+}
+
+/** A start counts from some moment between the take and the call of the handler. */
+function startSpan(take: Phase): Span {
+  const [run] = take.runs;
+  return run && !run.isBatched ? { from: take.from, until: run.from } : take;
+}
+
+function unfinishedSpans(takes: readonly Phase[]): Span[] {
+  const tasks = [...new Set(takes.map(({ task }) => task))];
+  return tasks.flatMap((task) => {
+    const spans = takes
+      .filter((take) => take.task === task)
+      .map((take) => {
+        const end = task.phases.find((phase) => phase.from > take.from && isEnd(phase));
+        return { from: take.from, until: Math.max(end?.from ?? task.until, heldSpan(take).until) };
+      });
+    return atLeast(1, spans);
+  });
+}
+
+/** A child starts no more once a workflow above it has ended, is undone, or starts over. */
+function abandonedAt({ task }: Phase): number {
+  let at = NEVER;
+  for (let below = task; below.parent; below = below.parent) {
+    const { phases, runs } = below.parent;
+    const ends = [
+      ...phases.filter((phase) => isEnd(phase) || phase.isUndoing).map(({ from }) => from),
+      ...runs.filter(({ end }) => end?.is === "again").map(({ until }) => until),
+    ];
+    at = Math.min(at, ...ends.filter((end) => end >= below.from));
+  }
+  return at;
+}

@@ -1,0 +1,90 @@
+/** A signal arrives once, and in the order in which it was stored. */
+import { callsOf, effectOf, wasCalled } from "./calls.ts";
+import { clockExcuse } from "./faults.ts";
+import type { Call, Journal, Step, Task } from "./journal.ts";
+import { overlaps, timeText } from "./spans.ts";
+import { firstEndOf, groupBy } from "./tasks.ts";
+import type { Verdicts } from "./verdicts.ts";
+
+/** These may forget what a workflow has received. */
+const CHANGES = ["retry", "retryMany", "resolve", "edit"];
+
+/** One `ctx.waitFor`, through all replays. */
+interface SignalWait {
+  readonly first: Step;
+  /** The first request that has got a signal, or has timed out. */
+  readonly ended: Step | undefined;
+}
+
+/** Judges the waits of each workflow. The tasks of all worlds have one kind of signal each. */
+export function checkSignals(journal: Journal, verdicts: Verdicts): void {
+  const calls = callsOf(journal, "signal", "ask", "signalOrStart");
+  for (const task of journal.tasks) {
+    const steps = task.runs.flatMap((run) => run.steps).filter(({ kind }) => kind === "waitFor");
+    const waits = [...groupBy(steps, ({ round, name }) => `${round} ${name}`).values()].map(
+      (its) => ({ first: its[0] as Step, ended: its.find(({ result }) => result !== undefined) }),
+    );
+    const sent = calls.filter(({ subject }) => subject === task.id);
+    checkOnce(journal, task, waits, sent, verdicts);
+    checkArrival(journal, task, waits, sent, verdicts);
+  }
+}
+
+function checkOnce(
+  journal: Journal,
+  task: Task,
+  waits: readonly SignalWait[],
+  sent: readonly Call[],
+  verdicts: Verdicts,
+): void {
+  const received = waits.flatMap(({ ended }) =>
+    ended?.result === "undefined" ? [] : (ended ?? []),
+  );
+  // Calls with one id are one signal.
+  const idOf = (call: Call) => String(call.options.id ?? sent.indexOf(call));
+  const idsOf = ({ result }: Step) =>
+    new Set(sent.filter(({ options }) => options.value === result).map(idOf));
+  for (const steps of groupBy(received, (step) => [...idsOf(step)].join()).values()) {
+    const [step] = steps as [Step];
+    const { size } = idsOf(step);
+    verdicts.expect("signals: once", task.id, steps.length <= size, () => [
+      `it has received ${step.result} ${steps.length} times, which was sent ${size} times`,
+      size > 0 && wasCalled(journal, task, CHANGES, task) && "manual change",
+    ]);
+  }
+}
+
+/** No wait times out, or gets a later signal, while an accepted one is unread. */
+function checkArrival(
+  journal: Journal,
+  task: Task,
+  waits: readonly SignalWait[],
+  sent: readonly Call[],
+  verdicts: Verdicts,
+): void {
+  const accepted = sent.filter((call) => {
+    const hasTwin = sent.some(
+      (other) => other !== call && call.options.id && other.options.id === call.options.id,
+    );
+    return call.outcome === "done" && !hasTwin && call.from >= task.from;
+  });
+  for (const { first, ended } of waits) {
+    if (!ended || ended.until > firstEndOf(task)) continue;
+    const earlier = waits.filter((other) => other.first.from <= ended.until);
+    // A wait that has lost a race may have taken a signal unseen.
+    if (earlier.some((other) => !other.ended)) continue;
+    const source = sent.find(({ options }) => options.value === ended.result);
+    const closesAt = source?.from ?? first.from + (first.ms ?? 0);
+    const life = { from: task.from, until: ended.until };
+    for (const call of accepted.filter(({ until }) => until < closesAt)) {
+      if (!overlaps(effectOf(journal, call), life)) continue;
+      const isRead = earlier.some((other) => other.ended?.result === call.options.value);
+      verdicts.expect("signals: arrival", task.id, isRead, () => [
+        `its wait ${first.name} has got ${ended.result} at ${timeText(ended.until)}, while the ` +
+          `signal ${call.options.value} of ${timeText(call.until)} was unread`,
+        (!source && clockExcuse(journal, life, closesAt - call.until)) ||
+          (wasCalled(journal, task, CHANGES, life) && "manual change"),
+      ]);
+    }
+  }
+}

@@ -1,0 +1,37 @@
+/** No task waits beside a free slot. */
+import type { Phase, Process } from "./journal.ts";
+import type { Excuse } from "./manual.ts";
+import { isSuspect, PROMPT_MS, type Room, servingSpan, UNRESPONSIVE_MS } from "./room.ts";
+import { longest, type Span, timeText, within, without } from "./spans.ts";
+import type { Verdicts } from "./verdicts.ts";
+
+/** Judges each time for which a worker could have started a waiting task. */
+export function checkFreeSlots(room: Room, verdicts: Verdicts): void {
+  for (const wait of room.waits) {
+    for (const worker of room.workersOf(wait)) {
+      const allowed = within(servingSpan(worker, wait.task), room.allowed(wait));
+      const free = allowed.flatMap((span) => without(span, room.occupied(worker, wait.queue)));
+      if (free.length === 0) continue;
+      const late = free.filter((span) => longest([span]) > PROMPT_MS);
+      verdicts.expect("free slot: start", wait.task.id, late.length === 0, () => {
+        const excuses = late.map((span) => excuseFor(room, wait, worker, span));
+        const worst = Math.max(0, excuses.indexOf(false));
+        const { from, until } = late[worst] as Span;
+        const when = `from ${timeText(from)} to ${timeText(until)}`;
+        return [`it has waited beside a free slot of ${worker.name} ${when}`, excuses[worst]];
+      });
+    }
+  }
+}
+
+function excuseFor(room: Room, wait: Phase, worker: Process, span: Span): Excuse | false {
+  const suspects = room.besideSuspect(worker);
+  if (isSuspect(wait) || longest(without(span, suspects)) <= PROMPT_MS) return "crashing task";
+  const left = [...suspects, ...room.leftToOthers(worker, wait)];
+  if (longest(without(span, left)) <= PROMPT_MS) return "retry elsewhere";
+  const calm = without(span, [...left, ...room.disturbed(worker, wait)]);
+  if (longest(calm) <= PROMPT_MS) return "slow store";
+  const peers = room.unresponsivePeers(worker, wait);
+  const alone = calm.flatMap((part) => without(part, peers));
+  return longest(calm) <= UNRESPONSIVE_MS && longest(alone) <= PROMPT_MS && "unresponsive worker";
+}
