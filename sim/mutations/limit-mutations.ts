@@ -302,8 +302,8 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/worker/take/reservation.ts",
-        find: "if (now <= start.by) return false;",
-        replace: "if (start.by > 0) return false;",
+        find: "return runtime.clock.now() > start.by;",
+        replace: "return false;",
       },
     ],
     caughtBy: ["limits"],

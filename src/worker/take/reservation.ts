@@ -21,7 +21,7 @@
 import type { Runtime } from "../../base/async/loop.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
-import type { ReadyEntry } from "../../broker/moves/take.ts";
+import { hasDatedStart, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
 import type { Paid } from "../../task/records/budget-record.ts";
 import type { PermitView } from "./limits/permit-view.ts";
@@ -62,6 +62,10 @@ export class Reservation implements SlotWaiter {
   #stage: "picked" | "taking" | "taken" | "begun" | "unused" | "released" = "picked";
   #batch: TaskBatch | undefined;
   #attempt: Attempt | undefined;
+  /** Under a rate limit or a budget: its lead, and when it was picked and taken. */
+  readonly #dated:
+    | { readonly leadMs: number; readonly pickedAt: number; takenAt: number }
+    | undefined;
   /** When the handler began, by the monotonic clock; only under a rate limit or a budget. */
   #beganAt: number | undefined;
 
@@ -70,6 +74,9 @@ export class Reservation implements SlotWaiter {
     this.entry = entry;
     this.#deps = deps;
     this.#putBack = putBack;
+    if (!hasDatedStart(entry)) return;
+    const pickedAt = deps.runtime.clock.monotonic();
+    this.#dated = { leadMs: deps.permits.leads.of(entry.record), pickedAt, takenAt: pickedAt };
   }
 
   /** Whether it is still open whether this worker gets the task. */
@@ -91,6 +98,7 @@ export class Reservation implements SlotWaiter {
     const { slots, permits } = this.#deps;
     this.#stage = "taken";
     this.#attempt = attempt;
+    if (this.#dated) this.#dated.takenAt = this.#deps.runtime.clock.monotonic();
     if (this.entry.permits) permits.taken(this.entry.permits, attempt.fence);
     if (!mayRun) this.missedSlot();
     else if (this.#batch) this.gotSlot();
@@ -115,15 +123,21 @@ export class Reservation implements SlotWaiter {
 
   /**
    * Whether the handler would begin after the time to which its start is dated, so that the start
-   * would not count for a whole period. If so, later starts are dated further ahead.
+   * would not count for a whole period. Later starts are dated by the time that this one needed.
    */
   isLate(): boolean {
-    const { start, state } = this.#attempt as Attempt;
-    if (!start || this.#stage !== "taken") return false;
-    const now = this.#deps.runtime.clock.now();
-    if (now <= start.by) return false;
-    this.#deps.permits.late(now - (state.takenAt ?? now));
-    return true;
+    const { start } = this.#attempt as Attempt;
+    if (!start || !this.#dated || this.#stage !== "taken") return false;
+    const { runtime, permits } = this.#deps;
+    const { leadMs, pickedAt, takenAt } = this.#dated;
+    const setupMs = runtime.clock.monotonic() - takenAt;
+    permits.leads.measured(this.entry.record, {
+      leadMs,
+      takeMs: takenAt - pickedAt,
+      setupMs,
+      batchMs: this.#batch?.waitMs,
+    });
+    return runtime.clock.now() > start.by;
   }
 
   /** Makes the start count. Returns false if the handler must not begin: its attempt is over. */

@@ -23,7 +23,6 @@ import { publish } from "../../base/events/events.ts";
 import { settleRefused } from "../../broker/moves/refused-takes.ts";
 import {
   type HeldBack,
-  hasDatedStart,
   mayPass,
   type ReadyEntry,
   type TakeBatch,
@@ -118,16 +117,14 @@ export class TakeCommit {
   }
 
   async #commit(entries: readonly ReadyEntry[]): Promise<Answered> {
-    const { store, runtime, session, guards, takenBatches, turns, permits } = this.#deps;
+    const { store, runtime, session, guards, takenBatches, turns } = this.#deps;
     const settingsRevision = (queue: string) => this.#pickedUnder.get(queue) ?? 0;
     const taker = { ...guards.current(), settingsRevision };
     const hand = takenBatches.begin();
     try {
       const take = takeBatch(taker, hand, entries, runtime.clock.now());
       const results = await commitUntilKnown(store, take.parts, runtime, session.lost);
-      const ms = runtime.clock.monotonic() - this.#pickedAt;
-      turns.storeTimes.took(ms);
-      if (entries.some(hasDatedStart)) permits.took(ms);
+      turns.storeTimes.took(runtime.clock.monotonic() - this.#pickedAt);
       return { taker, hand, take, results };
     } catch (error) {
       takenBatches.failed(hand);

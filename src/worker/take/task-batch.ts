@@ -106,6 +106,11 @@ export class TaskBatch implements BatchMeeting {
     return this.#limits.size - this.#coming - this.#members.size;
   }
 
+  /** The longest time for which it gathers. */
+  get waitMs(): number {
+    return this.#limits.waitMs;
+  }
+
   /** Whether its attempts have not begun, because it waits for more tasks. */
   get gathers(): boolean {
     return this.#stage === "gathers";

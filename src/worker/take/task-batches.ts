@@ -10,7 +10,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { hasDatedStart, isPreemptible, type ReadyEntry } from "../../broker/moves/take.ts";
 import type { BatchLimits } from "../../task/define/batch-limits.ts";
 import type { Registry } from "../../task/define/registry.ts";
-import { LEAD_MS_MAX } from "./limits/permit-view.ts";
+import { LEAD_MS_MAX } from "./limits/start-leads.ts";
 import type { Slots } from "./slots.ts";
 import { TaskBatch } from "./task-batch.ts";
 

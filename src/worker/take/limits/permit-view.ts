@@ -39,10 +39,7 @@ import type { LimitNumber, LimitRecord } from "../../../task/records/limit-recor
 import { BudgetTurns, waitForRoom, waitForTurn } from "./budget-turns.ts";
 import { LentPermits } from "./lent-permits.ts";
 import { PermitWants } from "./permit-wants.ts";
-
-const LEAD_MS_MIN = 25;
-/** The longest lead: the time that a handler has to begin after its start was reserved. */
-export const LEAD_MS_MAX = 10_000;
+import { StartLeads } from "./start-leads.ts";
 
 /** Called when a pool may have a permit again; `undefined`: any pool. */
 export type RoomListener = (pool: string | undefined) => void;
@@ -51,6 +48,7 @@ export type RoomListener = (pool: string | undefined) => void;
 export class PermitView {
   /** The permits that idle tasks should give back. */
   readonly wants: PermitWants = new PermitWants();
+  readonly leads: StartLeads;
   readonly #deps: BudgetWriterDeps;
   readonly #book: PermitBook;
   readonly #budgets: BudgetWriter;
@@ -64,12 +62,12 @@ export class PermitView {
   /** The revisions up to which limits and permits are in the view. */
   #limitsSeen: Revision | undefined;
   #permitsSeen: Revision | undefined;
-  #leadMs = LEAD_MS_MIN;
 
   /** `callsAgent` says whether tasks of a name are run by agents. */
   constructor(worker: string, deps: BudgetWriterDeps, callsAgent: (name: string) => boolean) {
     const { clock } = deps.runtime;
     this.#deps = deps;
+    this.leads = new StartLeads(clock);
     this.#callsAgent = callsAgent;
     this.#book = new PermitBook(hash(worker));
     this.#budgets = new BudgetWriter(deps, this.#book.budgets);
@@ -193,7 +191,7 @@ export class PermitView {
   async charge(entry: ReadyEntry): Promise<boolean> {
     const { costs } = entry.permits ?? {};
     if (!costs) return true;
-    const fits = await costs.charge(this.#turns.waiterOf(entry), this.#leadMs);
+    const fits = await costs.charge(this.#turns.waiterOf(entry), this.leads.of(entry.record));
     this.#notifyBudgets(costs.pools);
     return fits;
   }
@@ -203,7 +201,7 @@ export class PermitView {
     const budgets = this.budgetsOf(attempt);
     if (budgets.some((limit) => this.#book.isPaused(limit, this.#clock.now()))) return undefined;
     const reserve = () => reserveTry(this.#budgets, budgets, cost);
-    return chargeTry(reserve, attempt, this.#clock, this.#leadMs).finally(() =>
+    return chargeTry(reserve, attempt, this.#clock, this.leads.of(attempt.ready)).finally(() =>
       this.#notifyBudgets(budgets.map(poolOf)),
     );
   }
@@ -243,7 +241,8 @@ export class PermitView {
   /** Reserves the permits that a task needs; `undefined` if they are not available. */
   reserve(limits: readonly LimitRecord[], entry: ReadyEntry): Permits | undefined {
     const lender = this.#lenderTo(entry);
-    const permits = this.#book.reserve(limits, this.#clock.now(), this.#leadMs, lender);
+    const leadMs = this.leads.of(entry.record);
+    const permits = this.#book.reserve(limits, this.#clock.now(), leadMs, lender);
     return withCosts(permits, this.#budgets, entry.record, this.#book.budgetsOf(limits));
   }
 
@@ -304,11 +303,6 @@ export class PermitView {
     return this.#lent.close(lost);
   }
 
-  /** Notes that a take for a limit of starts took `ms`. */
-  took(ms: number): void {
-    this.#leadMs = Math.min(LEAD_MS_MAX, Math.max(LEAD_MS_MIN, 2 * ms, this.#leadMs * 0.9));
-  }
-
   /** Notes what a refused take found at `revision`. */
   note(found: ReadonlyMap<string, Entry | undefined>, revision: Revision): void {
     for (const [key, entry] of found) {
@@ -321,14 +315,6 @@ export class PermitView {
         else this.#book.missing(nameOfKey(key), revision);
       }
     }
-  }
-
-  /**
-   * Notes that a handler could only start `ms` after its take, which was too late. The next ones
-   * get more time. Usually all tasks of a batch are late, for the same reason.
-   */
-  late(ms: number): void {
-    this.#leadMs = Math.min(LEAD_MS_MAX, Math.max(this.#leadMs, 2 * ms));
   }
 
   #taken(permit: Entry): void {
