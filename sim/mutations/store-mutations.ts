@@ -38,8 +38,8 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         file: "src/coordination/commit-until-known.ts",
-        find: "  return untilAnswered(() => store.commit(parts), runtime, signal, passes);",
-        replace: "  return store.commit(parts);",
+        find: "    return passes(error);",
+        replace: "    return false;",
       },
       {
         file: "src/worker/run/outcome-writer.ts",

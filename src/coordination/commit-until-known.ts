@@ -28,7 +28,17 @@ export function commitUntilKnown(
   runtime: Runtime,
   signal: AbortSignal,
 ): Promise<PartResult[]> {
-  return untilAnswered(() => store.commit(parts), runtime, signal, passes);
+  let isResent = false;
+  const commit = () => (isResent ? store.commit(parts).then(asResent) : store.commit(parts));
+  return untilAnswered(commit, runtime, signal, (error) => {
+    isResent ||= mayHaveLanded(error);
+    return passes(error);
+  });
+}
+
+/** A store that the user has made may not mark repeated commits itself. */
+function asResent(results: readonly PartResult[]): PartResult[] {
+  return results.map((result) => ({ ...result, resent: true }));
 }
 
 /**

@@ -4,7 +4,8 @@
  * The obstacle may be gone a moment later: the permit is free again, or the task above was retried.
  * If the answer to the take was lost before, a copy of it may still be on its way. It could then
  * take the task without anyone noticing. So all such takes of the worker are made void first, and
- * then the tasks are read to see whether a copy had arrived before.
+ * then the tasks are read to see whether a copy had arrived before. A take that was sent only once
+ * has no copy, and the worker's other takes go on undisturbed.
  *
  * A copy may also have taken a task that somebody has ended by force since. Its permits were then
  * left to this worker, whose handler might still run (`permits.ts`). No handler has begun, so they
@@ -39,26 +40,18 @@ export interface RefusedTakes {
   readonly isGone: boolean;
 }
 
-type InDoubt = Pick<HeldBack, "entry" | "mayHavePermits">;
-
-/** Takes that no late copy can apply any more. */
-interface VoidTakes {
-  /** The revision that guards takes from now on. */
-  readonly refusedAt: Revision;
-  /** A read of this revision or later shows every copy that was applied. */
-  readonly revision: Revision;
-}
+type InDoubt = Pick<HeldBack, "entry" | "mayHavePermits" | "wasResent" | "revision">;
 
 /**
- * Makes all takes void that were sent with `taker`'s guards. `undefined` if the worker's session
- * has ended, which has the same effect.
+ * Makes all takes void that were sent with `taker`'s guards. Returns a revision that shows every
+ * copy that was applied; `undefined` if the worker's session has ended, which has the same effect.
  */
 async function voidTakes(
   store: Store,
   runtime: Runtime,
   { worker, alive, refusedAt = 0 }: TakerFacts,
   lost: AbortSignal,
-): Promise<VoidTakes | undefined> {
+): Promise<Revision | undefined> {
   const key = refusedKey(worker);
   const part: Part = {
     // The second guard keeps a late copy of this part from voiding later takes.
@@ -69,7 +62,7 @@ async function voidTakes(
   const [result] = await commitUntilKnown(store, [part], runtime, lost);
   const { applied, revision, reads } = result as PartResult;
   const writtenAt = applied ? revision : (reads[0]?.modRevision ?? 0);
-  return writtenAt > refusedAt ? { refusedAt: writtenAt, revision } : undefined;
+  return writtenAt > refusedAt ? revision : undefined;
 }
 
 /**
@@ -85,11 +78,14 @@ export async function settleRefused(
 ): Promise<RefusedTakes> {
   const nothing = { refusedAt: taker.refusedAt ?? 0, attempts: [], found: new Map(), foundAt: 0 };
   if (held.length === 0) return { ...nothing, isGone: false };
-  const voided = await voidTakes(store, runtime, taker, lost);
-  if (!voided) return { ...nothing, isGone: true };
-  const { refusedAt, revision } = voided;
+  const resent = held.filter(({ wasResent }) => wasResent);
+  const revision =
+    resent.length > 0
+      ? await voidTakes(store, runtime, taker, lost)
+      : Math.max(...held.map((each) => each.revision));
+  if (revision === undefined) return { ...nothing, isGone: true };
   const read = (key: string) => untilAnswered(() => getSince(store, key, revision), runtime, lost);
-  const attempts = await inLanes(held, async ({ entry, mayHavePermits }) => {
+  const attempts = await inLanes(resent, async ({ entry, mayHavePermits }) => {
     const state = await read(taskKey(entry.record.id, "state"));
     const attempt = take.attemptIn(entry, state);
     if (attempt || !mayHavePermits) return attempt ?? [];
@@ -104,8 +100,13 @@ export async function settleRefused(
     permits ? [...permits.guards, ...permits.wanted] : [],
   );
   const keys = [...new Set(asked.map(({ key }) => key))];
-  const found = new Map(await inLanes(keys, async (key) => [key, await read(key)] as const));
-  return { refusedAt, attempts: attempts.flat(), found, foundAt: revision, isGone: false };
+  const [session, guard, entries] = await Promise.all([
+    read(taker.alive.key),
+    read(refusedKey(taker.worker)),
+    inLanes(keys, async (key) => [key, await read(key)] as const),
+  ]);
+  const [refusedAt, found] = [guard?.modRevision ?? 0, new Map(entries)];
+  return { refusedAt, attempts: attempts.flat(), found, foundAt: revision, isGone: !session };
 }
 
 /** The permits that the take of a task writes, without those that the task has in `found`. */

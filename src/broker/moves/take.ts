@@ -111,6 +111,8 @@ export interface HeldBack {
   readonly entry: ReadyEntry;
   /** Its entry is unchanged: another guard failed. */
   readonly waits: boolean;
+  /** An answer was lost, so there may be another copy of its take. */
+  readonly wasResent: boolean;
   /** It has limits and its take was sent again, so an earlier copy may have got permits. */
   readonly mayHavePermits: boolean;
   /** The present settings of the queue. */
@@ -216,8 +218,11 @@ export function takeBatch(
           over !== undefined ||
           (voided?.modRevision ?? refusedAt) !== refusedAt;
         const now = { settings: found, revision, over, refusedAt: voided?.modRevision ?? 0 };
-        const mayHavePermits = resent === true && entry.record.limits !== undefined;
-        return (waits && held) || mayHavePermits ? [{ entry, waits, mayHavePermits, ...now }] : [];
+        const wasResent = resent === true;
+        const mayHavePermits = wasResent && entry.record.limits !== undefined;
+        return (waits && held) || mayHavePermits
+          ? [{ entry, waits, wasResent, mayHavePermits, ...now }]
+          : [];
       }),
   };
 }

@@ -231,7 +231,9 @@ export class NextTaker {
 
   async #takenBy({ entry, end: { take }, taker }: Take): Promise<Attempt | undefined> {
     const { store, runtime, session, guards } = this.#deps;
-    const held = [{ entry, mayHavePermits: entry.permits !== undefined }];
+    const held = [
+      { entry, mayHavePermits: entry.permits !== undefined, wasResent: true, revision: 0 },
+    ];
     const late = await settleRefused(store, runtime, taker, { take, held, lost: session.lost });
     guards.voided(late.refusedAt);
     return late.attempts[0];

@@ -1,9 +1,11 @@
 import { expect, test } from "vitest";
 import type { TakenTask } from "../../../src/broker/consumer.ts";
-import type { Part } from "../../../src/store/part.ts";
+import { type Part, put } from "../../../src/store/part.ts";
 import type { Store } from "../../../src/store/store.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { defineTask } from "../../../src/task/define/task.ts";
+import { NO_TASKS } from "../../../src/task/processes/stopping-key.ts";
+import { encodeRecord } from "../../../src/task/records/records.ts";
 import { createWorld } from "../../support/world.ts";
 import { permitsIn } from "./support.ts";
 
@@ -55,4 +57,29 @@ test("limits: a take that was refused and arrives late all the same is not lost"
   expect(wasVoid).toBe(true);
   expect(ran).toEqual(["first"]);
   expect(permitsIn(world)).toEqual([]);
+});
+
+test("limits: a take that was sent once voids nothing, and learns why it was refused", async () => {
+  await using world = createWorld();
+  const task = defineTask({ name: "one", limit: { running: 1 }, run: () => "done" });
+  const sent: Part[] = [];
+  const decorate = (store: Store): Store => {
+    const commit = store.commit.bind(store);
+    store.commit = async (parts) => {
+      const guard = parts.find(wantsPermit)?.guards.find(({ key }) => key.endsWith("/refused"));
+      // As if the worker had voided its takes, and an error had kept it from noting that.
+      if (guard && !sent.some(wantsPermit)) {
+        await commit([{ guards: [], writes: [put(guard.key, encodeRecord(NO_TASKS))] }]);
+      }
+      sent.push(...parts);
+      return commit(parts);
+    };
+    return store;
+  };
+  const app = await world.app([task], { decorate });
+  const handle = await world.drive(task.delay());
+  await world.drive(app.createWorker().start());
+  expect(await world.drive(handle.result({ timeout: "5s" }))).toBe("done");
+  expect(sent.filter(wantsPermit)).toHaveLength(2);
+  expect(sent.filter(isVoid)).toEqual([]);
 });

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import type { TakenTask } from "../../../src/broker/consumer.ts";
 import type { Part } from "../../../src/store/part.ts";
 import type { Store } from "../../../src/store/store.ts";
+import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { createWorld } from "../../support/world.ts";
 import { byTenant, countingTask } from "./support.ts";
 
@@ -20,8 +21,9 @@ test("limits: a worker whose take was refused leaves nothing under hand/ when it
         const member = Reflect.get(target, name, target);
         if (name !== "commit") return typeof member === "function" ? member.bind(target) : member;
         return async (parts: readonly Part[]) => {
-          if (!taken && parts.some(wantsPermit)) taken = await other.tasks.take("second");
-          return target.commit(parts);
+          if (taken || !parts.some(wantsPermit)) return target.commit(parts);
+          taken = await other.tasks.take("second");
+          throw new StoreUnavailableError("No answer.", "unknown");
         };
       },
     });
