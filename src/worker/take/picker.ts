@@ -14,7 +14,7 @@
 import type { ReadyEntry } from "../../broker/moves/take.ts";
 import { limitsOf } from "../../store/limits.ts";
 import type { Revision, Store } from "../../store/store.ts";
-import { idlePrefix, isIdleOrder, levelOf, readyLevel } from "../../task/keys/ready-keys.ts";
+import { idlePrefix, isIdleOrder, readyLevel } from "../../task/keys/ready-keys.ts";
 import { type Here, isStrict, obstacleTo, roomIn } from "./may-start.ts";
 import type { KindTurns, NextTask, TakingSource, TakingWindow } from "./taking-source.ts";
 import type { Fit, TaskBatches } from "./task-batches.ts";
@@ -37,7 +37,7 @@ export interface PickerDeps extends Here {
   readonly store: Store;
   readonly batches: TaskBatches;
   readonly turns: Turns;
-  readonly helping: Pick<Helping, "mayFindAbove" | "nothingWaits">;
+  readonly helping: Pick<Helping, "mayFindBefore" | "nothingWaits">;
   /** The shards and lines that this worker follows now. */
   followers(): readonly TakingSource[];
 }
@@ -116,7 +116,7 @@ export class Picker {
         queues = open();
         continue;
       }
-      if (this.#deps.helping.mayFindAbove(queue, levelOf(head.position))) break;
+      if (this.#deps.helping.mayFindBefore(queue, next.order)) break;
       const entry = window.takeHead();
       if (!entry) continue;
       if (isOver) {
@@ -177,12 +177,12 @@ export class Picker {
     let next: Choice | undefined;
     let unread: string | undefined;
     for (const [queue, windows] of queues) {
-      const { window, knownBefore, alternation } = firstInOrder(windows, fit);
+      const { window, order = "", knownBefore, alternation } = firstInOrder(windows, fit);
       if (window?.headOrder !== undefined) {
         const level = readyLevel(window.headOrder);
         const turn = this.#turns.get(queue) ?? 0;
         if (!next || level < next.level || (level === next.level && turn < next.turn)) {
-          next = { window, level, turn, alternation };
+          next = { window, order, level, turn, alternation };
         }
       } else if (knownBefore !== undefined) {
         const level = readyLevel(knownBefore);
@@ -236,6 +236,8 @@ function byQueue(followers: readonly TakingSource[]): Windows {
 /** The next task of a queue. */
 interface Choice {
   readonly window: NextTask;
+  /** The position of the queue's first task, which a keyed one may pass. */
+  readonly order: string;
   readonly level: string;
   /** Number of the queue's last turn. */
   readonly turn: number;
@@ -249,6 +251,7 @@ function joinsBatch(entry: ReadyEntry, fit: Fit): boolean {
 interface First {
   /** The window with the first task, if that is known to be the first. */
   readonly window: NextTask | undefined;
+  readonly order: string | undefined;
   readonly alternation: KindTurns | undefined;
   /** Everything before this position in taking order is known; `undefined`: everything is. */
   readonly knownBefore: string | undefined;
@@ -279,5 +282,5 @@ function firstInOrder(windows: readonly TakingWindow[], fit: Fit): First {
   if (alternation && order !== undefined) {
     window = alternation.choose(window, order, (entry) => joinsBatch(entry, fit));
   }
-  return { window, knownBefore, alternation };
+  return { window, order, knownBefore, alternation };
 }

@@ -1,55 +1,61 @@
 /**
- * Plain lines whose known tasks this worker has all taken, and which may have more.
+ * Lines whose known tasks are all taken, and which may have more.
  *
- * Later tasks wait for the next read of such a line, so that its tasks keep their place by age.
- * They wait for only one read, and only briefly, because it may fail or find nothing to start.
+ * Tasks of a lower priority wait for the next read of such a line. If it is plain, so do younger
+ * ones. They wait for only one read, and only briefly, because it may fail or find nothing to start.
  */
 import type { Clock } from "../../../base/time/clock.ts";
-import type { ReadyWindow } from "../ready-window.ts";
+import { readyLevel } from "../../../task/keys/ready-keys.ts";
+import type { SharedLine } from "../turns/line-choice.ts";
 import type { Turns } from "../turns/turns.ts";
 
 const READ_WAIT_MS = 100;
+/** Each pick looks at all of them. */
+const LINES_MAX = 64;
 
-/** The windows of such lines in one queue. */
+/** Such lines in one queue. */
 export class DrainedLines {
   readonly #clock: Clock;
   readonly #turns: Pick<Turns, "wakeAt">;
   /** The monotonic time at which each wait ends; `undefined` until the read begins. */
-  readonly #deadlines = new Map<ReadyWindow, number | undefined>();
+  readonly #deadlines = new Map<SharedLine, number | undefined>();
 
   constructor(clock: Clock, turns: Pick<Turns, "wakeAt">) {
     this.#clock = clock;
     this.#turns = turns;
   }
 
-  /** Notes that a task was taken from the window of a plain line. */
-  tookFrom(window: ReadyWindow): void {
-    if (window.size === 0 && !window.complete) this.#deadlines.set(window, undefined);
+  /** Notes that this worker or another has taken a known task of a line. */
+  takenFrom(line: SharedLine): void {
+    const { size, complete } = line.feed.window;
+    const hasRoom = !line.isKeyed || this.#deadlines.size < LINES_MAX;
+    if (size === 0 && !complete && hasRoom) this.#deadlines.set(line, undefined);
   }
 
   /** Notes that all of them are being read. */
   reading(): void {
-    for (const [window, deadline] of this.#deadlines) {
-      this.#deadlines.set(window, deadline ?? this.#clock.monotonic() + READ_WAIT_MS);
+    for (const [line, deadline] of this.#deadlines) {
+      this.#deadlines.set(line, deadline ?? this.#clock.monotonic() + READ_WAIT_MS);
     }
   }
 
-  delete(window: ReadyWindow): void {
-    this.#deadlines.delete(window);
+  delete(line: SharedLine): void {
+    this.#deadlines.delete(line);
   }
 
   /** The position from which tasks have to wait. The worker is woken when a wait runs out. */
   firstUnread(): string | undefined {
     let first: string | undefined;
-    for (const [window, deadline] of this.#deadlines) {
-      const { knownBefore, size } = window;
+    for (const [line, deadline] of this.#deadlines) {
+      const { knownBefore, size } = line.feed.window;
       const isOver = deadline !== undefined && deadline <= this.#clock.monotonic();
       if (isOver || size > 0 || knownBefore === undefined) {
-        this.delete(window);
+        this.delete(line);
         continue;
       }
       if (deadline !== undefined) this.#turns.wakeAt(deadline);
-      if (first === undefined || knownBefore < first) first = knownBefore;
+      const unread = line.isKeyed ? `${readyLevel(knownBefore)}~` : knownBefore;
+      if (first === undefined || unread < first) first = unread;
     }
     return first;
   }

@@ -203,7 +203,7 @@ export class Lines implements TakingWindow {
     const { window } = line.feed;
     window.takeAt(window.entries.indexOf(entry));
     this.#picked.add(entry);
-    if (!line.isKeyed) this.#drained.tookFrom(window);
+    this.#drained.takenFrom(line);
     this.#undoTurn.set(permits, this.#turns.tries(line, limitsOf(entry)));
     this.#file(line);
     const { key, modRevision, record, bytes, position } = entry;
@@ -411,7 +411,10 @@ export class Lines implements TakingWindow {
     const { head, horizon } = line.feed.window;
     const task = gone ?? (key >= horizon ? head : undefined);
     if (!task) return;
-    if (gone) this.#choice.takenByOther(line, modRevision);
+    if (gone) {
+      this.#choice.takenByOther(line, modRevision);
+      this.#drained.takenFrom(line);
+    }
     const hasPeer = this.#deps.turns.hasPeerFor(task);
     if (!gone && !hasPeer) return;
     this.#turns.hadElsewhere(line, limitsOf(task), hasPeer ? this.#keyed.open.size - 1 : 0);
@@ -605,7 +608,7 @@ export class Lines implements TakingWindow {
     this.#low.delete(line);
     this.#coming.delete(line);
     this.#outdated.delete(line);
-    this.#drained.delete(line.feed.window);
+    this.#drained.delete(line);
     this.#lines.delete(line.key);
   }
 
@@ -633,7 +636,7 @@ export class Lines implements TakingWindow {
     const store = this.#store;
     const { knows } = this.#deps;
     const changed = () => {
-      this.#drained.delete(line.feed.window);
+      this.#drained.delete(line);
       // It may have been forgotten during the read.
       if (this.#lines.get(line.key) === line) this.#file(line);
       this.#deps.changed();

@@ -22,7 +22,7 @@ import type { Followers } from "../following.ts";
 import { type Here, roomIn } from "../may-start.ts";
 import { readReady } from "../read-ready.ts";
 import type { TaskBatches } from "../task-batches.ts";
-import { aheadOfOwn } from "./own-first.ts";
+import { aheadOfOwn, amongOwn } from "./own-first.ts";
 import { type SearchedShard, ShardSearch, type ShardToRead } from "./shard-search.ts";
 import { isInShare } from "./shares.ts";
 import { PATIENCE_MS, type Turns } from "./turns.ts";
@@ -62,6 +62,8 @@ interface Lead {
   readonly order: string;
   /** Until this monotonic time, they are left to their owner. */
   readonly at: number;
+  /** The search has read only up to this position, and seen no task there. */
+  readonly isHorizon?: true;
 }
 
 const LONG_AGO = Number.NEGATIVE_INFINITY;
@@ -96,19 +98,16 @@ export class Helping {
     return now < this.#dueAt && !this.#leads.some(waits);
   }
 
-  /** Whether a task must wait for a search, which may find one of a higher priority. */
-  mayFindAbove(queue: string, level: string): boolean {
+  /** Whether a task must wait for a search, which may find one that goes before it. */
+  mayFindBefore(queue: string, order: string): boolean {
     const { following, turns } = this.#deps;
     this.delaysTake = false;
     if (following.others.length === 0) return false;
     const late = this.#now - GRACE_MS;
     if ((this.#searchingSince ?? Number.POSITIVE_INFINITY) <= late) return false;
-    const isAbove = (lead: Lead) =>
-      lead.at <= late &&
-      lead.queue === queue &&
-      readyLevel(lead.order) < level &&
-      this.#isOpen(lead);
-    if (this.#dueAt > late && !this.#leads.some(isAbove)) return false;
+    const isBefore = (lead: Lead) =>
+      lead.at <= late && lead.queue === queue && mustGoBefore(lead, order) && this.#isOpen(lead);
+    if (this.#dueAt > late && !this.#leads.some(isBefore)) return false;
     this.#begin();
     turns.wakeAt((this.#searchingSince ?? late) + GRACE_MS);
     this.delaysTake = true;
@@ -276,7 +275,18 @@ export class Helping {
       // It may have been there ever since the last search.
       if (leads.length === 0) leads.push({ queue, order, at: this.#dueAt + PATIENCE_MS });
     }
-    if (horizon < shard.end) leads.push({ queue, order: readyOrder(horizon), at: LONG_AGO });
+    if (horizon < shard.end)
+      leads.push({ queue, order: readyOrder(horizon), at: LONG_AGO, isHorizon: true });
     return leads;
   }
+}
+
+/**
+ * Whether a lead is worth a search before a task at `order` is taken. In a long backlog, the worker
+ * passes the horizons of its last search at once, so their age can wait for the next one.
+ */
+function mustGoBefore(lead: Lead, order: string): boolean {
+  if (lead.order >= order) return false;
+  if (readyLevel(lead.order) < readyLevel(order)) return true;
+  return !lead.isHorizon && amongOwn(lead.order) < aheadOfOwn(order);
 }

@@ -4,6 +4,9 @@ import type { Clock } from "../../../base/time/clock.ts";
 const CALL_MS_MAX = 2_000;
 /** An older take says nothing either. */
 const VALID_MS = 30_000;
+/** Beyond this time, each take raises the estimate by at most this factor. */
+const BELIEVED_MS = 20;
+const RISE_MAX = 4;
 
 /** Estimates how long another worker needs for a take, from this worker's own calls. */
 export class StoreTimes {
@@ -21,10 +24,11 @@ export class StoreTimes {
     return Math.max(this.#takeMs, this.#readMs);
   }
 
-  /** Notes the time of a take. The estimate rises at once and falls slowly. */
+  /** Notes the time of a take. One slow take must not make the worker wait for seconds. */
   took(ms: number): void {
     if (ms > CALL_MS_MAX) return;
-    this.#takeMs = Math.max(ms, this.#takeMs / 2);
+    const mostMs = Math.max(BELIEVED_MS, RISE_MAX * this.takeMs);
+    this.#takeMs = Math.max(Math.min(ms, mostMs), this.#takeMs / 2);
     this.#takenAt = this.#clock.monotonic();
   }
 

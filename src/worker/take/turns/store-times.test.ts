@@ -1,0 +1,12 @@
+import { expect, test } from "vitest";
+import { createVirtualClock } from "../../../testing/virtual-clock.ts";
+import { StoreTimes } from "./store-times.ts";
+
+test("store times: one slow take counts little, and several make a slow store", () => {
+  const times = new StoreTimes(createVirtualClock());
+  const estimates = [2, 900, 900, 900, 900].map((ms) => {
+    times.took(ms);
+    return times.takeMs;
+  });
+  expect(estimates).toEqual([2, 20, 80, 320, 900]);
+});
