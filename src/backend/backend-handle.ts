@@ -3,11 +3,10 @@ import { within } from "../base/async/within.ts";
 import { type Clock, holdProcess, releaseProcess } from "../base/time/clock.ts";
 import { isEnvelope } from "../base/values/envelope.ts";
 import { requireKnownKeys, requireNoOptions } from "../base/values/options.ts";
-import { watchChanges } from "../coordination/live-watch.ts";
 import type { Epoch } from "../store/epochs.ts";
 import { REQUEST_PREFIX } from "../store/inbox.ts";
-import type { Entry, Revision, Store } from "../store/store.ts";
-import { HistoryLostError, isUnavailable, StoreClosedError } from "../store/store-errors.ts";
+import type { Revision, Store } from "../store/store.ts";
+import { isUnavailable, StoreClosedError } from "../store/store-errors.ts";
 import type { PlainStore } from "../store/views.ts";
 import { type LogOptions, type LogPage, readLog } from "../task/attempts/log.ts";
 import type { Coder } from "../task/codec/coder.ts";
@@ -32,7 +31,7 @@ import {
   TaskFailedError,
   TaskNotFoundError,
 } from "../task/failure.ts";
-import { TASK_KEYS_MAX, taskKey, taskRange } from "../task/keys/keyspace.ts";
+import { taskKey } from "../task/keys/keyspace.ts";
 import {
   isOpen,
   type Located,
@@ -42,7 +41,6 @@ import {
 } from "../task/read/locate-task.ts";
 import {
   isBeingRemoved,
-  joinTask,
   readRecords,
   readTask,
   type StoredTask,
@@ -56,6 +54,7 @@ import { undecidedTask, untilDecided } from "./deposited.ts";
 import { readerOfEvents, type StreamEvents, streamEvents } from "./stream-reader.ts";
 import type { StreamWatch } from "./stream-watch.ts";
 import type { Waiters } from "./waiters.ts";
+import { watchTask } from "./watch-task.ts";
 
 const WAIT_OPTIONS = ["timeout", "signal"];
 const OUTAGE_PAUSE_MS = 500;
@@ -132,6 +131,10 @@ export class BackendHandle implements TaskHandle {
     this.#deposited = deposited;
   }
 
+  get #knownOpenAt(): Revision | undefined {
+    return this.#openIn?.ended.aborted ? undefined : this.#openAt;
+  }
+
   toJSON(): string {
     return this.id;
   }
@@ -175,8 +178,7 @@ export class BackendHandle implements TaskHandle {
     backend.attendance.begin();
     try {
       const seenAt = backend.store.inbox ? await this.#arrived(backend, signal) : 0;
-      const openAt = this.#openIn?.ended.aborted ? undefined : this.#openAt;
-      const ended = await backend.waiters.wait(this.id, openAt, signal, seenAt);
+      const ended = await backend.waiters.wait(this.id, this.#knownOpenAt, signal, seenAt);
       if (ended === undefined) throw new TaskNotFoundError(this.id);
       return await settlementOf(ended, backend.coder);
     } catch (error) {
@@ -209,7 +211,8 @@ export class BackendHandle implements TaskHandle {
     attendance.begin();
     try {
       if (store.inbox) await handle.#arrived(backend, signal);
-      for await (const task of awaited(watchTask(store, handle.id, signal), signal)) {
+      const openAt = () => handle.#knownOpenAt;
+      for await (const task of awaited(watchTask(backend, handle.id, { signal, openAt }), signal)) {
         yield task;
         if (task.state && isFinal(task.state.state)) return;
       }
@@ -459,53 +462,5 @@ async function settlementOf(
           ? await coder.decodeFailure(error)
           : { name: "Error", message: "No error was recorded." },
       };
-  }
-}
-
-/**
- * A task as it is now, and after each revision that changed it. Ends when `signal` aborts. If
- * history is lost, it begins again with the task as it is then.
- *
- * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when it does not exist or is removed meanwhile.
- */
-async function* watchTask(
-  store: Store,
-  id: string,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<StoredTask, void> {
-  while (!signal?.aborted) {
-    try {
-      yield* watchOnce(store, id, signal);
-      return;
-    } catch (error) {
-      if (!(error instanceof HistoryLostError)) throw error;
-    }
-  }
-}
-
-async function* watchOnce(
-  store: Store,
-  id: string,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<StoredTask, void> {
-  const range = taskRange(id);
-  const ended = store.epochs?.current.ended;
-  const { entries, revision: after } = await store.range(range, { limit: TASK_KEYS_MAX });
-  const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
-  const current = (): StoredTask => {
-    const task = joinTask([...known.values()], after);
-    if (!task || isBeingRemoved(task)) throw new TaskNotFoundError(id);
-    return task;
-  };
-  yield current();
-  ended?.throwIfAborted();
-  const options = signal ? { after, signal } : { after };
-  for await (const { events } of watchChanges(store, range, options)) {
-    for (const [index, event] of events.entries()) {
-      if (event.type === "put") known.set(event.key, event.entry);
-      else known.delete(event.key);
-      if (events[index + 1]?.modRevision !== event.modRevision) yield current();
-      ended?.throwIfAborted();
-    }
   }
 }

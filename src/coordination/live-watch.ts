@@ -17,7 +17,7 @@
 import { publish } from "../base/events/events.ts";
 import type { Clock } from "../base/time/clock.ts";
 import type { KeyRange } from "../store/range.ts";
-import type { Store, WatchBatch, WatchOptions } from "../store/store.ts";
+import type { Revision, Store, WatchBatch, WatchOptions } from "../store/store.ts";
 
 /** Three periods of the Beat's heartbeat. */
 export const SILENCE_MS = 30_000;
@@ -26,6 +26,8 @@ export const SILENCE_MS = 30_000;
 export interface LiveWatchOptions extends WatchOptions {
   readonly signal: AbortSignal;
   readonly clock: Clock;
+  /** For a range without a heartbeat: whether it has changed after a revision. */
+  hasChanged?(after: Revision): Promise<boolean>;
 }
 
 /** The heartbeat key of a range that covers a prefix. */
@@ -60,14 +62,17 @@ export function watchLive(
 async function* watchWithHeartbeat(
   store: Store,
   range: KeyRange,
-  { after, signal, clock, background = false }: LiveWatchOptions,
+  { after, signal, clock, background = false, hasChanged }: LiveWatchOptions,
 ): AsyncGenerator<WatchBatch, void> {
   const heartbeat = heartbeatOf(range);
   let position = after;
   while (!signal.aborted) {
     const dead = new AbortController();
     const ends = AbortSignal.any([signal, dead.signal]);
-    const missed = async () => ((await store.get(heartbeat))?.modRevision ?? 0) > position;
+    const missed = async () =>
+      hasChanged
+        ? hasChanged(position)
+        : ((await store.get(heartbeat))?.modRevision ?? 0) > position;
     let cancel = () => {};
     const listen = () => {
       cancel = clock.after(SILENCE_MS, async () => {

@@ -1,0 +1,75 @@
+/** Follows the records of one task. */
+import type { Clock } from "../base/time/clock.ts";
+import { watchLive } from "../coordination/live-watch.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
+import { HistoryLostError } from "../store/store-errors.ts";
+import { TaskNotFoundError } from "../task/failure.ts";
+import { TASK_KEYS_MAX, taskRange } from "../task/keys/keyspace.ts";
+import { isBeingRemoved, joinTask, type StoredTask } from "../task/read/task-reader.ts";
+import { isFinal } from "../task/records/state.ts";
+
+interface WatchTaskDeps {
+  readonly store: Store;
+  readonly clock: Clock;
+}
+
+interface WatchTaskOptions {
+  readonly signal: AbortSignal | undefined;
+  /** A revision at which the task is known to exist and not to have ended. */
+  openAt(): Revision | undefined;
+}
+
+/**
+ * A task as it is now, and after each revision that changed it. Ends when `signal` aborts. If
+ * history is lost, it begins again with the task as it is then.
+ *
+ * @throws TaskNotFoundError (`TASK_NOT_FOUND`) when it does not exist or is removed meanwhile.
+ */
+export async function* watchTask(
+  deps: WatchTaskDeps,
+  id: string,
+  options: WatchTaskOptions,
+): AsyncGenerator<StoredTask, void> {
+  while (!options.signal?.aborted) {
+    try {
+      yield* watchOnce(deps, id, options);
+      return;
+    } catch (error) {
+      if (!(error instanceof HistoryLostError)) throw error;
+    }
+  }
+}
+
+async function* watchOnce(
+  { store, clock }: WatchTaskDeps,
+  id: string,
+  { signal = new AbortController().signal, openAt }: WatchTaskOptions,
+): AsyncGenerator<StoredTask, void> {
+  const range = taskRange(id);
+  const ended = store.epochs?.current.ended;
+  const { entries, revision: after } = await store.range(range, { limit: TASK_KEYS_MAX });
+  const known = new Map<string, Entry>(entries.map((entry) => [entry.key, entry]));
+  function* taskAt(revision: Revision): Generator<StoredTask> {
+    const task = joinTask([...known.values()], after);
+    const isGone = !task || isBeingRemoved(task);
+    const isOver = isGone || (task.state && isFinal(task.state.state));
+    // After a stale read, the watch delivers the creation or the retry.
+    if (isOver && revision < (openAt() ?? 0)) return;
+    if (isGone) throw new TaskNotFoundError(id);
+    yield task;
+  }
+  const hasChanged = async (since: Revision) => {
+    const now = await store.range(range, { limit: TASK_KEYS_MAX, keysOnly: true });
+    return now.entries.length !== known.size || now.entries.some((it) => it.modRevision > since);
+  };
+  yield* taskAt(after);
+  ended?.throwIfAborted();
+  for await (const { events } of watchLive(store, range, { after, signal, clock, hasChanged })) {
+    for (const [index, event] of events.entries()) {
+      if (event.type === "put") known.set(event.key, event.entry);
+      else known.delete(event.key);
+      if (events[index + 1]?.modRevision !== event.modRevision) yield* taskAt(event.modRevision);
+      ended?.throwIfAborted();
+    }
+  }
+}
