@@ -19,6 +19,7 @@ import { IDLE_MUTATIONS } from "./idle-mutations.ts";
 import { LIMIT_MUTATIONS } from "./limit-mutations.ts";
 import { MAP_MUTATIONS } from "./map-mutations.ts";
 import { OVER_MUTATIONS } from "./over-mutations.ts";
+import { PROMISE_MUTATIONS } from "./promise-mutations.ts";
 import { RESTART_MUTATIONS } from "./restart-mutations.ts";
 import { RESTORE_MUTATIONS } from "./restore-mutations.ts";
 import { SHORTCUT_MUTATIONS } from "./shortcut-mutations.ts";
@@ -71,4 +72,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESTORE_MUTATIONS,
   ...FLEET_MUTATIONS,
   ...SHORTCUT_MUTATIONS,
+  ...PROMISE_MUTATIONS,
 ];

@@ -23,11 +23,11 @@ export class HandlerCheck {
   }
 
   step(moves: readonly TaskStep[]): void {
-    const { network, hasFaults } = this.#scene;
+    const { network } = this.#scene;
     for (const move of moves) {
       if (move.before?.state !== "running" || move.next?.cancel?.undo !== false) continue;
       this.#ends.push(move);
-      if (!hasFaults) network.scheduler.after(TOLD_MS_MAX, () => this.#checkTold(move));
+      network.scheduler.after(TOLD_MS_MAX, () => this.#checkTold(move));
     }
     for (const end of this.#ends) this.#checkPermits(end);
   }
@@ -40,7 +40,8 @@ export class HandlerCheck {
   #checkTold(end: TaskStep): void {
     for (const { is, signal } of this.#stillRunning(end)) {
       this.#scene.count(`${is} outlasts its task`);
-      if (!signal.aborted) this.#scene.fail("O5", end.id, `its ${is} is not told to stop`);
+      if (signal.aborted || this.#scene.isExcused("O5", this.#scene.now - TOLD_MS_MAX)) continue;
+      this.#scene.fail("O5", end.id, `its ${is} is not told to stop`);
     }
   }
 

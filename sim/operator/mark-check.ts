@@ -67,18 +67,19 @@ export class MarkCheck {
     const { tasks } = scene.history;
     const before = [id, ...scene.openBelow(id)].filter((each) => scene.isOpen(each));
     const revisions = before.map((each) => tasks.get(each)?.stateRevision);
+    const calledAt = scene.now;
     const { outcome, state, revision } = await cancel();
     scene.tell(id, `has the receipt ${outcome} of revision ${revision}`);
     const isRecorded = this.#runs.some((run) => run.id === id && run.endedAt === revision);
     if (outcome !== "ended" && !(state === "cancelled" && isRecorded)) {
       scene.fail("O1", id, `its cancel has answered ${outcome}, but has not ended it`);
     }
-    // Under faults the caller may leave the rest to the Beat.
-    if (scene.hasFaults) return;
     for (const [at, each] of before.entries()) {
       const isUntouched = scene.isOpen(each) && tasks.get(each)?.stateRevision === revisions[at];
       const isLeft = isUntouched || this.#openRun(each)?.mark.revision === revision;
-      if (isLeft) scene.fail("O1", id, `its cancel has returned, and ${each} has not ended`);
+      // Under faults the caller may leave the rest to the Beat.
+      if (!isLeft || scene.isExcused("O1", calledAt)) continue;
+      scene.fail("O1", id, `its cancel has returned, and ${each} has not ended`);
     }
   }
 

@@ -51,14 +51,14 @@ export class RepairCheck {
   async retries(id: string, retry: () => Promise<unknown>): Promise<unknown> {
     const scene = this.#scene;
     this.#retried.add(id);
-    if (scene.hasFaults || !this.isInBackoff(id)) return retry();
-    const call = {};
+    if (!this.isInBackoff(id)) return retry();
+    const call = { at: scene.now };
     this.#due.set(id, call);
     await this.#expectAccepted("O7", id, retry);
     return scene.network.scheduler.after(TRIED_MS_MAX, () => {
       // A later retry has its own time.
       if (this.#due.get(id) !== call) return;
-      if (!this.#due.delete(id) || !this.isInBackoff(id)) return;
+      if (!this.#due.delete(id) || !this.isInBackoff(id) || scene.isExcused("O7", call.at)) return;
       scene.fail("O7", id, "it sleeps again after its retry, and has not tried its step");
     });
   }
@@ -69,11 +69,13 @@ export class RepairCheck {
     const [root = id] = id.split("/");
     const revisions = () => [id, root].map((each) => scene.history.tasks.get(each)?.stateRevision);
     const before = revisions().join();
+    const calledAt = scene.now;
     try {
       await call();
     } catch (error) {
       const goesOn = root === id || scene.situationOf(root) === "asleep";
-      if (!scene.hasFaults && goesOn && revisions().join() === before && isEtaskError(error)) {
+      const isUnchanged = goesOn && revisions().join() === before;
+      if (isUnchanged && isEtaskError(error) && !scene.isExcused(invariant, calledAt)) {
         scene.fail(invariant, id, `the call is refused: ${error.message}`);
       }
       this.#due.delete(id);

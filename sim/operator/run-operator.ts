@@ -39,7 +39,7 @@ export async function runOperator(
   if (options.restores) throw new Error("--operator has no restores. Omit --restores.");
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, seed);
-  const scene = new Scene(network, seed % 2 === 1);
+  const scene = new Scene(network);
   const check = new OperatorCheck(scene);
   using _errors = noteErrors(scene);
   const program = (life: SimLife) => ({ tasks: tasksOf(life, check), opened: () => {} });
@@ -57,7 +57,7 @@ export async function runOperator(
   const hasFailed = () => scene.findings.length > 0;
   await scheduler.run(200, hasFailed);
   operator.plan(CALLS_MS);
-  if (scene.hasFaults) planFaults(network, actors, chanceFor(seed, "faults"), CALLS_MS);
+  if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), CALLS_MS);
   if (seed % 4 >= 2) planAbsence(scene, workers, operator, chanceFor(seed, "absence"));
   await scheduler.run(scheduler.now + CALLS_MS, hasFailed);
   network.rates = NO_FAULTS;

@@ -15,12 +15,20 @@ export class Scene {
   readonly findings: Finding[] = this.history.findings;
   readonly played: Map<string, number> = new Map();
   readonly network: Network;
-  /** Whether requests and processes have faults. Otherwise reactions have time limits. */
-  readonly hasFaults: boolean;
 
-  constructor(network: Network, hasFaults: boolean) {
+  constructor(network: Network) {
     this.network = network;
-    this.hasFaults = hasFaults;
+  }
+
+  get now(): number {
+    return this.network.scheduler.now;
+  }
+
+  /** Whether a fault from `since` on excuses a late reaction. Counts the excuse. */
+  isExcused(invariant: Finding["invariant"], since: number): boolean {
+    const isDisturbed = this.network.recorder.wasDisturbed(since);
+    if (isDisturbed) this.count(`${invariant} excused by a fault`);
+    return isDisturbed;
   }
 
   fail(invariant: Finding["invariant"], subject: string, what: string): void {

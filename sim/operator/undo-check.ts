@@ -65,7 +65,7 @@ export class UndoCheck {
     if (!mark) return;
     const attempt = `${ctx.id} ${ctx.fence}`;
     const ms = scene.network.scheduler.now - mark.at;
-    const isTooLate = !scene.hasFaults && ms > UNDER_WAY_MS;
+    const isTooLate = ms > UNDER_WAY_MS && !scene.isExcused("O2", mark.at);
     if (ctx.fence > mark.revision || this.#late.has(attempt) || isTooLate) {
       const what = `its ${is} begins ${ms.toFixed(0)} ms after the mark on ${mark.top}`;
       scene.fail("O2", scene.ownerOf(ctx.id), what);

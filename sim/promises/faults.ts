@@ -9,8 +9,6 @@ export const ROUNDING_MS = 2;
 const LEAP_MS = 60_000;
 /** After a fault, a process repeats its requests and registers again within this time. */
 const RECOVERY_MS = 3_000;
-/** The longest `leaseTtl` of any world. */
-const LEASE_MS_MAX = 30_000;
 /** These delay nothing that the judge measures. */
 const HARMLESS = ["deploy", "lost history"];
 
@@ -33,13 +31,24 @@ export function disturbances(journal: Journal, processes: readonly Process[]): S
     .map((fault) => extended(fault, RECOVERY_MS + Math.abs(fault.skewMs ?? 0)));
 }
 
+/** Whether any process had a fault during a span, or was dead while its lease lasted. */
+export function isDisturbed(journal: Journal, span: Span): boolean {
+  const { processes } = journal;
+  const deaths = processes.map(({ until, leaseMs }) => ({
+    from: until,
+    until: until + leaseMs + RECOVERY_MS,
+  }));
+  const gaps = processes.flatMap((process) => unlistedSpans(journal, process));
+  return [...disturbances(journal, processes), ...deaths, ...gaps].some((it) => overlaps(it, span));
+}
+
 /** When a worker may not have noticed yet that a fault has ended its lease or deleted its key. */
 export function unlistedSpans(journal: Journal, worker: Process): Span[] {
   const disturbed = disturbances(journal, [worker]);
   return worker.leases
     .map(({ until }, index) => ({
       from: until,
-      until: Math.min(worker.leases[index + 1]?.from ?? worker.stopsAt, until + LEASE_MS_MAX),
+      until: Math.min(worker.leases[index + 1]?.from ?? worker.stopsAt, until + worker.leaseMs),
     }))
     .filter((gap) => gap.from < gap.until && disturbed.some((span) => covers(span, gap.from)))
     .map((gap) => extended(gap, RECOVERY_MS));

@@ -30,6 +30,8 @@ export interface Process extends Span {
   readonly hasBeat: boolean;
   /** 0 without a worker. */
   readonly slots: number;
+  /** Its worker's `leaseTtl`. */
+  readonly leaseMs: number;
   readonly queues: readonly string[];
   readonly types: readonly string[];
   /** While the store has listed its workers. A new one follows each lost lease. */

@@ -2,6 +2,7 @@
 import { valuesIn } from "./calls.ts";
 import { clockExcuse, disturbances, hadFault, lateExcuse, ROUNDING_MS } from "./faults.ts";
 import type { Journal, Limit, Run } from "./journal.ts";
+import type { Excuse } from "./manual.ts";
 import {
   type LimitNumber,
   limitNumbers,
@@ -138,13 +139,18 @@ function checkQueues(journal: Journal, runs: readonly Run[], verdicts: Verdicts)
   }
 }
 
-/** A batch has one slot, and a handler that has outlived its attempt may have none. */
-/** A handler that is abandoned loses its slot before the end of its attempt is recorded. */
 function usesSlot(run: Run, at: number): boolean {
-  const isAbandoned = run.until > run.phase.until;
-  return covers(run, at) && covers(run.phase, isAbandoned ? at + RECORDING_MS : at);
+  return covers(run, at) && covers(run.phase, at);
 }
 
+/** A zombie loses its slot a moment before the end of its attempt is recorded. */
+function zombieExcuse(busy: readonly Run[], at: number, most: number): Excuse | false {
+  const isZombie = ({ until, phase }: Run) =>
+    until > phase.until && phase.until <= at + RECORDING_MS;
+  return busy.filter((run) => !isZombie(run)).length <= most && "zombie";
+}
+
+/** A batch has one slot, and a workflow lends its own. */
 function checkSlots(journal: Journal, runs: readonly Run[], verdicts: Verdicts): void {
   const single = runs.filter((run) => !run.isBatched && !isWorkflow(run.phase.task));
   for (const its of groupBy(single, ({ process }) => process.name).values()) {
@@ -152,16 +158,19 @@ function checkSlots(journal: Journal, runs: readonly Run[], verdicts: Verdicts):
       const busy = its.filter((run) => usesSlot(run, from));
       verdicts.expect("limits: slots", phase.task.id, busy.length <= process.slots, () => [
         `at ${timeText(from)}, ${process.name} runs ${busy.length} tasks in ${process.slots} slots`,
-        hadFault(journal, "restore", startOf(phase)) && "restore",
+        zombieExcuse(busy, from, process.slots) ||
+          (hadFault(journal, "restore", startOf(phase)) && "restore"),
       ]);
       // A new setting reaches the worker through a watch.
       const lately = { from: phase.from - SETTING_MS, until: from };
       const most = Math.max(...valuesIn(queueSlots(journal, phase.queue), lately));
       if (most === NEVER) continue;
-      const { length } = busy.filter((run) => run.phase.queue === phase.queue);
+      const ofQueue = busy.filter((run) => run.phase.queue === phase.queue);
+      const { length } = ofQueue;
       verdicts.expect("limits: slots", phase.task.id, length <= most, () => [
         `at ${timeText(from)}, ${process.name} runs ${length} tasks of a queue that allows ${most}`,
-        lateExcuse(lately, SETTING_MS / 2, disturbances(journal, [process])),
+        zombieExcuse(ofQueue, from, most) ||
+          lateExcuse(lately, SETTING_MS / 2, disturbances(journal, [process])),
       ]);
     }
   }

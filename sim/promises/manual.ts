@@ -58,6 +58,10 @@ export const EXCUSES = {
   "manual change": ["concepts.md", "you can [retry it manually]"],
   "total timeout": ["guides/failure.md", "for all attempts, including the waits"],
   interruption: ["guides/undo.md", "Like a step, it runs again after a crash"],
+  zombie: ["guides/failure.md", "The worker frees its slot"],
+  "undo in a race": ["guides/undo.md", "it has 10 s to end, like a step"],
+  "start margin": ["guides/limits.md", "counts for its period plus a margin"],
+  "reserved budget": ["guides/limits.md", "The budget reserves room for it"],
   "lost history": ["errors.md", "continues with the task's current state"],
   deploy: ["guides/changing-workflows.md", "until older workflows have ended, or its undo fails"],
 } as const;

@@ -124,11 +124,14 @@ function hasUndoAbove({ task, isUndoing }: Phase): boolean {
 function isWanted(journal: Journal, { task, from }: Phase): boolean {
   // Workflows, schedules and later calls cancel these themselves.
   if (!task.order || task.order.asked.claim?.kind === "replace") return true;
+  return wasAskedBy(journal, task, ["cancel", "erase", "agents.forget"], from);
+}
+
+function wasAskedBy(journal: Journal, task: Task, methods: readonly string[], at: number): boolean {
   // The id of a call in a transaction is an alias of the task that the call joins.
-  const hasAliases = task.order.asked.claim && journal.calls.some(({ options }) => options.tx);
-  if (hasAliases) return callsOf(journal, "cancel", "erase").some((call) => call.from <= from);
-  const methods = ["cancel", "erase", "agents.forget"];
-  return wasCalled(journal, task, methods, { from: task.from, until: from });
+  const hasAliases = task.order?.asked.claim && journal.calls.some(({ options }) => options.tx);
+  if (hasAliases) return callsOf(journal, ...methods).some((call) => call.from <= at);
+  return wasCalled(journal, task, methods, { from: task.from, until: at });
 }
 
 function checkRemoval(journal: Journal, task: Task, verdicts: Verdicts): void {
@@ -136,7 +139,7 @@ function checkRemoval(journal: Journal, task: Task, verdicts: Verdicts): void {
   const forQueue = (method: string) =>
     callsOf(journal, method).filter(({ subject }) => subject === last.queue);
   const isAsked =
-    wasCalled(journal, task, ["remove", "erase"], task) ||
+    wasAskedBy(journal, task, ["remove", "erase"], task.until) ||
     (isEnd(last)
       ? forQueue("queues.set").some(({ options, from }) => options.keep && from <= task.until)
       : forQueue("queues.purge").some((call) => overlaps(effectOf(journal, call), last)));

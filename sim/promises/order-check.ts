@@ -3,9 +3,16 @@ import { valuesIn } from "./calls.ts";
 import { clockExcuse, ROUNDING_MS } from "./faults.ts";
 import type { Limit, Phase, Process, Task } from "./journal.ts";
 import type { Excuse, Rule } from "./manual.ts";
-import { isSuspect, PROMPT_MS, type Room, servingSpan, UNRESPONSIVE_MS } from "./room.ts";
+import {
+  HANDOFF_MS,
+  isSuspect,
+  PROMPT_MS,
+  type Room,
+  servingSpan,
+  UNRESPONSIVE_MS,
+} from "./room.ts";
 import { limitNumbers, poolOf } from "./settings.ts";
-import { overlaps, type Span, timeText, within } from "./spans.ts";
+import { extended, longest, overlaps, type Span, timeText, within } from "./spans.ts";
 import { groupBy, hasStarted } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
@@ -21,6 +28,8 @@ interface Pass {
   readonly worker: Process;
   /** From when the task could start, until the take. */
   readonly waited: Span;
+  /** When each worker has first left the task out of order. Shared by all its passes. */
+  readonly firstPassed: Map<Process, number>;
 }
 
 /** Judges each take against each task that it leaves waiting. */
@@ -28,7 +37,10 @@ export function checkOrder(room: Room, verdicts: Verdicts): void {
   const chosen = room.takes.filter(({ runs, task }) => runs.length > 0 && !task.isIdle);
   const takesByQueue = groupBy(chosen, ({ queue }) => queue);
   for (const left of room.waits) {
-    const passes = (takesByQueue.get(left.queue) ?? []).flatMap((it) => passOf(room, it, left));
+    const firstPassed = new Map<Process, number>();
+    const passes = (takesByQueue.get(left.queue) ?? [])
+      .flatMap((it) => passOf(room, it, left))
+      .map((pass) => ({ ...pass, firstPassed }));
     const equal = passes.filter(({ taken }) => taken.priority === left.priority);
     for (const pass of passes) {
       if (pass.taken.priority === left.priority) checkAge(room, pass, verdicts);
@@ -40,7 +52,7 @@ export function checkOrder(room: Room, verdicts: Verdicts): void {
   }
 }
 
-function passOf(room: Room, taken: Phase, left: Phase): Pass[] {
+function passOf(room: Room, taken: Phase, left: Phase): Omit<Pass, "firstPassed">[] {
   const at = taken.from;
   if (!taken.holder || at < left.from + PROMPT_MS || at > left.until - TOGETHER_MS) return [];
   // A task that joins a batch needs no slot.
@@ -118,7 +130,9 @@ function wasSentLater({ journal: { orders } }: Room, { taken, left }: Pass): boo
   const [one, other] = [taken.task.order, left.task.order];
   if (!one || !other || one.call.process !== other.call.process) return false;
   const isDirect = left === left.task.phases[0] && !other.call.options.tx && !other.asked.claim;
-  return isDirect && orders.indexOf(one) > orders.indexOf(other);
+  // Only calls for the same limits have an order while they overlap.
+  const isOrdered = other.call.until <= one.call.from || poolsOf(taken) === poolsOf(left);
+  return isDirect && isOrdered && orders.indexOf(one) > orders.indexOf(other);
 }
 
 /** While a task waits and nothing of its group starts, no other group has two turns. */
@@ -155,11 +169,19 @@ function checkTurns(
         return [
           `it has waited from ${timeText(from)} to ${timeText(taken.from)}, while ` +
             `${keyOf(taken) || "tasks without a key"} had two turns, up to ${taken.task.id}`,
-          (isBrief && hasPeers(room, pass) && "several workers") || excuseFor(room, pass, from),
+          (isBrief && hasPeers(room, pass) && "several workers") ||
+            (rule === "turns: keys" && hasWaitedForBudget(room, taken) && "reserved budget") ||
+            excuseFor(room, pass, from),
         ];
       });
     }
   }
+}
+
+function hasWaitedForBudget(room: Room, taken: Phase): boolean {
+  const wait = taken.task.phases.find(({ next }) => next === taken);
+  const hasCost = taken.limits.some(({ cost }) => cost !== undefined);
+  return hasCost && wait !== undefined && longest(room.allowed(wait)) < longest([wait]);
 }
 
 /** Such a task goes first, however many there are. */
@@ -191,7 +213,12 @@ function excuseFor(room: Room, pass: Pass, since = pass.taken.from): Excuse | fa
   const { left, worker, taken } = pass;
   if (isSuspect(left) || isSuspect(taken)) return "crashing task";
   const span = { from: since, until: taken.from };
-  if (room.leftToOthers(worker, left).some((it) => overlaps(it, span))) return "retry elsewhere";
-  const isDisturbed = room.disturbed(worker, left).some((it) => overlaps(it, span));
-  return isDisturbed && "slow store";
+  if (room.mayLeave(worker, left)) {
+    const leftAt = pass.firstPassed.get(worker) ?? since;
+    pass.firstPassed.set(worker, leftAt);
+    if (since - leftAt <= HANDOFF_MS + PROMPT_MS) return "retry elsewhere";
+  }
+  if (room.disturbed(worker, left).some((it) => overlaps(it, span))) return "slow store";
+  const lacksStart = room.margins(left).some((it) => overlaps(extended(it, PROMPT_MS), span));
+  return lacksStart && !needsSamePermits(taken, left) && "start margin";
 }

@@ -6,13 +6,29 @@ import type { Possible } from "./calls.ts";
 import { disturbances, isLost, unlistedSpans } from "./faults.ts";
 import type { Journal, Limit, Phase, Process, Task } from "./journal.ts";
 import { limitNumbers, limitPauses, poolOf, queuePauses, queueSlots } from "./settings.ts";
-import { atLeast, byStart, extended, NEVER, type Span, within, without } from "./spans.ts";
+import {
+  atLeast,
+  byStart,
+  extended,
+  longest,
+  NEVER,
+  overlaps,
+  type Span,
+  within,
+  without,
+} from "./spans.ts";
 import { deadlineOf, heldSpan, isEnd } from "./tasks.ts";
 
 /** The time in which a worker reacts to a change. */
 export const PROMPT_MS = 250;
 /** The same while another worker is frozen or dead. */
 export const UNRESPONSIVE_MS = 2_000;
+/** A request or its answer is under way for at most this long. */
+const REQUEST_MS = 5;
+/** The time for which a worker leaves a retry to the others. */
+export const HANDOFF_MS = 1_500;
+/** The longest margin of a start under a rate limit. */
+const MARGIN_MS_MAX = 10_000;
 /** A task with this many lost workers may run alone. */
 const SUSPECT_FROM = 2;
 
@@ -77,13 +93,40 @@ export class Room {
     );
   }
 
-  /** When a worker may leave a task to the others, because it has failed there. */
-  leftToOthers(worker: Process, wait: Phase): Span[] {
+  /** Whether a worker may leave a task to the others, because it or a step has failed there. */
+  mayLeave(worker: Process, wait: Phase): boolean {
     const hasFailed = wait.task.phases.some(
-      ({ holder, from, next }) => holder?.process === worker && from < wait.from && next?.hasError,
+      (phase) => phase.holder?.process === worker && phase.from < wait.from && hadError(phase),
     );
-    const hasPeers = this.workersOf(wait).length > 1;
-    return hasFailed && hasPeers ? [{ from: wait.from, until: wait.from + UNRESPONSIVE_MS }] : [];
+    return hasFailed && this.workersOf(wait).length > 1;
+  }
+
+  /** When a rate of the task may be used up by starts that have more than the usual margin. */
+  margins({ limits }: Phase): Span[] {
+    const rates = limits.filter(({ kind }) => kind === "starts");
+    return rates.flatMap((limit) =>
+      this.#once(`margins of ${poolOf(limit)}`, () =>
+        this.#usedUp(limit, (take) => this.#marginMs(take)),
+      ),
+    );
+  }
+
+  #marginMs(take: Phase): number {
+    const worker = take.holder?.process as Process;
+    const earlier = this.takes.filter(
+      ({ holder, task, from, limits }) =>
+        holder?.process === worker &&
+        task.name === take.task.name &&
+        from < take.from &&
+        limits.some(({ kind }) => kind === "starts"),
+    );
+    // The worker has learned nothing from tasks that are still on their way to a handler.
+    const last = earlier.findLast(({ runs: [run] }) => run && run.from + PROMPT_MS < take.from);
+    const since = { from: last?.from ?? worker.from, until: take.from };
+    if (this.#disturbances(worker).some((span) => overlaps(span, since))) return MARGIN_MS_MAX;
+    if (![take, ...earlier].some(({ runs }) => runs[0]?.isBatched)) return 0;
+    const waits = earlier.map(({ from, until, runs }) => ({ from, until: runs[0]?.from ?? until }));
+    return Math.min(MARGIN_MS_MAX, 2 * longest(waits));
   }
 
   /** When faults may delay a worker's take of a task. Any worker may hold up a permit. */
@@ -113,26 +156,31 @@ export class Room {
       const listedUntil = Math.max(worker.until, ...worker.leases.map(({ until }) => until));
       const dead = { from: worker.until, until: listedUntil + UNRESPONSIVE_MS };
       const faults = within({ ...dead, from: worker.from }, disturbances(this.journal, [worker]));
-      return atLeast(1, listedUntil > worker.until ? [...faults, dead] : faults);
+      // A delayed request may list the worker a second time, under a name that it has given up.
+      const doubled = atLeast(2, worker.leases).map((span) => extended(span, UNRESPONSIVE_MS));
+      return atLeast(1, [...faults, ...doubled, ...(listedUntil > worker.until ? [dead] : [])]);
     });
   }
 
   /** When a limit may have no permit for one more task. */
   #full(limit: Limit): readonly Span[] {
+    return this.#once(`pool ${poolOf(limit)}`, () => this.#usedUp(limit, () => 0));
+  }
+
+  #usedUp(limit: Limit, marginMs: (take: Phase) => number): Span[] {
+    if (limit.kind === "ready") return [];
     const pool = poolOf(limit);
-    return this.#once(`pool ${pool}`, () => {
-      if (limit.kind === "ready") return [];
-      const takes = this.takes.filter(({ limits }) => limits.some((its) => poolOf(its) === pool));
-      // A node that is down counts under the limits of its task and that task's workflows.
-      const atNode = takes.find(({ task }) => this.#callsAgent(task));
-      if (atNode) return [{ from: takes[0]?.from ?? 0, until: NEVER }];
-      return reached(limitNumbers(this.journal, limit), ({ count, perMs = 0 }) => {
-        if (limit.kind === "running") return atLeast(count, takes.map(heldSpan));
-        if (limit.kind === "unfinished") return atLeast(count, unfinishedSpans(takes));
-        const counting = takes.map((take) => extended(startSpan(take), perMs));
-        // A budget reserves room for dearer tasks, so any use may be in the way.
-        return atLeast(limit.cost === undefined ? count : 1, counting);
-      });
+    const takes = this.takes.filter(({ limits }) => limits.some((its) => poolOf(its) === pool));
+    // A node that is down counts under the limits of its task and that task's workflows.
+    const atNode = takes.find(({ task }) => this.#callsAgent(task));
+    if (atNode) return [{ from: takes[0]?.from ?? 0, until: NEVER }];
+    return reached(limitNumbers(this.journal, limit), ({ count, perMs = 0 }) => {
+      if (limit.kind === "running") return atLeast(count, takes.map(heldSpan).map(withRequests));
+      if (limit.kind === "unfinished")
+        return atLeast(count, unfinishedSpans(takes).map(withRequests));
+      const counting = takes.map((take) => extended(startSpan(take), perMs + marginMs(take)));
+      // A budget reserves room for dearer tasks, so any use may be in the way.
+      return atLeast(limit.cost === undefined ? count : 1, counting);
     });
   }
 
@@ -156,6 +204,16 @@ export function servingSpan({ readyAt, stopsAt, types }: Process, { name }: Task
 /** Whether the task had lost several workers before this phase. */
 export function isSuspect({ task, from }: Phase): boolean {
   return task.phases.filter((each) => each.from < from && isLost(each)).length >= SUSPECT_FROM;
+}
+
+function hadError({ next, runs }: Phase): boolean {
+  const works = runs.flatMap(({ steps }) => steps).flatMap((step) => step.works);
+  return next?.hasError === true || works.some(({ end }) => end && end.is !== "result");
+}
+
+/** A worker reserves a permit before its take arrives, and learns of its return afterwards. */
+function withRequests({ from, until }: Span): Span {
+  return { from: from - REQUEST_MS, until: until + REQUEST_MS };
 }
 
 function reached<Value>(numbers: Possible<Value>[], full: (value: Value) => Span[]): Span[] {

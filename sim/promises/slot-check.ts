@@ -1,7 +1,14 @@
 /** No task waits beside a free slot. */
 import type { Phase, Process } from "./journal.ts";
 import type { Excuse } from "./manual.ts";
-import { isSuspect, PROMPT_MS, type Room, servingSpan, UNRESPONSIVE_MS } from "./room.ts";
+import {
+  HANDOFF_MS,
+  isSuspect,
+  PROMPT_MS,
+  type Room,
+  servingSpan,
+  UNRESPONSIVE_MS,
+} from "./room.ts";
 import { longest, type Span, timeText, within, without } from "./spans.ts";
 import type { Verdicts } from "./verdicts.ts";
 
@@ -27,11 +34,14 @@ export function checkFreeSlots(room: Room, verdicts: Verdicts): void {
 function excuseFor(room: Room, wait: Phase, worker: Process, span: Span): Excuse | false {
   const suspects = room.besideSuspect(worker);
   if (isSuspect(wait) || longest(without(span, suspects)) <= PROMPT_MS) return "crashing task";
-  const left = [...suspects, ...room.leftToOthers(worker, wait)];
-  if (longest(without(span, left)) <= PROMPT_MS) return "retry elsewhere";
-  const calm = without(span, [...left, ...room.disturbed(worker, wait)]);
-  if (longest(calm) <= PROMPT_MS) return "slow store";
+  const handoffMs = room.mayLeave(worker, wait) ? HANDOFF_MS : 0;
+  const fits = (spans: Span[], ms: number) => longest(spans) <= ms + handoffMs;
+  if (fits(without(span, suspects), PROMPT_MS)) return "retry elsewhere";
+  const undisturbed = without(span, [...suspects, ...room.disturbed(worker, wait)]);
+  if (fits(undisturbed, PROMPT_MS)) return "slow store";
+  const calm = undisturbed.flatMap((part) => without(part, room.margins(wait)));
+  if (fits(calm, PROMPT_MS)) return "start margin";
   const peers = room.unresponsivePeers(worker, wait);
   const alone = calm.flatMap((part) => without(part, peers));
-  return longest(calm) <= UNRESPONSIVE_MS && longest(alone) <= PROMPT_MS && "unresponsive worker";
+  return fits(calm, UNRESPONSIVE_MS) && fits(alone, PROMPT_MS) && "unresponsive worker";
 }

@@ -97,6 +97,8 @@ function checkUndoneOnce(journal: Journal, task: Task, steps: readonly Step[], v
 function interruptionOf(journal: Journal, undo: StepWork): Excuse | false {
   const { phase, steps } = undo.step.run;
   if (hadFault(journal, "restore", phase)) return "restore";
+  const isAbandoned = phase.until < undo.until && phase.next?.isUndoing;
+  if (isAbandoned && !phase.isUndoing) return "undo in a race";
   const hasGoneOn = worksOf(steps, true).some(({ from }) => from > undo.until);
   const isCut = isInterrupted(journal, undo.step.run) || endsWithoutUndos(journal, phase);
   return isCut && !hasGoneOn && "interruption";

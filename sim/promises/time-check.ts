@@ -120,10 +120,12 @@ class TaskTimes {
   }
 
   #notBefore(rule: Rule, at: number, dueAt: number): void {
-    const { id, order, from } = this.#task;
+    const { id, order, tick, from } = this.#task;
+    // A tick may have waited for an earlier run, since a Beat with a wrong clock found it due.
+    const since = tick ? 0 : (order?.call.from ?? from);
     this.#verdicts.expect(rule, id, dueAt - at <= ROUNDING_MS, () => [
       `its ${rule.slice("time: ".length)} ended at ${timeText(at)}, not at ${timeText(dueAt)}`,
-      clockExcuse(this.#journal, { from: order?.call.from ?? from, until: at }, dueAt - at),
+      clockExcuse(this.#journal, { from: since, until: at }, dueAt - at),
     ]);
   }
 

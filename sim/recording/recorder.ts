@@ -3,6 +3,7 @@
 import { unobserved } from "../../src/worker/steps/heuristics/awaited.ts";
 import { EPOCH_MS } from "../engine/life-clock.ts";
 import type { Scheduler } from "../engine/scheduler.ts";
+import { isDisturbed } from "../promises/faults.ts";
 import type { Call, Fault, Journal, Phase, Process } from "../promises/journal.ts";
 import { NEVER, type Span } from "../promises/spans.ts";
 
@@ -58,9 +59,14 @@ export class Recorder {
     return fault;
   }
 
+  /** Whether a fault may have delayed anything from `since` until now. */
+  wasDisturbed(since: number): boolean {
+    return isDisturbed(this.journal, { from: since, until: this.now });
+  }
+
   /** Records the beginning of a life. */
   process(life: Pick<Process, "name"> & Partial<Process>): Process {
-    const idle = { hasBeat: false, slots: 0, queues: [], types: [], leases: [] };
+    const idle = { hasBeat: false, slots: 0, leaseMs: 0, queues: [], types: [], leases: [] };
     const process = { ...this.open(), readyAt: NEVER, stopsAt: NEVER, ...idle, ...life };
     this.journal.processes.push(process);
     return process;

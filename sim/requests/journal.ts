@@ -197,7 +197,9 @@ export class Journal {
     if (call.name !== "debounce" || !last || last.call === call) return undefined;
     if (last.call.key !== call.key || call.earlier.includes(last.call)) return undefined;
     this.count("requested enqueue: shares a commit");
-    return { ...last, call, before: last.before ?? this.specOf(last.task) };
+    // The tags of a new task may be those of a later call, because a task without tags accepts any.
+    const created = call.tags || call.hasType ? this.specOf(last.task) : undefined;
+    return { ...last, call, before: last.before ?? created };
   }
 
   /** A refusal is a task that has failed when it is created. */

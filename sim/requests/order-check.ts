@@ -6,15 +6,16 @@ import type { Call } from "./tasks.ts";
 
 /** What may keep a call from carrying out requests. */
 export interface Hindrances {
-  /** Whether the store, the network or processes have faults. */
-  readonly hasFaults: boolean;
+  /** Whether the store, the network or processes had faults at some time from `at` until now. */
+  hadFaultSince(at: number): boolean;
   /** Whether a tenant's key was unavailable at some time from `at` until now. */
   lackedKeySince(at: number): boolean;
 }
 
 /** Judges the events of a journal. */
 export function checkOrder(journal: Journal, world: Hindrances): void {
-  const isHindered = ({ began }: Call) => world.hasFaults || world.lackedKeySince(began.at);
+  const isHindered = ({ began }: Call) =>
+    world.hadFaultSince(began.at) || world.lackedKeySince(began.at);
   const comesNow = (call: Call, task: string, how: string) => {
     const first = call.earlier.find(
       (each) => !each.isConsumed && precedes(journal, each, call, task),
@@ -41,7 +42,7 @@ export function checkOrder(journal: Journal, world: Hindrances): void {
     journal.count(`direct ${call.op}: ${code}`);
     if ("task" in answer) comesNow(call, answer.task, "it returns");
     else if (!(answer.error instanceof StoreError)) comesNow(call, "", `it fails with ${code}`);
-    else if (goesAhead(call) ? !world.hasFaults : !isHindered(call)) {
+    else if (goesAhead(call) ? !world.hadFaultSince(call.began.at) : !isHindered(call)) {
       journal.fail("Q3", call, `it fails without need: ${answer.error.message}`);
     }
   });

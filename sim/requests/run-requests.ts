@@ -34,7 +34,7 @@ export async function runRequests(
   seed: number,
   options: WorldOptions = {},
 ): Promise<Omit<Report, "plan">> {
-  const world = createWorld(seed, CALLS_MS, options);
+  const world = createWorld(seed, CALLS_MS);
   const { scheduler, network, journal } = world;
   using _errors = noteErrors(journal);
   for (const check of [checkOnce, checkTenants, checkOrder, checkErased]) check(journal, world);

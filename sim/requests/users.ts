@@ -180,9 +180,10 @@ export class Users {
   }
 
   #erase(tag: string): Promise<void> {
-    const { journal, operator, scheduler, hasFaults } = this.#world;
+    const { journal, operator, scheduler, hadFaultSince } = this.#world;
     return this.run("an erasure", operator, async (app) => {
       scheduler.note(`incident: erase ${tag}`);
+      const calledAt = scheduler.now;
       const isComplete = beginErasure(journal, tag);
       const isKept = operator.process?.link?.span() ?? (() => true);
       try {
@@ -191,7 +192,7 @@ export class Users {
         journal.count(`erase: ${complete ? "complete" : "incomplete"}`);
         if (complete && isKept()) isComplete();
       } catch (error) {
-        if (!hasFaults || !(error instanceof StoreError)) {
+        if (!hadFaultSince(calledAt) || !(error instanceof StoreError)) {
           journal.fail("Q3", tag, `its erasure does not go ahead: ${error}`);
         }
       }

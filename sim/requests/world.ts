@@ -7,7 +7,6 @@ import { Scheduler } from "../engine/scheduler.ts";
 import { Trace } from "../engine/trace.ts";
 import { FAULTS, NO_FAULTS } from "../network/faults.ts";
 import { Network } from "../network/network.ts";
-import type { WorldOptions } from "../restores/plan.ts";
 import { Actor, type ActorWorld, type Role, type SimLife } from "../world/actor.ts";
 import { Incidents } from "../world/incidents.ts";
 import { Ledger } from "../world/ledger.ts";
@@ -54,7 +53,7 @@ interface KeyOutage {
  * Creates the world of a seed, and starts nothing. Odd seeds have faults of the store and of
  * processes. In two of every four seeds, a tenant's key is unavailable during a part of `ms`.
  */
-export function createWorld(seed: number, ms: number, { restores }: WorldOptions): World {
+export function createWorld(seed: number, ms: number): World {
   const chance = chanceFor(seed, "world");
   const scheduler = new Scheduler(chanceFor(seed, "order"), new Trace());
   const network = new Network(scheduler, seed);
@@ -93,7 +92,7 @@ export function createWorld(seed: number, ms: number, { restores }: WorldOptions
       ...(chance.happens(0.4) ? [actor("w2", WORKER, chance.pick([tenantTasks, otherTasks]))] : []),
     ],
     operator: actor(OPERATOR, producer, chance.pick([tenantTasks, () => []])),
-    hasFaults: seed % 2 === 1 || restores === true,
+    hadFaultSince: (at) => network.recorder.wasDisturbed(at),
     lackedKeySince: (at) => outage !== undefined && from <= scheduler.now && at <= outage.until,
   };
 }

@@ -56,7 +56,7 @@ export class CallerCheck {
    * A caller has its answer. If it has missed the answer to a commit, the repetition may have been
    * refused because of the first copy.
    */
-  answered(call: Call, { refusal, ms }: Answer, isCalm: boolean): void {
+  answered(call: Call, { refusal, ms }: Answer, wasDisturbed: () => boolean): void {
     const { id, operation } = call;
     const first = this.#firsts.get(call);
     // A removal is recorded first, and may fail afterwards.
@@ -65,7 +65,7 @@ export class CallerCheck {
       const what = `${operation.kind} was refused with ${refusal}, but has changed ${first.key}`;
       this.#find("R1", first.revision, id, what);
     }
-    if (isCalm && ms > CALL_MS_MAX) {
+    if (ms > CALL_MS_MAX && !wasDisturbed()) {
       this.#find("R2", 0, id, `${operation.kind} has kept its caller for ${ms.toFixed(0)} ms`);
     }
   }

@@ -30,6 +30,7 @@ export class RunsOracle {
     const lineage = new Lineage(oracle.history);
     const keys = new KeyCheck(lineage, find);
     const old = new OldWorkCheck(lineage, find);
+    const { recorder } = network;
     this.#network = network;
     this.#diary = diary;
     this.#lineage = lineage;
@@ -38,7 +39,8 @@ export class RunsOracle {
     this.#others = [old, keys, new SurvivalCheck(lineage, find)];
     diary.onWork = (work) => keys.worked(work);
     diary.onWrong = (invariant, subject, what) => find(invariant, 0, subject, what);
-    diary.onAnswer = (call, answer) => this.#callers.answered(call, answer, this.#isCalm);
+    diary.onAnswer = (call, answer) =>
+      this.#callers.answered(call, answer, () => recorder.wasDisturbed(recorder.now - answer.ms));
     const readsDiffer = () => network.faults.has("stale") || network.faults.has("restore");
     diary.awaitedBy = (id) => (readsDiffer() ? [] : old.awaitedBy(id));
     diary.newRunOf = (id) => lineage.newRuns.get(id);
@@ -65,9 +67,5 @@ export class RunsOracle {
   /** A handler starts. */
   started(run: Run): void {
     this.#changes.started(run);
-  }
-
-  get #isCalm(): boolean {
-    return this.#network.faults.size === 0;
   }
 }

@@ -21,6 +21,7 @@ import { lifeClock } from "../engine/life-clock.ts";
 import type { Network, Process } from "../network/network.ts";
 import { SimStore } from "../network/sim-store.ts";
 import type { Fault } from "../promises/journal.ts";
+import { msOf } from "../promises/options.ts";
 import { NEVER } from "../promises/spans.ts";
 import { recordCalls, recordTaskCalls } from "../recording/calls.ts";
 import { recordHandler } from "../recording/handlers.ts";
@@ -106,13 +107,18 @@ function replayOf({ seed, changesCode }: ActorWorld): { replay?: "strict" } {
 /** Enters a life into the journal, and records what its tasks do. */
 function witnessOf(network: Network, life: Process, role: Role, tasks: readonly BaseTask[]) {
   const { recorder } = network;
-  const { concurrency = 0, queues = ["default"] } = role.kind === "worker" ? role.options : {};
+  const {
+    concurrency = 0,
+    leaseTtl,
+    queues = ["default"],
+  } = role.kind === "worker" ? role.options : {};
   const witness: Witness = {
     recorder,
     process: recorder.process({
       name: life.name,
       hasBeat: role.kind === "worker" ? role.beat : role.kind === "beat",
       slots: Number(concurrency),
+      leaseMs: msOf(leaseTtl) ?? 0,
       queues: [...queues],
       types: tasks.filter(({ callsAgent }) => !callsAgent).map(({ name }) => name),
     }),

@@ -1,13 +1,15 @@
 import { del } from "../../src/store/part.ts";
 import { isHeartbeatKey, WORKERS_RANGE } from "../../src/task/keys/keyspace.ts";
 import type { Chance } from "../engine/chance.ts";
-import type { Network } from "../network/network.ts";
+import { CALL_MS_MAX, type Network } from "../network/network.ts";
 import type { Actor } from "./actor.ts";
 import type { Accident, AccidentKind, Incident } from "./plan.ts";
 
 /** Whom an accident holds up. An actor records its own death and its wrong clock. */
 const OF_ONE: readonly AccidentKind[] = ["pause", "mute", "deafen", "cut off"];
 const OF_ALL: readonly AccidentKind[] = ["outage", "fill", "end a lease", "delete a worker"];
+/** These last until the caller gives up the last request that they have lost. */
+const LOSE_REQUESTS: readonly AccidentKind[] = ["mute", "deafen", "cut off", "outage"];
 
 /** A process to which something can happen. */
 export type Victim = Pick<Actor, "name" | "process" | "start" | "stop" | "kill" | "setSkew">;
@@ -40,8 +42,9 @@ export class Incidents {
     const { process } = actor;
     scheduler.note(`incident: ${kind} ${name} ${ms.toFixed(0)}`);
     this.#network.count(kind);
-    if (OF_ALL.includes(kind)) this.#network.recorder.fault(kind, ms);
-    if (OF_ONE.includes(kind)) this.#network.recorder.fault(kind, ms, process?.name ?? name);
+    const lastsMs = LOSE_REQUESTS.includes(kind) ? ms + CALL_MS_MAX : ms;
+    if (OF_ALL.includes(kind)) this.#network.recorder.fault(kind, lastsMs);
+    if (OF_ONE.includes(kind)) this.#network.recorder.fault(kind, lastsMs, process?.name ?? name);
     switch (kind) {
       case "kill":
         actor.kill();

@@ -1,0 +1,170 @@
+import { beat, definePlan, type OrderOptions, order, worker } from "../world/define-plan.ts";
+import type { Mutation } from "./mutations.ts";
+
+const PLANTED = "planted in etask 0.7.0, whose simulation missed it";
+const ONE_SLOT = { concurrency: 1, leaseTtl: "30s" } as const;
+const PER_SECOND = { across: "rate", starts: "1/1s" } as const;
+
+/** Enqueues `count` tasks at once, numbered from `first` on. */
+function burst(at: number, first: number, count: number, how: OrderOptions) {
+  return Array.from({ length: count }, (_, index) => ({ at, act: order(first + index, how) }));
+}
+
+/** Bugs that leave the store consistent, so that only the journal shows them. */
+export const PROMISE_MUTATIONS: readonly Mutation[] = [
+  {
+    name: "enqueued twice",
+    bug: "An enqueue without an id stores two tasks.",
+    source: PLANTED,
+    edits: [
+      {
+        file: "src/broker/producer.ts",
+        find: "  async enqueue(request: EnqueueRequest, wait?: WaitOptions): Promise<EnqueueReceipt> {",
+        replace: `  async enqueue(request, wait, isTwin) {
+    if (!isTwin) await this.enqueue(request, wait, true);`,
+      },
+    ],
+    caughtBy: ["once"],
+    when: "No fault: a task is enqueued.",
+    plan: definePlan({ steps: [{ at: 500, act: { ...order(1), options: { queue: "a" } } }] }),
+  },
+  {
+    name: "a tenth of the delay",
+    bug: "A task is stored with an earlier time than its caller asked for.",
+    source: PLANTED,
+    edits: [
+      {
+        file: "src/broker/enqueue/spec.ts",
+        find: "at > now ? at : undefined;",
+        replace: "at > now ? now + Math.ceil((at - now) / 10) : undefined;",
+      },
+    ],
+    caughtBy: ["time"],
+    when: "No fault: a task is delayed.",
+    plan: definePlan({ steps: [{ at: 500, act: order(1, { in: 3_000 }) }] }),
+  },
+  {
+    name: "one attempt too many",
+    bug: "A task is retried after the last attempt of its policy.",
+    source: PLANTED,
+    edits: [
+      {
+        file: "src/task/define/retry-policy.ts",
+        find: "failures >= policy.attempts",
+        replace: "failures > policy.attempts",
+      },
+    ],
+    caughtBy: ["attempts"],
+    when: "No fault: a task fails twice, and has two attempts.",
+    plan: definePlan({
+      steps: [{ at: 500, act: order(1, { name: "bounded", moves: ["fail", "fail"] }) }],
+    }),
+  },
+  {
+    name: "one lead for all types",
+    bug: "A batch under a rate limit lowers the rate of every other limit in its worker.",
+    source: "etask 0.7.0",
+    edits: [
+      {
+        file: "src/worker/take/limits/start-leads.ts",
+        find: "this.#leads.get(name)?.ms ?? LEAD_MS_MIN",
+        replace: "Math.max(LEAD_MS_MIN, ...[...this.#leads.values()].map(({ ms }) => ms))",
+      },
+    ],
+    caughtBy: ["free slot"],
+    when: "No fault: a batch has waited, and then other tasks use up their rate.",
+    plan: definePlan({
+      steps: [
+        { at: 500, act: order(1, { name: "batched", limit: { starts: "5/1s" } }) },
+        ...burst(2_000, 2, 3, { limit: PER_SECOND }),
+      ],
+    }),
+  },
+  {
+    name: "passed while its line is read",
+    bug: "A lower priority passes the tasks of a line whose first ones another worker has taken.",
+    source: "etask 0.7.0",
+    edits: [
+      {
+        file: "src/worker/take/limits/lines.ts",
+        find: "modRevision);\n      this.#drained.takenFrom(line);",
+        replace: "modRevision);",
+      },
+    ],
+    caughtBy: ["order"],
+    when: "No fault: one worker is busy while the other serves a long line.",
+    plan: definePlan({
+      cast: [beat("beat"), worker("one", ONE_SLOT), worker("other", ONE_SLOT)],
+      steps: [
+        { at: 500, act: order(1, { moves: ["ignore the signal"] }) },
+        ...burst(600, 10, 19, { moves: ["work"], limit: { key: "k", ready: 1 } }),
+        ...burst(700, 50, 20, { moves: ["work"], priority: 1 }),
+      ],
+    }),
+  },
+  {
+    name: "old tasks wait for the next search",
+    bug: "A worker takes much younger tasks of its own, although it has seen older ones of another.",
+    source: "etask 0.7.0",
+    edits: [
+      {
+        file: "src/worker/take/turns/helping.ts",
+        find: "  return !lead.isHorizon &&",
+        replace: "  return false &&",
+      },
+    ],
+    caughtBy: ["order"],
+    when: "No fault: one of two full workers gets a slot, and two bursts of tasks wait.",
+    plan: definePlan({
+      cast: [beat("beat"), worker("one", ONE_SLOT), worker("other", ONE_SLOT)],
+      steps: [
+        { at: 500, act: order(1, { moves: ["hang"] }) },
+        { at: 4_000, act: order(2, { moves: ["hang"] }) },
+        ...burst(5_000, 10, 7, { moves: ["work"] }),
+        ...burst(15_000, 50, 10, { moves: ["work"] }),
+      ],
+      busyMs: 25_000,
+    }),
+  },
+  {
+    name: "a new task is not found",
+    bug: "The watch of a task that has just been enqueued throws `TASK_NOT_FOUND`.",
+    source: "etask 0.7.0",
+    edits: [
+      {
+        file: "src/backend/watch-task.ts",
+        find: "    if (isOver && revision < (openAt() ?? 0)) return;",
+        replace: "",
+      },
+    ],
+    caughtBy: ["watches"],
+    when: "The first reads of a watch are stale.",
+    plan: definePlan({
+      steps: [{ at: 500, act: { ...order(1, { in: 1_000 }), wait: true } }],
+      incidents: Array.from({ length: 5 }, () => ({
+        at: 0,
+        kind: "stale",
+        actor: "user",
+        on: "read task/t1#",
+      })),
+    }),
+  },
+  {
+    name: "a task's watch stays silent",
+    bug: "The watch of a task never ends, because the server has forgotten it.",
+    source: "etask 0.7.0",
+    edits: [{ file: "src/backend/watch-task.ts", find: "clock, hasChanged }", replace: "clock }" }],
+    caughtBy: ["watches"],
+    when: "The watches of a caller fall silent.",
+    plan: definePlan({
+      steps: [{ at: 500, act: { ...order(1, { in: 1_000 }), wait: true } }],
+      incidents: Array.from({ length: 2 }, () => ({
+        at: 0,
+        kind: "watchSilent",
+        actor: "user",
+        on: "watch task/t1#",
+      })),
+      busyMs: 200_000,
+    }),
+  },
+];
