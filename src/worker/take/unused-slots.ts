@@ -53,7 +53,8 @@ export class UnusedSlots {
       this.#deps.obstacle(found && { ...found, at: clock.now() - Math.round(stoodMs) });
       return;
     }
-    this.#cancelTimer = clock.after(leftMs, () => {
+    // A new obstacle may appear while the old one is about to be withdrawn.
+    this.#cancelTimer = clock.after(Math.min(leftMs, STOOD_MS), () => {
       this.#cancelTimer = undefined;
       this.look();
     });
@@ -72,7 +73,8 @@ export class UnusedSlots {
     for (const { queue, window } of followers()) {
       const { head } = window;
       const found = head && obstacleTo(head, this.#deps, batches.fit(slots.free));
-      const reported = obstacleFrom(found ?? (window.lacksPermit ? NO_PERMIT : undefined), queue);
+      const blocked = window.lacksPermit ? (obstacleIn(queue, this.#deps) ?? NO_PERMIT) : undefined;
+      const reported = obstacleFrom(found ?? blocked, queue);
       if (reported) return reported;
     }
     return undefined;
