@@ -115,9 +115,19 @@ export class StartCheck {
       }
       const told = record.obstacle?.code ?? "nothing";
       if (reasons.size === 0 || reasons.has(told)) continue;
+      // A worker names only one of its obstacles.
+      if (told === "limit" && this.#hasLimitedTasks()) continue;
       judge(`it says ${told} of its free place, not ${[...reasons].join(" or ")}`, worker, TOLD_MS);
     }
     return findings;
+  }
+
+  /** Whether tasks with limits wait in a queue that is not paused. */
+  #hasLimitedTasks(): boolean {
+    return [...this.#history.tasks.values()].some(
+      ({ spec, state, ready }) =>
+        spec?.limits && ready.size > 0 && !this.#queues.get(state?.queue ?? spec.queue)?.paused,
+    );
   }
 
   /** Workers with a free place. */

@@ -1,6 +1,6 @@
 /** Counts the attempts of a task without steps, by what its handler has done. */
 import { hadFault, isLost, isRescued } from "./faults.ts";
-import type { Journal, Phase, Run, Task } from "./journal.ts";
+import type { Asked, Journal, Phase, Run, RunEnd, Task } from "./journal.ts";
 import { isEnd, isWorkflow } from "./tasks.ts";
 
 /** An attempt that has ended. */
@@ -30,6 +30,15 @@ export function attemptsOf(journal: Journal, task: Task): Attempt[] {
     }
   }
   return attempts;
+}
+
+/** The longest wait that may follow this end of a handler or of a step's function. */
+export function longestBackoffMs(
+  end: RunEnd | undefined,
+  { backoffsMs }: Pick<Asked, "backoffsMs">,
+): number {
+  if (!end || end.is === "result") return 0;
+  return "ms" in end ? end.ms : Math.max(...backoffsMs.map(({ max }) => max));
 }
 
 function outcomeOf(journal: Journal, run: Run): Attempt["outcome"] {

@@ -144,9 +144,15 @@ function usesSlot(run: Run, at: number): boolean {
 }
 
 /** A zombie loses its slot a moment before the end of its attempt is recorded. */
-function zombieExcuse(busy: readonly Run[], at: number, most: number): Excuse | false {
-  const isZombie = ({ until, phase }: Run) =>
-    until > phase.until && phase.until <= at + RECORDING_MS;
+function zombieExcuse(
+  journal: Journal,
+  busy: readonly Run[],
+  at: number,
+  most: number,
+): Excuse | false {
+  const isZombie = ({ until, phase, process }: Run) =>
+    until > phase.until &&
+    lateExcuse({ from: at, until: phase.until }, RECORDING_MS, disturbances(journal, [process]));
   return busy.filter((run) => !isZombie(run)).length <= most && "zombie";
 }
 
@@ -158,7 +164,7 @@ function checkSlots(journal: Journal, runs: readonly Run[], verdicts: Verdicts):
       const busy = its.filter((run) => usesSlot(run, from));
       verdicts.expect("limits: slots", phase.task.id, busy.length <= process.slots, () => [
         `at ${timeText(from)}, ${process.name} runs ${busy.length} tasks in ${process.slots} slots`,
-        zombieExcuse(busy, from, process.slots) ||
+        zombieExcuse(journal, busy, from, process.slots) ||
           (hadFault(journal, "restore", startOf(phase)) && "restore"),
       ]);
       // A new setting reaches the worker through a watch.
@@ -169,7 +175,7 @@ function checkSlots(journal: Journal, runs: readonly Run[], verdicts: Verdicts):
       const { length } = ofQueue;
       verdicts.expect("limits: slots", phase.task.id, length <= most, () => [
         `at ${timeText(from)}, ${process.name} runs ${length} tasks of a queue that allows ${most}`,
-        zombieExcuse(ofQueue, from, most) ||
+        zombieExcuse(journal, ofQueue, from, most) ||
           lateExcuse(lately, SETTING_MS / 2, disturbances(journal, [process])),
       ]);
     }

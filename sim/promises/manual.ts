@@ -56,7 +56,7 @@ export const EXCUSES = {
   "retry elsewhere": ["guides/failure.md", "A task's retry prefers another worker"],
   "crashing task": ["guides/failure.md", "starts nothing else for 10 to 160 s"],
   "manual change": ["concepts.md", "you can [retry it manually]"],
-  "total timeout": ["guides/failure.md", "for all attempts, including the waits"],
+  "total timeout": ["guides/failure.md", "whose retry would come after the deadline fails at once"],
   interruption: ["guides/undo.md", "Like a step, it runs again after a crash"],
   zombie: ["guides/failure.md", "The worker frees its slot"],
   "undo in a race": ["guides/undo.md", "it has 10 s to end, like a step"],

@@ -105,9 +105,12 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
       neededLimits(left).some(
         ({ kind, count }) => count === 1 && ["running", "unfinished"].includes(kind),
       );
+    const isClose =
+      youngerMs <= APPROXIMATE_MS ||
+      (keyOf(left) === "" && kindsAlternate(room, pass, APPROXIMATE_MS));
     return [
       `at ${timeText(taken.from)}, ${taken.task.id} has passed it, ${timeText(youngerMs)} ms younger`,
-      (!isExact && youngerMs <= APPROXIMATE_MS && hasPeers(room, pass) && "several workers") ||
+      (!isExact && isClose && hasPeers(room, pass) && "several workers") ||
         excuseFor(room, pass) ||
         clockExcuse(room.journal, { from: 0, until: taken.from }, youngerMs),
     ];
@@ -115,13 +118,13 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
 }
 
 /** A keyed task may pass a plain one while any keyed task is older than that. */
-function kindsAlternate(room: Room, { taken, left }: Pass): boolean {
+function kindsAlternate(room: Room, { taken, left }: Pass, slackMs = ROUNDING_MS): boolean {
   const recently = { from: taken.from - PROMPT_MS, until: taken.from };
   const isOlder = (wait: Phase) =>
     overlaps(wait, recently) &&
     wait.queue === left.queue &&
     keyOf(wait) !== "" &&
-    enqueuedAt(room, wait.task) <= left.from + ROUNDING_MS;
+    enqueuedAt(room, wait.task) <= left.from + slackMs;
   return keyOf(taken) !== "" && room.waits.some(isOlder);
 }
 

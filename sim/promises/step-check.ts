@@ -1,10 +1,11 @@
 /** A finished step is not repeated. It is undone once if its workflow fails, and else never. */
+import { longestBackoffMs } from "./attempts.ts";
 import { callsOf, wasCalled } from "./calls.ts";
 import { clockExcuse, hadFault, isLost, ROUNDING_MS } from "./faults.ts";
 import type { Journal, Phase, Run, Step, Task, Work } from "./journal.ts";
 import type { Excuse } from "./manual.ts";
 import { byStart, type Span, timeText } from "./spans.ts";
-import { firstEndOf, groupBy, isEnd, REVIVALS } from "./tasks.ts";
+import { deadlineOf, firstEndOf, groupBy, isEnd, REVIVALS } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** A call of a function, with the request of the run in which it was made. */
@@ -61,10 +62,11 @@ function checkTries(journal: Journal, task: Task, steps: readonly Step[], verdic
     const { attempts, backoffsMs } = step.retry;
     const next = tries[index + 1];
     const hasFailed = steps.some((it) => it.code === "STEP_FAILED" && it.until <= life.until);
+    const isTooLate = until + longestBackoffMs(end, step.retry) >= deadlineOf(task);
     const isRight = next ? used < attempts : !hasFailed || tries.length >= attempts;
     verdicts.expect("attempts: step", task.id, isRight, () => [
       `its step ${step.name} has had ${tries.length} tries instead of ${attempts}`,
-      isRetried(),
+      isRetried() || (!next && isTooLate && "total timeout"),
     ]);
     if (!next) continue;
     const earlyMs = until + (backoffsMs[used - 1]?.min ?? 0) - next.from;

@@ -1,5 +1,5 @@
 /** Nothing happens before the time that its caller has asked for, and timers fire soon after it. */
-import { type Attempt, attemptsOf } from "./attempts.ts";
+import { type Attempt, attemptsOf, longestBackoffMs } from "./attempts.ts";
 import { callsOf, effectOf, possibleValues, valuesIn, wasCalled } from "./calls.ts";
 import { beatDisturbances, clockExcuse, disturbances, lateExcuse, ROUNDING_MS } from "./faults.ts";
 import type { Call, Journal, Order, Phase, Task } from "./journal.ts";
@@ -69,7 +69,10 @@ class TaskTimes {
     const task = this.#task;
     const end = task.phases.find(isEnd);
     if (end?.reason === "total-timeout" && totalTimeoutMs !== undefined) {
-      this.#notBefore("time: timeout", end.from, call.from + totalTimeoutMs);
+      // A task does not wait for a retry that would come too late.
+      const last = task.runs.find(({ phase }) => phase.next === end);
+      const retryAt = end.from + longestBackoffMs(last?.end, asked);
+      this.#notBefore("time: timeout", retryAt, call.from + totalTimeoutMs);
     }
     if (expiresInMs === undefined) return;
     if (end?.state === "expired")
@@ -135,7 +138,8 @@ class TaskTimes {
     if (phase.state !== "scheduled") return;
     this.#verdicts.expect("time: due", this.#task.id, late.until - dueAt <= DUE_MS, () => [
       `it was due at ${timeText(dueAt)}, and scheduled until ${timeText(late.until)}`,
-      lateExcuse(late, DUE_MS, beatDisturbances(journal)),
+      lateExcuse(late, DUE_MS, beatDisturbances(journal)) ||
+        clockExcuse(journal, phase, late.until - dueAt - DUE_MS),
     ]);
   }
 }
