@@ -5,6 +5,10 @@ import type { Revision, WatchBatch, WatchOptions } from "../../src/store/store.t
 import type { Span } from "../promises/spans.ts";
 import type { Asked, Network, OpenWatch, Process } from "./network.ts";
 
+/** A worker checks its watches only while tasks wait, so it gets this long after a lost event. */
+const NOTICE_MS = 60_000;
+const SILENCE_MS_MAX = 360_000;
+
 /**
  * A watch that delivers whole revisions in order, without gaps or repetitions, but maybe late and
  * in any number of batches. It may fall silent for good, like the watches of some servers and
@@ -86,7 +90,15 @@ export class SimWatch implements AsyncIterator<WatchBatch>, OpenWatch {
   }
 
   #deliverSoon(): void {
-    if (this.#onItsWay || this.#silence) return;
+    const silence = this.#silence;
+    if (silence) {
+      const until = Math.min(
+        this.#network.scheduler.now + NOTICE_MS,
+        silence.from + SILENCE_MS_MAX,
+      );
+      silence.until = Math.max(silence.until, until);
+    }
+    if (this.#onItsWay || silence) return;
     if (this.#network.strike("watchSilent", this.#asks)) {
       this.#silence = this.#network.recorder.journal.faults.at(-1);
       return;

@@ -37,8 +37,7 @@ export function longestBackoffMs(
   end: RunEnd | undefined,
   { backoffsMs }: Pick<Asked, "backoffsMs">,
 ): number {
-  if (!end || end.is === "result") return 0;
-  return "ms" in end ? end.ms : Math.max(...backoffsMs.map(({ max }) => max));
+  return end && "ms" in end ? end.ms : Math.max(...backoffsMs.map(({ max }) => max));
 }
 
 function outcomeOf(journal: Journal, run: Run): Attempt["outcome"] {

@@ -1,6 +1,6 @@
 /** Tasks start by priority, then age. Keys take turns, and keyed tasks alternate with others. */
 import { valuesIn } from "./calls.ts";
-import { clockExcuse, ROUNDING_MS } from "./faults.ts";
+import { clockExcuse, isLost, ROUNDING_MS } from "./faults.ts";
 import type { Limit, Phase, Process, Task } from "./journal.ts";
 import type { Excuse, Rule } from "./manual.ts";
 import {
@@ -13,7 +13,7 @@ import {
 } from "./room.ts";
 import { limitNumbers, poolOf } from "./settings.ts";
 import { extended, longest, overlaps, type Span, timeText, within } from "./spans.ts";
-import { groupBy, hasStarted } from "./tasks.ts";
+import { groupBy, hasStarted, isWorkflow } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** Takes that are sent together may arrive in any order. */
@@ -64,9 +64,21 @@ function passOf(room: Room, taken: Phase, left: Phase): Omit<Pass, "firstPassed"
     .map(({ from }) => ({ taken, left, worker, waited: { from, until: at } }));
 }
 
-/** A task that has started keeps its `unfinished` permits. */
+/** A task that has started keeps its `unfinished` permits, unless a signal has restarted it. */
 function neededLimits(phase: Phase): Limit[] {
-  return phase.limits.filter(({ kind }) => kind !== "unfinished" || !hasStarted(phase));
+  return phase.limits.filter(
+    ({ kind }) => kind !== "unfinished" || !hasStarted(phase) || isRestarted(phase),
+  );
+}
+
+function isRestarted({ task, from }: Phase): boolean {
+  const last = task.phases.findLast((each) => each.holder && each.from < from);
+  return (
+    last?.runs.at(-1)?.end?.is === "result" &&
+    !isLost(last) &&
+    !last.next?.isUndoing &&
+    isWorkflow(task)
+  );
 }
 
 function poolsOf(phase: Phase): string {
@@ -112,9 +124,15 @@ function checkAge(room: Room, pass: Pass, verdicts: Verdicts): void {
       `at ${timeText(taken.from)}, ${taken.task.id} has passed it, ${timeText(youngerMs)} ms younger`,
       (!isExact && isClose && hasPeers(room, pass) && "several workers") ||
         excuseFor(room, pass) ||
-        clockExcuse(room.journal, { from: 0, until: taken.from }, youngerMs),
+        ageExcuse(room, pass),
     ];
   });
+}
+
+/** A task's age is by the clock of its caller. */
+function ageExcuse(room: Room, { taken, left }: Pass): Excuse | false {
+  const youngerMs = enqueuedAt(room, taken.task) - left.from;
+  return clockExcuse(room.journal, { from: 0, until: taken.from }, youngerMs);
 }
 
 /** A keyed task may pass a plain one while any keyed task is older than that. */
@@ -174,7 +192,8 @@ function checkTurns(
             `${keyOf(taken) || "tasks without a key"} had two turns, up to ${taken.task.id}`,
           (isBrief && hasPeers(room, pass) && "several workers") ||
             (rule === "turns: keys" && hasWaitedForBudget(room, taken) && "reserved budget") ||
-            excuseFor(room, pass, from),
+            excuseFor(room, pass, from) ||
+            (keyOf(taken) === "" && ageExcuse(room, pass)),
         ];
       });
     }

@@ -124,8 +124,10 @@ export class Room {
     const last = earlier.findLast(({ runs: [run] }) => run && run.from + PROMPT_MS < take.from);
     const since = { from: last?.from ?? worker.from, until: take.from };
     if (this.#disturbances(worker).some((span) => overlaps(span, since))) return MARGIN_MS_MAX;
-    if (![take, ...earlier].some(({ runs }) => runs[0]?.isBatched)) return 0;
-    const waits = earlier.map(({ from, until, runs }) => ({ from, until: runs[0]?.from ?? until }));
+    const isBatched = [take, ...earlier].some(({ runs }) => runs[0]?.isBatched);
+    const waits = earlier
+      .filter(({ from, task }) => isBatched || from >= since.from || task === take.task)
+      .map(({ from, until, runs }) => ({ from, until: runs[0]?.from ?? until }));
     return Math.min(MARGIN_MS_MAX, 2 * longest(waits));
   }
 

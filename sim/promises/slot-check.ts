@@ -34,7 +34,11 @@ export function checkFreeSlots(room: Room, verdicts: Verdicts): void {
 function excuseFor(room: Room, wait: Phase, worker: Process, span: Span): Excuse | false {
   const suspects = room.besideSuspect(worker);
   if (isSuspect(wait) || longest(without(span, suspects)) <= PROMPT_MS) return "crashing task";
-  const handoffMs = room.mayLeave(worker, wait) ? HANDOFF_MS : 0;
+  // A worker waits for the turn of each peer that leaves the retry.
+  const leaving = room.workersOf(wait).filter((each) => room.mayLeave(each, wait));
+  const handoffMs = leaving.includes(worker)
+    ? HANDOFF_MS
+    : PROMPT_MS * Math.max(0, leaving.length - 1);
   const fits = (spans: Span[], ms: number) => longest(spans) <= ms + handoffMs;
   if (fits(without(span, suspects), PROMPT_MS)) return "retry elsewhere";
   const undisturbed = without(span, [...suspects, ...room.disturbed(worker, wait)]);

@@ -71,7 +71,7 @@ class TaskTimes {
     if (end?.reason === "total-timeout" && totalTimeoutMs !== undefined) {
       // A task does not wait for a retry that would come too late.
       const last = task.runs.find(({ phase }) => phase.next === end);
-      const retryAt = end.from + longestBackoffMs(last?.end, asked);
+      const retryAt = end.from + (last ? longestBackoffMs(last.end, asked) : 0);
       this.#notBefore("time: timeout", retryAt, call.from + totalTimeoutMs);
     }
     if (expiresInMs === undefined) return;
