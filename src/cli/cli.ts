@@ -162,7 +162,7 @@ export function isMissing(url: string): boolean {
 }
 
 /** Whether an empty store in memory takes the place of a missing one. If so, prints a note. */
-export function staysMissing({ output }: Cli, { addsNothing }: StoreUse, url: string): boolean {
+function staysMissing({ output }: Cli, { addsNothing }: StoreUse, url: string): boolean {
   if (!addsNothing || !isMissing(url)) return false;
   output.note(`The store ${url} does not exist yet. ${MISSING_STORE_ADVICE}`);
   return true;

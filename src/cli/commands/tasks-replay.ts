@@ -6,14 +6,10 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { counted } from "../../base/text/counted.ts";
 import type { ReplayCheckOptions, ReplayGroup, ReplayProgress, ReplayReport } from "../../index.ts";
 import { createMemoryStorage } from "../../store/memory/index.ts";
-import type { AppFlags } from "../app-module.ts";
-import {
-  type Cli,
-  type GlobalOptions,
-  noteTsconfigConflict,
-  openApp,
-  staysMissing,
-} from "../cli.ts";
+import { StoreUrlError } from "../../store/store-url.ts";
+import { isEmpty } from "../../task/records/meta.ts";
+import { type AppFlags, usualStore } from "../app-module.ts";
+import { type Cli, type GlobalOptions, isMissing, noteTsconfigConflict, openApp } from "../cli.ts";
 import { EXIT } from "../failure.ts";
 import { addFlags } from "../flags.ts";
 import type { Output } from "../output.ts";
@@ -21,7 +17,8 @@ import type { Output } from "../output.ts";
 const NOTES = `
 Run it with the new code before you deploy. It starts no step and writes nothing to the store, so a
 read-only role suffices. Code outside of steps does run, and so does your middleware. Exits with 1
-if a workflow would diverge, throw or hang, cannot be decoded, or lacks its task type.
+if a workflow would diverge, throw or hang, cannot be decoded, or lacks its task type. Exits with 2
+if no store is configured and the default one does not exist.
 
 Examples:
   $ etask tasks replay --app tasks.ts
@@ -74,21 +71,44 @@ async function replay(
   if (given.app === undefined) {
     throw new InvalidOptionsError("A replay needs the code to check. Add: --app FILE");
   }
+  let missingUrl: string | undefined;
   // The store is replaced while the module loads, because an app that it awaits opens at once.
   const dry: AppFlags = (own) => {
-    const isMissing =
-      typeof own.store === "string" && staysMissing(cli, { addsNothing: true }, own.store);
-    if (!isMissing) return { ...own, [DRY]: true };
+    if (typeof own.store !== "string" || !isMissing(own.store)) return { ...own, [DRY]: true };
+    missingUrl = own.store;
     return { ...own, [DRY]: true, store: createMemoryStorage().open() };
   };
   using _noting = noteTsconfigConflict(cli);
   await using app = await openApp(cli, given, dry, (text) => output.note(text));
+  if (await isEmpty(app.store)) reportUnusedStore(cli, given, missingUrl);
   const report = await app.tasks
     .replay(filter, { ...options, onProgress: progressPrinter(cli) })
     .finally(() => output.status(""));
   if (report.affected > 0) cli.exitCode = EXIT.failed;
   if (output.json) output.record(report);
   else printReport(output, report);
+}
+
+/**
+ * A store that somebody has named may be unused before the first deploy, so it gets only a warning.
+ *
+ * @throws StoreUrlError (`STORE_URL`) if the missing store is the default one.
+ */
+function reportUnusedStore(cli: Cli, given: GlobalOptions, missingUrl: string | undefined): void {
+  const isUnnamed = given.store === undefined && !cli.env.ETASK_STORE;
+  if (isUnnamed && missingUrl === usualStore(given, cli.env)) {
+    throw new StoreUrlError(
+      `No store is configured, and the default store ${missingUrl} does not exist, so no ` +
+        "workflow was checked. Set ETASK_STORE to the store of your workers, or add: --store URL",
+    );
+  }
+  const problem = missingUrl
+    ? `${missingUrl} does not exist yet`
+    : "or its namespace has never been used";
+  cli.output.note(
+    `Warning: the store ${problem}, so there is nothing to check. If you expected workflows, ` +
+      "check --store or ETASK_STORE.",
+  );
 }
 
 function progressPrinter({ output, clock }: Cli): (progress: ReplayProgress) => void {

@@ -150,6 +150,7 @@ async function createMeta(store: Store, clock: Clock, needs: readonly LayoutNeed
   return reads[0] ?? { value, modRevision: revision };
 }
 
-async function isEmpty(store: Store): Promise<boolean> {
+/** Whether the store has no key, not even the one that the first app writes. */
+export async function isEmpty(store: Store): Promise<boolean> {
   return (await store.range(prefixRange(""), { limit: 1, keysOnly: true })).entries.length === 0;
 }

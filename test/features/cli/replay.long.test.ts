@@ -91,6 +91,20 @@ test("tasks replay: needs --app, and creates no store", async () => {
   expect(existsSync(join(place.directory, "store"))).toBe(false);
 });
 
+test("tasks replay: without a configured store, fails unless the default one exists", async () => {
+  await using place = await makePlace();
+  const folder = join(place.directory, ".etask");
+  const unset = { ETASK_STORE: "" };
+  expect(await replay(place, unset)).toMatchObject({
+    code: 2,
+    stdout: "",
+    stderr: expect.stringMatching(/No store is configured.*Set ETASK_STORE/),
+  });
+  expect(existsSync(folder)).toBe(false);
+  await fill({ ...place, store: `embedded:${folder}` });
+  expect(await replay(place, unset)).toMatchObject({ ...CLEAN, stderr: "" });
+});
+
 test("tasks replay: a PostgreSQL role that may only select suffices", async () => {
   await using server = await startPostgres();
   await using place = await makePlace(server.url);
@@ -106,7 +120,7 @@ test("tasks replay: a PostgreSQL role that may only select suffices", async () =
   expect(await replay(place, env)).toMatchObject({ ...CLEAN, stderr: "" });
 });
 
-test("tasks replay: an etcd role that may only read suffices", async () => {
+test("tasks replay: an etcd role that may only read suffices; an unused namespace warns", async () => {
   await using server = await startEtcd({ line: "next", auth: true });
   for (const right of ["read", "readwrite"]) {
     await server.ctl("role", "add", right);
@@ -116,6 +130,10 @@ test("tasks replay: an etcd role that may only read suffices", async () => {
   }
   const urlOf = (user: string) => `etcd://${user}:secret@127.0.0.1:${server.endpoint.port}/shop`;
   await using place = await makePlace(urlOf("readwrite"));
+  expect(await replay(place)).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("has never been used"),
+  });
   await fill(place);
   expect(await replay(place, { ETASK_STORE: urlOf("read") })).toMatchObject(CLEAN);
 });
