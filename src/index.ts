@@ -204,6 +204,7 @@ export type {
   RedriveOptions,
   RedriveReceipt,
   Reschedule,
+  RetryDivergence,
   RetryPlan,
   RetryPlanOptions,
   SignalArguments,

@@ -174,8 +174,9 @@ export class TaskEditor implements TaskControl {
       return { ...part, answer: { task, plan } };
     };
     const { answer, revision } = await this.#act("retry", id, given, decide);
-    const { reruns, keeps, warnings, lateResults, others = [] } = answer.plan;
-    if (given.dryRun) return { reruns, keeps, warnings, ...(lateResults && { lateResults }) };
+    const { reruns, keeps, warnings, lateResults, divergence, others = [] } = answer.plan;
+    const details = { ...(lateResults && { lateResults }), ...(divergence && { divergence }) };
+    if (given.dryRun) return { reruns, keeps, warnings, ...details };
     await endBackoffs(this.#store, others, clock.now());
     const { spec, state } = answer.task;
     for (const warning of warnings)

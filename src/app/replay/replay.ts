@@ -74,7 +74,7 @@ export async function replayAll(
     const found = await replayWorkflow({ ...deps, onIdle }, id);
     stop.signal.throwIfAborted();
     if (!found) return;
-    tally.add(id, found.name, found.problem);
+    tally.add(id, found.name, found);
     onProgress?.(tally.progress);
   };
   const forgetSignal = signal && onAbort(signal, (reason) => stop.abort(reason));

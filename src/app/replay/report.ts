@@ -23,6 +23,11 @@ export interface ReplayProgress {
 export interface ReplayReport extends ReplayProgress {
   /** The problems, the most frequent first. At most 100; `affected` also counts the others. */
   readonly groups: readonly ReplayGroup[];
+  /**
+   * The task types that could not be fully checked, because `count` of their workflows did I/O
+   * outside of steps. That does not make them `affected`. `app.tasks.replay` always sets it.
+   */
+  readonly unchecked?: readonly { readonly name: string; readonly count: number }[];
 }
 
 /** Workflows of one task type that have the same problem. */

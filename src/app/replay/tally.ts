@@ -1,5 +1,5 @@
 import { shortened } from "../../base/text/printable.ts";
-import type { ReplayProblem } from "../../worker/replay/problem.ts";
+import type { ReplayVerdict } from "../../worker/replay/replay-workflow.ts";
 import type { ReplayGroup, ReplayProgress, ReplayReport } from "./report.ts";
 
 const GROUPS_MAX = 100;
@@ -9,11 +9,13 @@ const MESSAGE_LENGTH_MAX = 1_000;
 /** Counts and groups the results of replays, in bounded memory. */
 export class Tally {
   readonly #groups = new Map<string, ReplayGroup>();
+  readonly #unchecked = new Map<string, number>();
   #checked = 0;
   #affected = 0;
 
-  add(id: string, name: string, found: ReplayProblem | undefined): void {
+  add(id: string, name: string, { problem: found, isUnchecked }: ReplayVerdict): void {
     this.#checked += 1;
+    if (isUnchecked) this.#unchecked.set(name, (this.#unchecked.get(name) ?? 0) + 1);
     if (!found) return;
     this.#affected += 1;
     const message = shortened(found.message, MESSAGE_LENGTH_MAX);
@@ -31,7 +33,9 @@ export class Tally {
 
   get report(): ReplayReport {
     const groups = [...this.#groups.values()].sort((one, other) => other.count - one.count);
-    return { ...this.progress, groups };
+    const unchecked = Array.from(this.#unchecked, ([name, count]) => ({ name, count }));
+    unchecked.sort((one, other) => other.count - one.count);
+    return { ...this.progress, groups, unchecked };
   }
 }
 

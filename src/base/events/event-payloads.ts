@@ -251,9 +251,16 @@ export interface Events {
   "etask:task:signals-unread": { id: string; count: number; signals: readonly string[] };
   /**
    * The handler of task `id` has ended without asking for its recorded `step`. In its place it
-   * asked for the step `instead`, or it returned: then `instead` is `"return"`.
+   * asked for the step `instead`, or it returned: then `instead` is `"return"`. `strict` is set if
+   * the workflow has `replay: "strict"`.
    */
-  "etask:task:step-passed-by": { id: string; name: string; step: string; instead: string };
+  "etask:task:step-passed-by": {
+    id: string;
+    name: string;
+    step: string;
+    instead: string;
+    strict?: true;
+  };
   /** The handler of task `id` has returned while one of its branches waited for `step`. */
   "etask:task:step-dropped": { id: string; name: string; step: string };
   /** A try of a function step has failed; the next one starts after `delayMs`. */

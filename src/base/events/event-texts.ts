@@ -204,10 +204,13 @@ export const LOG_LINES: {
     "warn",
     "a task was woken late: what it was waiting for had already happened",
   ],
-  "etask:task:step-passed-by": ({ step, instead }) => [
+  "etask:task:step-passed-by": ({ step, instead, strict }) => [
     "warn",
     `the recorded step ${step} was never requested again, and ${instead} took its place, so work ` +
-      'may have been repeated or skipped. Set replay: "strict" to pause such workflows',
+      "may have been repeated or skipped. " +
+      (strict
+        ? "That causes no pause after I/O outside of a step, a manual retry or --accept-code"
+        : 'Set replay: "strict" to pause such workflows'),
   ],
   "etask:task:step-dropped": ({ step }) => [
     "warn",
@@ -236,10 +239,10 @@ export const LOG_LINES: {
   ],
   "etask:task:option-ignored": ({ warning }) => ["warn", warning],
   "etask:task:retry-warning": ["warn", "task retried or resolved despite a warning"],
-  "etask:task:paused": ({ routine }) =>
+  "etask:task:paused": ({ id, routine }) =>
     routine
       ? ["warn", "the workflow is paused until a worker's code matches its history"]
-      : ["error", "the workflow is paused, because its replay failed; roll back or fix the deploy"],
+      : ["error", `the workflow is paused, because its replay failed; run: etask tasks why ${id}`],
   "etask:task:step-rows-kept": [
     "warn",
     "old rows of etask_transactions.steps could not be removed",

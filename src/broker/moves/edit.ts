@@ -8,7 +8,7 @@ import type { Part } from "../../store/part.ts";
 import { requireWaiting } from "../../task/changes/change.ts";
 import type { IfRevision } from "../../task/changes/if-revision.ts";
 import type { ActionOptions } from "../../task/define/action-options.ts";
-import type { EditOptions, Reschedule } from "../../task/define/control.ts";
+import type { EditOptions, ManualRetryOptions, Reschedule } from "../../task/define/control.ts";
 import { TaskRunningError } from "../../task/failure.ts";
 import { deadlinesMoved } from "../../task/indexes/deadline-entries.ts";
 import { requirePriority, requireQueue } from "../../task/keys/names.ts";
@@ -31,7 +31,11 @@ export interface MoveOptions {
 }
 
 /** Changes to a waiting task. */
-export interface Edit extends MoveOptions, IfRevision, RetryChoice {
+export interface Edit
+  extends MoveOptions,
+    IfRevision,
+    RetryChoice,
+    Pick<ManualRetryOptions, "acceptCode" | "ifDivergence"> {
   readonly author?: ActionOptions;
   readonly input?: NewInput;
   /** When the task becomes ready, in milliseconds since the epoch; a past time means now. */
@@ -74,8 +78,10 @@ export function resolveEdit(what: string, given: EditOptions, now: number): Edit
 }
 
 /** What an edit or a retry changes, in words and without the input. */
-export function editText({ input, queue, priority, dueAt, from, rerun }: Edit): string | undefined {
+export function editText(edit: Edit): string | undefined {
+  const { input, queue, priority, dueAt, from, rerun, acceptCode } = edit;
   const changes = [
+    acceptCode && "accept code",
     from !== undefined && `from ${from}`,
     rerun && `rerun ${rerun.join(", ")}`,
     input && "new input",

@@ -42,6 +42,7 @@ import { isVisible } from "./waits.ts";
 import {
   aboutKeptAnswers,
   aboutRetryFrom,
+  aboutSkippedUndos,
   NAMES_SHOWN,
   namesInPlan,
   neededFrom,
@@ -131,7 +132,11 @@ async function planSteps(store: Store, run: EndedRun, edit: Edit, place: Place):
   const all = namesInPlan(run, stepsOfRun(run), path);
   if (beginsAnew(task, edit)) {
     const repeated = await forgottenAtMostOnce(store, run, stepsOfRun(run));
-    return { reruns: all, keeps: [], warnings: atMostOnceWarnings(run, repeated, path) };
+    const warnings = [
+      ...atMostOnceWarnings(run, repeated, path),
+      ...aboutSkippedUndos(run, stepsOfRun(run), path),
+    ];
+    return { reruns: all, keeps: [], warnings };
   }
   if (isUndoing(task.state)) {
     const open = [...undosIn(run.records)].filter(([, { record }]) => !record.done || record.error);

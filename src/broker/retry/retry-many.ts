@@ -7,7 +7,7 @@
  * call. Other tasks are listed by id, so none comes twice.
  */
 
-import { InvalidOptionsError } from "../../base/errors.ts";
+import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import {
   requireBoolean,
@@ -17,7 +17,11 @@ import {
 } from "../../base/values/options.ts";
 import type { ItemView } from "../../store/bounded-reads.ts";
 import type { Store } from "../../store/store.ts";
-import type { EditOptions } from "../../task/define/control.ts";
+import type {
+  EditOptions,
+  ManualRetryOptions,
+  RetryDivergence,
+} from "../../task/define/control.ts";
 import { actOnMany, type ManyProgress, type ManyWork } from "../../task/query/act-on-many.ts";
 import { type Selection, selectionOf } from "../../task/query/filter.ts";
 import { placeIn } from "../../task/query/listing.ts";
@@ -27,6 +31,12 @@ import { isUndoing } from "../../task/records/current.ts";
 import { FINAL_STATES, type FinalState } from "../../task/records/state.ts";
 import { resolveEdit } from "../moves/edit.ts";
 import { type DeadLetterFilter, FILTER_OPTIONS } from "../queues/dead-letters.ts";
+import {
+  hasDiverged,
+  readAcceptance,
+  requireAcceptingWorkers,
+  resolveAccept,
+} from "./accept-code.ts";
 import { planRetry } from "./plan.ts";
 
 /** Which failed tasks to retry, and how. */
@@ -41,6 +51,10 @@ export interface RetryManyOptions extends DeadLetterFilter {
   readonly skipWarnings?: boolean;
   /** Changes to each retried task. */
   readonly change?: EditOptions;
+  /** Selects the workflows that a divergence has paused, and accepts the present code for them. */
+  readonly acceptCode?: boolean;
+  /** With `acceptCode`: a divergence from a dry run. Workflows with any other are `refused`. */
+  readonly ifDivergence?: RetryDivergence;
 }
 
 /** The result of a call of `retryMany`. */
@@ -54,6 +68,10 @@ export interface RetryManyReport {
   readonly skipped: number;
   /** With `skipWarnings`: the first 1,000 tasks that it has skipped. They count as `skipped`. */
   readonly warned?: readonly { readonly id: string; readonly warnings: readonly string[] }[];
+  /** With `acceptCode`: the divergence of each task in `ids`. */
+  readonly divergences?: readonly (RetryDivergence & { readonly id: string })[];
+  /** With `acceptCode`: the first 1,000 tasks that were refused. They count as `skipped`. */
+  readonly refused?: readonly { readonly id: string; readonly message: string }[];
   /** The ids of the retried tasks, the oldest failure of each queue first. */
   readonly ids: readonly string[];
   /** Whether more tasks may match. */
@@ -78,8 +96,21 @@ interface RetryManyDeps {
   readonly beforeListing?: (filter: DeadLetterFilter) => Promise<unknown>;
 }
 
-const OPTIONS = [...FILTER_OPTIONS, "state", "limit", "cursor", "dryRun", "skipWarnings", "change"];
+const OPTIONS = [
+  ...FILTER_OPTIONS,
+  "state",
+  "limit",
+  "cursor",
+  "dryRun",
+  "skipWarnings",
+  "change",
+  "acceptCode",
+  "ifDivergence",
+];
 const WARNED_MAX = 1_000;
+const REFUSALS: readonly string[] = ["INVALID_OPTIONS", "TASK_RUNNING", "CHANGED_SINCE"];
+
+type Retry = (id: string, options: ManualRetryOptions, view: ItemView) => Promise<unknown>;
 
 /**
  * Calls `retry` for each matching task.
@@ -88,12 +119,12 @@ const WARNED_MAX = 1_000;
  */
 export async function retryMany(
   { store, clock, beforeListing }: RetryManyDeps,
-  retry: (id: string, change: EditOptions, view: ItemView) => Promise<unknown>,
+  retry: Retry,
   options: RetryEndedOptions,
 ): Promise<RetryManyReport> {
   requireKnownKeys("retryMany", options, OPTIONS);
   const { limit = 1_000, cursor: from, dryRun = false, change = {}, ...rest } = options;
-  const { skipWarnings = false, ...filter } = rest;
+  const { skipWarnings = false, acceptCode: _, ifDivergence: _shown, ...filter } = rest;
   requireBoolean("skipWarnings", skipWarnings);
   requireInteger("limit", limit, 1, 10_000);
   requireBoolean("dryRun", dryRun);
@@ -102,6 +133,10 @@ export async function retryMany(
       "ifRevision applies to a single task only. Omit it: tasks that are no longer failed " +
         "are skipped.",
     );
+  }
+  const accept = resolveAccept(options);
+  if (accept.acceptCode) {
+    return acceptMany({ store, clock }, retry, filter, { ...options, ...accept, limit });
   }
   const state = statesOf(filter);
   const isFailed = state.every((each) => each === "failed");
@@ -143,6 +178,55 @@ export async function retryMany(
   const cursor = report.cursor && isFailed ? `${begin}/${report.cursor}` : report.cursor;
   const more = cursor !== undefined;
   return { retried: ids.length, skipped, ids, more, cursor, ...(skipWarnings && { warned }) };
+}
+
+/** Accepts the present code for the matching workflows that a divergence has paused. */
+async function acceptMany(
+  { store, clock }: RetryManyDeps,
+  retry: Retry,
+  filter: RetryEndedOptions,
+  options: RetryManyOptions & { readonly limit: number },
+): Promise<RetryManyReport> {
+  const { limit, cursor: from, dryRun, skipWarnings, change } = options;
+  const given = { state: filter.state, reason: filter.reason, "change.input": change?.input };
+  const [wrong] = Object.entries(given).find(([, value]) => value !== undefined) ?? [];
+  if (wrong) {
+    throw new InvalidOptionsError(
+      `acceptCode selects paused workflows, and ${wrong} applies only to ended tasks. Omit it.`,
+    );
+  }
+  const state = ["scheduled", "pending", "running"] as const;
+  const selection = selectionOf({ ...filter, state }, clock.now(), hasDiverged);
+  await requireAcceptingWorkers(store);
+  const divergences: (RetryDivergence & { id: string })[] = [];
+  const warned: { id: string; warnings: string[] }[] = [];
+  const refused: { id: string; message: string }[] = [];
+  const accept = async (id: string, view: ItemView) => {
+    const task = await readTask(store, id);
+    if (!task) return false;
+    const { divergence, warnings } = await readAcceptance(view(store), task, options);
+    if (skipWarnings && warnings.length > 0) {
+      if (warned.length < WARNED_MAX) warned.push({ id, warnings });
+      return false;
+    }
+    if (!dryRun) await retry(id, { ...change, acceptCode: true, ifDivergence: divergence }, view);
+    divergences.push({ id, ...divergence });
+    return true;
+  };
+  const act: ManyWork["act"] = (id, _seen, view) =>
+    accept(id, view).catch((error) => {
+      if (!isEtaskError(error) || !REFUSALS.includes(error.code)) throw error;
+      if (refused.length < WARNED_MAX) refused.push({ id, message: error.message });
+      return false;
+    });
+  const { skipped, cursor } = await actOnMany(
+    { store, clock, order: "id", ...selection, can: () => true, act },
+    { limit, ...(from && { cursor: from }) },
+  );
+  divergences.sort((one, other) => (one.id < other.id ? -1 : 1));
+  const ids = divergences.map(({ id }) => id);
+  const lists = { divergences, refused, ...(skipWarnings && { warned }) };
+  return { retried: ids.length, skipped, ids, more: cursor !== undefined, cursor, ...lists };
 }
 
 function statesOf({ state = "failed", reason }: RetryEndedOptions): readonly FinalState[] {

@@ -9,7 +9,7 @@
  * A resolve (`resolve.ts`) adds its result to the same part, and a workflow retries its failed
  * children with it. `again` and the restart for a signal share the last two steps.
  *
- * A workflow that has not ended gets no new run; see `backoffs.ts`.
+ * A workflow that has not ended gets no new run; see `backoffs.ts` and `accept-code.ts`.
  */
 
 import { InvalidOptionsError } from "../../base/errors.ts";
@@ -26,6 +26,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { EDIT_OPTIONS, type Edit, editPart, resolveEdit } from "../moves/edit.ts";
+import { readAcceptance, requireAcceptingWorkers, resolveAccept } from "./accept-code.ts";
 import type { Amendment } from "./amendment.ts";
 import { type BackoffPlan, retryBackoffs } from "./backoffs.ts";
 import { type BeginFacts, beginRun } from "./begin-run.ts";
@@ -36,8 +37,22 @@ import { type PlanAndAdvice, planRetry } from "./plan.ts";
 
 /** Validates the options of a manual retry. */
 export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
-  requireKnownKeys("retry", given, [...EDIT_OPTIONS, "from", "rerun", "dryRun"]);
-  const { from, rerun = [], dryRun = false, ...changes } = given;
+  requireKnownKeys("retry", given, [
+    ...EDIT_OPTIONS,
+    "from",
+    "rerun",
+    "dryRun",
+    "acceptCode",
+    "ifDivergence",
+  ]);
+  const {
+    from,
+    rerun = [],
+    dryRun = false,
+    acceptCode: _,
+    ifDivergence: _shown,
+    ...changes
+  } = given;
   const edit = resolveEdit("retry", changes, now);
   requireBoolean("dryRun", dryRun);
   if (!Array.isArray(rerun)) {
@@ -51,6 +66,7 @@ export function resolveManualRetry(given: RetryPlanOptions, now: number): Edit {
   }
   return {
     ...edit,
+    ...resolveAccept(given),
     dryRun,
     ...(from !== undefined && { from: requireText("from", from, 1_000) }),
     ...(rerun.length > 0 && { rerun: rerun.map((name) => requireText("rerun", name, 1_000)) }),
@@ -73,6 +89,14 @@ export async function planAndRetry(
   facts: RetryFacts,
 ): Promise<Decision<PlanAndAdvice & BackoffPlan>> {
   const { dryRun } = edit;
+  if (edit.acceptCode) {
+    await requireAcceptingWorkers(store);
+    const { write, ...accepted } = await readAcceptance(store, task, edit);
+    const replay = replayPausedPart(task, edit, facts.clock.now());
+    const part = { ...replay, writes: [...replay.writes, write] };
+    const plan = await planRetry(store, task, edit);
+    return { ...(!dryRun && { part }), answer: { ...plan, ...accepted } };
+  }
   if (hasSteps(task.state) && !isFinal(task.state.state) && !isPaused(task.state)) {
     const tries = await retryBackoffs(store, task, edit, facts.clock.now());
     if (tries) return tries;
@@ -130,6 +154,6 @@ function replayPausedPart(task: StoredTask, edit: Edit, now: number): Part {
   if (option === undefined) return editPart(task, { dueAt: now, ...edit }, now);
   throw new InvalidOptionsError(
     `Task ${task.id} is paused and has not ended, so a retry only replays it. Retry it without ` +
-      `${option}, or cancel it first, which runs its undos; nothing was changed.`,
+      `${option}; nothing was changed. For the ways to resume it, run: etask tasks why ${task.id}`,
   );
 }

@@ -5,7 +5,7 @@ import { shellOption } from "../../base/text/shell-word.ts";
 import { shown } from "../../base/values/options.ts";
 import { hadAtMostOnce } from "../../task/records/current.ts";
 import { racesIn } from "../../task/steps/step-record.ts";
-import { hasSkippedUndos, hasUndoBegun, undosIn } from "../../task/steps/undo.ts";
+import { hasSkippedUndos, hasUndoBegun, isUndoOwed, undosIn } from "../../task/steps/undo.ts";
 import { nameInPlan, type StepsDecision, stepsOfRun } from "./decision.ts";
 import { type EndedRun, endOfStep, hasDoneWork, nameOfStep } from "./ended-run.ts";
 import { hasTimedOut } from "./failure-responses.ts";
@@ -50,7 +50,28 @@ export function retryWarnings(decision: StepsDecision, path: readonly string[]):
     aboutFixedHandler,
     aboutInterruptedUndos,
   ];
-  return kinds.flatMap((warn) => warn(decision, path));
+  const skipped = aboutSkippedUndos(decision.run, [...decision.forgets], path);
+  return [...kinds.flatMap((warn) => warn(decision, path)), ...skipped];
+}
+
+/** The warning about `repeated` steps whose effects a cancel without undos has left in place. */
+export function aboutSkippedUndos(
+  run: EndedRun,
+  repeated: readonly string[],
+  path: readonly string[],
+): string[] {
+  const undos = hasSkippedUndos(run.task.state) ? undosIn(run.records) : undefined;
+  const skipped = repeated.filter((key) => {
+    const child = run.tasks.get(key)?.state;
+    if (child?.undo && hasSkippedUndos(child)) return true;
+    const undo = undos?.get(key)?.record;
+    return undo && isUndoOwed(undo, run.records.get(key)?.record) && !hasUndoBegun(undo);
+  });
+  if (skipped.length === 0) return [];
+  return [
+    `The retry repeats ${quotedNames(namesInPlan(run, skipped, path))}, whose undo was skipped ` +
+      "when the task was cancelled. Reverse that work manually first, or it is done twice.",
+  ];
 }
 
 /**

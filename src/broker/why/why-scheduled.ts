@@ -83,8 +83,8 @@ export function whyPaused(task: TaskView, { error }: TaskView, now: number): Why
   }
   if (error?.code === "REPLAY_DIVERGED") {
     const text =
-      `It is paused, because its replay has left its history. ${error.message} The next replay ` +
-      `is ${next}`;
+      `It is paused, because its replay has left its history. The next replay is ${next}. ` +
+      error.message.replace(/\.$/, "");
     return because("replay-failed", text, retry);
   }
   const text =

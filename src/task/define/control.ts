@@ -70,6 +70,23 @@ export interface ManualRetryOptions extends EditOptions {
    * the plan warns. Name them as the plan does.
    */
   readonly rerun?: readonly string[];
+  /**
+   * Lets a workflow that a divergence has paused go on with the present code. Its recorded results
+   * stay, and nothing is undone. Read the `divergence` of a dry run first. Default false.
+   */
+  readonly acceptCode?: boolean;
+  /** With `acceptCode`: the `divergence` of a dry run. Any other fails with `CHANGED_SINCE`. */
+  readonly ifDivergence?: RetryDivergence;
+}
+
+/** Where the code of a paused workflow has left its history. */
+export interface RetryDivergence {
+  /** The step that the code requests. Absent if the handler or a branch returns. */
+  readonly requested?: string;
+  /** The step that the history has there. */
+  readonly recorded: string;
+  /** The steps whose undos cannot run unless the code still requests these steps later. */
+  readonly undosAtRisk: readonly string[];
 }
 
 /** The options of a retry that may be a dry run. */
@@ -91,6 +108,8 @@ export interface RetryPlan {
    * again. `pending`: the task will wait for that result. Absent if there are none.
    */
   readonly lateResults?: { readonly task: string; readonly pending: boolean }[];
+  /** With `acceptCode`: what the retry accepts. */
+  readonly divergence?: RetryDivergence;
 }
 
 /** The result of a manual retry. */

@@ -74,6 +74,8 @@ const STEP = {
   late: "number?",
   /** Set if I/O may have preceded its request: the revision of the last result before that. */
   after: "number?",
+  /** 1: that I/O was only etask's reading of a map's results. */
+  ownRead: "number?",
   /** 1: the source of a map has requested it, which a replay need not read again. */
   source: "number?",
   /** When the handler was first called; `ctx.now()` begins with this. */
@@ -224,7 +226,31 @@ export interface PassedStep {
   readonly since?: Revision;
   /** The step has ended, and the handler asked for this one in its place. */
   readonly instead?: string;
+  /**
+   * `skipped`: it was unrequested in a divergence that an operator has accepted. `resumed`: the
+   * accepted code has requested it since.
+   */
+  readonly left?: "skipped" | "resumed";
+  /** The keys of the steps that were accepted in its place, or {@link HANDLER_END}. */
+  readonly accepted?: readonly string[];
 }
+
+/** In place of a step's key: the handler ends. */
+export const HANDLER_END = "";
+
+/** What an operator needs in order to accept a divergence (rule 17). */
+export type DivergenceFacts =
+  | { readonly is: "since" | "kind"; readonly name: string }
+  | {
+      readonly is: "path";
+      /** The key of the new step or race, or {@link HANDLER_END}. */
+      readonly key: string;
+      readonly requested?: string;
+      readonly recorded: string;
+      /** The keys of the steps that the code has left out. The first is `recorded`. */
+      readonly skipped: readonly string[];
+      readonly undosAtRisk: readonly string[];
+    };
 
 /** The recorded steps that the handler of a task no longer reaches. */
 export interface PassedSteps {
@@ -239,6 +265,8 @@ export interface PassedSteps {
   readonly fatal?: Readonly<Record<string, number>>;
   /** The last event before a cancel, if the handler has received further ones after that. */
   readonly cancelled?: { readonly generation: number; readonly after: Position };
+  /** The divergence that has paused the attempt which was taken at that time. */
+  readonly diverged?: DivergenceFacts & { readonly takenAt: number | undefined };
 }
 
 /** The recorded steps of a task by name, as of one revision. */
@@ -314,7 +342,8 @@ function takePassed(steps: Map<string, StoredStep>): PassedSteps {
   return passedIn(stored?.record);
 }
 
-function passedIn(record: StepRecord | undefined): PassedSteps {
+/** The findings in the record of {@link PASSED_STEPS}. */
+export function passedIn(record: StepRecord | undefined): PassedSteps {
   return { steps: {}, ...(record?.result as Partial<PassedSteps> | undefined) };
 }
 

@@ -36,6 +36,7 @@ interface DryRun {
   readonly store: PlainStore;
   readonly encodedStore: EncodedStore;
   readonly isStrict: boolean;
+  readonly ignoresWaits: boolean;
   /** Aborts when the replay has ended. */
   readonly giveUp: AbortSignal;
   onIdle(): void;
@@ -90,6 +91,7 @@ export class DryHost implements StepsHost {
   readonly encodedStore: EncodedStore;
   readonly giveUp: AbortSignal;
   readonly isStrict: boolean;
+  readonly ignoresWaits: boolean;
   readonly spec: StepsHost["spec"];
   readonly attempt: Attempt;
   readonly journal: Journal;
@@ -111,6 +113,7 @@ export class DryHost implements StepsHost {
     this.encodedStore = run.encodedStore;
     this.giveUp = run.giveUp;
     this.isStrict = run.isStrict;
+    this.ignoresWaits = run.ignoresWaits;
     this.end = run.end;
     this.#onIdle = run.onIdle;
     this.spec = run.stored.spec;
@@ -134,8 +137,11 @@ export class DryHost implements StepsHost {
     if (this.giveUp.aborted) return;
     this.#timer?.abort("restarted");
     this.#timer = new AbortController();
-    // At the end of its history, a handler may take as long as it likes.
-    const timedOut = () => this.end(hadPassed(this.workflow) ? hangs(this.#timeoutMs) : undefined);
+    const timedOut = () => {
+      if (this.workflow.reads.arePending) this.restartTimeout();
+      // At the end of its history, a handler may take as long as it likes.
+      else this.end(hadPassed(this.workflow) ? hangs(this.#timeoutMs) : undefined);
+    };
     this.runtime.clock.sleep(graceMs + this.#timeoutMs, this.#timer.signal).then(timedOut, nothing);
   }
 

@@ -1,4 +1,5 @@
 /** Replays one stored workflow without effects, and says what a deploy of that code would do. */
+
 import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred } from "../../base/async/deferred.ts";
 import { isEtaskError } from "../../base/errors.ts";
@@ -12,6 +13,7 @@ import type { RegisteredTask } from "../../task/define/task.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { hasSteps, isUndoing } from "../../task/records/current.ts";
 import { isFinal } from "../../task/records/state.ts";
+import { hasLateSteps } from "../steps/engine/divergence-records.ts";
 import { callDry } from "./dry-call.ts";
 import { type DryDeps, DryHost } from "./dry-host.ts";
 import { isolated, missingHandler, type ReplayProblem } from "./problem.ts";
@@ -33,6 +35,13 @@ export interface ReplayDeps extends DryDeps {
   around(call: (app: Host) => Promise<void>): Promise<void>;
 }
 
+/** What the replay of one workflow has found. */
+export interface ReplayVerdict {
+  readonly problem: ReplayProblem | undefined;
+  /** Some of its steps follow I/O of the handler, so a change there would go unnoticed. */
+  readonly isUnchecked?: boolean;
+}
+
 /** Whether a task is an unfinished workflow whose history can be judged. */
 export function isReplayable({ spec, state, cancel }: StoredTask): boolean {
   if (!hasSteps(state) || isFinal(state.state) || spec.chunk) return false;
@@ -48,37 +57,38 @@ export function isReplayable({ spec, state, cancel }: StoredTask): boolean {
 export async function replayWorkflow(
   deps: ReplayDeps,
   id: string,
-): Promise<{ readonly name: string; readonly problem: ReplayProblem | undefined } | undefined> {
+): Promise<(ReplayVerdict & { readonly name: string }) | undefined> {
   for (let tries = 1; ; tries += 1) {
     const stored = await readTask(deps.store, id);
     if (!stored || !isReplayable(stored)) return undefined;
     try {
-      return { name: stored.spec.name, problem: await judge(deps, stored) };
+      return { name: stored.spec.name, ...(await judge(deps, stored)) };
     } catch (error) {
       if (tries === TRIES_MAX || !isEtaskError(error) || error.code !== "HISTORY_LOST") throw error;
     }
   }
 }
 
-async function judge(deps: ReplayDeps, stored: StoredTask): Promise<ReplayProblem | undefined> {
+async function judge(deps: ReplayDeps, stored: StoredTask): Promise<ReplayVerdict> {
   const { name } = stored.spec;
   const task = deps.tasks.find(name);
-  if (!task) return missingHandler(name);
-  if (resolveIsolate(task.isolate)) return isolated(name);
-  const found = await replayOnce(deps, task, stored, true);
+  if (!task) return { problem: missingHandler(name) };
+  if (resolveIsolate(task.isolate)) return { problem: isolated(name) };
   const { replay = deps.replay } = replayOptionOf(task);
-  if (found?.effect !== "pause" || replay === "strict") return found;
+  const ignoresWaits = replay !== "strict";
+  const found = await replayOnce(deps, task, stored, { isStrict: true, ignoresWaits });
+  if (found.problem?.effect !== "pause" || replay === "strict") return found;
   // What happens without the option depends on the case, so the engine is asked again.
-  const lenient = await replayOnce(deps, task, stored, false);
-  return { ...found, effect: lenient?.effect ?? "continue" };
+  const lenient = await replayOnce(deps, task, stored, { isStrict: false, ignoresWaits });
+  return { ...found, problem: { ...found.problem, effect: lenient.problem?.effect ?? "continue" } };
 }
 
 async function replayOnce(
   deps: ReplayDeps,
   task: RegisteredTask,
   stored: StoredTask,
-  isStrict: boolean,
-): Promise<ReplayProblem | undefined> {
+  mode: Pick<DryHost, "isStrict" | "ignoresWaits">,
+): Promise<ReplayVerdict> {
   deps.signal.throwIfAborted();
   const { promise, resolve: end, reject } = createDeferred<ReplayProblem | undefined>();
   const encodedStore = new Snapshot(deps.store, stored.readRevision, reject);
@@ -87,22 +97,25 @@ async function replayOnce(
     return new Promise(() => {});
   });
   const over = new AbortController();
+  let isUnchecked = false;
   const play = async () => {
     const decoded = await readTask(store, stored.id);
     if (!decoded) return end(undefined);
     const giveUp = over.signal;
     const onIdle = () => deps.onIdle?.(encodedStore.bytes);
-    const run = { stored: decoded, store, encodedStore, isStrict, giveUp, end, onIdle };
+    const run = { stored: decoded, store, encodedStore, ...mode, giveUp, end, onIdle };
     const host = new DryHost(deps, run);
     await host.journal.load();
     // Without a history, all of the handler would be new work.
     if (host.journal.isEmpty || giveUp.aborted) return end(undefined);
+    isUnchecked = hasLateSteps(host.journal.recordsOf(""));
     await deps.around((app) => callDry(host, task, app));
   };
   const forget = onAbort(deps.signal, reject);
   play().catch(reject);
   try {
-    return await promise;
+    const problem = await promise;
+    return { problem, isUnchecked };
   } finally {
     forget();
     over.abort("replayed");

@@ -9,10 +9,11 @@ const LENIENT = {};
 const CHARGING: Code = async ({ step, wait }) => {
   await Promise.all([step("charge"), wait()]);
 };
+/** Its time has passed, so that a strict workflow runs it too. */
 const sleep =
   (name: string): Code =>
   ({ ctx }) =>
-    ctx.sleep(name, "2s");
+    ctx.sleep(name, 0);
 
 test("divergence: new sleeps do not hide that the last recorded step was renamed", async () => {
   await using order = await deployed(CHARGING);

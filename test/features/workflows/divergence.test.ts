@@ -26,11 +26,18 @@ test.each<[string, Code, RegExp]>([
   ["an added child", inOrder("charge", (kit) => kit.child("audit")), /step audit where/],
   ["an added map", inOrder("charge", (kit) => kit.map("audit")), /step audit where/],
   ["a step that is moved forward", inOrder("mail", ORDER), /step mail where .* step charge/],
-  ["a renamed step behind a new sleep", inOrder("charge", nap, "send"), /send where .* ship/],
+  [
+    "a renamed step behind a new sleep",
+    inOrder("charge", ({ ctx }) => ctx.sleep("over", 0), "send"),
+    /send where .* ship/,
+  ],
+  ["an added sleep", inOrder(nap, ORDER), /nap where .* charge/],
+  ["a step before an open wait", inOrder("charge", "ship", "refund"), /refund where .* packed/],
+  ["a return before an open wait", inOrder("charge", "ship"), /returns where .* packed/],
   [
     "a renamed step behind a new callback",
     inOrder(({ ctx }) => ctx.callback("ok"), "pay"),
-    /pay where .* charge/,
+    /ok where .* charge/,
   ],
   ["an early return", inOrder("charge"), /returns where .* step ship\./],
   ["a return after I/O", inOrder("charge", (kit) => kit.io(50)), /returns where .* step ship\./],
@@ -80,7 +87,13 @@ test.each<[string, Code, Code, string[]]>([
   ["removed steps", ORDER, inOrder("wait", "mail"), ["mail"]],
   ["a removed sleep", inOrder(nap, ORDER), ORDER, ["mail"]],
   ["swapped steps", ORDER, inOrder("ship", "charge", "wait", "mail"), ["mail"]],
-  ["a step after all work", ORDER, inOrder("charge", "ship", "log", "wait"), ["log"]],
+  ["a step after all others", ORDER, inOrder("charge", "ship", "wait", "log"), ["log"]],
+  [
+    "an added sleep that is over",
+    ORDER,
+    inOrder(({ ctx }) => ctx.sleep("over", -1), ORDER),
+    ["mail"],
+  ],
   ["a step beside the others", ORDER, beside(inOrder("log"), ORDER), ["log", "mail"]],
   ["a guarded step", ORDER, inOrder(guarded, ORDER), ["mail"]],
   ["a removed guard", inOrder(guarded, ORDER), inOrder("audit", ORDER), ["mail"]],
@@ -163,11 +176,34 @@ test("divergence: a change behind I/O only warns", async () => {
   order.deploy(inOrder(io, "pay", "ship", "wait"));
   await order.wake();
   expect(pauses.seen).toEqual([]);
-  expect(events.seen).toMatchObject([{ step: "charge", instead: "pay" }]);
+  expect(events.seen).toMatchObject([{ step: "charge", instead: "pay", strict: true }]);
+});
+
+const patient: Code = ({ ctx }) => ctx.waitFor(packed, { timeout: "1m" });
+
+test.each<[string, Code]>([
+  ["sleep", ({ ctx }) => ctx.sleep("minute", "1m")],
+  ["wait", patient],
+])("divergence: a %s whose time has passed may be left out", async (_, wait) => {
+  using pauses = noteEvents("etask:task:paused");
+  await using order = await deployed(inOrder("charge", wait, "ship"));
+  order.deploy(inOrder("charge", "ship"));
+  expect(await order.end()).toEqual(SUCCEEDED);
+  expect(pauses.seen).toEqual([]);
+});
+
+test("divergence: a wait with an unread signal counts after its timeout too", async () => {
+  await using order = await deployed(inOrder("charge", patient, "ship"));
+  order.deploy(inOrder("charge", "refund"));
+  await order.wake();
+  await order.world.clock.advance("3m");
+  expect(order.done).toEqual(["charge"]);
 });
 
 test.each<[string, Code, object[]]>([
   ["an added step", inOrder("audit", ORDER), []],
+  ["an added sleep", inOrder(nap, ORDER), []],
+  ["a return before a wait", inOrder("charge", "ship"), []],
   ["an early return", inOrder("charge"), [{ step: "ship", instead: "return" }]],
   [
     "an added and a renamed step",
@@ -201,7 +237,7 @@ test("divergence: new code follows old code that has passed an unused marker", a
   const pay: Code = (kit) =>
     inOrder(...(kit.ctx.since("bank") ? ["wait", "pay"] : ["charge"]))(kit);
   const night: Code = ({ ctx }) => ctx.sleep("night", "1m");
-  await using order = await deployed(beside(pay, night));
+  await using order = await deployed(beside(pay, night), LENIENT);
   order.deploy(beside(inOrder("charge"), night));
   await order.wake();
   order.deploy(beside(pay, night));

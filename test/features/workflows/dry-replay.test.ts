@@ -24,7 +24,7 @@ import { createWorld } from "../../support/world.ts";
 
 type Handler = (ctx: TaskContext, input: unknown) => unknown;
 
-const CLEAN = { checked: 1, affected: 0, groups: [] };
+const CLEAN = { checked: 1, affected: 0, groups: [], unchecked: [] };
 const go = defineSignal<number, number>("go");
 const double = defineTask({ name: "double", run: (n: number) => 2 * n });
 const never = () => new Promise<never>(() => {});
@@ -358,4 +358,26 @@ test("replay: reads grow linearly, and what it holds is bounded", { tags: "long"
   const [few, many] = [await costOf(120), await costOf(600)];
   expect(Math.max(few.reads, many.reads)).toBeLessThan(4.1);
   expect(many.entries).toBeLessThan(1.2 * few.entries);
+});
+
+test("replay: names the types whose steps follow I/O of their own", async () => {
+  const querying: Handler = async (ctx) => {
+    await ctx.step("load", () => {});
+    await ctx.app.services.clock.sleep(10);
+    await ORDER(ctx, 0);
+  };
+  await using old = await deployed(querying);
+  expect(await old.replay(querying)).toEqual({
+    ...CLEAN,
+    unchecked: [{ name: "order", count: 1 }],
+  });
+});
+
+test("replay: a skipped wait affects only a strict workflow", async () => {
+  await using old = await deployed(steps("charge"));
+  const early: Handler = (ctx) => ctx.step("charge", () => {});
+  expect(await old.replay(early)).toEqual(CLEAN);
+  expect((await old.replay(early, { replay: "strict" })).groups).toMatchObject([
+    { recorded: "go" },
+  ]);
 });

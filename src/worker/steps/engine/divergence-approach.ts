@@ -1,17 +1,21 @@
 /**
  * Whether a handler that has got to some point has left recorded work out; see `divergence.ts`.
  *
- * A wait that a deploy has added is no work, so it runs, and its end is a point that no earlier
+ * A wait that a deploy has added may run without a pause, and its end is a point that no earlier
  * call has passed. But that end takes the handler past no work. So the point before it counts too.
+ *
+ * Nor does the end of an accepted step (rule 17) take the handler past the steps that it skipped.
+ * Only the events of those steps do.
  */
-import { compare, eventPosition } from "../../../task/steps/history-position.ts";
-import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
+import { compare, eventPosition, latest, START } from "../../../task/steps/history-position.ts";
+import type { PassedSteps, Position, StoredStep } from "../../../task/steps/step-record.ts";
 import {
   askedAfterOf,
+  endOfRecorded,
   follows,
   isWork,
   type MissingRecords,
-  type RecordedWork,
+  type RecordedStep,
   wasLate,
 } from "./divergence-records.ts";
 import type { Engine } from "./step.ts";
@@ -21,9 +25,19 @@ export class Approach {
   readonly #point: Position;
   /** The last one first. */
   readonly #waits: { readonly wait: StoredStep; readonly end: Position }[] = [];
+  readonly #passed: PassedSteps["steps"];
+  /** The last delivered event among the steps that an accepted divergence had skipped. */
+  readonly #rejoinedAt: Position = START;
 
-  constructor({ steps, journal }: Engine, point: Position) {
+  constructor(flow: Engine, point: Position) {
+    const { steps, journal } = flow;
     this.#point = point;
+    this.#passed = journal.passed.steps;
+    for (const [key, { left }] of Object.entries(this.#passed)) {
+      const [step, stored] = [steps.get(key), journal.get(key)];
+      if (!left || !stored || step?.state.is !== "closed" || step.isLost) continue;
+      this.#rejoinedAt = latest(this.#rejoinedAt, endOfRecorded(flow, key, stored));
+    }
     let earliest = point;
     for (const { key, facts } of [...steps.values()].reverse()) {
       const wait = isWork(facts) ? undefined : journal.get(key);
@@ -36,8 +50,10 @@ export class Approach {
   }
 
   /** The points at which the handler has left this work out; none if the work lies behind it. */
-  pointsBefore(work: RecordedWork): Position[] {
+  pointsBefore(work: RecordedStep): Position[] {
     const points = follows(work, this.#point) ? [this.#point] : [];
+    if (this.#passed[work.key]?.left && follows(work, this.#rejoinedAt))
+      points.push(work.askedAfter);
     let reached = this.#point;
     // Two versions may give their events the same position, so the order of the store counts too.
     let reachedAt = Number.POSITIVE_INFINITY;
@@ -53,22 +69,22 @@ export class Approach {
   }
 
   /** Whether the handler has left this work out on its way. */
-  skips(work: RecordedWork): boolean {
+  skips(work: RecordedStep): boolean {
     return this.pointsBefore(work).length > 0;
   }
 }
 
-/** Whether the handler stands before recorded work, and only waits of other code lie in between. */
-export function isHiddenByWaits(flow: Engine & { readonly missing: MissingRecords }): boolean {
+/** The recorded steps before which the handler stands, although its last event is later. */
+export function hiddenSteps(flow: Engine & { readonly missing: MissingRecords }): RecordedStep[] {
   const { last } = flow.history;
-  const behind = flow.missing.work().filter((work) => !work.mayBeLate && !follows(work, last));
-  if (behind.length === 0) return false;
+  const behind = flow.missing.required().filter((work) => !follows(work, last));
+  if (behind.length === 0) return [];
   const approach = new Approach(flow, last);
-  return behind.some((work) => approach.skips(work));
+  return behind.filter((work) => approach.skips(work));
 }
 
 /** The point before a wait that has ended at `end`, unless the work's own code had requested it. */
-function withoutWait(wait: StoredStep, end: Position, work: RecordedWork): Position | undefined {
+function withoutWait(wait: StoredStep, end: Position, work: RecordedStep): Position | undefined {
   // The random number of a callback is recorded like a function, so maybe after work beside it.
   if (wait.record.kind === "function") {
     return wait.record.fence > work.created ? askedAfterOf(wait) : undefined;

@@ -1,17 +1,22 @@
-/** The recorded work that a call of the handler has not requested; see `divergence.ts`. */
+/** The recorded steps that a call of the handler has not requested; see `divergence.ts`. */
+
+import { requireSince } from "../../../store/read-since.ts";
 import type { Revision } from "../../../store/store.ts";
-import { isRaceKey } from "../../../task/keys/step-keys.ts";
+import { isRaceKey, mailRange } from "../../../task/keys/step-keys.ts";
+import { readOr } from "../../../task/read/task-reader.ts";
 import { generationOf } from "../../../task/records/current.ts";
+import { decodeMail } from "../../../task/records/mail.ts";
 import { CALLBACK_SEED } from "../../../task/steps/callback-token.ts";
 import { isUndoKey, ownKey, stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, eventPosition, reachedBy } from "../../../task/steps/history-position.ts";
 import { hasSucceeded } from "../../../task/steps/manual-retry.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
 import { losersIn } from "../heuristics/late-branches.ts";
+import type { History } from "./history.ts";
 import type { Engine } from "./step.ts";
 
-/** A function, child or map that the history has. */
-export interface RecordedWork extends StoredStep {
+/** A step that the history has. */
+export interface RecordedStep extends StoredStep {
   readonly key: string;
   readonly name: string;
   /** Where the handler requested it. */
@@ -27,13 +32,37 @@ export function isWork({ kind, of }: Pick<StepRecord, "kind" | "of">): boolean {
   return kind === "task" || kind === "tasks" || (kind === "function" && of !== CALLBACK_SEED);
 }
 
-/** Whether a record was requested after I/O. compat(data): older versions did not measure that. */
-export function wasLate({ late, after, askedAfter }: StepRecord): boolean {
-  return late === undefined || after !== undefined || askedAfter === undefined;
+/** Whether a step is a sleep, or waits for a signal or callback. */
+export function isWait({ kind }: Pick<StepRecord, "kind">): boolean {
+  return kind === "time" || kind === "signal";
+}
+
+/** Whether sleeps and waits count like work. */
+export function countsWaits({ host }: Engine): boolean {
+  return host.isStrict && !host.ignoresWaits;
+}
+
+/**
+ * Whether a record was requested after the handler's own I/O. compat(data): older versions did not
+ * measure that.
+ */
+export function wasLate({ late, after, ownRead, askedAfter }: StepRecord): boolean {
+  return late === undefined || (after !== undefined && !ownRead) || askedAfter === undefined;
+}
+
+/** Whether a history has a step that a replay may leave out unnoticed, because it follows I/O. */
+export function hasLateSteps(records: History["records"]): boolean {
+  return expectedIn({ records }).some(([, { record }]) => wasLate(record));
+}
+
+/** The position of the event of a step that has ended. */
+export function endOfRecorded({ journal }: Engine, key: string, stored: StoredStep): Position {
+  const task = journal.tasks.get(key);
+  return eventPosition(key, task ? { ...stored, revision: task.revision } : stored);
 }
 
 /** Whether this work was recorded after a point of the history. */
-export function follows({ askedAfter, receivedAt }: RecordedWork, point: Position): boolean {
+export function follows({ askedAfter, receivedAt }: RecordedStep, point: Position): boolean {
   if (compare(askedAfter, point) >= 0) return true;
   return receivedAt !== undefined && compare(receivedAt, point) > 0;
 }
@@ -53,48 +82,96 @@ export class MissingRecords {
   readonly #flow: Engine;
   /** By the key of their step, oldest first. A replay of unchanged code empties the list. */
   #missing: (readonly [key: string, stored: StoredStep])[] | undefined;
-  #work: readonly RecordedWork[] = [];
+  #work: readonly RecordedStep[] = [];
   /** The positions at which the handler had requested steps, as text. */
   #responses: ReadonlySet<string> | undefined;
+  /** For open waits whose time has passed: whether a signal had come before. */
+  readonly #hasSignal = new Map<string, boolean>();
 
   constructor(flow: Engine) {
     this.#flow = flow;
   }
 
-  /** The missing work, oldest first, without what a manual retry may have made needless. */
-  work(): readonly RecordedWork[] {
+  /** The functions, children and maps among {@link all}. */
+  work(): readonly RecordedStep[] {
+    return this.all().filter(({ record }) => isWork(record));
+  }
+
+  /** Those of {@link all} that a replay must not leave out. */
+  required(): readonly RecordedStep[] {
+    const steps = countsWaits(this.#flow) ? this.all() : this.work();
+    return steps.filter((step) => !step.mayBeLate && !this.#hasExpired(step));
+  }
+
+  /** Whether a wait is required only until {@link readSignal} finds that it has no signal. */
+  isInDoubt({ key, record }: RecordedStep): boolean {
+    const isOpen = record.kind === "signal" && !record.done;
+    return isOpen && this.#isDue(record) && !this.#hasSignal.has(key);
+  }
+
+  /** Reads whether a signal has come for an open wait before its timeout. */
+  async readSignal({ key, record: { of = key, until = 0 } }: RecordedStep): Promise<void> {
+    const { host, journal } = this.#flow;
+    const [first] = await journal.patiently(async () => {
+      const page = await host.store.range(mailRange(host.attempt.id, of), { limit: 1 });
+      requireSince(journal.revision, page.revision);
+      journal.sawSignals(page.revision);
+      return page.entries;
+    });
+    if (journal.mayMissSignals) await journal.confirmSignals();
+    this.#hasSignal.set(key, first !== undefined && (readOr(first, decodeMail)?.at ?? 0) <= until);
+  }
+
+  /** Whether the time of a sleep or wait has passed without a signal. */
+  #hasExpired({ key, record }: RecordedStep): boolean {
+    if (!isWait(record)) return false;
+    if (record.done) return record.until !== undefined;
+    return record.kind === "time" ? this.#isDue(record) : this.#hasSignal.get(key) === false;
+  }
+
+  /** The clock that has woken the task may be ahead of this one. */
+  #isDue({ until = Number.POSITIVE_INFINITY }: StepRecord): boolean {
+    const { runtime, attempt } = this.#flow.host;
+    return until <= Math.max(runtime.clock.now(), attempt.ready.since ?? 0);
+  }
+
+  /** The missing steps, oldest first, without what a manual retry may have made needless. */
+  all(): readonly RecordedStep[] {
     const flow = this.#flow;
-    const missing = (this.#missing ?? expectedIn(flow)).filter(([key]) => !flow.isRequested(key));
+    const missing = (this.#missing ?? expectedIn(flow.history)).filter(
+      ([key]) => !flow.isRequested(key),
+    );
     if (missing.length !== this.#missing?.length) this.#work = this.#workAmong(missing);
     this.#missing = missing;
     const { generation } = flow.host.spec.ending ?? flow.journal;
     if (generation === 1 || this.#work.length === 0) return this.#work;
     const sameUntil = firstChangeByRetry(flow);
-    return this.#work.filter(
-      ({ record, created }) => generationOf(record) >= generation || created < sameUntil,
-    );
+    // A retry stores the deadlines of a reopened race before the handler requests them.
+    const isCurrent = (record: StepRecord) =>
+      generationOf(record) >= generation && record.storedAt === undefined;
+    return this.#work.filter(({ record, created }) => isCurrent(record) || created < sameUntil);
   }
 
   /**
    * The missing work that had succeeded directly after a step which a manual retry repeats. The new
    * result of that step may lead the same code elsewhere, so this work never causes a pause.
    */
-  keptAfterRepeated(): RecordedWork[] {
+  keptAfterRepeated(): RecordedStep[] {
     const flow = this.#flow;
     if (!flow.host.spec.forgot) return [];
     const expected = new Set(this.work());
     return this.#work.filter((work) => {
-      if (expected.has(work) || work.record.handles) return false;
+      if (!isWork(work.record) || expected.has(work) || work.record.handles) return false;
       const [, predecessor] = work.askedAfter;
       return isRepeated(flow, predecessor) && hasSucceeded(work, flow.journal.tasks.get(work.key));
     });
   }
 
-  #workAmong(missing: readonly (readonly [string, StoredStep])[]): RecordedWork[] {
+  #workAmong(missing: readonly (readonly [string, StoredStep])[]): RecordedStep[] {
     const late = missing.filter(([, { record }]) => wasLate(record));
     const [firstLate] = late.map(([, stored]) => askedAfterOf(stored)).sort(compare);
     return missing
-      .filter(([key, { record }]) => !isRaceKey(key) && isWork(record))
+      .filter(([key, { record }]) => !isRaceKey(key) && (isWork(record) || isWait(record)))
       .map(([key, stored]) => {
         const askedAfter = askedAfterOf(stored);
         const mayFollowLate = firstLate !== undefined && compare(askedAfter, firstLate) > 0;
@@ -110,12 +187,11 @@ export class MissingRecords {
   }
 
   #receivedAt(key: string, stored: StoredStep): Position | undefined {
-    const { history, journal } = this.#flow;
+    const { history } = this.#flow;
     this.#responses ??= new Set(
       Array.from(history.records.values(), ({ record }) => String(record.askedAfter)),
     );
-    const task = journal.tasks.get(key);
-    const event = eventPosition(key, task ? { ...stored, revision: task.revision } : stored);
+    const event = endOfRecorded(this.#flow, key, stored);
     return this.#responses.has(String(event)) ? event : undefined;
   }
 }
@@ -126,7 +202,7 @@ export function askedAfterOf(stored: StoredStep): Position {
 }
 
 /** The steps and decided races that a replay of the same code requests again. */
-function expectedIn({ history }: Engine): (readonly [string, StoredStep])[] {
+function expectedIn(history: Pick<History, "records">): (readonly [string, StoredStep])[] {
   const lost = losersIn(history);
   const isExpected = (key: string, { done, source }: StepRecord) => {
     if (source || lost.has(stepOfRecord(key))) return false;

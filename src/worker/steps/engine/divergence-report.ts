@@ -8,7 +8,7 @@ import { publish } from "../../../base/events/events.ts";
 import { START } from "../../../task/steps/history-position.ts";
 import type { ReplayedWorkflow } from "./divergence.ts";
 import { Approach } from "./divergence-approach.ts";
-import { isRepeated, isSamePlace, isWork, type RecordedWork } from "./divergence-records.ts";
+import { isRepeated, isSamePlace, isWork, type RecordedStep } from "./divergence-records.ts";
 import type { Step } from "./step.ts";
 
 /** In place of a step's name, if the handler has returned where the history goes on. */
@@ -44,7 +44,8 @@ export function reportPassedBy(flow: ReplayedWorkflow, end: "returned" | "failed
     passed.set(work.key, { ...passed.get(work.key), instead });
     hasFindings = true;
     const task = { id: host.attempt.id, name: host.spec.name };
-    publish("etask:task:step-passed-by", { ...task, step: work.name, instead });
+    const strict = host.isStrict && { strict: true as const };
+    publish("etask:task:step-passed-by", { ...task, step: work.name, instead, ...strict });
   }
   if (hasFindings) journal.passed = { ...journal.passed, steps: Object.fromEntries(passed) };
 }
@@ -52,7 +53,7 @@ export function reportPassedBy(flow: ReplayedWorkflow, end: "returned" | "failed
 /** If new work was requested at a point before this work: the new step nearest to its place. */
 function inPlaceOf(
   { history }: ReplayedWorkflow,
-  work: RecordedWork,
+  work: RecordedStep,
   requested: readonly Requested[],
   paired: ReadonlySet<Step>,
 ): Step | undefined {

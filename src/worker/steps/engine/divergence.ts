@@ -1,6 +1,7 @@
 /**
  * Rule 16: a replay diverges if it requests new work, or returns, at a point that its workflow had
- * passed, while work that was recorded after that point stays unrequested.
+ * passed, while work that was recorded after that point stays unrequested. In a strict replay,
+ * sleeps and waits count like work.
  *
  * This file finds the divergences that pause a workflow. `next-action.ts` asks for them once the
  * history is replayed, and before anything is written or started.
@@ -10,21 +11,33 @@ import { shown } from "../../../base/values/options.ts";
 import { ReplayDivergedError } from "../../../task/define/replay.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
 import { compare, START } from "../../../task/steps/history-position.ts";
-import type { Position, StoredStep } from "../../../task/steps/step-record.ts";
+import {
+  type DivergenceFacts,
+  HANDLER_END,
+  type Position,
+  type StoredStep,
+} from "../../../task/steps/step-record.ts";
+import { isUndoOwed, undosIn } from "../../../task/steps/undo.ts";
 import { patienceForIo } from "../heuristics/late-branches.ts";
 import type { SinceMarkers } from "../kinds/since.ts";
 import { endsWithoutPause } from "../kinds/turn-undos.ts";
+import { mayLeaveOut } from "./divergence-accepted.ts";
 import { Approach } from "./divergence-approach.ts";
 import {
+  countsWaits,
   isRepeated,
+  isWait,
   isWork,
   type MissingRecords,
-  type RecordedWork,
+  type RecordedStep,
 } from "./divergence-records.ts";
 import { changed, STEP_KIND_TEXTS } from "./misuse.ts";
 import type { Engine, Step } from "./step.ts";
 
 const FIX = "Roll back the deploy, or guard the change with ctx.since.";
+const CAUSES =
+  "Either the code has changed, or a condition depends on Date.now(), a flag or ctx.attempt. " +
+  `${FIX} In conditions, use ctx.now() or the result of a step.`;
 /** Tries are frequent for this long after a pause has begun, so they do not wait for I/O again. */
 const QUICK_TRIES_MS = 60_000;
 
@@ -33,6 +46,9 @@ export interface Divergence {
   readonly error: ReplayDivergedError;
   /** How long the handler may be idle, and still request the recorded work. */
   readonly patienceMs: number;
+  readonly facts: DivergenceFacts;
+  /** Set if it holds only if this wait has an unread signal. */
+  readonly inDoubt?: RecordedStep;
 }
 
 /** The part of a workflow in which a divergence shows. */
@@ -49,6 +65,8 @@ export interface ReplayedWorkflow extends Engine {
 /** Something that the handler does for the first time, and that could not be taken back. */
 interface Departure {
   readonly point: Position;
+  /** The key of its step or race, or `HANDLER_END`. */
+  readonly key: string;
   readonly text: string;
   readonly step?: string;
 }
@@ -59,32 +77,35 @@ export function findDivergence(flow: ReplayedWorkflow): Divergence | undefined {
   if (history.records.size === 0 || host.spec.chunk || undos.phase === "undo") return undefined;
   if (undos.phase && endsWithoutPause(flow)) return undefined;
   const changedKind = flow.changedKind ?? undoOfChangedKind(flow);
-  if (changedKind) return { error: changedKind, patienceMs: 0 };
+  if (changedKind) {
+    return { error: changedKind, patienceMs: 0, facts: { is: "kind", name: changedKind.recorded } };
+  }
   if (!host.isStrict && !undos.phase && !markers.hasUnasked) return undefined;
-  const missing = flow.missing.work().filter(({ mayBeLate }) => !mayBeLate);
+  const missing = flow.missing.required();
   if (missing.length === 0) return undefined;
   if (undos.phase) return blockedUndo(flow, missing) ?? skippedUndo(flow, missing);
-  for (const { point, text, step } of departuresOf(flow)) {
+  for (const departure of departuresOf(flow)) {
+    const { point, key } = departure;
     const approach = new Approach(flow, point);
-    const work = missing.find((each) => approach.skips(each));
+    const work = missing.find((each) => approach.skips(each) && !mayLeaveOut(flow, each.key, key));
     if (!work) continue;
-    const earlier = compare(work.askedAfter, point) < 0 ? work.askedAfter : point;
-    const points = [earlier, ...approach.pointsBefore(work).filter((each) => each !== point)];
-    const [marker] = points.flatMap((each) => markers.unaskedAt(each) ?? []);
+    const marker = markerBefore(flow, point, work);
     if (marker === undefined && !host.isStrict) continue;
-    const fix =
-      marker === undefined
-        ? FIX
-        : `The workflow has taken the path of ctx.since(${shown(marker)}), which this code does ` +
-          "not call. Start a worker whose code has that path.";
-    return divergence(
-      flow,
-      work,
-      step,
-      `${text} where the history has the step ${work.name}. ${fix}`,
-    );
+    const text = `${departure.text} where the history has the step ${work.name}`;
+    return divergence(flow, work, { ...departure, text });
   }
   return undefined;
+}
+
+/** The `ctx.since` whose path the handler has left on its way to this point. */
+function markerBefore(
+  flow: ReplayedWorkflow,
+  point: Position,
+  work: RecordedStep,
+): string | undefined {
+  const earlier = compare(work.askedAfter, point) < 0 ? work.askedAfter : point;
+  const others = new Approach(flow, point).pointsBefore(work).filter((each) => each !== point);
+  return [earlier, ...others].flatMap((each) => flow.markers.unaskedAt(each) ?? [])[0];
 }
 
 /** The error for a step whose record is of another kind. */
@@ -120,49 +141,57 @@ function isUnrecorded({ engine, key, kind }: Step): boolean {
   return !isRepeated(engine, key);
 }
 
-function* departuresOf({ open, returnedAt }: ReplayedWorkflow): Generator<Departure, void> {
+function* departuresOf(flow: ReplayedWorkflow): Generator<Departure, void> {
+  const { open, returnedAt } = flow;
   for (const step of open) {
-    const { state, facts, name } = step;
+    const { state, facts, name, key } = step;
     if (step.isLost) continue;
     // The record of a race cancels and undoes its losers.
     if (state.is === "decided" && step.work.decidedAt) {
-      yield { point: step.work.decidedAt, text: "The code ends a branch of a race" };
+      yield { point: step.work.decidedAt, key, text: "The code ends a branch of a race" };
     }
     const isUnstarted = state.is === "new" || state.is === "ready" || state.is === "blocked";
-    if (isUnstarted && isWork(facts) && isUnrecorded(step)) {
+    const waits = isWait(facts) && countsWaits(flow) && !step.work.isDueAtOnce;
+    if ((waits || (isUnstarted && isWork(facts))) && isUnrecorded(step)) {
       const text = `The code requests the step ${name}`;
-      yield { point: facts.askedAfter ?? START, text, step: name };
+      yield { point: facts.askedAfter ?? START, key, text, step: name };
     }
   }
-  if (returnedAt) yield { point: returnedAt, text: "The code returns" };
+  if (returnedAt) yield { point: returnedAt, key: HANDLER_END, text: "The code returns" };
 }
 
 /** No step starts in the replay for the undos, so a new one hides all that follow it. */
 function blockedUndo(
   flow: ReplayedWorkflow,
-  missing: readonly RecordedWork[],
+  missing: readonly RecordedStep[],
 ): Divergence | undefined {
-  const work = missing.find(({ key }) => flow.undos.awaits(key));
   const step = [...flow.open].find((each) => !each.isLost && isUnrecorded(each));
+  const work = missing.find(
+    ({ key }) => flow.undos.awaits(key) && !mayLeaveOut(flow, key, step?.key),
+  );
   if (!work || !step) return undefined;
-  const message =
-    `The code waits for the step ${step.name}, which the history does not have, so it does not ` +
-    `get to the undo of the step ${work.name}. ${FIX}`;
-  return divergence(flow, work, step.name, message);
+  const { key, name, facts } = step;
+  const text =
+    `The code waits for the step ${name}, which the history does not have, so it does not ` +
+    `get to the undo of the step ${work.name}`;
+  return divergence(flow, work, { point: facts.askedAfter ?? START, key, text, step: name });
 }
 
 /** A strict replay for the undos must not return before it has given them. */
 function skippedUndo(
   flow: ReplayedWorkflow,
-  missing: readonly RecordedWork[],
+  missing: readonly RecordedStep[],
 ): Divergence | undefined {
   const { host, undos, returnedAt } = flow;
   if (!host.isStrict || !returnedAt) return undefined;
   const approach = new Approach(flow, returnedAt);
-  const work = missing.find((each) => undos.awaits(each.key) && approach.skips(each));
+  const owed = missing.filter(
+    ({ key }) => undos.awaits(key) && !mayLeaveOut(flow, key, HANDLER_END),
+  );
+  const work = owed.find((each) => approach.skips(each));
   if (!work) return undefined;
-  const message = `The code returns before it gets to the undo of the step ${work.name}. ${FIX}`;
-  return divergence(flow, work, undefined, message);
+  const text = `The code returns before it gets to the undo of the step ${work.name}`;
+  return divergence(flow, work, { point: returnedAt, key: HANDLER_END, text });
 }
 
 /** A step of another kind gives no undo, and the handler may have caught its error. */
@@ -181,27 +210,57 @@ function undoOfChangedKind({
   return undefined;
 }
 
-function divergence(
-  flow: ReplayedWorkflow,
-  work: RecordedWork,
-  requested: string | undefined,
-  message: string,
-): Divergence {
-  const error = new ReplayDivergedError(message, requested, work.name);
+function divergence(flow: ReplayedWorkflow, work: RecordedStep, departure: Departure): Divergence {
   const { attempt, aborted, runtime } = flow.host;
+  const marker = markerBefore(flow, departure.point, work);
+  const advice =
+    marker === undefined
+      ? `${CAUSES} To go on with this code, run: etask tasks retry ${attempt.id} --accept-code`
+      : `The workflow has taken the path of ctx.since(${shown(marker)}), which this code does ` +
+        "not call. Start a worker whose code has that path.";
   const { pausedAt = Number.NEGATIVE_INFINITY } = attempt.state;
   const hasJustWaited = runtime.clock.now() - pausedAt < QUICK_TRIES_MS;
-  return { error, patienceMs: hasJustWaited || aborted ? 0 : patienceFor(flow, work) };
+  return {
+    error: new ReplayDivergedError(`${departure.text}. ${advice}`, departure.step, work.name),
+    patienceMs: hasJustWaited || aborted ? 0 : patienceFor(flow, work),
+    facts: marker === undefined ? factsOf(flow, work, departure) : { is: "since", name: marker },
+    ...(flow.missing.isInDoubt(work) && { inDoubt: work }),
+  };
+}
+
+function factsOf(
+  flow: ReplayedWorkflow,
+  work: RecordedStep,
+  departure: Departure,
+): DivergenceFacts {
+  const { journal, history, missing, undos } = flow;
+  const approach = new Approach(flow, departure.point);
+  const skipped = missing.all().filter((each) => approach.skips(each) || undos.awaits(each.key));
+  const atRisk = [...undosIn(history.records)].filter(
+    ([key, { record }]) => !flow.isRequested(key) && isUndoOwed(record, journal.get(key)?.record),
+  );
+  return {
+    is: "path",
+    key: departure.key,
+    ...(departure.step !== undefined && { requested: departure.step }),
+    recorded: work.name,
+    skipped: [...new Set([work, ...skipped].map(({ key }) => key))],
+    undosAtRisk: atRisk.map(([key, { record }]) => record.name ?? key),
+  };
 }
 
 /**
  * After `await Promise.all([step, io])`, the next step is not late if the I/O ended first. In a
  * replay the step ends first. The I/O took no longer than the call that recorded this work had run.
  */
-function patienceFor({ history }: Engine, { record, askedAfter }: RecordedWork): number {
+function patienceFor({ history }: Engine, { record, askedAfter, created }: RecordedStep): number {
   if (compare(askedAfter, START) === 0 && record.late === 0) return 0;
-  const starts = [...history.records.values()]
-    .filter((other) => other.record.fence === record.fence)
+  const all = [...history.records.values()];
+  // A later call may have recorded the end of a wait.
+  const earlier = all.map((other) => other.record.fence).filter((fence) => fence < created);
+  const requestedBy = isWait(record) ? Math.max(...earlier) : record.fence;
+  const starts = all
+    .filter((other) => other.record.fence === requestedBy)
     // A wait may have begun days before that call.
     .map(({ record: { since, at, fence }, created }) => (created > fence ? (since ?? at) : at));
   return patienceForIo(Math.max(0, (record.since ?? record.at) - Math.min(...starts)));

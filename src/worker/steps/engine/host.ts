@@ -154,6 +154,8 @@ export interface StepsHost extends StepsDeps {
   readonly policy: HostPolicy;
   /** Every divergence pauses the workflow (rule 16). */
   readonly isStrict: boolean;
+  /** Only work counts, because the strict replay merely checks a lenient workflow. */
+  readonly ignoresWaits?: boolean;
   /** The loop only replays and judges the history, and then releases the task. */
   readonly isDry?: boolean;
   readonly coder?: Coder;

@@ -32,6 +32,7 @@ import { keptIn, ManualRetry } from "../../../task/steps/manual-retry.ts";
 import { openAsksIn } from "../../../task/steps/open-asks.ts";
 import {
   type AllSteps,
+  type DivergenceFacts,
   PASSED_STEPS,
   type PassedSteps,
   type RaceRecord,
@@ -92,8 +93,8 @@ export function mayHaveHistory({ state }: Attempt): boolean {
  * it was late: with `late`, a replay would wait for it as for a step.
  */
 export function attachedFacts(where: Omit<StepFacts, "kind">): StepFacts {
-  const { askedAfter = START, after, source } = where;
-  const late = after !== undefined && { after };
+  const { askedAfter = START, after, ownRead, source } = where;
+  const late = after !== undefined && { after, ...(ownRead && { ownRead }) };
   return { kind: "function", late: 0, askedAfter, ...late, ...(source && { source }) };
 }
 
@@ -117,10 +118,14 @@ export class Journal {
   readonly #unsaved = new Set<string>();
   #writing: Promise<void> | undefined;
   #passed: PassedSteps = { steps: {} };
+  /** The findings of earlier attempts. */
+  #loaded: PassedSteps = this.#passed;
   #hasNewFindings = false;
   #hasForgottenTasks = false;
   /** The revision of the latest read of signals, until {@link confirmSignals} has checked it. */
   #signalsReadAt: Revision = 0;
+  /** The revision of the latest record that this attempt has stored under its fence. */
+  #wroteAt: Revision = 0;
 
   constructor(host: StepsHost) {
     this.#host = host;
@@ -135,8 +140,10 @@ export class Journal {
     if (this.isLoaded) return;
     const read = () => readAllSteps(store, attempt.id, attempt.fence);
     const { records, passed } = (await begun) ?? (await this.patiently(read));
-    this.#passed = passed;
+    const { diverged: _ofLastPause, ...findings } = passed;
+    this.#passed = findings;
     await this.#remove(new Map(takeForgotten(spec, records)));
+    this.#loaded = this.#passed;
     if (!this.#host.isDry) {
       this.revision = await this.patiently(() => deleteDiscarded(store, spec, this.revision));
     }
@@ -245,7 +252,8 @@ export class Journal {
 
   /** Whether a later attempt may have consumed signals before this one read them. */
   get mayMissSignals(): boolean {
-    return this.#signalsReadAt > this.revision && !this.#host.isDry;
+    const { attempt, isDry } = this.#host;
+    return this.#signalsReadAt > Math.max(attempt.fence, this.#wroteAt) && !isDry;
   }
 
   /** Rules out {@link mayMissSignals}. Rejects if the attempt has lost its task. */
@@ -323,6 +331,7 @@ export class Journal {
   stored({ key, record }: Draft, revision: Revision): StoredStep {
     const stored = { record, revision, created: this.get(key)?.created ?? revision };
     this.revision = Math.max(this.revision, revision);
+    this.#wroteAt = Math.max(this.#wroteAt, revision);
     this.#keep(key, stored);
     return stored;
   }
@@ -366,9 +375,11 @@ export class Journal {
   }
 
   /** Drops what this attempt has noted and found, because its code does not fit the history. */
-  discard(): void {
+  discard(divergence?: DivergenceFacts): void {
     this.takeNotes();
     this.#hasNewFindings = false;
+    const { takenAt } = this.#host.attempt.state;
+    if (divergence) this.passed = { ...this.#loaded, diverged: { ...divergence, takenAt } };
   }
 
   /** Findings about the steps, which are stored with the outcome of the attempt. */

@@ -147,13 +147,19 @@ export class Loop implements StepLoop {
         if (this.#flow.open.size === 0 && !this.#flow.undos.replay && !this.#converged) break;
         if (this.#flow.host.giveUp.aborted) return this.#leave({ kind: "released" });
         if (this.#isHandlerWaiting) this.#flow.host.policy.runs(false);
-        await this.#perform(nextAction([...this.#flow.open], this.#status(), clock.now()));
+        if (this.#awaitsRead) await this.#wakeup.wait();
+        else await this.#perform(nextAction([...this.#flow.open], this.#status(), clock.now()));
       }
     } catch (error) {
       this.#fail(error);
     } finally {
       this.#isLooping = false;
     }
+  }
+
+  /** See `own-reads.ts`. A cancel does not wait. */
+  get #awaitsRead(): boolean {
+    return this.#flow.reads.arePending && !this.#flow.host.cancel;
   }
 
   get #isHandlerWaiting(): boolean {
@@ -206,7 +212,7 @@ export class Loop implements StepLoop {
       isDry: host.isDry === true,
       divergence: () => {
         const found = findDivergence(this.#flow);
-        return found && { error: found.error, holdMs: Math.ceil(found.patienceMs - idleMs) };
+        return found && { ...found, holdMs: Math.ceil(found.patienceMs - idleMs) };
       },
       hasUnusedMarker: () => this.#flow.markers.hasUnused,
     };
@@ -245,8 +251,12 @@ export class Loop implements StepLoop {
         return this.#flow.markers.withdrawUnused();
       case "hold":
         return this.#hold(action.ms);
-      case "pause":
-        return this.#flow.host.leave(pauseWorkflow(this.#flow, action.error));
+      case "read signal":
+        return this.#flow.missing.readSignal(action.wait);
+      case "pause": {
+        const { error, facts } = action.divergence;
+        return this.#flow.host.leave(pauseWorkflow(this.#flow, error, facts));
+      }
       case "abandon":
         this.#flow.journal.discard();
         return this.#leave({ kind: "released" });
@@ -286,7 +296,7 @@ export class Loop implements StepLoop {
 
   /** Later than the last event, if a deploy has removed the steps before this one. */
   #askedAfter({ facts }: Step): Position {
-    return (facts.late === 0 && facts.askedAfter) || START;
+    return ((facts.late === 0 || facts.ownRead) && facts.askedAfter) || START;
   }
 
   async #hold(ms: number): Promise<void> {
@@ -299,8 +309,8 @@ export class Loop implements StepLoop {
 
   async #deliver(step: Step, event: StepEvent): Promise<void> {
     const { journal } = this.#flow;
-    // The end of a child needs no fenced write, which would prove that no signal came before it.
-    if (step.kind === "task" && journal.mayMissSignals) return journal.confirmSignals();
+    // Only a fenced write after the read of signals proves that none came before this event.
+    if (journal.mayMissSignals) return journal.confirmSignals();
     const isSafe = () =>
       journal.state === "saved" &&
       ![...this.#flow.open].some(({ state }) => state.is === "working");

@@ -5,10 +5,13 @@
  * ends there. Otherwise new functions start, and new events are chosen one at a time. When there is
  * none, the handler waits, and finally its task sleeps.
  */
+
 import type { Revision } from "../../../store/store.ts";
 import { compare, END, following } from "../../../task/steps/history-position.ts";
 import type { Position } from "../../../task/steps/step-record.ts";
 import type { UndoReplay } from "../kinds/undo-replay.ts";
+import type { Divergence } from "./divergence.ts";
+import type { RecordedStep } from "./divergence-records.ts";
 import type { Step } from "./step.ts";
 import type { StepEvent, StepState } from "./step-state.ts";
 
@@ -43,7 +46,7 @@ export interface RunStatus {
   /** The history is only replayed: nothing is written or started. */
   readonly isDry?: boolean;
   /** The divergence that pauses the workflow, unless the handler ends it within `holdMs`. */
-  divergence?(): { readonly error: Error; readonly holdMs: number } | undefined;
+  divergence?(): (Divergence & { readonly holdMs: number }) | undefined;
   /** Whether the handler has taken another path than a marker of `ctx.since` says. */
   hasUnusedMarker?(): boolean;
 }
@@ -60,7 +63,8 @@ export type Action<S> =
   | { readonly do: "wait"; readonly ms: number; readonly rests: boolean }
   /** Until the handler does something, at most for `ms`. */
   | { readonly do: "hold"; readonly ms: number }
-  | { readonly do: "pause"; readonly error: Error }
+  | { readonly do: "read signal"; readonly wait: RecordedStep }
+  | { readonly do: "pause"; readonly divergence: Divergence }
   /** Releases the task without storing what the handler has requested. */
   | { readonly do: "abandon" }
   | { readonly do: "withdraw markers" | "flush" | "sleep" | "release" | "cancel" | "undo" };
@@ -131,8 +135,9 @@ function diverged<S extends StepStatus>(
   if (stored) return stored;
   if (run.isWorking) return WAIT;
   if (run.isStopping) return { do: "abandon" };
-  const { error, holdMs } = divergence;
-  return holdMs > 0 ? { do: "hold", ms: holdMs } : { do: "pause", error };
+  const { inDoubt, holdMs } = divergence;
+  if (inDoubt) return { do: "read signal", wait: inDoubt };
+  return holdMs > 0 ? { do: "hold", ms: holdMs } : { do: "pause", divergence };
 }
 
 /** A dry run ends when the handler has got every stored event, and waits for another one. */

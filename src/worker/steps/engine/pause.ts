@@ -11,8 +11,13 @@ import { generationOf } from "../../../task/records/current.ts";
 import { stepOfRecord } from "../../../task/steps/forgotten-steps.ts";
 import { compare, reachedBy } from "../../../task/steps/history-position.ts";
 import { pauseDelayMs, REPLAY_BACKOFF_MS_MAX } from "../../../task/steps/paused.ts";
-import type { StoredStep } from "../../../task/steps/step-record.ts";
-import { isHiddenByWaits } from "./divergence-approach.ts";
+import {
+  type DivergenceFacts,
+  HANDLER_END,
+  type StoredStep,
+} from "../../../task/steps/step-record.ts";
+import { mayLeaveOut } from "./divergence-accepted.ts";
+import { hiddenSteps } from "./divergence-approach.ts";
 import type { MissingRecords } from "./divergence-records.ts";
 import { changed } from "./misuse.ts";
 import type { Engine } from "./step.ts";
@@ -31,11 +36,15 @@ export function pauseFor(flow: PausableWorkflow, error: unknown): Outcome | unde
 }
 
 /** Abandons the handler, and returns the outcome that pauses its workflow. */
-export function pauseWorkflow(flow: PausableWorkflow, error: unknown): Outcome {
+export function pauseWorkflow(
+  flow: PausableWorkflow,
+  error: unknown,
+  divergence?: DivergenceFacts,
+): Outcome {
   const { attempt, runtime } = flow.host;
   const delayMs = pauseDelayMs(attempt.state, runtime, REPLAY_BACKOFF_MS_MAX);
   // The broken code must leave no deadlines behind.
-  flow.journal.discard();
+  flow.journal.discard(divergence);
   flow.close(true);
   flow.host.pauses?.(error);
   return { kind: "snoozed", delayMs, pause: "code", pausedBy: failureOf(error) };
@@ -72,8 +81,10 @@ function comesFromDeploy(flow: PausableWorkflow, error: unknown): boolean {
 
 /** Whether an earlier call got further: it saw a later event, or requested another step here. */
 export function hadPassed(flow: PausableWorkflow): boolean {
-  if (flow.host.isStrict && isHiddenByWaits(flow)) return true;
+  const counts = (key: string) => !mayLeaveOut(flow, stepOfRecord(key), HANDLER_END);
+  if (flow.host.isStrict && hiddenSteps(flow).some(({ key }) => counts(key))) return true;
   return comparableRecords(flow).some(([key, stored]) => {
+    if (!counts(key)) return false;
     const order = compare(reachedBy(stored), flow.history.last);
     const { position, askedAfter } = stored.record;
     // compat(data): without these fields, as from older versions, the order is only an estimate.

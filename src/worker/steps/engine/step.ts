@@ -1,4 +1,5 @@
 /** A step that a handler has requested, and the interfaces between it, its kind and the engine. */
+
 import { createDeferred } from "../../../base/async/deferred.ts";
 import { copyJson } from "../../../base/values/json.ts";
 import type { Write } from "../../../store/part.ts";
@@ -11,6 +12,7 @@ import { Listeners, observed } from "../heuristics/awaited.ts";
 import type { History } from "./history.ts";
 import type { StepsHost } from "./host.ts";
 import type { Journal, StepFacts } from "./journal.ts";
+import type { OwnReads } from "./own-reads.ts";
 import type { Scope } from "./scope.ts";
 import type { Interest, Result, StepState, Timer } from "./step-state.ts";
 import type { Waits } from "./waits.ts";
@@ -37,6 +39,7 @@ export interface Engine {
   readonly journal: Journal;
   readonly history: History;
   readonly loop: StepLoop;
+  readonly reads: OwnReads;
   /** The keys of its steps begin with this. */
   readonly prefix: string;
   readonly undos: StepUndos;
@@ -87,6 +90,8 @@ export interface StepWork {
   readonly timer?: Timer | undefined;
   /** For a wait: its signal does not wake the handler now. */
   readonly isDeaf?: boolean;
+  /** For a sleep or wait: its time had passed when it was requested. */
+  readonly isDueAtOnce?: boolean;
   /** In state `decided`: the result of the branch that is about to win. */
   readonly winning?: Result | undefined;
   /** In state `decided`: where the handler was when that branch settled. */

@@ -5,6 +5,7 @@
  * the task goes to sleep or is given back, the handler is abandoned: its promises never settle, so
  * no `catch` sees that.
  */
+
 import { nextTurn } from "../../../base/time/clock.ts";
 import { causesOf } from "../../../base/values/causes.ts";
 import type { ReplayDivergedError } from "../../../task/define/replay.ts";
@@ -23,6 +24,7 @@ import { cancelTasks } from "../kinds/cancel-tasks.ts";
 import { SinceMarkers } from "../kinds/since.ts";
 import { Undos } from "../kinds/undo.ts";
 import { begunAsOtherKind, findDivergence, kindDiverged } from "./divergence.ts";
+import { noteResumed } from "./divergence-accepted.ts";
 import { MissingRecords } from "./divergence-records.ts";
 import { reportPassedBy } from "./divergence-report.ts";
 import { History } from "./history.ts";
@@ -38,6 +40,7 @@ import {
   sinceWithin,
   withinUndo,
 } from "./misuse.ts";
+import { OwnReads } from "./own-reads.ts";
 import { currentContext, type RunningTry, Scope, useContexts } from "./scope.ts";
 import { type Engine, Step, type StepSeed, type StepWork } from "./step.ts";
 import { checkStepLimit } from "./step-limit.ts";
@@ -63,6 +66,7 @@ export class Workflow implements Engine {
   readonly markers: SinceMarkers = new SinceMarkers(this);
   readonly missing: MissingRecords = new MissingRecords(this);
   readonly loop: Loop = new Loop(this);
+  readonly reads: OwnReads = new OwnReads(this);
   /** The first wrong use of steps. It fails the task even if the handler has caught it. */
   misuse: StepMisusedError | undefined;
   isClosed = false;
@@ -226,12 +230,14 @@ export class Workflow implements Engine {
     const sinceCall = () => Math.max(1, Math.ceil(host.runtime.clock.monotonic() - host.calledAt));
     const late = before?.late ?? (isLate ? sinceCall() : 0);
     const followsIo = before?.late ? before.after !== undefined : late > 0 && !host.isBeforeIo;
+    const isOwnRead = before?.late ? before.ownRead === 1 : this.reads.continuesTurn;
     // If a deploy has removed the steps before this one, it still follows them.
     const isSameRun = generationOf(before) === this.journal.generation;
     const earliest = (isSameRun && before?.askedAfter) || START;
     return {
       late,
       ...(followsIo && { after: before?.after ?? history.revision }),
+      ...(followsIo && isOwnRead && { ownRead: 1 }),
       askedAfter: (late > 0 && before?.askedAfter) || latest(history.last, earliest),
       ...(this.call?.isSource && { source: 1 }),
       began: history.began,
@@ -321,7 +327,9 @@ export class Workflow implements Engine {
 
   /** Called before the task sleeps. */
   review(): void {
-    if (!this.undos.phase) this.misuse ??= countLap(this);
+    if (this.undos.phase) return;
+    this.misuse ??= countLap(this);
+    noteResumed(this);
   }
 
   /** Delivers an event. Resolves when the handler has done all that follows from it. */

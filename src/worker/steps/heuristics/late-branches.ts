@@ -73,6 +73,6 @@ export class LateBranches {
 }
 
 /** The keys of the steps that have lost a race. A replay does not wait for them. */
-export function losersIn({ records }: History): Set<string> {
+export function losersIn({ records }: Pick<History, "records">): Set<string> {
   return new Set(racesIn(records).flatMap(({ lost }) => lost));
 }

@@ -55,6 +55,10 @@ export class CallbackWork implements StepWork, Mailbox {
     if (!this.step.hasEnded) this.step.state = { is: "blocked" };
   }
 
+  get isDueAtOnce(): boolean {
+    return this.#wait.isDueAtOnce;
+  }
+
   get timer(): Timer | undefined {
     return this.#wait.timer;
   }

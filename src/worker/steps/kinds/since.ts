@@ -11,13 +11,14 @@ import {
 import { compare, START } from "../../../task/steps/history-position.ts";
 import { keyOfStep, turnStartOf } from "../../../task/steps/step-names.ts";
 import type { Position, StepRecord, StoredStep } from "../../../task/steps/step-record.ts";
-import { isHiddenByWaits } from "../engine/divergence-approach.ts";
+import { mayLeaveOut } from "../engine/divergence-accepted.ts";
+import { hiddenSteps } from "../engine/divergence-approach.ts";
 import {
   follows,
   isSamePlace,
   isWork,
   type MissingRecords,
-  type RecordedWork,
+  type RecordedStep,
   wasLate,
 } from "../engine/divergence-records.ts";
 import { attachedFacts } from "../engine/journal.ts";
@@ -147,15 +148,18 @@ export class SinceMarkers {
     const { host, history, steps, answers } = this.#flow;
     // If this branch has awaited its own I/O, other branches may have run ahead. So the steps
     // requested so far are no evidence that the old code got past this point.
-    const isLate = this.#flow.whereNow().late !== 0 && !history.isStarting;
+    const { late, ownRead } = this.#flow.whereNow();
+    const isLate = late !== 0 && !ownRead && !history.isStarting;
     // A retry that has forgotten the answer has also forgotten all that followed this point.
     const isRepeated = host.spec.forgot?.[own] !== undefined;
-    const isHere = ({ askedAfter }: RecordedWork) => isSamePlace(askedAfter, history.last);
+    const isHere = ({ askedAfter }: RecordedStep) => isSamePlace(askedAfter, history.last);
     // The retry has kept the work of the old path, which the new path would do again.
     if (!isRepeated && this.#flow.missing.keptAfterRepeated().some(isHere)) return false;
     const counts = (step: string) =>
       !this.#precedesEvent(step) && (isLate ? !steps.has(stepOfRecord(step)) : !isRepeated);
-    if (history.hasPassed(counts) || isHiddenByWaits(this.#flow)) return false;
+    const isAhead = ({ key, record }: RecordedStep) =>
+      isWork(record) || !mayLeaveOut(this.#flow, key);
+    if (history.hasPassed(counts) || hiddenSteps(this.#flow).some(isAhead)) return false;
     return isLate || !answers.isReplaying;
   }
 

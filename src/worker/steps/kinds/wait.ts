@@ -35,6 +35,7 @@ export class WaitWork implements StepWork {
   readonly #mailbox: Mailbox;
   readonly #warnMs: number | undefined;
   readonly #since: number;
+  readonly #requestedAt: number = 0;
   readonly #due: number | undefined;
   /** Set if a manual retry has kept its deadline, which keeps its place among the events too. */
   #storedAt: Revision | undefined;
@@ -66,6 +67,7 @@ export class WaitWork implements StepWork {
       return;
     }
     this.#due = keeps ? record.until : dueOf();
+    this.#requestedAt = host.runtime.clock.now();
     if (keeps) this.#storedAt = record.storedAt ?? (isCurrent ? undefined : stored?.revision);
     if (!record || (!isCurrent && signal !== undefined)) this.#store();
     if (signal !== undefined) this.step.state = UNREAD;
@@ -75,6 +77,10 @@ export class WaitWork implements StepWork {
     if (this.#due === undefined || this.step.state.is === "ended") return undefined;
     const storedAt = this.#storedAt ?? this.step.engine.journal.storedAt(this.step.key);
     return { due: this.#due, storedAt };
+  }
+
+  get isDueAtOnce(): boolean {
+    return this.#due !== undefined && this.#due <= this.#requestedAt;
   }
 
   get isDeaf(): boolean {

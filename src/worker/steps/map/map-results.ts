@@ -11,6 +11,7 @@ import { joinTask, type StoredTask } from "../../../task/read/task-reader.ts";
 import { currentState } from "../../../task/records/current.ts";
 import type { StoredStep } from "../../../task/steps/step-record.ts";
 import type { StepsDeps, StepsHost } from "../engine/host.ts";
+import type { Engine } from "../engine/step.ts";
 import { failureOfChild } from "../kinds/child.ts";
 import { type ChunkItem, failureIn, readItems } from "./chunk-items.ts";
 
@@ -79,16 +80,26 @@ export class MapResults implements StepResults<unknown> {
   readonly count: number;
   readonly failed: number;
   readonly #deps: StepsDeps;
+  readonly #reads: Engine["reads"];
   readonly #read: () => AsyncGenerator<StoredTask, void>;
 
-  constructor(host: StepsHost, key: string, { record, revision }: StoredStep) {
+  constructor({ host, reads }: Engine, key: string, { record, revision }: StoredStep) {
     this.count = record.inputs ?? 0;
     this.failed = record.failed ?? 0;
     this.#deps = host;
+    this.#reads = reads;
     this.#read = () => readMany(host, key, revision);
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<unknown, void> {
+  [Symbol.asyncIterator](): AsyncGenerator<unknown, void> {
+    return this.#reads.follow(this.#results());
+  }
+
+  failures(): AsyncGenerator<StepFailedError, void> {
+    return this.#reads.follow(this.#failures());
+  }
+
+  async *#results(): AsyncGenerator<unknown, void> {
     for await (const task of this.#read()) {
       for await (const item of itemsOf(this.#deps, task)) {
         if (!("error" in item)) yield copyJson(item[0]);
@@ -102,7 +113,7 @@ export class MapResults implements StepResults<unknown> {
     return results;
   }
 
-  async *failures(): AsyncGenerator<StepFailedError, void> {
+  async *#failures(): AsyncGenerator<StepFailedError, void> {
     for await (const task of this.#read()) {
       const step = task.id.slice(task.id.lastIndexOf("/") + 1);
       const { chunk, input } = task.spec;

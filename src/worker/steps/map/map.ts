@@ -376,7 +376,7 @@ export class MapWork implements StepWork {
   #end(stored: StoredStep): void {
     const { engine, key } = this.step;
     if (stored.record.error) this.#failedRecord = stored.record;
-    this.step.end(stored, { value: new MapResults(engine.host, key, stored) });
+    this.step.end(stored, { value: new MapResults(engine, key, stored) });
   }
 }
 

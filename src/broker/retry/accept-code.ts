@@ -1,0 +1,163 @@
+/**
+ * `retry({ acceptCode: true })`. A worker stores a divergence in the commit that pauses its
+ * workflow. This turns it into marks on the skipped steps, which all later replays read; see
+ * `worker/steps/engine/divergence-accepted.ts`. That record changes only with the task's state, so
+ * the guards of the retry cover it.
+ */
+
+import { isDeepStrictEqual } from "node:util";
+import { InvalidOptionsError } from "../../base/errors.ts";
+import { requireBoolean, shown } from "../../base/values/options.ts";
+import { isOlderVersion } from "../../base/version.ts";
+import { put, type Write } from "../../store/part.ts";
+import { getSince } from "../../store/read-since.ts";
+import type { Store } from "../../store/store.ts";
+import { ChangedSinceError } from "../../task/changes/if-revision.ts";
+import type { ManualRetryOptions, RetryDivergence } from "../../task/define/control.ts";
+import { TaskRunningError } from "../../task/failure.ts";
+import { stepKey } from "../../task/keys/step-keys.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
+import { readOr, type StoredTask } from "../../task/read/task-reader.ts";
+import { currentState, isUndoing } from "../../task/records/current.ts";
+import { WITH_STEPS } from "../../task/records/form.ts";
+import { isTexts } from "../../task/records/record-members.ts";
+import { isPaused } from "../../task/steps/paused.ts";
+import {
+  type DivergenceFacts,
+  decodeStep,
+  PASSED_STEPS,
+  type PassedSteps,
+  passedIn,
+} from "../../task/steps/step-record.ts";
+import { quotedNames } from "./warnings.ts";
+
+/** The options of a retry that accepts code. */
+export type AcceptOptions = Pick<ManualRetryOptions, "acceptCode" | "ifDivergence">;
+
+/** What a retry accepts, and the write that does so. */
+export interface Acceptance {
+  readonly divergence: RetryDivergence;
+  readonly warnings: string[];
+  readonly write: Write;
+}
+
+/** @throws InvalidOptionsError (`INVALID_OPTIONS`) naming the option that is not allowed. */
+export function resolveAccept({ acceptCode = false, ifDivergence }: AcceptOptions): AcceptOptions {
+  requireBoolean("acceptCode", acceptCode);
+  if (ifDivergence === undefined) return acceptCode ? { acceptCode } : {};
+  if (!acceptCode) throw new InvalidOptionsError("ifDivergence needs acceptCode: true.");
+  const { recorded, undosAtRisk } = Object(ifDivergence);
+  if (typeof recorded === "string" && isTexts(undosAtRisk)) {
+    return { acceptCode, ifDivergence: divergenceIn(ifDivergence) };
+  }
+  throw new InvalidOptionsError(
+    `ifDivergence must be the divergence of a dry run; got ${shown(ifDivergence)}.`,
+  );
+}
+
+/** Whether a divergence has paused a task, which may be in its next replay. */
+export function hasDiverged({ state }: StoredTask): boolean {
+  const isReplayed = state?.state === "running" && state.pausedAt !== undefined;
+  return isReplayed || (isPaused(state) && state?.error?.code === "REPLAY_DIVERGED");
+}
+
+/** compat(live, 0.7): its workers ignore an acceptance, and miss the divergences behind it. */
+export async function requireAcceptingWorkers(store: Store): Promise<void> {
+  const old = (await readWorkers(store)).find(({ version }) => isOlderVersion(version, "0.8.0"));
+  if (!old) return;
+  throw new InvalidOptionsError(
+    `Worker ${old.id} runs etask ${old.version}, which cannot replay accepted code. Upgrade or ` +
+      "stop it first; nothing was changed.",
+  );
+}
+
+/**
+ * Reads the divergence that has paused a workflow.
+ *
+ * @throws InvalidOptionsError, TaskRunningError or ChangedSinceError if it cannot be accepted.
+ */
+export async function readAcceptance(
+  store: Store,
+  task: StoredTask,
+  { ifDivergence }: AcceptOptions,
+): Promise<Acceptance> {
+  const { id, state, stateRevision } = task;
+  requirePaused(task);
+  const key = stepKey(id, PASSED_STEPS);
+  const entry = await getSince(store, key, stateRevision);
+  const record = entry && readOr(entry, decodeStep);
+  const { diverged, ...passed } = passedIn(record);
+  if (entry && entry.modRevision > stateRevision) throw beingReplayed(id);
+  const facts = diverged?.takenAt === state?.takenAt ? diverged : undefined;
+  if (facts?.is !== "path") throw new InvalidOptionsError(refusalOf(id, facts));
+  const divergence = divergenceIn(facts);
+  if (ifDivergence && !isDeepStrictEqual(ifDivergence, divergence)) {
+    throw new ChangedSinceError(
+      `Task ${id} is paused by another divergence than the given one; nothing was changed. To ` +
+        `see it, run: etask tasks retry ${id} --accept-code --dry-run`,
+      stateRevision,
+    );
+  }
+  const result = { ...passed, steps: withAccepted(passed.steps, facts) };
+  const write = put(key, WITH_STEPS.encode({ ...record, result }));
+  return { divergence, warnings: warningsOf(task, divergence), write };
+}
+
+function divergenceIn({ requested, recorded, undosAtRisk }: RetryDivergence): RetryDivergence {
+  return { ...(requested !== undefined && { requested }), recorded, undosAtRisk };
+}
+
+function requirePaused(task: StoredTask): void {
+  const { state } = currentState(task.spec, task.state);
+  if (!hasDiverged(task)) {
+    throw new InvalidOptionsError(
+      `Task ${task.id} is ${state} and not paused by a divergence, so there is no code to ` +
+        `accept; nothing was changed. Run: etask tasks why ${task.id}`,
+    );
+  }
+  if (state === "running") throw beingReplayed(task.id);
+}
+
+function beingReplayed(id: string): TaskRunningError {
+  return new TaskRunningError(
+    `Task ${id} is being replayed. Try again once it has paused; nothing was changed.`,
+  );
+}
+
+function refusalOf(id: string, facts: Exclude<DivergenceFacts, { is: "path" }> | undefined) {
+  if (!facts) {
+    return (
+      `Task ${id} needs another replay first: its code was just accepted, or an older etask has ` +
+      `paused it. Nothing was changed. Run: etask tasks retry ${id}`
+    );
+  }
+  return facts.is === "since"
+    ? `Task ${id} has taken the path of ctx.since(${shown(facts.name)}), so this code would run ` +
+        "the other path too. Start a worker whose code has that call; nothing was changed."
+    : `The step ${facts.name} of task ${id} has changed its type, so its record cannot be used. ` +
+        "Give the new step another name, and accept that code; nothing was changed.";
+}
+
+function withAccepted(
+  steps: PassedSteps["steps"],
+  { key, skipped }: Extract<DivergenceFacts, { is: "path" }>,
+): PassedSteps["steps"] {
+  const marked = new Map(Object.entries(steps));
+  for (const [index, step] of skipped.entries()) {
+    const before = marked.get(step);
+    const replaced = index === 0 && { accepted: [...(before?.accepted ?? []), key] };
+    marked.set(step, { ...before, left: "skipped", ...replaced });
+  }
+  return Object.fromEntries(marked);
+}
+
+function warningsOf({ state }: StoredTask, { undosAtRisk }: RetryDivergence): string[] {
+  if (undosAtRisk.length === 0) return [];
+  const names = quotedNames(undosAtRisk);
+  return [
+    isUndoing(state)
+      ? `The workflow is being undone, and this code does not get to the undo of ${names}. The ` +
+        "other undos run, and then the workflow fails with UNDO_FAILED."
+      : `The code has not requested ${names} so far. If it never does, that work cannot be undone.`,
+  ];
+}

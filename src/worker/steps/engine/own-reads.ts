@@ -1,0 +1,59 @@
+/**
+ * The reads that etask makes for a handler between two steps: those of a map's results.
+ *
+ * Such a read prolongs the handler's turn. The loop does nothing until it has ended, so the next
+ * step is requested at the same point in every replay, however long the store takes (rule 3).
+ */
+import { currentMicrotasks, type MicrotaskRun } from "../../../base/async/microtasks.ts";
+import type { History } from "./history.ts";
+import type { RunningTry } from "./scope.ts";
+
+interface ReadingWorkflow {
+  readonly history: History;
+  readonly call: RunningTry | undefined;
+  readonly isClosed: boolean;
+  readonly loop: { onHandlerActivity(): void };
+}
+
+/** The reads of one call of a handler. */
+export class OwnReads {
+  readonly #flow: ReadingWorkflow;
+  #pending = 0;
+  #resumedIn: MicrotaskRun | undefined;
+
+  constructor(flow: ReadingWorkflow) {
+    this.#flow = flow;
+  }
+
+  get arePending(): boolean {
+    return this.#pending > 0;
+  }
+
+  /** Whether only such reads lie between the last event and the running code. */
+  get continuesTurn(): boolean {
+    return this.#resumedIn?.isOver === false;
+  }
+
+  /** Yields the items of `source`. The time in which the caller handles one is its own. */
+  async *follow<Item>(source: AsyncIterator<Item, void>): AsyncGenerator<Item, void> {
+    for (let next = await this.#next(source); !next.done; next = await this.#next(source)) {
+      yield next.value;
+    }
+  }
+
+  async #next<Item>(source: AsyncIterator<Item, void>): Promise<IteratorResult<Item, void>> {
+    const { history, call, isClosed, loop } = this.#flow;
+    // The function of a step runs beside the handler.
+    if (call || isClosed) return source.next();
+    const isInTurn = history.isInTurn || this.continuesTurn;
+    this.#pending += 1;
+    try {
+      return await source.next();
+    } finally {
+      this.#pending -= 1;
+      if (isInTurn) this.#resumedIn = currentMicrotasks();
+      history.moved();
+      loop.onHandlerActivity();
+    }
+  }
+}

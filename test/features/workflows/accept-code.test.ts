@@ -1,0 +1,149 @@
+/** Rule 17: an operator accepts the present code for a paused workflow. */
+import { expect, test } from "vitest";
+import { fieldsIn } from "../../../src/base/values/json.ts";
+import { del, put } from "../../../src/store/part.ts";
+import { WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
+import { stepKey } from "../../../src/task/keys/step-keys.ts";
+import { PASSED_STEPS } from "../../../src/task/steps/step-record.ts";
+import { type Code, deployed, inOrder } from "./deployed.ts";
+
+const charge: Code = (kit) => kit.undoable("charge");
+const minute: Code = ({ ctx }) => ctx.sleep("minute", "1m");
+const guarded: Code = (kit) => (kit.ctx.since("bank") ? kit.step("pay") : charge(kit));
+const ORDER = inOrder("load", charge, "wait", "ship");
+const RENAMED = inOrder("fetch", charge, "wait", minute, "ship");
+const ACCEPT = { acceptCode: true } as const;
+const SHOWN = { requested: "fetch", recorded: "load", undosAtRisk: ["charge"] };
+
+async function paused(code: Code, first = ORDER) {
+  const order = await deployed(first);
+  const { world, handle } = order;
+  order.done.length = 0;
+  order.deploy(code);
+  await order.wake();
+  return {
+    ...order,
+    plan: () => world.drive(handle.retry({ ...ACCEPT, dryRun: true })),
+    async accept() {
+      await world.drive(handle.retry(ACCEPT));
+      await world.clock.advance("10s");
+    },
+  };
+}
+
+test.each<[string, Code, string[]]>([
+  ["a renamed step", RENAMED, ["fetch", "ship"]],
+  ["an added child", inOrder((kit) => kit.child("audit"), ORDER), ["audit", "ship"]],
+  ["an added sleep", inOrder(minute, ORDER), ["ship"]],
+  ["a replaced wait", inOrder("load", charge, minute, "ship"), ["ship"]],
+  ["an early return", inOrder("load"), []],
+  ["another ending", inOrder("give up"), ["give up"]],
+  ["a change before a guard", inOrder("fetch", guarded, "wait"), ["fetch"]],
+])("accept code: a workflow goes on after %s, and keeps its results", async (_, code, work) => {
+  await using order = await paused(code);
+  await order.accept();
+  expect(await order.end()).toEqual({ state: "succeeded" });
+  expect(order.done).toEqual(work);
+});
+
+test("accept code: why advises it, and neither its plan nor a plain retry accepts", async () => {
+  await using order = await paused(RENAMED);
+  expect((await order.why())?.text).toMatch(/Date\.now.*ctx\.now.*retry \w+ --accept-code/);
+  expect(await order.plan()).toMatchObject({ reruns: [], divergence: SHOWN });
+  await order.world.drive(order.handle.retry());
+  await order.world.clock.advance("10s");
+  expect(order.done).toEqual([]);
+});
+
+test.each<[string, Code, object]>([
+  ["renamed step", inOrder("fetch", "pay", "wait"), { requested: "pay", recorded: "charge" }],
+  ["early return", inOrder("fetch", charge), { recorded: "packed" }],
+])("accept code: it does not cover a further %s", async (_, code, divergence) => {
+  await using order = await paused(code);
+  await order.accept();
+  expect(await order.plan()).toMatchObject({ divergence });
+  const stale = order.handle.retry({ ...ACCEPT, ifDivergence: SHOWN });
+  await expect(order.world.drive(stale)).rejects.toMatchObject({ code: "CHANGED_SINCE" });
+  expect(order.done).toEqual(["fetch"]);
+});
+
+test("accept code: a step that the accepted code requests is protected again", async () => {
+  await using order = await paused(
+    inOrder("audit", charge, "wait", minute),
+    inOrder(charge, "wait"),
+  );
+  await order.accept();
+  order.deploy(inOrder("audit", "pay"));
+  await order.world.clock.advance("1m");
+  expect(await order.plan()).toMatchObject({ divergence: { recorded: "charge" } });
+});
+
+test("accept code: the undos of kept steps still run", async () => {
+  await using order = await paused(RENAMED);
+  await order.accept();
+  await order.world.drive(order.handle.cancel());
+  expect(await order.end()).toMatchObject({ state: "cancelled" });
+  expect(order.done).toEqual(["fetch", "undo charge"]);
+});
+
+test("accept code: a workflow that is being undone reports the undo that it loses", async () => {
+  await using order = await paused(RENAMED);
+  await order.world.drive(order.handle.cancel());
+  await order.world.clock.advance("10s");
+  expect((await order.plan()).warnings).toEqual([expect.stringContaining("UNDO_FAILED")]);
+  await order.accept();
+  expect(await order.end()).toMatchObject({ state: "failed", error: { code: "UNDO_FAILED" } });
+});
+
+test.each<[string, Code, string]>([
+  ["a ctx.since", inOrder(charge), 'ctx.since("bank")'],
+  ["a changed type", (kit) => kit.child("pay"), "another name"],
+  ["a throw", () => Promise.reject(new Error("Bug.")), "not paused by a divergence"],
+])("accept code: it refuses a pause at %s", async (_, code, text) => {
+  await using order = await paused(code, inOrder(guarded, "wait"));
+  await expect(order.accept()).rejects.toThrow(text);
+  expect(await order.world.drive(order.app.tasks.retryMany(ACCEPT))).toMatchObject({ retried: 0 });
+});
+
+test("accept code: it refuses a pause of 0.7.0, and while such a worker is live", async () => {
+  await using order = await paused(RENAMED);
+  const { store, drive } = order.world;
+  await store.commit([{ guards: [], writes: [del(stepKey(order.handle.id, PASSED_STEPS))] }]);
+  await expect(order.accept()).rejects.toThrow("needs another replay");
+  const writes = (await store.range(WORKERS_RANGE)).entries.map(({ key, value }) =>
+    put(`${key}-old`, Buffer.from(JSON.stringify({ ...fieldsIn(value), version: "0.7.0" }))),
+  );
+  await store.commit([{ guards: [], writes }]);
+  await expect(order.accept()).rejects.toThrow("runs etask 0.7.0");
+  await expect(drive(order.app.tasks.retryMany(ACCEPT))).rejects.toThrow("runs etask 0.7.0");
+});
+
+test("accept code: retryMany shows and accepts only paused workflows", async () => {
+  await using order = await paused(RENAMED);
+  const { app, world, handle } = order;
+  await world.drive(app.tasks.enqueue("order", undefined, { in: "1d" }));
+  const many = (options: object) => world.drive(app.tasks.retryMany({ ...ACCEPT, ...options }));
+  const { id } = handle;
+  expect(await many({ dryRun: true })).toMatchObject({
+    skipped: 0,
+    divergences: [{ id, ...SHOWN }],
+  });
+  expect(await many({ skipWarnings: true })).toMatchObject({ ids: [], warned: [{ id }] });
+  const other = { ...SHOWN, recorded: "other" };
+  expect(await many({ ifDivergence: other })).toMatchObject({ ids: [], refused: [{ id }] });
+  await expect(many({ state: "failed" })).rejects.toThrow("state applies only");
+  expect(await many({ ifDivergence: SHOWN })).toMatchObject({ ids: [id] });
+  expect(await order.end()).toEqual({ state: "succeeded" });
+});
+
+test("retry: the plan warns if it repeats a step whose undo was skipped", async () => {
+  await using order = await deployed(ORDER);
+  const { world, handle } = order;
+  await world.drive(handle.cancel({ undo: false }));
+  const warningsOf = async (options: object) =>
+    (await world.drive(handle.retry({ ...options, dryRun: true }))).warnings;
+  const skipped = [expect.stringContaining('"charge", whose undo was skipped')];
+  expect(await warningsOf({})).toEqual([]);
+  expect(await warningsOf({ from: "load" })).toEqual(skipped);
+  expect(await warningsOf({ input: 1 })).toEqual(skipped);
+});
