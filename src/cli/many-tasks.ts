@@ -142,36 +142,50 @@ async function changeMatching(run: CommandRun, name: string, done: string): Prom
   cli.output.note(`${reached.done} ${dryRun ? "would be " : ""}${done}${rest}${more}.`, reached);
 }
 
+/** Calls `retryMany` with these options for one page after the other, up to `--limit`. */
+export async function* retryPages(
+  run: CommandRun,
+  options: OperationInput,
+): AsyncGenerator<RetryManyReport> {
+  const {
+    cli: { clock },
+    input,
+  } = run;
+  const given = Object(input.filter);
+  // Relative times must not shift while the command runs.
+  const times = ["since", "until"].filter((name) => name in given);
+  const fixed = times.map((name) => [name, new Date(momentMs(name, given[name], clock.now()))]);
+  const filter = { ...given, ...Object.fromEntries(fixed) };
+  let left = Number(input.limit ?? Number.POSITIVE_INFINITY);
+  let { cursor } = input;
+  do {
+    const page = { ...input, ...options, filter, cursor, limit: Math.min(PAGE, left) };
+    const report = await perform<RetryManyReport>(run, "tasks.retryMany", page);
+    left -= report.ids.length;
+    cursor = report.cursor;
+    yield report;
+  } while (cursor !== undefined && left > 0);
+}
+
 /** Retries the matching tasks page by page, and prints their ids, or one report as JSON. */
 export async function retryMatching(run: CommandRun): Promise<void> {
   const { cli, input } = run;
   const { output, clock } = cli;
   using stop = catchStopSignals(clock);
-  const { limit = Number.POSITIVE_INFINITY, dryRun = false } = input as {
-    limit?: number;
-    dryRun?: true;
-  };
+  const { dryRun = false } = input;
   const { state = ["failed"], ...given } = Object(input.filter);
-  // Relative times must not shift while the command runs.
-  const times = ["since", "until"].filter((name) => name in given);
-  const fixed = times.map((name) => [name, new Date(momentMs(name, given[name], clock.now()))]);
-  const filter = { ...given, state, ...Object.fromEntries(fixed) };
   const ids: string[] = [];
   const warned: NonNullable<RetryManyReport["warned"]>[number][] = [];
   const skipWarnings = input.skipWarnings === true || asksFirst(run);
   let [skipped, cursor] = [0, input.cursor];
-  do {
-    const page = { ...input, filter, cursor, limit: Math.min(PAGE, limit - ids.length) };
-    const report = await perform<RetryManyReport>(run, "tasks.retryMany", {
-      ...page,
-      skipWarnings,
-    });
+  for await (const report of retryPages(run, { skipWarnings })) {
     warned.push(...(report.warned ?? []));
     ids.push(...report.ids);
     [skipped, cursor] = [skipped + report.skipped, report.cursor];
     if (!output.json) for (const id of report.ids) output.line(id);
     await output.flushed();
-  } while (cursor !== undefined && ids.length < limit && !stop.signal.aborted);
+    if (stop.signal.aborted) break;
+  }
   const more = cursor !== undefined;
   if (more && stop.signal.aborted) cli.exitCode = EXIT.failed;
   if (output.json)

@@ -3,7 +3,7 @@ import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import type { OperationInput } from "../app/operations/operation.ts";
 import { printable } from "../base/text/printable.ts";
-import type { RetryPlan } from "../index.ts";
+import type { RetryDivergence, RetryPlan } from "../index.ts";
 import type { Cli } from "./cli.ts";
 import { EXIT } from "./failure.ts";
 import { type CommandRun, type Presentation, perform, print } from "./operation-commands.ts";
@@ -43,15 +43,30 @@ export async function performPlanned(
     return output.note(`${id} would be ${done}; nothing was changed.`);
   }
   if (!output.json) for (const line of lines) output.note(line);
-  if (plan.warnings.length > 0 && asksFirst(run) && !(await agrees(cli))) {
+  const { warnings, divergence } = plan;
+  if ((warnings.length > 0 || divergence) && asksFirst(run) && !(await agrees(cli))) {
     cli.exitCode = Math.max(cli.exitCode, EXIT.failed);
     return output.note(`${id} was not changed.`);
   }
-  print(run, await perform(run, name, { ifRevision, ...input }), render);
+  // Each replay of a paused workflow changes its revision, also while the user reads the plan.
+  const seen = divergence ? { ifDivergence: divergence } : { ifRevision };
+  print(run, await perform(run, name, { ...seen, ...input }), render);
 }
 
-function planLines(id: string, { reruns, keeps, warnings, lateResults = [] }: RetryPlan): string[] {
+/** The lines of a plan that describe a divergence. */
+export function divergenceLines({ requested, recorded, undosAtRisk }: RetryDivergence): string[] {
+  const undos = `the ${undosAtRisk.length === 1 ? "undo" : "undos"} of ${undosAtRisk.join(", ")}`;
+  return [
+    `  requested:  ${requested ?? "no step; the code returns"}`,
+    `  recorded:   ${recorded}`,
+    `  may lose:   ${undosAtRisk.length > 0 ? undos : "no undo"}`,
+  ];
+}
+
+function planLines(id: string, plan: RetryPlan): string[] {
+  const { reruns, keeps, warnings, lateResults = [], divergence } = plan;
   const lines = [
+    ...(divergence ? divergenceLines(divergence) : []),
     ...(reruns.length > 0 ? [`  runs again: ${reruns.join(", ")}`] : []),
     ...(keeps.length > 0 ? [`  keeps:      ${keeps.join(", ")}`] : []),
     ...lateResults.map(({ task, pending }) =>
@@ -64,7 +79,8 @@ function planLines(id: string, { reruns, keeps, warnings, lateResults = [] }: Re
   return lines.length > 0 ? [`Plan for ${id}:`, ...lines] : [];
 }
 
-async function agrees(cli: Cli): Promise<boolean> {
+/** Asks whether to go on; the default is no. */
+export async function agrees(cli: Cli): Promise<boolean> {
   cli.output.note("Continue anyway? [y/N]");
   const open = () => createInterface({ input: Readable.from(cli.stdin) })[Symbol.asyncIterator]();
   const lines = typedLines.get(cli) ?? open();

@@ -1,4 +1,4 @@
-import type { TaskAnswer, TaskRow, TreeAnswer } from "../../src/client/index.ts";
+import type { TaskAnswer, TaskRow } from "../../src/client/index.ts";
 import { act } from "../acting.ts";
 import { ask, useAnswer } from "../answers.ts";
 import { shortId } from "../ids.ts";
@@ -74,7 +74,14 @@ export function TaskPage({
             {(hasSteps || found.parent) && typeof secondary.value === "object" && (
               <secondary.value.Workflow of={found} hasSteps={hasSteps} answer={tree} />
             )}
-            <Forms key={id} of={found} hasSteps={hasSteps} steps={own?.steps} />
+            {typeof secondary.value === "object" && (
+              <secondary.value.TaskForms
+                key={id}
+                of={found}
+                hasSteps={hasSteps}
+                steps={own?.steps}
+              />
+            )}
             <Attempts of={found} />
             <Actions of={actionLog} />
             {found.encrypted && (
@@ -97,34 +104,6 @@ export function TaskPage({
           </>
         )}
       </Answer>
-    </>
-  );
-}
-
-/** A task with `atMostOnce` or a late result may have done its work despite a cancel. */
-function mayResolve({ state, atMostOnce, attempt, parent, lateResult }: Task): boolean {
-  const mayBeDone = (atMostOnce && attempt > 0) || (lateResult && !lateResult.agent);
-  return state === "failed" || (state === "cancelled" && !!mayBeDone && !parent);
-}
-
-/** The forms that signal, end, retry or resolve a task. */
-function Forms({
-  of: task,
-  hasSteps,
-  steps,
-}: {
-  readonly of: Task;
-  readonly hasSteps: boolean;
-  readonly steps: TreeAnswer["steps"] | undefined;
-}) {
-  if (typeof secondary.value !== "object") return null;
-  const { SendSignal, CancelWithoutUndos, RetryFrom, Resolve } = secondary.value;
-  return (
-    <>
-      {hasSteps && <SendSignal to={task} steps={steps} />}
-      {hasSteps && <CancelWithoutUndos of={task} />}
-      {hasSteps && <RetryFrom of={task} steps={steps} />}
-      {mayResolve(task) && !task.encrypted && <Resolve of={task} steps={steps} />}
     </>
   );
 }

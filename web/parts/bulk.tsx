@@ -3,6 +3,7 @@ import { printable } from "../../src/base/text/printable.ts";
 import type { Act, TaskAction, TaskRow, TaskTab } from "../../src/client/index.ts";
 import { act, actOnAll, notice, skippedText, tryOut } from "../acting.ts";
 import { shortId } from "../ids.ts";
+import { secondary } from "../pages/loaded.ts";
 import { may } from "../state.ts";
 import { confirm } from "./confirm.tsx";
 import { SEARCHED } from "./filters.tsx";
@@ -101,10 +102,12 @@ async function actOnMatching(
 
 /** The buttons above a list. */
 export function Bulk({
+  rows,
   picked,
   tab,
   filter,
 }: {
+  readonly rows: readonly TaskRow[];
   readonly picked: readonly TaskRow[];
   readonly tab: TaskTab;
   readonly filter: object;
@@ -141,6 +144,9 @@ export function Bulk({
             {request.label} all that match
           </button>
         ))}
+      {typeof secondary.value === "object" && (
+        <secondary.value.AcceptCodeInBulk rows={rows} picked={picked} filter={filter} />
+      )}
     </div>
   );
 }

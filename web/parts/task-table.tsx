@@ -69,7 +69,7 @@ export function TaskTable({
   return (
     <>
       <div class="above">
-        {acts && <Bulk picked={picked} tab={tab} filter={filter} />}
+        {acts && <Bulk rows={rows.filter(isThere)} picked={picked} tab={tab} filter={filter} />}
         {children}
       </div>
       <Table

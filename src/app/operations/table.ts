@@ -119,6 +119,10 @@ const SENT = {
   ...NOTED,
 };
 const PLAN = { dryRun: field("boolean", "show the plan without changing anything") };
+const ACCEPT_CODE = {
+  acceptCode: field("boolean", "let workflows paused by a divergence go on with the present code"),
+  ifDivergence: field("json", "accept the code only for this divergence, from a dry run"),
+};
 const KEY = { key: textField("key", "only tasks with this key") };
 
 const PAGE = "A page: { items, cursor, revision }.";
@@ -356,12 +360,14 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       rerun: textField("step", "rerun this step: a failure, a wait, or work the plan warns of", {
         list: true,
       }),
+      ...ACCEPT_CODE,
       ...PLAN,
       ...CHANGE,
       ...NOTED,
       ...SEEN,
     },
-    returns: "{ id, revision, generation, warnings }; with dryRun, { reruns, keeps, warnings }.",
+    returns:
+      "{ id, revision, generation, warnings }; with dryRun, { reruns, keeps, warnings, divergence }.",
     run: ({ tasks }, { id, ...options }) => tasks.retry(id, planOptions(options)),
   }),
   "tasks.retryMany": operation({
@@ -374,8 +380,10 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       ...CHANGES,
       ...BULK,
       skipWarnings: field("boolean", "skip the tasks whose plans have warnings"),
+      ...ACCEPT_CODE,
     },
-    returns: "{ retried, skipped, ids, more, cursor }; with skipWarnings, also warned.",
+    returns:
+      "{ retried, skipped, ids, more, cursor }; with skipWarnings, also warned; with acceptCode, divergences and refused.",
     run: ({ tasks }, { filter, ...options }) => tasks.retryMany({ ...Object(filter), ...options }),
   }),
   "tasks.resolve": operation({

@@ -3,10 +3,12 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import type {
   CancelOptions,
   CancelReceipt,
+  ManualRetryOptions,
   ManualRetryReceipt,
   ResolveReceipt,
 } from "../../index.ts";
 import { requireQueue } from "../../task/keys/names.ts";
+import { acceptMatching } from "../accept-matching.ts";
 import { changeCommand, retryMatching } from "../many-tasks.ts";
 import type { Presentations } from "../operation-commands.ts";
 import { addYesFlag, performPlanned } from "../planned-change.ts";
@@ -37,6 +39,10 @@ that wait in a backoff are tried now.
 
 With ids, the plan is printed first: the steps that run again, those that are kept, and warnings.
 --dry-run prints only the plan. A terminal asks about a warning, or with filters skips that task.
+
+--accept-code lets a workflow that is paused by a divergence continue with the present code. With
+filters, it selects only such workflows. It first prints the requested step, the recorded one and
+the undos that may be lost, and a terminal asks. Recorded results stay, and nothing is undone.
 
 --note records why you retry; --reason selects tasks by why they failed.
 `;
@@ -92,20 +98,33 @@ export const CHANGE_COMMANDS: Presentations = {
       `ticket-81 --input '{"device":"/dev/sdc"}'`,
       "order-7 --dry-run",
       "order-7 --from ship",
+      "--name order --accept-code --dry-run",
       "--queue mail --error TimeoutError --limit 1000 --dry-run",
       "--state failed expired --since 2h",
     ],
     flags: { queue: "--to-queue", reason: "--note" },
     check: ({ queue }) => void (queue !== undefined && requireQueue(queue, "--to-queue")),
     many: async (run) => {
-      const flag = ["from", "rerun"].find((name) => name in Object(run.input.change));
-      if (flag === undefined) return retryMatching(run);
-      throw new InvalidOptionsError(
-        `--${flag} requires task ids, because steps differ between tasks.`,
-      );
+      const { acceptCode, ifDivergence, ...change } = Object(run.input.change);
+      const flag = ["from", "rerun"].find((name) => name in change);
+      if (flag !== undefined) {
+        throw new InvalidOptionsError(
+          `--${flag} requires task ids, because steps differ between tasks.`,
+        );
+      }
+      const input = { ...run.input, change, acceptCode, ifDivergence };
+      return (acceptCode ? acceptMatching : retryMatching)({ ...run, input });
     },
-    render: ({ output }, { id, generation }: ManualRetryReceipt) =>
-      output.line(`${id} will run again as generation ${generation}`),
+    render: (
+      { output },
+      { id, generation }: ManualRetryReceipt,
+      { change }: { change: ManualRetryOptions },
+    ) =>
+      output.line(
+        change.acceptCode
+          ? `${id} will continue with the present code`
+          : `${id} will run again as generation ${generation}`,
+      ),
   }),
   resolve: {
     notes: RESOLVE_NOTES,

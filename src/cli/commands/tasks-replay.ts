@@ -135,6 +135,15 @@ function printReport(output: Output, report: ReplayReport): void {
   if (unlisted > 0) {
     output.line(`Not listed: ${counted(unlisted, "workflow")}. Narrow the replay with --name.`);
   }
+  const { unchecked = [] } = report;
+  for (const { name, count } of unchecked) {
+    output.line(`${name}: ${counted(count, "workflow")} could not be fully checked`);
+  }
+  if (unchecked.length > 0) {
+    output.line(
+      "  A change after I/O outside of a step is not detected. Move that I/O into ctx.step.",
+    );
+  }
   output.line(`${summaryOf(report)}.`);
 }
 

@@ -870,6 +870,15 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
     },
     "required": ["done","skipped","ids"]
   },
+  "RetryDivergence": {
+    "type": "object",
+    "properties": {
+      "requested": {"type":"string"},
+      "recorded": {"type":"string"},
+      "undosAtRisk": {"type":"array","items":{"type":"string"}}
+    },
+    "required": ["recorded","undosAtRisk"]
+  },
   "RetryPlan": {
     "type": "object",
     "properties": {
@@ -883,7 +892,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "properties": {"task":{"type":"string"},"pending":{"type":"boolean"}},
           "required": ["task","pending"]
         }
-      }
+      },
+      "divergence": {"$ref":"#/components/schemas/RetryDivergence"}
     },
     "required": ["reruns","keeps","warnings"]
   },
@@ -913,6 +923,27 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "required": ["id","warnings"]
         }
       },
+      "divergences": {
+        "type": "array",
+        "items": {
+          "type": "object",
+          "properties": {
+            "requested": {"type":"string"},
+            "recorded": {"type":"string"},
+            "undosAtRisk": {"type":"array","items":{"type":"string"}},
+            "id": {"type":"string"}
+          },
+          "required": ["recorded","undosAtRisk","id"]
+        }
+      },
+      "refused": {
+        "type": "array",
+        "items": {
+          "type": "object",
+          "properties": {"id":{"type":"string"},"message":{"type":"string"}},
+          "required": ["id","message"]
+        }
+      },
       "ids": {"type":"array","items":{"type":"string"}},
       "more": {"type":"boolean"},
       "cursor": {"type":"string"}
@@ -935,7 +966,8 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "properties": {"task":{"type":"string"},"pending":{"type":"boolean"}},
           "required": ["task","pending"]
         }
-      }
+      },
+      "divergence": {"$ref":"#/components/schemas/RetryDivergence"}
     },
     "required": ["id","revision","reruns","keeps","warnings"]
   },

@@ -13,6 +13,7 @@ const CLEAN = { code: 0, stdout: "Checked 2 workflows: none affected." };
 
 /** Everything in this module would write, if another command loaded it. */
 const MODULE = `
+  import { writeFile } from "node:fs/promises";
   import { createApp, defineSchedule, defineTask } from "${LIBRARY}";
   const mail = defineTask({ name: "mail", limit: { running: 1 }, run: () => {} });
   const order = defineTask({
@@ -20,6 +21,7 @@ const MODULE = `
     replay: "strict",
     async run(_, ctx) {
       await mail.delay();
+      if (process.env.IO) await writeFile("audit", "order");
       if (process.env.HANG) await new Promise(() => {});
       await ctx.step(process.env.STEP ?? "charge", () => process.exit(9));
       await ctx.sleep("wait", "1d");
@@ -31,10 +33,11 @@ const MODULE = `
   if (process.env.WORKER) await app.createWorker().start();`;
 
 /** Leaves sleeping workflows in the store. */
-async function fill({ store }: Place, count = 2): Promise<void> {
+async function fill({ store }: Place, count = 2, io?: () => Promise<unknown>): Promise<void> {
   const order = defineTask({
     name: "order",
     async run(_: unknown, ctx) {
+      await io?.();
       await ctx.step("charge", () => 1);
       await ctx.sleep("wait", "1d");
     },
@@ -73,6 +76,18 @@ test("tasks replay: reports groups, exits with 1, and leaves the store unchanged
   expect(jsonLines(hung.stdout)).toMatchObject([{ groups: [{ problem: "hangs", ids: ["o-1"] }] }]);
   expect((await replay(place, { WORKER: "1" })).stderr).toContain("A worker cannot start");
   expect(await revision()).toBe(before);
+});
+
+test("tasks replay: names the types that it could not fully check, and passes", async () => {
+  await using place = await makePlace();
+  await fill(place, 2, () => writeFile(join(place.directory, "audit"), "order"));
+  const { code, stdout } = await replay(place, { IO: "1" });
+  expect([code, ...stdout.split("\n")]).toEqual([
+    0,
+    "order: 2 workflows could not be fully checked",
+    expect.stringContaining("Move that I/O into ctx.step"),
+    CLEAN.stdout,
+  ]);
 });
 
 test("tasks replay: prints its progress", async () => {

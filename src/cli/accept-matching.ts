@@ -1,0 +1,92 @@
+/** `etask tasks retry --accept-code` with a filter. */
+import { inLanes } from "../base/async/lanes.ts";
+import { isEtaskError } from "../base/errors.ts";
+import { counted } from "../base/text/counted.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { byDivergence, type DivergedWorkflow } from "../client/divergence-groups.ts";
+import type { RetryManyReport } from "../index.ts";
+import { EXIT } from "./failure.ts";
+import { retryPages } from "./many-tasks.ts";
+import { type CommandRun, perform } from "./operation-commands.ts";
+import { agrees, asksFirst, divergenceLines } from "./planned-change.ts";
+import { catchStopSignals } from "./stop-signal.ts";
+
+const IDS_SHOWN_MAX = 10;
+
+/** Prints the divergences of the matching workflows, asks once in a terminal, and accepts them. */
+export async function acceptMatching(run: CommandRun): Promise<void> {
+  const { cli, input } = run;
+  const { output } = cli;
+  const dryRun = input.dryRun === true;
+  const pages: RetryManyReport[] = [];
+  for await (const page of retryPages(run, { dryRun: true })) pages.push(page);
+  const divergences = pages.flatMap((page) => page.divergences ?? []);
+  const refused = pages.flatMap((page) => page.refused ?? []);
+  const warned = pages.flatMap((page) => page.warned ?? []);
+  if (!output.json) {
+    for (const { id, message } of refused) output.note(`${id} skipped: ${message}`);
+    for (const { id, warnings } of warned) output.note(`${id} skipped: ${warnings.join(" ")}`);
+    for (const line of groupLines(divergences)) output[dryRun ? "line" : "note"](line);
+  }
+  if (!dryRun && divergences.length > 0 && asksFirst(run) && !(await agrees(cli))) {
+    cli.exitCode = EXIT.failed;
+    return output.note("No workflow was changed.");
+  }
+  const ids = dryRun ? divergences.map(({ id }) => id) : await acceptEach(run, divergences);
+  const missed = divergences.length - ids.length;
+  if (missed > 0) cli.exitCode = EXIT.failed;
+  const skipped = pages.reduce((sum, page) => sum + page.skipped, missed);
+  const cursor = pages.at(-1)?.cursor;
+  const more = cursor !== undefined;
+  if (output.json) {
+    const retried = ids.length;
+    return output.record({
+      retried,
+      skipped,
+      ids,
+      more,
+      cursor,
+      dryRun,
+      divergences,
+      refused,
+      warned,
+    });
+  }
+  if (ids.length + skipped === 0 && !more) {
+    return output.note("No matching workflow is paused by a divergence.");
+  }
+  const rest = skipped > 0 ? `; ${skipped} skipped` : "";
+  const others = more ? `; more may match: continue with --cursor ${cursor}` : "";
+  const done = dryRun ? "Would accept" : "Accepted";
+  output.note(`${done} the code for ${counted(ids.length, "workflow")}${rest}${others}.`);
+}
+
+function groupLines(workflows: readonly DivergedWorkflow[]): string[] {
+  return byDivergence(workflows).flatMap(({ divergence, ids }) => [
+    `Plan for ${firstFew(ids, IDS_SHOWN_MAX)}:`,
+    ...divergenceLines(divergence),
+  ]);
+}
+
+/** Accepts only what was shown, whatever matches by now. Returns the ids that it has changed. */
+async function acceptEach(
+  run: CommandRun,
+  workflows: readonly DivergedWorkflow[],
+): Promise<string[]> {
+  const { output, clock } = run.cli;
+  using stop = catchStopSignals(clock);
+  const options = { ...Object(run.input.change), acceptCode: true };
+  const accepted = await inLanes(workflows, async ({ id, ...ifDivergence }) => {
+    if (stop.signal.aborted) return [];
+    try {
+      await perform(run, "tasks.retry", { ...options, id, ifDivergence });
+    } catch (error) {
+      if (!isEtaskError(error) || error.code.startsWith("STORE")) throw error;
+      output.note(`${id} skipped: ${error.message}`, { id });
+      return [];
+    }
+    if (!output.json) output.line(id);
+    return [id];
+  });
+  return accepted.flat();
+}

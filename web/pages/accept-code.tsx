@@ -1,0 +1,193 @@
+/** Accepts the present code for workflows that a divergence has paused, after showing it. */
+import { inLanes } from "../../src/base/async/lanes.ts";
+import { counted } from "../../src/base/text/counted.ts";
+import { firstFew } from "../../src/base/text/first-few.ts";
+import { printable } from "../../src/base/text/printable.ts";
+import type { RetryManyReport } from "../../src/broker/retry/retry-many.ts";
+import {
+  byDivergence,
+  type DivergedWorkflow,
+  type DivergenceGroup,
+} from "../../src/client/divergence-groups.ts";
+import type { TaskAnswer, TaskQuery, TaskRow } from "../../src/client/index.ts";
+import { notice } from "../acting.ts";
+import { shortId } from "../ids.ts";
+import { confirm } from "../parts/confirm.tsx";
+import { readPlan } from "../parts/retry-plan.tsx";
+import { client, may, past } from "../state.ts";
+
+/** Unlike its code, the name of an error is shown to users without the right `payloads`. */
+const DIVERGED = "ReplayDivergedError";
+const REQUESTS_AT_ONCE = 4;
+const IDS_SHOWN_MAX = 3;
+
+interface Preview {
+  readonly workflows: readonly DivergedWorkflow[];
+  /** Says which workflows are left out; empty if there are none. */
+  readonly skipped: string;
+  readonly warnings?: readonly string[];
+}
+
+/** The button on a workflow's page. */
+export function AcceptCode({ of: task }: { readonly of: TaskAnswer["task"] }) {
+  if (task.finishedAt || task.error?.name !== DIVERGED) return null;
+  if (past.value !== undefined || !may("retry")) return null;
+  return (
+    <div class="actions">
+      <button type="button" onClick={() => review(previewOf([task]))}>
+        Accept code
+      </button>
+    </div>
+  );
+}
+
+/** The buttons above a list that shows such a workflow. */
+export function AcceptCodeInBulk({
+  rows,
+  picked,
+  filter,
+}: {
+  readonly rows: readonly TaskRow[];
+  readonly picked: readonly TaskRow[];
+  readonly filter: TaskQuery;
+}) {
+  if (!may("retry") || !rows.some(isDiverged)) return null;
+  // The server selects paused workflows by itself, and cannot act on what was found by a text.
+  const { tab: _tab, state: _state, text, group, ...selection } = filter;
+  return (
+    <>
+      <button
+        type="button"
+        disabled={!picked.some(isDiverged)}
+        onClick={() => review(previewOf(picked))}
+      >
+        Accept code
+      </button>
+      {!text && !group && (
+        <button type="button" class="quiet" onClick={() => review(previewMatching(selection))}>
+          Accept code for all that match
+        </button>
+      )}
+    </>
+  );
+}
+
+function isDiverged({ finishedAt, error = "" }: TaskRow): boolean {
+  return !finishedAt && error.startsWith(DIVERGED);
+}
+
+async function previewOf(tasks: readonly { readonly id: string }[]): Promise<Preview> {
+  const refusals: string[] = [];
+  const warnings = new Set<string>();
+  const read = async ({ id }: { readonly id: string }) => {
+    try {
+      const plan = await readPlan("tasks.retry", { id, acceptCode: true });
+      for (const warning of plan.warnings) warnings.add(warning);
+      return plan.divergence ? [{ id, ...plan.divergence }] : [];
+    } catch (error) {
+      refusals.push((error as Error).message);
+      return [];
+    }
+  };
+  const workflows = (await inLanes(tasks, read, REQUESTS_AT_ONCE)).flat();
+  return { workflows, skipped: refusalText(refusals), warnings: [...warnings] };
+}
+
+async function previewMatching(filter: object): Promise<Preview> {
+  const workflows: DivergedWorkflow[] = [];
+  const refusals: string[] = [];
+  let cursor: string | undefined;
+  do {
+    const page: RetryManyReport = await client.value.call("tasks.retryMany", {
+      filter,
+      cursor,
+      acceptCode: true,
+      dryRun: true,
+    });
+    workflows.push(...(page.divergences ?? []));
+    refusals.push(...(page.refused ?? []).map(({ message }) => message));
+    cursor = page.cursor;
+  } while (cursor !== undefined);
+  return { workflows, skipped: refusalText(refusals) };
+}
+
+function refusalText(refusals: readonly string[]): string {
+  return refusals.length === 0 ? "" : `${refusals.length} skipped. ${refusals[0]}`;
+}
+
+async function review(preview: Promise<Preview>): Promise<void> {
+  try {
+    const { workflows, skipped, warnings = [] } = await preview;
+    if (workflows.length === 0) {
+      notice.value = {
+        text: skipped || "No matching workflow is paused by a divergence.",
+        bad: true,
+      };
+      return;
+    }
+    const answer = await confirm({
+      title: `Accept the present code for ${counted(workflows.length, "workflow")}?`,
+      text:
+        "Recorded results stay, and nothing is undone. A requested step runs even if it " +
+        "repeats the work of the recorded one.",
+      details: (
+        <div class="plan">
+          {byDivergence(workflows).map((group) => (
+            <Group key={group.ids[0]} of={group} />
+          ))}
+          {warnings.map((warning) => (
+            <p key={warning} class="bad">
+              <strong>Warning:</strong> {warning}
+            </p>
+          ))}
+          {skipped && <p class="faint">{skipped}</p>}
+        </div>
+      ),
+      yes: "Accept code",
+      isDangerous: true,
+    });
+    if (answer !== undefined) await acceptEach(workflows);
+  } catch (error) {
+    notice.value = { text: (error as Error).message, bad: true };
+  }
+}
+
+function Group({ of: { divergence, ids } }: { readonly of: DivergenceGroup }) {
+  const { requested, recorded, undosAtRisk } = divergence;
+  return (
+    <div>
+      <h3>{firstFew(ids.map(shortId), IDS_SHOWN_MAX)}</h3>
+      <dl>
+        <dt>Requested step</dt>
+        <dd>{printable(requested ?? "none: the code returns")}</dd>
+        <dt>Recorded step</dt>
+        <dd>{printable(recorded)}</dd>
+        <dt>Undos that may be lost</dt>
+        <dd class={undosAtRisk.length > 0 ? "bad" : ""}>
+          {printable(undosAtRisk.join(", ")) || "none"}
+        </dd>
+      </dl>
+    </div>
+  );
+}
+
+async function acceptEach(workflows: readonly DivergedWorkflow[]): Promise<void> {
+  let [count, isStopped] = [0, false];
+  const refusals: string[] = [];
+  const stop = () => {
+    isStopped = true;
+  };
+  const done = () => `Accepted the code for ${counted(count, "workflow")}`;
+  const accept = async ({ id, ...ifDivergence }: DivergedWorkflow) => {
+    if (isStopped) return;
+    try {
+      await client.value.call("tasks.retry", { id, acceptCode: true, ifDivergence });
+      count += 1;
+    } catch (error) {
+      refusals.push((error as Error).message);
+    }
+    notice.value = { text: `${done()} so far…`, stop };
+  };
+  await inLanes(workflows, accept, REQUESTS_AT_ONCE);
+  notice.value = { text: `${done()}. ${refusalText(refusals)}`.trim(), bad: refusals.length > 0 };
+}
