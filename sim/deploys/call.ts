@@ -26,6 +26,8 @@ export interface Recorded extends Request {
   readonly isOnlyBegun: boolean;
   /** The answer of a `ctx.since`. */
   readonly isTrue: boolean;
+  /** What has ended a sleep or wait. */
+  readonly endedBy?: "signal" | "time";
 }
 
 /** One call of a handler. */
@@ -103,17 +105,28 @@ export class Call {
       .some((effect) => done.includes(effect));
   }
 
-  /** Unrequested work that was surely requested at this point or after it. */
+  /** The unrequested sleeps and waits that may count like work. Open ones may have expired. */
+  unrequestedWaits(): Recorded[] {
+    if (!this.type.isStrict) return [];
+    return this.#ignored().filter(
+      ({ statement, endedBy }) => statement.is === "sleep" && endedBy !== "time",
+    );
+  }
+
+  /** Unrequested steps that count, and were surely requested at this point or after it. */
   skippedAt(point: Point): string[] {
+    const signalled = this.unrequestedWaits().filter(
+      (wait) => wait.endedBy === "signal" && [...point].every((name) => wait.point.has(name)),
+    );
     const skipped = this.unrequested().filter((work) =>
       [...point].every((name) => work.point.has(name) || this.#isSleepInstead(name, work)),
     );
-    return skipped.map(({ statement }) => statement.name);
+    return [...skipped, ...signalled].map(({ statement }) => statement.name);
   }
 
-  /** Whether all unrequested work had surely ended before this point. */
-  isBeyondUnrequested(point: Point): boolean {
-    return this.unrequested().every(({ statement }) =>
+  /** Whether all unrequested work, and these waits, had surely ended before this point. */
+  isBeyondUnrequested(point: Point, waits: readonly Recorded[] = []): boolean {
+    return [...this.unrequested(), ...waits].every(({ statement }) =>
       [...point].some((name) => this.history.get(name)?.point.has(statement.name)),
     );
   }

@@ -1,7 +1,9 @@
 /** Checks that a replay pauses where it must, and nowhere else. `call.ts` says how it knows. */
+
 import { fieldsIn } from "../../src/base/values/json.ts";
 import type { WatchBatch } from "../../src/store/store.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
+import type { RetryDivergence } from "../../src/task/define/control.ts";
 import { isFinal } from "../../src/task/records/state.ts";
 import type { Network } from "../network/network.ts";
 import type { Finding } from "../oracle/finding.ts";
@@ -14,7 +16,7 @@ import { Order } from "./order.ts";
 /** The key of a step, of its undo, or of a `ctx.since`. */
 const RECORD = /^(?:step|mail)\/([^/#]+)#(?:\/~race\/)?(?:!since\.)?([\w-]+)(!undo)?$/;
 
-/** D1 to D6, besides the invariants of every history. */
+/** D1 to D7, besides the invariants of every history. */
 export class DeployCheck {
   readonly history: HistoryCheck = new HistoryCheck();
   readonly findings: Finding[] = this.history.findings;
@@ -44,9 +46,11 @@ export class DeployCheck {
    * Whether a workflow has run work of both versions, so that neither fits. A lenient one does so
    * by going on, and then lacks undos. A strict one may, while a branch waits in an added sleep,
    * or if one edit removes a step with an undo and another adds one behind all recorded work.
+   * So does one for which an operator has accepted other code.
    */
   needsBothVersions(id: string): boolean {
     const order = this.#orders.get(id);
+    if (order?.accepted.exist && order.pausedBy !== undefined) return true;
     if (order?.lackingWork.size === 2 && order.hasWorkedBesideSleep) return true;
     if (order?.lackingUndo.size === 2 && order.hasWorkedBehindUndo) {
       this.#count("undos of both versions");
@@ -81,13 +85,21 @@ export class DeployCheck {
     const { point } = call.requests.get(name) as Request;
     order.hasWorkedBehindUndo ||=
       call.type.changes > 1 && this.#lacksOtherUndo(call) && call.isBeyondUnrequested(point);
-    this.#goesOn(call, point, `starts ${name}`);
+    this.#goesOn(call, point, `starts ${name}`, name);
   }
 
   /** A user is about to cancel a workflow. */
   cancels(id: string): void {
     this.#order(id).isCancelled = true;
     this.#note(id, "is to be cancelled");
+  }
+
+  /** An operator is about to accept a divergence. */
+  accepts(id: string, divergence: RetryDivergence): void {
+    const { accepted, records } = this.#order(id);
+    accepted.add(divergence, records.keys());
+    this.#count("acceptance");
+    this.#note(id, `is to accept ${divergence.requested ?? "a return"} for ${divergence.recorded}`);
   }
 
   /** An undo runs. */
@@ -137,6 +149,9 @@ export class DeployCheck {
         ...before,
         beside: new Set([...before.beside, ...call.requests.keys()]),
       });
+    const now = records.get(name);
+    if (now?.statement.is === "sleep" && fields.done)
+      records.set(name, { ...now, endedBy: fields.result === undefined ? "time" : "signal" });
     if (isUndo) undoable.add(name);
     else if (fields.done && !fields.error) succeeded.add(name);
   }
@@ -144,6 +159,7 @@ export class DeployCheck {
   /** This needs no points. With more edits, a renamed step may also move behind the history. */
   #checkEffect({ id, type, history }: Call, { statement }: Request): void {
     if (!type.isStrict || type.changes > 1 || !("effect" in statement)) return;
+    if (this.#order(id).accepted.names(statement.name)) return;
     for (const [name, { statement: other }] of history) {
       if (name !== statement.name && "effect" in other && other.effect === statement.effect)
         this.fail("D4", id, `${statement.name} repeats ${name}`);
@@ -168,25 +184,34 @@ export class DeployCheck {
     const isPaused = next.state === "scheduled" && next.waitsFor === "a fix of its code";
     order.pausedBy = isPaused ? call?.version : undefined;
     if (!call) return;
+    if (next.asleep && call.type.isStrict && !undoes(before)) this.#sleeps(call);
     if (isPaused) this.#paused(call, next.error?.code === "REPLAY_DIVERGED", undoes(before));
     else if (undoes(before) && isFinal(next.state)) this.#undone(call);
     else if (isFinal(next.state) || beginsUndo(before, next)) this.#ended(call);
   }
 
+  #sleeps(call: Call): void {
+    for (const { statement, point } of call.unrecorded().filter((each) => !isWork(each)))
+      this.#goesOn(call, point, `waits in ${statement.name}`, statement.name);
+  }
+
   /** The workflow has started new work at this point, or has ended there. */
-  #goesOn(call: Call, point: Point, what: string): void {
-    const [skipped] = call.skippedAt(point);
+  #goesOn(call: Call, point: Point, what: string, step?: string): void {
+    const { accepted } = this.#order(call.id);
+    const [skipped] = accepted.exist
+      ? accepted.uncovered(call, point, step)
+      : call.skippedAt(point);
     if (skipped === undefined) return;
     this.#order(call.id).hasGoneOn = true;
     const text = `version ${call.version} ${what}, but has not requested ${skipped}`;
-    if (call.type.isStrict) this.fail("D2", call.id, text);
+    if (call.type.isStrict) this.fail(accepted.exist ? "D7" : "D2", call.id, text);
     else if (call.unaskedMarkers().some((marker) => isSame(marker.point, point)))
       this.fail("D3", call.id, `${text}, which follows a ctx.since`);
   }
 
   #ended(call: Call): void {
     const { id, end, type } = call;
-    const { isCancelled, isWarned } = this.#order(id);
+    const { isCancelled, isWarned, accepted } = this.#order(id);
     // Nothing is decided after a cancel, and a rescuer's failure is not the handler's.
     if (isCancelled || !this.#isByWorker(id)) return;
     // Rule 13: a step's own failure never pauses a workflow.
@@ -196,7 +221,7 @@ export class DeployCheck {
     this.#goesOn(call, end.point, `ends with a ${end.by}`);
     const points = [end, ...call.unrecorded().filter(isWork)].map(({ point }) => point);
     const [skipped] = points.flatMap((point) => call.skippedAt(point));
-    if (skipped && end.by === "return" && !isWarned)
+    if (skipped && end.by === "return" && !isWarned && !accepted.exist)
       this.fail("D6", id, `it has never requested ${skipped}, and gets no warning`);
   }
 
@@ -210,6 +235,7 @@ export class DeployCheck {
     if (!this.#isByWorker(id)) return;
     const stop = call.unrecorded().find(({ statement }) => !call.history.has(statement.name));
     for (const name of this.#order(id).owedUndos()) {
+      if (!call.requests.has(name) && this.#order(id).accepted.risksUndo(name)) continue;
       const text = `version ${call.version} loses the undo of ${name}`;
       const { statement } = call.requests.get(name) ?? {};
       if (statement && (type.isStrict || call.changedKind() === undefined))
@@ -242,13 +268,18 @@ export class DeployCheck {
 
   #reasonToDiverge(call: Call, isUndoing: boolean): string | undefined {
     const { id, type, end } = call;
-    const { undoable, succeeded } = this.#order(id);
+    const { undoable, succeeded, accepted } = this.#order(id);
     if (type.isStrict && call.changedKind()) return "a changed kind";
     const lacksUndo = [...undoable].some((name) => succeeded.has(name) && !call.requests.has(name));
     if (isUndoing && lacksUndo && call.unrecorded().length > 0) return "an undo";
     if (type.isStrict && call.repeatsEffect()) return "new work";
-    const moves = [...call.unrecorded().filter(isWork), ...(end ? [end] : [])];
-    if (moves.every(({ point }) => call.isBeyondUnrequested(point))) return undefined;
+    const waits = call.unrequestedWaits();
+    if (accepted.exist && call.unrequested().length + waits.length > 0) return "a further change";
+    const moves = [
+      ...call.unrecorded().filter((each) => type.isStrict || isWork(each)),
+      ...(end ? [end] : []),
+    ];
+    if (moves.every(({ point }) => call.isBeyondUnrequested(point, waits))) return undefined;
     if (type.isStrict) return end ? "a return" : "new work";
     return call.unaskedMarkers().length > 0 ? "a ctx.since" : undefined;
   }

@@ -1,4 +1,5 @@
 /** What the checks of deploys remember of one workflow. */
+import { Acceptances } from "./acceptances.ts";
 import type { Call, Recorded } from "./call.ts";
 import type { Version } from "./changes.ts";
 
@@ -26,6 +27,7 @@ export class Order {
   readonly lackingUndo: Set<Version> = new Set();
   /** The versions that have paused it, and lack work of the other one. */
   readonly lackingWork: Set<Version> = new Set();
+  readonly accepted: Acceptances = new Acceptances();
   isWarned = false;
   isCancelled = false;
 

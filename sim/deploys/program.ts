@@ -16,10 +16,18 @@ export interface Work {
   readonly fails: "never" | "once" | "always";
 }
 
+/** A sleep, or a wait with that timeout. */
+export interface Sleep {
+  readonly is: "sleep";
+  readonly name: string;
+  readonly ms: number;
+  readonly takesSignal?: boolean;
+}
+
 /** A statement of a handler. */
 export type Statement =
   | Work
-  | { readonly is: "sleep"; readonly name: string; readonly ms: number }
+  | Sleep
   | { readonly is: "all"; readonly branches: readonly Block[] }
   | { readonly is: "try"; readonly body: Block; readonly refund: Work; readonly rethrows: boolean }
   | { readonly is: "since"; readonly name: string; readonly fresh: Block; readonly old: Block }
@@ -63,7 +71,9 @@ export class Author {
   }
 
   sleep(): Statement {
-    return { is: "sleep", name: this.name("sleep"), ms: this.chance.pick([300, 1_000, 2_000]) };
+    const ms = this.chance.pick([300, 1_000, 2_000]);
+    const takesSignal = ms === 2_000;
+    return { is: "sleep", name: this.name(takesSignal ? "wait" : "sleep"), ms, takesSignal };
   }
 
   #part(): Block {

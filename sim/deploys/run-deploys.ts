@@ -1,6 +1,7 @@
 /**
  * Runs a world whose workflows have two versions. Its workers change between these one by one, in
- * both directions. Odd seeds have faults of the store and of processes.
+ * both directions. Odd seeds have faults of the store and of processes. In every third seed, an
+ * operator accepts the code of paused workflows.
  */
 import { type Chance, chanceFor } from "../engine/chance.ts";
 import { Scheduler } from "../engine/scheduler.ts";
@@ -16,11 +17,16 @@ import { measuresOf, noteErrors, type Report } from "../world/run.ts";
 import { type Version, type Versioned, versionedOf } from "./changes.ts";
 import { DeployCheck } from "./deploy-check.ts";
 import { blockText } from "./program.ts";
-import { tasksOf } from "./tasks.ts";
+import { GO, tasksOf } from "./tasks.ts";
 
 const ORDERS_PER_TYPE = 2;
 const ORDERS_MS = 3_000;
 const DEPLOYS_MS = 6_000;
+const OPERATOR_MS = 700;
+/** Longer than a replay waits for a handler's own I/O. */
+const SLOW_READ_MS = 1_500;
+/** The read of a map's tasks from the first one on. */
+const MAP_READ = /^read task\/.*\.00000$/;
 /** Longer than the longest pause. */
 const SETTLE_MS_MAX = 400_000;
 /** A workflow may need one version to go on, and then the other for its undos. */
@@ -70,6 +76,8 @@ export async function runDeploys(
   await scheduler.run(200, hasFailed);
   if (seed % 2 === 1) planFaults(network, actors, chanceFor(seed, "faults"), DEPLOYS_MS);
   planOrders(user, { seed, network, types, check });
+  if (seed % 3 === 0) planOperator(user, { seed, network, types, check });
+  delayMapReads(network, chanceFor(seed, "reads"));
   planDeploys(scheduler, hosts, chanceFor(seed, "deploys"));
   await scheduler.run(scheduler.now + DEPLOYS_MS, hasFailed);
   network.rates = NO_FAULTS;
@@ -138,11 +146,14 @@ function createHost(name: string, { seed, network, types, check }: Scene): Host 
 
 function planOrders(user: Actor, { seed, network: { scheduler }, types, check }: Scene): void {
   const chance = chanceFor(seed, "orders");
+  const signals = chanceFor(seed, "signals");
   for (const { name } of types) {
     for (let count = 0; count < ORDERS_PER_TYPE; count += 1) {
       const id = `${name}${count}`;
       const at = chance.between(0, ORDERS_MS);
       scheduler.after(at, () => user.app?.tasks.enqueue(name, null, { id }).catch(() => {}));
+      const signal = () => user.app?.tasks.signal(id, GO, 1).catch(() => {});
+      if (signals.happens(0.6)) scheduler.after(at + signals.between(0, ORDERS_MS), signal);
       if (!chance.happens(0.2)) continue;
       scheduler.after(at + chance.between(0, DEPLOYS_MS - ORDERS_MS), () => {
         check.cancels(id);
@@ -150,6 +161,36 @@ function planOrders(user: Actor, { seed, network: { scheduler }, types, check }:
       });
     }
   }
+}
+
+function delayMapReads(network: Network, chance: Chance): void {
+  network.extraMs = (what) => {
+    if (!MAP_READ.test(what) || !chance.happens(0.03)) return 0;
+    network.count("slow read of a map");
+    network.recorder.fault("slow", SLOW_READ_MS);
+    return SLOW_READ_MS;
+  };
+}
+
+/** Accepts every divergence that a dry run shows. None may come twice (D7). */
+function planOperator(user: Actor, { network: { scheduler, restores }, check }: Scene): void {
+  const accepted = new Set<string>();
+  const acceptAll = async () => {
+    const tasks = user.app?.tasks;
+    const plan = await tasks?.retryMany({ acceptCode: true, dryRun: true });
+    for (const { id, ...ifDivergence } of plan?.divergences ?? []) {
+      const what = `${ifDivergence.requested ?? "a return"} for ${ifDivergence.recorded}`;
+      check.accepts(id, ifDivergence);
+      await tasks?.retry(id, { acceptCode: true, ifDivergence });
+      if (accepted.has(id + what) && !restores) check.fail("D7", id, `${what} is accepted twice`);
+      accepted.add(id + what);
+    }
+  };
+  const next = () => {
+    if (scheduler.now > 3 * DEPLOYS_MS) return;
+    scheduler.after(OPERATOR_MS, () => acceptAll().then(next, next));
+  };
+  next();
 }
 
 /** Each worker gets the new version, and half of them lose it again. */

@@ -1,12 +1,14 @@
 /** Runs one version of the random workflows, and tells the check what their handlers do. */
+
 import type { Clock } from "../../src/base/time/clock.ts";
 import type { TaskContext } from "../../src/task/define/context.ts";
+import { defineSignal, type Signal } from "../../src/task/define/signal.ts";
 import { type BaseTask, defineTask } from "../../src/task/define/task.ts";
 import { FinalError } from "../../src/task/failure.ts";
 import type { Call } from "./call.ts";
 import type { Version, Versioned } from "./changes.ts";
 import type { DeployCheck } from "./deploy-check.ts";
-import type { Block, Statement, Work } from "./program.ts";
+import type { Block, Sleep, Statement, Work } from "./program.ts";
 
 interface Running {
   readonly ctx: TaskContext;
@@ -15,6 +17,9 @@ interface Running {
   readonly clock: Clock;
   readonly job: BaseTask<Work, void>;
 }
+
+/** The signal of all waits. */
+export const GO: Signal<number> = defineSignal<number>("go");
 
 const retry = { attempts: 2, delay: "300ms" } as const;
 
@@ -114,7 +119,7 @@ function* runStatement(statement: Statement, running: Running): Execution {
     default:
       call.request(statement);
       try {
-        if (statement.is === "sleep") yield ctx.sleep(statement.name, statement.ms);
+        if (statement.is === "sleep") yield requestSleep(statement, ctx);
         else yield requestWork(statement, running);
         return false;
       } finally {
@@ -123,10 +128,14 @@ function* runStatement(statement: Statement, running: Running): Execution {
   }
 }
 
+function requestSleep({ name, ms, takesSignal }: Sleep, ctx: TaskContext): Promise<unknown> {
+  return takesSignal ? ctx.waitFor(GO, { as: name, timeout: ms }) : ctx.sleep(name, ms);
+}
+
 function requestWork(work: Work, { ctx, call, check, clock, job }: Running): Promise<unknown> {
   const { is, name, hasUndo } = work;
   const undo = hasUndo && { undo: () => check.undoes(call, name) };
-  if (is === "map") return ctx.map(job, [work, work], { as: name });
+  if (is === "map") return ctx.map(job, [work, work], { as: name }).then((all) => all.toArray());
   if (is === "child") return ctx.run(job, work, { as: name, ...undo });
   const run = () => {
     check.starts(call, name);

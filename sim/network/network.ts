@@ -104,6 +104,8 @@ export class Network {
   onResults: (writer: Writer, results: readonly PartResult[]) => void = () => {};
   /** The usual time that a message takes, one way. */
   latencyMs = { min: 0.1, max: 2 };
+  /** Further latency of some messages. */
+  extraMs: ((what: string) => number) | undefined;
   /** The database in which the store lives, if it has an inbox. */
   database: Database | undefined;
   /** Only if the store returns to earlier states. */
@@ -164,7 +166,9 @@ export class Network {
   delayMs(slow: "slow" | "watchLag", asked: Asked): number {
     const usual = this.chance.between(this.latencyMs.min, this.latencyMs.max);
     const strike = this.strike(slow, asked);
-    return strike ? (strike.ms ?? this.chance.between(usual, SLOW_MS_MAX)) : usual;
+    return strike
+      ? (strike.ms ?? this.chance.between(usual, SLOW_MS_MAX))
+      : usual + (this.extraMs?.(asked.what) ?? 0);
   }
 
   /** Applies a commit that has arrived. */

@@ -78,6 +78,13 @@ test("accept code: a step that the accepted code requests is protected again", a
   expect(await order.plan()).toMatchObject({ divergence: { recorded: "charge" } });
 });
 
+test("accept code: an accepted sleep does not cover a renamed step behind it", async () => {
+  await using order = await paused(inOrder(minute, RENAMED));
+  await order.accept();
+  await order.world.clock.advance("1m");
+  expect(await order.plan()).toMatchObject({ divergence: SHOWN });
+});
+
 test("accept code: the undos of kept steps still run", async () => {
   await using order = await paused(RENAMED);
   await order.accept();

@@ -381,3 +381,12 @@ test("replay: a skipped wait affects only a strict workflow", async () => {
     { recorded: "go" },
   ]);
 });
+
+test("replay: reports a renamed callback", async () => {
+  const asking =
+    (name: string): Handler =>
+    async (ctx) =>
+      (await ctx.callback(name)).result();
+  await using old = await deployed(asking("ok"), 1, { replay: "strict" });
+  expect((await old.replay(asking("approval"))).groups).toMatchObject([{ recorded: "ok" }]);
+});

@@ -29,6 +29,8 @@ function step(name: string, more: Partial<Work> = {}): Work {
 const charge = step("charge", { hasUndo: true });
 const pay = step("pay", { effect: "charge" });
 const night: Statement = { is: "sleep", name: "night", ms: 2_000 };
+const approval: Statement = { is: "sleep", name: "approval", ms: 2_000, takesSignal: true };
+const prices = step("prices", { is: "map" });
 const ship = step("ship");
 const ORDER: Block = [charge, night, ship];
 
@@ -53,7 +55,8 @@ interface KnownBug {
   readonly name: string;
   readonly caughtBy: string;
   readonly isStrict: boolean;
-  /** What replaces `ORDER`. */
+  /** The old code. Default `ORDER`. */
+  readonly old?: Block;
   readonly code: Block;
   readonly file: string;
   readonly find: string;
@@ -89,6 +92,45 @@ test.each<KnownBug>([
     replace: "!host.isStrict",
   },
   {
+    name: "an early return skips a wait",
+    caughtBy: "D2",
+    isStrict: true,
+    old: [approval, night, ship],
+    code: [{ is: "return" }],
+    file: `${ENGINE}/divergence-records.ts`,
+    find: "countsWaits(this.#flow) ? this.all() : this.work()",
+    replace: "this.work()",
+  },
+  {
+    name: "reading a map's results hides a ctx.since",
+    caughtBy: "D3",
+    isStrict: false,
+    old: [prices, ...ORDER],
+    code: [prices, { is: "since", name: "bank", fresh: [pay], old: [charge] }, night, ship],
+    file: `${ENGINE}/own-reads.ts`,
+    find: "if (isInTurn) this",
+    replace: "if (false) this",
+  },
+  {
+    name: "a replay ignores an acceptance",
+    caughtBy: "D7",
+    isStrict: true,
+    code: [pay, night, ship],
+    file: `${ENGINE}/divergence-accepted.ts`,
+    find: 'if (left !== "skipped") return false;',
+    replace: "return false;",
+  },
+  {
+    name: "an acceptance covers a second change",
+    caughtBy: "D7",
+    isStrict: true,
+    old: [step("load"), ...ORDER],
+    code: [step("fetch"), step("bill"), night, ship],
+    file: `${ENGINE}/divergence-approach.ts`,
+    find: "follows(work, this.#rejoinedAt)",
+    replace: "false",
+  },
+  {
     name: "an added step hides an undo",
     caughtBy: "D5",
     isStrict: true,
@@ -108,9 +150,9 @@ test.each<KnownBug>([
   },
 ])(
   "deploys: the simulation finds that $name",
-  async ({ name, caughtBy, isStrict, code, ...edit }) => {
+  async ({ name, caughtBy, isStrict, old = ORDER, code, ...edit }) => {
     const built = await builtWith({ name, edits: [edit] }, "sim/deploys/run-deploys.ts");
-    const versions = [ORDER, code] as const;
+    const versions = [old, code] as const;
     const types = ["a", "b", "c"].map((type) => ({ name: type, isStrict, versions, changes: 1 }));
     for (const seed of SEEDS) {
       const [found] = (await (built.runDeploys as typeof runDeploys)(seed, { types })).findings;

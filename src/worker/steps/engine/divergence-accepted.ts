@@ -2,7 +2,9 @@
  * Rule 17: what an accepted divergence covers. `broker/retry/accept-code.ts` marks the steps that
  * the code had left out, and notes at the first of them what was accepted in its place.
  */
+
 import { HANDLER_END } from "../../../task/steps/step-record.ts";
+import { isWait } from "./divergence-records.ts";
 import type { Engine } from "./step.ts";
 
 /**
@@ -12,7 +14,7 @@ import type { Engine } from "./step.ts";
 export function mayLeaveOut(flow: Engine, key: string, next?: string): boolean {
   const { left, accepted } = flow.journal.passed.steps[key] ?? {};
   if (left !== "skipped") return false;
-  if (accepted?.some((step) => flow.isRequested(step))) return true;
+  if (accepted?.some((step) => replaces(flow, step, key))) return true;
   if (next !== undefined && acceptedIn(flow).includes(next)) return true;
   return next === HANDLER_END && isAcceptedCode(flow) && !hasRejoined(flow);
 }
@@ -26,6 +28,12 @@ export function noteResumed(flow: Engine): void {
     .map(([key, step]) => [key, { ...step, left: "resumed" }] as const);
   if (resumed.length === 0 || !isAcceptedCode(flow)) return;
   journal.passed = { ...journal.passed, steps: { ...steps, ...Object.fromEntries(resumed) } };
+}
+
+/** A wait does no work, so the step after it may still repeat the recorded one. */
+function replaces(flow: Engine, accepted: string, recorded: string): boolean {
+  const [is, was] = [flow.steps.get(accepted)?.facts, flow.journal.get(recorded)?.record];
+  return is && isWait(is) ? was !== undefined && isWait(was) : flow.isRequested(accepted);
 }
 
 function acceptedIn({ journal }: Engine): string[] {

@@ -9,6 +9,7 @@
 
 import { shown } from "../../../base/values/options.ts";
 import { ReplayDivergedError } from "../../../task/define/replay.ts";
+import { CALLBACK_SEED } from "../../../task/steps/callback-token.ts";
 import { attachedKey } from "../../../task/steps/forgotten-steps.ts";
 import { compare, START } from "../../../task/steps/history-position.ts";
 import {
@@ -151,7 +152,9 @@ function* departuresOf(flow: ReplayedWorkflow): Generator<Departure, void> {
       yield { point: step.work.decidedAt, key, text: "The code ends a branch of a race" };
     }
     const isUnstarted = state.is === "new" || state.is === "ready" || state.is === "blocked";
-    const waits = isWait(facts) && countsWaits(flow) && !step.work.isDueAtOnce;
+    // A dry run draws no token, so it does not get to the wait of a new callback.
+    const isCallback = flow.host.isDry && facts.of === CALLBACK_SEED;
+    const waits = (isWait(facts) || isCallback) && countsWaits(flow) && !step.work.isDueAtOnce;
     if ((waits || (isUnstarted && isWork(facts))) && isUnrecorded(step)) {
       const text = `The code requests the step ${name}`;
       yield { point: facts.askedAfter ?? START, key, text, step: name };
