@@ -35,7 +35,7 @@ import { quotedNames } from "./warnings.ts";
 export type AcceptOptions = Pick<ManualRetryOptions, "acceptCode" | "ifDivergence">;
 
 /** What a retry accepts, and the write that does so. */
-export interface Acceptance {
+export interface CodeAcceptance {
   readonly divergence: RetryDivergence;
   readonly warnings: string[];
   readonly write: Write;
@@ -76,11 +76,11 @@ export async function requireAcceptingWorkers(store: Store): Promise<void> {
  *
  * @throws InvalidOptionsError, TaskRunningError or ChangedSinceError if it cannot be accepted.
  */
-export async function readAcceptance(
+export async function planAcceptance(
   store: Store,
   task: StoredTask,
   { ifDivergence }: AcceptOptions,
-): Promise<Acceptance> {
+): Promise<CodeAcceptance> {
   const { id, state, stateRevision } = task;
   requirePaused(task);
   const key = stepKey(id, PASSED_STEPS);

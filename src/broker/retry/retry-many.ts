@@ -33,7 +33,7 @@ import { resolveEdit } from "../moves/edit.ts";
 import { type DeadLetterFilter, FILTER_OPTIONS } from "../queues/dead-letters.ts";
 import {
   hasDiverged,
-  readAcceptance,
+  planAcceptance,
   requireAcceptingWorkers,
   resolveAccept,
 } from "./accept-code.ts";
@@ -204,7 +204,7 @@ async function acceptMany(
   const accept = async (id: string, view: ItemView) => {
     const task = await readTask(store, id);
     if (!task) return false;
-    const { divergence, warnings } = await readAcceptance(view(store), task, options);
+    const { divergence, warnings } = await planAcceptance(view(store), task, options);
     if (skipWarnings && warnings.length > 0) {
       if (warned.length < WARNED_MAX) warned.push({ id, warnings });
       return false;

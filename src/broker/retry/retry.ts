@@ -26,7 +26,7 @@ import type { SpecRecord } from "../../task/records/records.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { EDIT_OPTIONS, type Edit, editPart, resolveEdit } from "../moves/edit.ts";
-import { readAcceptance, requireAcceptingWorkers, resolveAccept } from "./accept-code.ts";
+import { planAcceptance, requireAcceptingWorkers, resolveAccept } from "./accept-code.ts";
 import type { Amendment } from "./amendment.ts";
 import { type BackoffPlan, retryBackoffs } from "./backoffs.ts";
 import { type BeginFacts, beginRun } from "./begin-run.ts";
@@ -91,7 +91,7 @@ export async function planAndRetry(
   const { dryRun } = edit;
   if (edit.acceptCode) {
     await requireAcceptingWorkers(store);
-    const { write, ...accepted } = await readAcceptance(store, task, edit);
+    const { write, ...accepted } = await planAcceptance(store, task, edit);
     const replay = replayPausedPart(task, edit, facts.clock.now());
     const part = { ...replay, writes: [...replay.writes, write] };
     const plan = await planRetry(store, task, edit);

@@ -66,7 +66,7 @@ test("slow reads: an attempt that has lost its task lets no function overtake a 
     name: "order",
     async run(_: undefined, ctx) {
       const next = await Promise.race([ctx.waitFor(go), ctx.step("check", () => checked.promise)]);
-      await ctx.step(next, () => done.push(next));
+      await ctx.step("next", () => done.push(String(next)));
     },
   });
   const first = await world.app([order], { decorate: delaying("go-on", () => released.promise) });
