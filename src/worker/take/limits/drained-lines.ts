@@ -2,7 +2,7 @@
  * Lines whose known tasks are all taken, and which may have more.
  *
  * Tasks of a lower priority wait for the next read of such a line. If it is plain, so do younger
- * ones. They wait for only one read, and only briefly, because it may fail or find nothing to start.
+ * ones. They wait for only one read, and only briefly, because it may fail or find nothing.
  */
 import type { Clock } from "../../../base/time/clock.ts";
 import { readyLevel } from "../../../task/keys/ready-keys.ts";
