@@ -23,10 +23,12 @@ export async function acceptMatching(run: CommandRun): Promise<void> {
   const divergences = pages.flatMap((page) => page.divergences ?? []);
   const refused = pages.flatMap((page) => page.refused ?? []);
   const warned = pages.flatMap((page) => page.warned ?? []);
+  const warnings = [...new Set(pages.flatMap((page) => page.warnings ?? []))];
   if (!output.json) {
     for (const { id, message } of refused) output.note(`${id} skipped: ${message}`);
     for (const { id, warnings } of warned) output.note(`${id} skipped: ${warnings.join(" ")}`);
-    for (const line of groupLines(divergences)) output[dryRun ? "line" : "note"](line);
+    const lines = [...groupLines(divergences), ...warnings.map((text) => `Warning: ${text}`)];
+    for (const line of lines) output[dryRun ? "line" : "note"](line);
   }
   if (!dryRun && divergences.length > 0 && asksFirst(run) && !(await agrees(cli))) {
     cli.exitCode = EXIT.failed;
@@ -48,6 +50,7 @@ export async function acceptMatching(run: CommandRun): Promise<void> {
       cursor,
       dryRun,
       divergences,
+      warnings,
       refused,
       warned,
     });

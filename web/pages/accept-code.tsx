@@ -96,6 +96,7 @@ async function previewOf(tasks: readonly { readonly id: string }[]): Promise<Pre
 async function previewMatching(filter: object): Promise<Preview> {
   const workflows: DivergedWorkflow[] = [];
   const refusals: string[] = [];
+  const warnings = new Set<string>();
   let cursor: string | undefined;
   do {
     const page: RetryManyReport = await client.value.call("tasks.retryMany", {
@@ -106,9 +107,10 @@ async function previewMatching(filter: object): Promise<Preview> {
     });
     workflows.push(...(page.divergences ?? []));
     refusals.push(...(page.refused ?? []).map(({ message }) => message));
+    for (const warning of page.warnings ?? []) warnings.add(warning);
     cursor = page.cursor;
   } while (cursor !== undefined);
-  return { workflows, skipped: refusalText(refusals) };
+  return { workflows, skipped: refusalText(refusals), warnings: [...warnings] };
 }
 
 function refusalText(refusals: readonly string[]): string {

@@ -146,7 +146,9 @@ function withAccepted(
   for (const [index, step] of skipped.entries()) {
     const before = marked.get(step);
     const replaced = index === 0 && { accepted: [...(before?.accepted ?? []), key] };
-    marked.set(step, { ...before, left: "skipped", ...replaced });
+    const added = before?.left === "resumed" &&
+      before.accepted && { added: before.accepted.length };
+    marked.set(step, { ...before, left: "skipped", ...replaced, ...added });
   }
   return Object.fromEntries(marked);
 }

@@ -70,6 +70,8 @@ export interface RetryManyReport {
   readonly warned?: readonly { readonly id: string; readonly warnings: readonly string[] }[];
   /** With `acceptCode`: the divergence of each task in `ids`. */
   readonly divergences?: readonly (RetryDivergence & { readonly id: string })[];
+  /** With `acceptCode`: the first 1,000 different warnings in the plans of the tasks in `ids`. */
+  readonly warnings?: readonly string[];
   /** With `acceptCode`: the first 1,000 tasks that were refused. They count as `skipped`. */
   readonly refused?: readonly { readonly id: string; readonly message: string }[];
   /** The ids of the retried tasks, the oldest failure of each queue first. */
@@ -201,6 +203,7 @@ async function acceptMany(
   const divergences: (RetryDivergence & { id: string })[] = [];
   const warned: { id: string; warnings: string[] }[] = [];
   const refused: { id: string; message: string }[] = [];
+  const allWarnings = new Set<string>();
   const accept = async (id: string, view: ItemView) => {
     const task = await readTask(store, id);
     if (!task) return false;
@@ -211,6 +214,7 @@ async function acceptMany(
     }
     if (!dryRun) await retry(id, { ...change, acceptCode: true, ifDivergence: divergence }, view);
     divergences.push({ id, ...divergence });
+    for (const warning of warnings) allWarnings.add(warning);
     return true;
   };
   const act: ManyWork["act"] = (id, _seen, view) =>
@@ -225,7 +229,8 @@ async function acceptMany(
   );
   divergences.sort((one, other) => (one.id < other.id ? -1 : 1));
   const ids = divergences.map(({ id }) => id);
-  const lists = { divergences, refused, ...(skipWarnings && { warned }) };
+  const warnings = [...allWarnings].slice(0, WARNED_MAX);
+  const lists = { divergences, warnings, refused, ...(skipWarnings && { warned }) };
   return { retried: ids.length, skipped, ids, more: cursor !== undefined, cursor, ...lists };
 }
 

@@ -33,8 +33,10 @@ export async function whyOpenWaits(
   const { records, passed } = await readAllSteps(store, id, 0);
   takeForgotten(spec, records);
   const lost = new Set(racesIn(records).flatMap((race) => race.lost));
+  const isLeftOut = (key: string) =>
+    Object.hasOwn(passed.steps, key) && passed.steps[key]?.left !== "resumed";
   const open = [...records]
-    .filter(([key]) => !lost.has(key) && !Object.hasOwn(passed.steps, key))
+    .filter(([key]) => !lost.has(key) && !isLeftOut(key))
     .map(([key, { record }]) => ({ name: key, ...record }))
     .filter((step) => isOpenWait(step, generationOf(state), now))
     .sort((a, b) => (a.until ?? Number.MAX_VALUE) - (b.until ?? Number.MAX_VALUE));

@@ -936,6 +936,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "required": ["recorded","undosAtRisk","id"]
         }
       },
+      "warnings": {"type":"array","items":{"type":"string"}},
       "refused": {
         "type": "array",
         "items": {

@@ -233,6 +233,8 @@ export interface PassedStep {
   readonly left?: "skipped" | "resumed";
   /** The keys of the steps that were accepted in its place, or {@link HANDLER_END}. */
   readonly accepted?: readonly string[];
+  /** The first so many of `accepted` have not replaced it, because it was resumed after them. */
+  readonly added?: number;
 }
 
 /** In place of a step's key: the handler ends. */

@@ -1,10 +1,12 @@
 /** Rule 17: an operator accepts the present code for a paused workflow. */
 import { expect, test } from "vitest";
 import { fieldsIn } from "../../../src/base/values/json.ts";
+import { defineTask, FinalError } from "../../../src/index.ts";
 import { del, put } from "../../../src/store/part.ts";
 import { WORKERS_RANGE } from "../../../src/task/keys/keyspace.ts";
 import { stepKey } from "../../../src/task/keys/step-keys.ts";
 import { PASSED_STEPS } from "../../../src/task/steps/step-record.ts";
+import { createWorld } from "../../support/world.ts";
 import { type Code, deployed, inOrder } from "./deployed.ts";
 
 const charge: Code = (kit) => kit.undoable("charge");
@@ -78,6 +80,63 @@ test("accept code: a step that the accepted code requests is protected again", a
   expect(await order.plan()).toMatchObject({ divergence: { recorded: "charge" } });
 });
 
+test("accept code: a second acceptance does not revive the first", async () => {
+  await using order = await paused(inOrder("load", "audit", charge, "wait", minute));
+  await order.accept();
+  order.deploy(inOrder("fetch", "audit", "pay", "wait"));
+  await order.world.clock.advance("1m");
+  await order.accept();
+  expect(await order.plan()).toMatchObject({ divergence: { recorded: "charge" } });
+});
+
+test("accept code: a requested step is protected again after a failure", async () => {
+  const bug = () => Promise.reject(new FinalError("Bug."));
+  await using order = await deployed(inOrder("charge", minute));
+  const { world, handle } = order;
+  order.deploy(inOrder("audit", "charge", minute, bug));
+  await world.clock.advance("1m");
+  await world.drive(handle.retry(ACCEPT));
+  expect(await order.end()).toMatchObject({ state: "failed" });
+  order.deploy(inOrder("audit", "pay", minute));
+  await world.drive(handle.retry());
+  await world.clock.advance("10s");
+  expect(order.done).toEqual(["charge", "audit"]);
+});
+
+test("accept code: why names a wait that the accepted code has resumed", async () => {
+  const both: Code = (kit) =>
+    Promise.all([kit.ctx.sleep("day", "1d"), inOrder("wait", minute)(kit)]);
+  await using order = await paused(inOrder("audit", both), both);
+  const { world, app, worker, handle } = order;
+  await order.accept();
+  await world.drive(worker.stop());
+  await world.drive(app.createWorker({ queues: ["other"] }).start());
+  await world.clock.advance("1m");
+  const { reasons } = await world.drive(app.tasks.why(handle.id));
+  expect(reasons.map(({ text }) => text).join()).toContain("Step day sleeps");
+});
+
+test("accept code: it applies to a child workflow", async () => {
+  await using world = createWorld();
+  let name = "load";
+  const child = defineTask({
+    name: "child",
+    async run(_: undefined, ctx) {
+      await ctx.step(name, () => {});
+      await ctx.sleep("minute", "1m");
+    },
+  });
+  const top = defineTask({ name: "top", run: (_: undefined, ctx) => ctx.run(child, undefined) });
+  const app = await world.app([top, child], { replay: "strict" });
+  await world.drive(app.createWorker({ awake: 0 }).start());
+  const handle = await world.drive(top.delay(undefined, { id: "t" }));
+  await world.clock.advance("10s");
+  name = "fetch";
+  await world.clock.advance("1m");
+  expect(await world.drive(app.tasks.retryMany(ACCEPT))).toMatchObject({ ids: ["t/child"] });
+  expect(await world.drive(handle.settle())).toEqual({ state: "succeeded" });
+});
+
 test("accept code: an accepted sleep does not cover a renamed step behind it", async () => {
   await using order = await paused(inOrder(minute, RENAMED));
   await order.accept();
@@ -98,6 +157,8 @@ test("accept code: a workflow that is being undone reports the undo that it lose
   await order.world.drive(order.handle.cancel());
   await order.world.clock.advance("10s");
   expect((await order.plan()).warnings).toEqual([expect.stringContaining("UNDO_FAILED")]);
+  const bulk = await order.world.drive(order.app.tasks.retryMany({ ...ACCEPT, dryRun: true }));
+  expect(bulk.warnings).toEqual([expect.stringContaining("UNDO_FAILED")]);
   await order.accept();
   expect(await order.end()).toMatchObject({ state: "failed", error: { code: "UNDO_FAILED" } });
 });

@@ -12,9 +12,9 @@ import type { Engine } from "./step.ts";
  * step, or `HANDLER_END`. Without `next`, whether it may on its way to any step.
  */
 export function mayLeaveOut(flow: Engine, key: string, next?: string): boolean {
-  const { left, accepted } = flow.journal.passed.steps[key] ?? {};
+  const { left, accepted, added } = flow.journal.passed.steps[key] ?? {};
   if (left !== "skipped") return false;
-  if (accepted?.some((step) => replaces(flow, step, key))) return true;
+  if (accepted?.slice(added).some((step) => replaces(flow, step, key))) return true;
   if (next !== undefined && acceptedIn(flow).includes(next)) return true;
   return next === HANDLER_END && isAcceptedCode(flow) && !hasRejoined(flow);
 }
@@ -36,7 +36,8 @@ function replaces(flow: Engine, accepted: string, recorded: string): boolean {
   return is && isWait(is) ? was !== undefined && isWait(was) : flow.isRequested(accepted);
 }
 
-function acceptedIn({ journal }: Engine): string[] {
+/** The keys of all steps that were accepted for this workflow. */
+export function acceptedIn({ journal }: Engine): string[] {
   return Object.values(journal.passed.steps).flatMap(({ accepted = [] }) => accepted);
 }
 

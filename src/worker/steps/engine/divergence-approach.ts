@@ -9,6 +9,7 @@
  */
 import { compare, eventPosition, latest, START } from "../../../task/steps/history-position.ts";
 import type { PassedSteps, Position, StoredStep } from "../../../task/steps/step-record.ts";
+import { acceptedIn } from "./divergence-accepted.ts";
 import {
   askedAfterOf,
   endOfRecorded,
@@ -33,7 +34,9 @@ export class Approach {
     const { steps, journal } = flow;
     this.#point = point;
     this.#passed = journal.passed.steps;
+    const accepted = acceptedIn(flow);
     for (const [key, { left }] of Object.entries(this.#passed)) {
+      if (accepted.includes(key)) continue;
       const [step, stored] = [steps.get(key), journal.get(key)];
       if (!left || !stored || step?.state.is !== "closed" || step.isLost) continue;
       this.#rejoinedAt = latest(this.#rejoinedAt, endOfRecorded(flow, key, stored));

@@ -312,6 +312,7 @@ export class Workflow implements Engine {
       const fatal = { ...journal.passed.fatal, [key]: journal.generation };
       journal.passed = { ...journal.passed, fatal };
     }
+    noteResumed(this);
     reportPassedBy(this, "failed");
   }
 
