@@ -394,8 +394,15 @@ export class Tasks {
     );
   }
 
-  /** Retries tasks that match a filter: failed ones, unless `state` selects others. */
-  async retryMany(options: RetryEndedOptions = {}): Promise<RetryManyReport> {
+  /**
+   * Retries tasks that match a filter: failed ones, unless `state` selects others. The options may
+   * be in the filter's object, or follow it as in `cancelMany`.
+   */
+  async retryMany(
+    filter: RetryEndedOptions = {},
+    more?: RetryEndedOptions,
+  ): Promise<RetryManyReport> {
+    const options = more && filter && typeof filter === "object" ? { ...filter, ...more } : filter;
     const { store, clock, editor, payloadBytesMax } = this.#services;
     // An invalid change is refused even if no task matches.
     const { input } = resolveEdit("retryMany change", options?.change ?? {}, clock.now());
