@@ -5,7 +5,7 @@ import { beatDisturbances, clockExcuse, disturbances, lateExcuse, ROUNDING_MS } 
 import type { Call, Journal, Order, Phase, Task } from "./journal.ts";
 import type { Rule } from "./manual.ts";
 import { msOf } from "./options.ts";
-import { overlaps, timeText } from "./spans.ts";
+import { byStart, overlaps, timeText } from "./spans.ts";
 import { groupBy, hasStarted, isEnd, isWorkflow, REVIVALS, startOf } from "./tasks.ts";
 import type { Verdicts } from "./verdicts.ts";
 
@@ -116,7 +116,7 @@ class TaskTimes {
   #checkSleeps(): void {
     const timed = this.#task.runs.flatMap(({ steps }) => steps).filter(({ ms }) => ms);
     for (const steps of groupBy(timed, ({ kind, name, ms }) => `${kind} ${name} ${ms}`).values()) {
-      const [first] = steps;
+      const [first] = steps.toSorted(byStart);
       const ended = steps.find(({ result }) => result === "undefined");
       if (first?.ms && ended) this.#notBefore("time: sleep", ended.until, first.from + first.ms);
     }

@@ -196,6 +196,8 @@ test("accept code: retryMany shows and accepts only paused workflows", async () 
     skipped: 0,
     divergences: [{ id, ...SHOWN }],
   });
+  const preview = app.tasks.retryMany({ name: "order" }, { ...ACCEPT, dryRun: true });
+  expect(await world.drive(preview)).toMatchObject({ ids: [id] });
   expect(await many({ skipWarnings: true })).toMatchObject({ ids: [], warned: [{ id }] });
   const other = { ...SHOWN, recorded: "other" };
   expect(await many({ ifDivergence: other })).toMatchObject({ ids: [], refused: [{ id }] });

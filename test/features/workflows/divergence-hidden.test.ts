@@ -113,3 +113,18 @@ test("divergence: a step that is renamed and moved keeps both undos for code wit
   expect(await order.end()).toMatchObject({ state: "cancelled" });
   expect(order.done).toEqual(["charge", "undo pay", "undo charge"]);
 });
+
+test("divergence: two sleeps do not hide a map that other code ran in their place", async () => {
+  const sleeping = inOrder(minute, ({ ctx }) => ctx.sleep("more", "1m"), "ship");
+  await using order = await deployed(sleeping);
+  await order.world.clock.advance("1m");
+  order.deploy(async ({ map }) => {
+    await map("refunds");
+    throw new Error("The deploy is broken.");
+  });
+  await order.world.clock.advance("1m");
+  order.deploy(sleeping);
+  await order.world.clock.advance("5m");
+  expect(order.done).toEqual(["refunds"]);
+  expect(await order.handle.state()).toMatchObject(DIVERGED);
+});

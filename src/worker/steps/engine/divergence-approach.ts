@@ -57,18 +57,30 @@ export class Approach {
     const points = follows(work, this.#point) ? [this.#point] : [];
     if (this.#passed[work.key]?.left && follows(work, this.#rejoinedAt))
       points.push(work.askedAfter);
+    const known = this.#withoutFalseReceipt(work);
     let reached = this.#point;
     // Two versions may give their events the same position, so the order of the store counts too.
     let reachedAt = Number.POSITIVE_INFINITY;
     for (const { wait, end } of this.#waits) {
       if (wait.revision > reachedAt || compare(end, reached) !== 0) continue;
-      const before = withoutWait(wait, end, work);
+      const before = withoutWait(wait, end, known);
       if (!before) break;
       reached = before;
       reachedAt = wait.created > work.created ? wait.created : wait.revision;
       if (compare(work.askedAfter, reached) >= 0) points.push(reached);
     }
     return points;
+  }
+
+  /** If an earlier wait has the position of the work's event, later steps may follow that wait. */
+  #withoutFalseReceipt(work: RecordedStep): RecordedStep {
+    const { receivedAt, created } = work;
+    const isShared =
+      receivedAt &&
+      this.#waits.some(
+        ({ wait, end }) => wait.revision < created && compare(end, receivedAt) === 0,
+      );
+    return isShared ? { ...work, receivedAt: undefined } : work;
   }
 
   /** Whether the handler has left this work out on its way. */

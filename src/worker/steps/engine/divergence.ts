@@ -218,7 +218,7 @@ function divergence(flow: ReplayedWorkflow, work: RecordedStep, departure: Depar
   const marker = markerBefore(flow, departure.point, work);
   const advice =
     marker === undefined
-      ? `${CAUSES} To go on with this code, run: etask tasks retry ${attempt.id} --accept-code`
+      ? `${CAUSES} To let the paused workflow go on with this code, run: etask tasks retry ${attempt.id} --accept-code`
       : `The workflow has taken the path of ctx.since(${shown(marker)}), which this code does ` +
         "not call. Start a worker whose code has that path.";
   const { pausedAt = Number.NEGATIVE_INFINITY } = attempt.state;
