@@ -405,8 +405,10 @@ export class App implements AsyncDisposable {
       const { runTicker } = LEADER.loaded as NonNullable<typeof LEADER.loaded>;
       return runTicker({ ...beat, store: encodingStore(beat.store, coder) }, signal);
     };
-    const logFindings: typeof runTicker = async (beat, signal) =>
-      (DIAGNOSIS.loaded ?? (await DIAGNOSIS.load())).logFindings(beat, signal);
+    const logFindings: typeof runTicker = async (beat, signal) => {
+      const { logFindings, periodicDiagnosis } = DIAGNOSIS.loaded ?? (await DIAGNOSIS.load());
+      return logFindings(periodicDiagnosis(this.store, this.#runtime.clock), beat, signal);
+    };
     const beat = new Beat(
       this.store,
       this.#runtime,

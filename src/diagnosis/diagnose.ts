@@ -1,13 +1,8 @@
 /** Collects the findings that the dashboard's overview, `etask doctor` and the Beat's log show. */
 
-import { pause } from "../base/async/loop.ts";
-import { byCause } from "../base/collections/by-cause.ts";
 import { isEtaskError } from "../base/errors.ts";
-import { hasListeners, publish } from "../base/events/events.ts";
 import { counted } from "../base/text/counted.ts";
 import type { Clock } from "../base/time/clock.ts";
-import { leadsHere } from "../beat/beat-view.ts";
-import type { BeatDeps } from "../beat/leadership.ts";
 import { listNodes } from "../broker/nodes/list.ts";
 import type { See } from "../broker/why/reason.ts";
 import { type HeldWork, viewHeldWork } from "../broker/why/why-queue.ts";
@@ -15,13 +10,11 @@ import type { Store } from "../store/store.ts";
 import { checkAbandonedCalls } from "./abandoned-calls.ts";
 import { whileAvailable } from "./availability.ts";
 import { checkBeat } from "./beat.ts";
-import { ReadCache } from "./cache/read-cache.ts";
 import { withCauses } from "./causes.ts";
 import { clockFindings } from "./clocks.ts";
 import { checkClusters } from "./clusters.ts";
 import { checkDefinitions } from "./definitions.ts";
 import { advise, error, type Finding, firstFindings, ok } from "./finding.ts";
-import { forAlerts } from "./gist.ts";
 import { checkKeyWaits } from "./key-waits.ts";
 import { checkLasting } from "./lasting.ts";
 import { checkLostWrites } from "./lost-writes.ts";
@@ -37,20 +30,14 @@ import { checkSqlCalls } from "./sql-calls.ts";
 import { checkTasks } from "./tasks.ts";
 import { checkBlockedWorkers, checkLostWorkers, forgottenPause, workerFinding } from "./workers.ts";
 
-const LOG_EVERY_MS = 15_000;
-
-export { forAlerts, ReadCache };
-
 /** Options of {@link diagnose}. */
 export interface DiagnoseOptions {
   /** Reduces a task to what the reader may see. Default: everything. */
   readonly see?: See;
   /** The queues and workers, if the caller has just read them. */
   readonly work?: HeldWork;
-  /** Unless this process leads, find only what a leader cannot report: no Beat, or no store. */
-  readonly isLeaderOnly?: boolean;
-  /** A view of the same store, if the caller repeats the diagnosis. */
-  readonly cache?: ReadCache;
+  /** The time to judge by, if several diagnoses share their reads. Default: now. */
+  readonly at?: number;
 }
 
 /**
@@ -63,32 +50,26 @@ export async function diagnose(
   clock: Clock,
   options: DiagnoseOptions = {},
 ): Promise<Finding[]> {
+  const checks = async () => {
+    const work = await checkWork(store, () => clock.now(), options);
+    const servers = await checkServers(store, clock);
+    return problemsIn([...servers, ...work, ...(await checkSpace(store, clock.now()))]);
+  };
+  return orOutage(store, clock, whileAvailable(store, clock, checks()));
+}
+
+/** The findings of `checks`, or that of the outage if the store does not answer them. */
+export async function orOutage(
+  store: Store,
+  clock: Clock,
+  checks: Promise<Finding[]>,
+): Promise<Finding[]> {
   try {
-    return await findProblems(store, clock, options);
+    return await checks;
   } catch (thrown) {
     if (!isEtaskError(thrown) || thrown.code !== "STORE_UNAVAILABLE") throw thrown;
     return outageFindings(store, clock, thrown);
   }
-}
-
-/** Like {@link diagnose}, but throws if the store does not answer. */
-export async function findProblems(
-  store: Store,
-  clock: Clock,
-  options: DiagnoseOptions,
-): Promise<Finding[]> {
-  const now = () => clock.now();
-  const checks = async () => {
-    if (options.isLeaderOnly && !(await leadsHere(store))) {
-      const beat = (await checkBeat(store, now)).filter(({ level }) => level !== "ok");
-      return beat.length === 0 ? [] : [...(await checkServers(store, clock)), ...beat];
-    }
-    await options.cache?.beginRound();
-    const view = options.cache ?? store;
-    const work = await checkWork(view, now, options);
-    return [...(await checkServers(store, clock)), ...work, ...(await checkSpace(view, now()))];
-  };
-  return problemsIn(await whileAvailable(store, clock, checks()));
 }
 
 /** The finding for a call of the store that has failed: its cause, if a server names one. */
@@ -120,9 +101,9 @@ function errorsFirst(findings: readonly Finding[]): Finding[] {
 export async function checkWork(
   store: Store,
   now: () => number,
-  { see = (task) => task, work: given }: DiagnoseOptions = {},
+  { see = (task) => task, work: given, at = now() }: DiagnoseOptions = {},
 ): Promise<Finding[]> {
-  const scene = { store, now: now(), see };
+  const scene = { store, now: at, see };
   // Run concurrently, so that the store's driver can combine their reads.
   const [work, ofSchedules, lost, nodes, beat, unread, ofSql, stuck] = await Promise.all([
     given ?? viewHeldWork(store, scene.now),
@@ -174,40 +155,4 @@ export async function checkWork(
   const isRefuted = ({ level, check }: Finding) =>
     level === "ok" && problems.some((problem) => problem.check === check);
   return [...restored, ...problems, ...all.filter((finding) => !isRefuted(finding))];
-}
-
-/** Publishes each finding when it appears and when it is gone, until `signal` aborts. */
-export async function logFindings(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  let known = new Map<string | undefined, Finding>();
-  await using cache = new ReadCache(beat.store, beat.clock);
-  for (await pause(beat, LOG_EVERY_MS, signal); !signal.aborted; ) {
-    if (hasListeners("etask:beat:finding")) {
-      const findings = await diagnose(beat.store, beat.clock, { cache });
-      const found = new Map(findings.map((finding) => [finding.key, finding]));
-      // An outage is logged by the store's driver, and says nothing about the other findings.
-      if (!found.has("store")) {
-        for (const { cause, consequences } of byCause(findings, ({ key }) => key)) {
-          if (!known.has(cause.key)) publishFinding(cause, false);
-          for (const each of consequences)
-            if (!known.has(each.key)) publishFinding(each, false, cause.code);
-        }
-        for (const [key, finding] of known) if (!found.has(key)) publishFinding(finding, true);
-        known = found;
-      }
-    }
-    await pause(beat, LOG_EVERY_MS, signal);
-  }
-}
-
-function publishFinding(finding: Finding, resolved: boolean, cause?: string): void {
-  const { level, check, code, message, advice } = finding;
-  publish("etask:beat:finding", {
-    severity: level,
-    check,
-    code,
-    finding: message,
-    advice,
-    resolved,
-    ...(cause && { cause }),
-  });
 }

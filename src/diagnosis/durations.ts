@@ -11,6 +11,7 @@ import type { ProblemStatement } from "../broker/why/statement.ts";
 import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
+import { sampleSize } from "../store/sampling.ts";
 import { readOutlines } from "../task/read/outline.ts";
 import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
@@ -23,7 +24,9 @@ import { slowdowns } from "./slowdowns.ts";
 import { checkUnknownTypes } from "./unknown-types.ts";
 
 /** Most running tasks that are read, and most scheduled and waiting ones. */
-const READS_MAX = 200;
+const READS_MAX = { full: 200, brief: 40 };
+/** Scheduled tasks in each page of their sample. */
+const PAGE = { full: 200, brief: 20 };
 /** Most groups that are explained. */
 const GROUPS_MAX = 25;
 /** The shortest `warnAfter`. */
@@ -36,15 +39,16 @@ export async function checkDurations(scene: Scene, work: HeldWork): Promise<Find
   const { store, now } = scene;
   const [types, { due, more }] = await Promise.all([
     readTimesByType(store, now),
-    sampleScheduled(store, now, READS_MAX),
+    sampleScheduled(store, now, sampleSize(store, PAGE)),
   ]);
+  const most = sampleSize(store, READS_MAX);
   const live = new Set(work.workers.map(({ id }) => id));
   const running = work.running.tasks
     .filter(({ worker, takenAt }) => live.has(worker) && now - Number(takenAt) >= YOUNG_MS)
     .sort((a, b) => Number(a.takenAt) - Number(b.takenAt));
   const started = due.filter(({ spec }) => !spec);
   const waiting = work.queues.flatMap(({ held }) => held.map(({ first }) => ({ id: first })));
-  const some = [running, started, waiting].flatMap((list) => list.slice(0, READS_MAX));
+  const some = [running, started, waiting].flatMap((list) => list.slice(0, most));
   const read = await readOutlines(store, [...new Set(some.map(({ id }) => id))]);
   const tasks = read.filter((task) => task !== undefined);
   const late = tasks
@@ -55,7 +59,7 @@ export async function checkDurations(scene: Scene, work: HeldWork): Promise<Find
     .sort((a, b) => a.since - b.since);
   const isSampled = ({ code }: Late) =>
     code === "running"
-      ? running.length > READS_MAX || !work.running.complete
+      ? running.length > most || !work.running.complete
       : more || (code === "late" && waiting.length > 0);
   const groups = [...groupBy(late, ({ code, task }) => `${code} ${task.spec.name}`).values()];
   const found = await inLanes(groups.slice(0, GROUPS_MAX), (own) =>

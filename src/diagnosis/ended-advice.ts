@@ -14,7 +14,7 @@ export interface End {
   /** Absent if it has expired. */
   readonly reason: FailReason | undefined;
   readonly isUnknown: boolean;
-  /** Later ends were not read. */
+  /** Some ends were not read. */
   readonly more: boolean;
 }
 

@@ -1,6 +1,6 @@
 import { OnDemand } from "../base/async/on-demand.ts";
 
 /** The diagnosis, which an app needs only for its Beat and its alerts. */
-export const DIAGNOSIS: OnDemand<typeof import("./diagnose.ts")> = new OnDemand(
-  () => import("./diagnose.ts"),
+export const DIAGNOSIS: OnDemand<typeof import("./periodic.ts")> = new OnDemand(
+  () => import("./periodic.ts"),
 );

@@ -3,6 +3,7 @@
 import { readRefusal } from "../broker/why/why-running.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
+import { sampleSize } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
 import { IDENTITY_KEY, parseTroubleKey, RETRY_RANGE } from "../task/keys/keyspace.ts";
 import { readOutline, readOutlines } from "../task/read/outline.ts";
@@ -11,7 +12,7 @@ import { type TaskView, viewOf } from "../task/read/view.ts";
 import { isFinal } from "../task/records/state.ts";
 import { isPaused } from "../task/steps/paused.ts";
 
-const READS_MAX = 300;
+const READS_MAX = { full: 300, brief: 50 };
 /** Most running tasks whose steps are read. */
 const RUNNING_MAX = 25;
 
@@ -40,14 +41,19 @@ export async function readRetrying(
   store: Store,
   others: readonly string[] = [],
 ): Promise<RetryingPage> {
-  const { entries, more } = await new PageReader(store).range(RETRY_RANGE, { limit: READS_MAX });
+  const limit = sampleSize(store, READS_MAX);
+  const { entries, more } = await new PageReader(store).range(RETRY_RANGE, { limit });
   const indexed = entries.flatMap(({ key }) => parseTroubleKey(key)?.id ?? []);
-  const ids = new Set([...indexed, ...others.slice(0, READS_MAX)]);
+  const ids = new Set([...indexed, ...others.slice(0, limit)]);
   const tasks = await readOutlines(store, [...ids]);
   const paused = tasks.flatMap((task) =>
     task && isPaused(task.state) ? { view: viewOf(task), since: task.state?.pausedAt ?? 0 } : [],
   );
-  return { tasks: tasks.flatMap((task) => (task && retryingOf(task)) ?? []), paused, more };
+  return {
+    tasks: tasks.flatMap((task) => (task && retryingOf(task)) ?? []),
+    paused,
+    more: more || others.length > limit,
+  };
 }
 
 /** Those among the first of these running tasks in which a step waits for its database. */

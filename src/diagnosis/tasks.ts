@@ -7,7 +7,6 @@
 import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
-import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { ageText } from "../base/time/duration.ts";
 import { digestOf } from "../base/values/digest.ts";
 import {
@@ -28,29 +27,23 @@ import { listAll } from "../coordination/follower.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
-import type { Entry } from "../store/store.ts";
 import type { TaskFailure } from "../task/failure.ts";
 import { CALLS_RANGE, callRange, parseCallKey, restartKey } from "../task/keys/call-keys.ts";
 import {
   dueRange,
   dueTime,
-  failedKey,
-  failedRange,
   idOfDueKey,
   nameOfKey,
-  parseFailedKey,
-  parseTroubleKey,
   RECLAIMED_RANGE,
-  troubleRange,
 } from "../task/keys/keyspace.ts";
 import { readMinutes } from "../task/read/read-statistics.ts";
-import { readOr, readTask } from "../task/read/task-reader.ts";
+import { readTask } from "../task/read/task-reader.ts";
 import { type TaskView, viewOf } from "../task/read/view.ts";
-import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import { tasksAbove } from "../task/steps/above.ts";
 import { isRoutinePause } from "../task/steps/paused.ts";
 import { checkDurations } from "./durations.ts";
 import { endedAdvice, mayHaveFinished } from "./ended-advice.ts";
+import { readEnds } from "./ends.ts";
 import {
   type Advice,
   advise,
@@ -65,10 +58,10 @@ import { gistOf, withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, sampleOf, waitingFacts } from "./group-facts.ts";
 import { type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
 
-/** Most agents, queues with failed tasks, and groups of ended tasks that are examined. */
+/** Most agents and groups of ended tasks that are examined. */
 const GROUPS_MAX = 200;
 /** Most ended tasks that are read of one index or queue. */
-const ENDED_MAX = 1_000;
+const ENDED_MAX = { oldest: 1_000, newest: 100 };
 /** The statistics of this period tell occasional errors from an outage. */
 const RECENT_MS = 180_000;
 /** The steps of a task are read once it has run for this long. */
@@ -361,17 +354,7 @@ async function failingGroups(
 /** Tasks that have failed or expired lately, by type and kind of end. */
 async function ended(scene: Scene): Promise<Group[]> {
   const { store, now } = scene;
-  const from = now - LATELY_MS;
-  const firsts = await firstOfEach(new PageReader(store), failedRange(), GROUPS_MAX);
-  const failed = firsts.flatMap(({ key }) => {
-    const { queue } = parseFailedKey(key) ?? {};
-    return queue ? [{ start: failedKey(queue, from, ""), end: failedRange(queue).end }] : [];
-  });
-  const ranges = [troubleRange("expired", from, INSTANT_MS_MAX), ...failed];
-  const pages = await inLanes(ranges, (range) => store.range(range, { limit: ENDED_MAX }));
-  const ends = pages.flatMap(({ entries, more }) =>
-    entries.flatMap((entry) => endOf(entry, more) ?? []),
-  );
+  const ends = await readEnds(store, { from: now - LATELY_MS, now }, ENDED_MAX);
   const alike = [...groupBy(ends, ({ subject }) => subject).values()]
     .toSorted((a, b) => b.length - a.length)
     .slice(0, GROUPS_MAX);
@@ -393,16 +376,4 @@ async function ended(scene: Scene): Promise<Group[]> {
     });
   });
   return groups.flat();
-}
-
-function endOf(entry: Entry, more: boolean) {
-  const failed = parseFailedKey(entry.key);
-  const letter = failed && readOr(entry, decodeFailed);
-  const { name } = (failed ? letter : readOr(entry, decodeDue)) ?? {};
-  const place = failed ?? parseTroubleKey(entry.key);
-  if (!place || name === undefined) return undefined;
-  const code = failed ? ("failed" as const) : ("expired" as const);
-  const isUnknown = letter?.error.code === "OUTCOME_UNKNOWN";
-  const subject = `${name} ${isUnknown ? "unknown" : (letter?.reason ?? code)}`;
-  return { ...place, name, code, more, subject, isUnknown, reason: letter?.reason };
 }

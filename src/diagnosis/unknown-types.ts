@@ -5,6 +5,7 @@ import { counted } from "../base/text/counted.ts";
 import { shellOption } from "../base/text/shell-word.ts";
 import { GRACE_MS } from "../broker/why/rules.ts";
 import { readBounded } from "../store/bounded-reads.ts";
+import { sampleSize } from "../store/sampling.ts";
 import { canRun } from "../task/keys/canvas-names.ts";
 import type { LiveWorker } from "../task/read/live-workers.ts";
 import { missingWhenDue, workersOf } from "../task/read/missing-worker.ts";
@@ -16,7 +17,7 @@ import type { DueRecord } from "../task/records/records.ts";
 import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 
 /** Most tasks that are read because no worker lists their type. */
-const READS_MAX = 200;
+const READS_MAX = { full: 200, brief: 20 };
 /** A worker that stops wakes the workflows that fell asleep within this time. */
 const WOKEN_MS = 60_000;
 
@@ -36,7 +37,7 @@ export async function checkUnknownTypes(
   const due = await widenSample(store, now, sample);
   const suspects = due.filter((record) => mayBeUnknown(workers, record));
   const tasks = new Map<string, StoredTask | undefined>(read.map((task) => [task.id, task]));
-  const unread = suspects.slice(0, READS_MAX).filter(({ id }) => !tasks.has(id));
+  const unread = suspects.slice(0, sampleSize(store, READS_MAX)).filter(({ id }) => !tasks.has(id));
   await readBounded(store, unread, async ({ id }, store) =>
     tasks.set(id, await readOutline(store, id)),
   );

@@ -42,6 +42,5 @@ export class AppMetrics implements Disposable {
   /** Stops counting. */
   [Symbol.dispose](): void {
     this.#own[Symbol.dispose]();
-    this.#gauges[Symbol.dispose]();
   }
 }

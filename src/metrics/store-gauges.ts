@@ -11,9 +11,10 @@ import type { Clock } from "../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { leadsHere } from "../beat/beat-view.ts";
 import { listQueues, type QueueLoad } from "../broker/queues/queue-view.ts";
-import { diagnose, ReadCache } from "../diagnosis/diagnose.ts";
+import { periodicDiagnosis } from "../diagnosis/periodic.ts";
 import type { LimitView, WorkerView } from "../index.ts";
 import { countIn } from "../store/range.ts";
+import { RepeatedReads } from "../store/repeated-reads.ts";
 import {
   ADMISSION_KEY,
   AGENTS_RANGE,
@@ -35,17 +36,13 @@ const LIMITS_MAX = 1_000;
 export class StoreGauges {
   readonly #app: App;
   readonly #clock: Clock;
-  /** One for each reader, because their rounds are independent. */
-  readonly #caches: Readonly<Record<"counts" | "findings", ReadCache>>;
+  readonly #view: RepeatedReads;
   readonly #readers: readonly SparingReader<readonly Measured[]>[];
 
   constructor(app: App, clock: Clock) {
     this.#app = app;
     this.#clock = clock;
-    this.#caches = {
-      counts: new ReadCache(app.store, clock),
-      findings: new ReadCache(app.store, clock),
-    };
+    this.#view = new RepeatedReads(app.store);
     this.#readers = [() => this.#read(), () => this.#findings()].map(
       (read) => new SparingReader(() => read().catch(() => []), clock),
     );
@@ -57,13 +54,8 @@ export class StoreGauges {
     return parts.flatMap((part) => part ?? []);
   }
 
-  [Symbol.dispose](): void {
-    for (const cache of Object.values(this.#caches)) void cache.close();
-  }
-
   async #findings(): Promise<readonly Measured[]> {
-    const options = { isLeaderOnly: true, cache: this.#caches.findings };
-    const findings = await diagnose(this.#app.store, this.#clock, options);
+    const findings = await periodicDiagnosis(this.#app.store, this.#clock).ownFindings();
     const labels = findings.map(({ check, code = check, level, queue = "" }) => [
       code,
       level,
@@ -78,9 +70,9 @@ export class StoreGauges {
     const { workers, limits } = this.#app;
     const leads = await leadsHere(this.#app.store);
     const leading = single("etask_beat_leading", leads ? 1 : 0);
+    const store = this.#view;
+    store.beginRound();
     if (!leads) return [leading];
-    const store = this.#caches.counts;
-    await store.beginRound();
     const views = await listQueues(store, this.#clock.now());
     const live = (await workers.list()).items;
     const now = this.#clock.now();

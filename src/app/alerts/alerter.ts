@@ -18,7 +18,6 @@ import { publish } from "../../base/events/events.ts";
 import { outside } from "../../base/events/outside.ts";
 import type { CancelTimer } from "../../base/time/clock.ts";
 import { digestOf } from "../../base/values/digest.ts";
-import type { ReadCache } from "../../diagnosis/cache/read-cache.ts";
 import { UNALERTED } from "../../diagnosis/codes.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { DIAGNOSIS } from "../../diagnosis/on-demand.ts";
@@ -63,8 +62,6 @@ export class Alerter implements AsyncDisposable {
   readonly #poster: AlertRole;
   readonly #deputy: AlertRole;
   readonly #ending = new AbortController();
-  /** Only the poster has one. */
-  #cache: ReadCache | undefined;
   #outage = NO_ALERTS;
   #failedRounds = 0;
   #roundsLeft = 0;
@@ -100,21 +97,14 @@ export class Alerter implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#ending.abort();
     this.#cancel?.();
-    await this.#dropCache();
     await this.#posting?.catch(() => {});
   }
 
   #roundAfter(ms: number): void {
     this.#cancel = this.#deps.clock.after(ms, async () => {
       await this.#round().catch((error) => publish("etask:loop:failed", { loop: "alerts", error }));
-      if (!this.#poster.isHeld) await this.#dropCache();
       if (!this.#ending.signal.aborted) this.#roundAfter(ROUND_MS);
     });
-  }
-
-  async #dropCache(): Promise<void> {
-    await this.#cache?.close();
-    this.#cache = undefined;
   }
 
   async #round(): Promise<void> {
@@ -160,9 +150,8 @@ export class Alerter implements AsyncDisposable {
   async #postFindings(): Promise<void> {
     const { store, clock, title } = this.#deps;
     const poster = this.#poster;
-    const { findProblems, forAlerts, ReadCache } = DIAGNOSIS.loaded ?? (await DIAGNOSIS.load());
-    this.#cache ??= new ReadCache(store, clock);
-    const finding = findProblems(store, clock, { see: forAlerts, cache: this.#cache });
+    const { periodicDiagnosis, forAlerts } = DIAGNOSIS.loaded ?? (await DIAGNOSIS.load());
+    const finding = periodicDiagnosis(store, clock).problems(forAlerts);
     const all = await within(finding, { signals: [this.#ending.signal] });
     const findings = all?.filter(({ code }) => code !== UNALERTED);
     if (!findings) return;

@@ -6,10 +6,13 @@
  * the rest of the line is skipped, which covers some ten thousand lines. If there are more lines,
  * some are read from each of the buckets over which lines are spread, and most from the fullest
  * buckets, because the long lines are there. Numbers that rest on such a sample are lower bounds.
+ *
+ * A brief sample has only the first lines of each kind.
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, inRange, type KeyRange } from "../../store/range.ts";
+import { isBrief } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import {
   LINE_BUCKETS,
@@ -33,6 +36,8 @@ const COST_MAX = 32 * 1024 * 1024;
 const READ_COST = 1_000;
 /** Tasks per read while lines are short. */
 const PAGE = 64;
+/** Tasks of each kind after which a brief sample ends, and per read. */
+const BRIEF = { most: 32, page: 16 };
 /** Average length from which lines count as long. */
 const SHORT = 8;
 /** Most kinds of lines that are listed. */
@@ -65,6 +70,7 @@ export interface LineKind {
 
 /** Reads the lines of one queue. */
 export async function sampleLines(store: Store, queue: string): Promise<LineSample> {
+  if (isBrief(store)) return sampleFirstLines(store, queue);
   const range = linesRange(queue);
   const keys = await new PageReader(store).range(range, { limit: QUEUE_WHOLE, keysOnly: true });
   if (keys.entries.length === 0) return { lines: [], complete: true };
@@ -93,7 +99,17 @@ export async function sampleKinds(store: Store, kinds: readonly LineKind[]): Pro
     }),
   );
   const rest = first.filter((_, index) => !searched.includes(kinds[index] as LineKind));
-  const looks = [...rest, ...found];
+  return joined([...rest, ...found]);
+}
+
+async function sampleFirstLines(store: Store, queue: string): Promise<LineSample> {
+  const looks = await inLanes(await lineKinds(store, queue), ({ names }) =>
+    sampleBucket(store, linesOf(queue, names), () => BRIEF.most, BRIEF.page),
+  );
+  return joined(looks);
+}
+
+function joined(looks: readonly LineSample[]): LineSample {
   return {
     lines: looks.flatMap(({ lines }) => lines),
     complete: looks.every(({ complete }) => complete),
@@ -110,10 +126,11 @@ async function sampleBucket(
   store: Store,
   { start, end }: KeyRange,
   spend: (entries: readonly Entry[]) => number,
+  page = PAGE,
 ): Promise<LineSample> {
   const reader = new PageReader(store);
   const lines: LineSeen[] = [];
-  let [from, limit, count] = [start, PAGE, 0];
+  let [from, limit, count] = [start, page, 0];
   for (let most = spend([]); count < most; ) {
     const { entries, more } = await reader.range({ start: from, end }, { limit });
     most = spend(entries);
@@ -124,7 +141,7 @@ async function sampleBucket(
     if (!last?.long) return { lines, complete: true };
     from = last.range.end;
     // The first few tasks of a long line are enough.
-    limit = found.length <= Math.max(1, entries.length / SHORT) ? SOME : PAGE;
+    limit = found.length <= Math.max(1, entries.length / SHORT) ? SOME : page;
   }
   return { lines, complete: false };
 }

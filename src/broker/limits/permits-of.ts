@@ -1,6 +1,7 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { requireSince } from "../../store/read-since.ts";
+import { sampleSize } from "../../store/sampling.ts";
 import type { Store } from "../../store/store.ts";
 import { budgetKey, limitKey, lineOf, permitRange, poolOf } from "../../task/keys/limit-keys.ts";
 import { openLimits } from "../../task/records/index-entries.ts";
@@ -11,7 +12,7 @@ import { PermitBook, type Permits } from "./permit-book.ts";
 import { StartCosts } from "./start-costs.ts";
 
 /** Up to this many keys of a limit are read one by one. Beyond that, all its permits are read. */
-const KEYS_APART = 16;
+const KEYS_APART = { full: 16, brief: Number.POSITIVE_INFINITY };
 
 /** Reads the current settings and permits of some limits into a book. */
 export async function bookOf(store: Store, limits: readonly LimitRecord[]): Promise<PermitBook> {
@@ -23,7 +24,7 @@ export async function bookOf(store: Store, limits: readonly LimitRecord[]): Prom
   await inLanes([...keysOf], async ([name, keys]) => {
     const settings = await store.get(limitKey(name));
     book.set(name, settings);
-    const apart = keys.size <= KEYS_APART ? [...keys] : [undefined];
+    const apart = keys.size <= sampleSize(store, KEYS_APART) ? [...keys] : [undefined];
     await inLanes(apart, async (key) => {
       const { entries, revision } = await listAll(store, permitRange({ name, key }));
       requireSince(settings?.modRevision ?? 0, revision);

@@ -3,6 +3,7 @@ import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, firstOfEach, prefixEnd, prefixRange } from "../../store/range.ts";
+import { isBrief } from "../../store/sampling.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { failedRange, nameOfKey, parseFailedKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
 import { isQueue, PRIORITY_MAX, takesFrom } from "../../task/keys/names.ts";
@@ -107,7 +108,7 @@ export async function viewQueues(
   const depths = await readDepths(store, mayStartAt(store, now));
   const names = new Set([
     ...depths.keys(),
-    ...(await quietQueues(store, now)),
+    ...(isBrief(store) ? [] : await quietQueues(store, now)),
     ...[...settings].flatMap(([queue, { record }]) =>
       Object.keys(record).length > 0 ? [queue] : [],
     ),
@@ -186,6 +187,11 @@ const NO_DEPTH: Depth = {
   oldestExact: true,
 };
 
+/** All that a diagnosis needs, and keys suffice for it. */
+function withoutAges(waiting: number): Depth {
+  return { ...NO_DEPTH, waiting, oldestExact: false };
+}
+
 /** Reads the depth of every queue that has waiting tasks. Keys of other programs are skipped. */
 async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string, Depth>> {
   const reader = new PageReader(store);
@@ -197,7 +203,12 @@ async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string,
     const last = more ? entries.at(-1) : undefined;
     const cut = last && /^ready\/([^/]+)\//.exec(last.key)?.[1];
     const short = entries.filter(({ key }) => cut === undefined || key < readyRange(cut).start);
-    const positions = await waitingAmong(store, short);
+    if (isBrief(store)) {
+      const queues = short.flatMap(({ key }) => parseReadyKey(key)?.queue ?? []);
+      for (const [queue, own] of groupBy(queues, (name) => name))
+        depths.set(queue, withoutAges(own.length));
+    }
+    const positions = isBrief(store) ? [] : await waitingAmong(store, short);
     for (const [queue, waiting] of groupBy(positions, (position) => position.queue)) {
       depths.set(queue, await depthOf(waiting, mayStart));
     }
@@ -276,6 +287,7 @@ export function waitingOf(entry: Entry): WaitingEntry | undefined {
 async function readDepth(store: Store, queue: string, mayStart: MayStart): Promise<Depth> {
   const count = await countIn(store, readyRange(queue));
   if (count === 0) return NO_DEPTH;
+  if (isBrief(store)) return withoutAges(count);
   const { lines, complete } = await sampleLines(store, queue);
   const prefixes = [
     ...shardsOf(queue).map(({ prefix }) => prefix),

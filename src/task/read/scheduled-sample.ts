@@ -2,6 +2,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { prefixEnd } from "../../store/range.ts";
+import { sampleSize } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { dueRange, dueTime, idOfDueKey, laterDueRange } from "../keys/keyspace.ts";
 import { SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
@@ -13,7 +14,7 @@ import { readOr } from "./task-reader.ts";
 export const MINUTES_AHEAD: readonly number[] = [1, 10, 60, 1_440, 10_080];
 /** Most further reads of a wider sample, and the entries of each. */
 const PROBES_MAX = 48;
-const PROBE_SIZE = 5;
+const PROBE_SIZE = { full: 5, brief: 2 };
 
 /** Some scheduled tasks. Their types take turns, lowest ids first. */
 export interface ScheduledSample {
@@ -29,12 +30,12 @@ export async function sampleScheduled(
   limit: number,
 ): Promise<ScheduledSample> {
   const first = await store.range(dueRange(INSTANT_MS_MAX - 1), { limit });
-  const later = await inLanes(first.more ? MINUTES_AHEAD : [], (minutes) =>
-    store.range(
-      laterDueRange(roughly(now + minutes * 60_000, minutes * 60_000), INSTANT_MS_MAX - 1),
-      { limit },
-    ),
-  );
+  const ranges = (first.more ? MINUTES_AHEAD : [])
+    .map((minutes) => roughly(now + minutes * 60_000, minutes * 60_000))
+    .map((from) => laterDueRange(from, INSTANT_MS_MAX - 1))
+    // The others would return the first page again.
+    .filter(({ start }) => start > (first.entries[0]?.key ?? ""));
+  const later = await inLanes(ranges, (range) => store.range(range, { limit }));
   const entries = [first, ...later].flatMap((page) => page.entries);
   return { due: inTurns(recordsIn(entries)), more: first.more };
 }
@@ -50,12 +51,13 @@ export async function widenSample(
 ): Promise<readonly DueRecord[]> {
   if (!more) return due;
   const found = [...due];
+  const limit = sampleSize(store, PROBE_SIZE);
   const periods = [{ start: dueRange(now).start, until: INSTANT_MS_MAX }];
   for (let left = PROBES_MAX; left > 0 && periods.length > 0; ) {
     const round = periods.splice(0, left);
     left -= round.length;
     const rests = await inLanes(round, async ({ start, until }) => {
-      const page = await store.range({ start, end: dueRange(until).end }, { limit: PROBE_SIZE });
+      const page = await store.range({ start, end: dueRange(until).end }, { limit });
       found.push(...recordsIn(page.entries));
       const key = page.entries.at(-1)?.key ?? "";
       const at = dueTime(key);

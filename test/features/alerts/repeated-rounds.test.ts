@@ -1,28 +1,115 @@
 import { expect, test } from "vitest";
-import { diagnose, ReadCache } from "../../../src/diagnosis/diagnose.ts";
+import { diagnose } from "../../../src/diagnosis/diagnose.ts";
+import { forAlerts, periodicDiagnosis } from "../../../src/diagnosis/periodic.ts";
 import { defineTask } from "../../../src/index.ts";
-import { createWorld } from "../../support/world.ts";
+import { put } from "../../../src/store/part.ts";
+import { encodeRecord } from "../../../src/task/records/records.ts";
+import { createWorld, type World } from "../../support/world.ts";
 import { Traffic, TrafficStore } from "../../system/cost/traffic.ts";
 
-test("repeated rounds find what a fresh diagnosis finds, and read no task again", async () => {
-  await using world = createWorld();
-  const task = defineTask({ name: "mail", run: () => Promise.reject(new Error("No.")) });
-  const app = await world.app([task], { beat: true });
-  await world.drive(app.createWorker({ queues: ["default"], idle: false }).start());
-  const later = Array.from({ length: 250 }, (_, n) => task.delay(undefined, { in: `${n + 1}h` }));
-  const unserved = task.delayMany(Array.from({ length: 120 }), { queue: "unserved" });
-  await world.drive(Promise.all([task.delay(), unserved, ...later]));
+const ROUND_BYTES = 50_000;
 
+async function setup(world: World) {
+  const run = (_: string) => Promise.reject(new Error("No secret."));
+  const [mail, pay] = [defineTask({ name: "mail", run }), defineTask({ name: "pay", run })];
+  const invoice = defineTask({
+    name: "invoice",
+    run: (_: string) => {},
+    limit: [
+      { key: (text: string) => text.trim(), running: 3 },
+      { across: "billing", starts: "1/1d" },
+    ],
+  });
+  const app = await world.app([mail, pay, invoice], { beat: true });
+  await world.drive(
+    app.createWorker({ queues: ["default"], concurrency: 100, idle: false }).start(),
+  );
   const traffic = new Traffic();
-  await using cache = new ReadCache(new TrafficStore(app.store, traffic), world.clock);
-  for (let round = 0; round < 10; round += 1) {
-    if (round === 4) traffic.clear();
-    await world.clock.advance(10_000);
-    const findings = await diagnose(app.store, world.clock, { cache });
+  const store = new TrafficStore(app.store, traffic);
+  const diagnosis = () => periodicDiagnosis(store, world.clock);
+  const rounds = async (count: number) => {
+    traffic.clear();
+    for (let round = 0; round < count; round += 1) {
+      await world.clock.advance(10_000);
+      await diagnosis().problems();
+    }
+    return diagnosis().problems();
+  };
+  return { app, mail, pay, invoice, traffic, diagnosis, rounds };
+}
+
+function texts(length: number, bytes = 0): string[] {
+  return Array.from({ length }, (_, n) => `${n}`.padEnd(bytes));
+}
+
+test("repeated rounds find what a fresh diagnosis finds, and read no input again", async () => {
+  await using world = createWorld();
+  const { app, mail, traffic, rounds } = await setup(world);
+  const later = texts(250, 3_000).map((text, n) => mail.delay(text, { in: `${n + 1}h` }));
+  const unserved = mail.delayMany(texts(120, 3_000), { queue: "unserved" });
+  await world.drive(Promise.all([mail.delay("x".repeat(60_000)), unserved, ...later]));
+  await rounds(12);
+  for (let round = 0; round < 3; round += 1) {
+    const findings = await rounds(1);
     expect(findings).toEqual(await diagnose(app.store, world.clock));
     expect(findings.map(({ code }) => code)).toContain("failed");
+    expect(traffic.read().bytes, traffic.read().table).toBeLessThan(ROUND_BYTES);
   }
-  const { calls, counted, table } = traffic.read();
-  expect(calls, table).toBeLessThanOrEqual(12);
-  expect(counted).toBe(0);
+});
+
+test("the log, the alerts and the metrics share their reads, but not what they may see", async () => {
+  await using world = createWorld();
+  const { mail, traffic, diagnosis, rounds } = await setup(world);
+  await world.drive(mail.delay(""));
+  await rounds(3);
+  await rounds(1);
+  const alone = traffic.read().calls;
+  await diagnosis().problems(forAlerts);
+  expect(JSON.stringify(await rounds(1))).toContain("secret");
+  const alerts = await diagnosis().problems(forAlerts);
+  expect(alerts).toMatchObject([{ code: "failed" }]);
+  expect(JSON.stringify(alerts)).not.toContain("secret");
+  expect(await diagnosis().ownFindings()).toMatchObject([{ code: "failed" }]);
+  // The metrics also read who leads.
+  expect(traffic.read().calls).toBeLessThanOrEqual(alone + 1);
+});
+
+test("a backlog behind limits is sampled, and its count says so", async () => {
+  await using world = createWorld();
+  const { invoice, traffic, rounds } = await setup(world);
+  await world.drive(invoice.delayMany(texts(600, 500)));
+  await world.clock.advance(300_000);
+  await rounds(1);
+  expect((await rounds(1))[0]?.message).toMatch(/^at least \d+ invoice tasks are waiting/);
+  expect(traffic.read().bytes, traffic.read().table).toBeLessThan(ROUND_BYTES);
+});
+
+test("what is not sampled is checked less often, but a new failure is found at once", async () => {
+  await using world = createWorld();
+  const { mail, pay, traffic, rounds } = await setup(world);
+  const value = encodeRecord({ host: "host", labels: {}, at: world.clock.now() });
+  for (const name of texts(2_000, 100)) {
+    const writes = [put(`node/${name.replaceAll(" ", "n")}`, value)];
+    await world.store.commit([{ guards: [], writes }]);
+  }
+  await rounds(6);
+  await rounds(24);
+  // The last check of all nodes, of 420 kB, is paid for afterwards.
+  expect(traffic.read().bytes, traffic.read().table).toBeLessThan(24 * ROUND_BYTES + 420_000);
+  for (const task of [mail, pay, undefined]) {
+    const handle = task && (await world.drive(task.delay("")));
+    const found = (await rounds(1)).flatMap((finding) => finding.task ?? []);
+    if (handle) expect(found).toContain(handle.id);
+    else expect(found).toHaveLength(2);
+    await rounds(1);
+  }
+});
+
+test("the newest failure is found behind a thousand others", { tags: "long" }, async () => {
+  await using world = createWorld(1, undefined, { checksStates: false });
+  const { mail, pay, rounds } = await setup(world);
+  await world.drive(mail.delayMany(texts(1_150)));
+  await world.clock.advance(30_000);
+  const { id } = await world.drive(pay.delay(""));
+  expect((await rounds(1)).map(({ task }) => task)).toContain(id);
 });

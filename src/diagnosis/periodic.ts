@@ -1,0 +1,214 @@
+/**
+ * # The diagnosis that the log, the alerts and the metrics of an app share
+ *
+ * It runs when one of them asks, at most once in {@link ROUND_MS}, and takes brief samples.
+ *
+ * Some things are not sampled, such as workers, nodes and schedules, and a single task can have
+ * megabytes. So what a round receives is charged to a budget. While that is overdrawn, a round
+ * checks only the servers, the Beat and the newest failures, and repeats the other findings. It
+ * checks everything at once if the Beat's state changes, or tasks fail in a new way.
+ */
+import { pause } from "../base/async/loop.ts";
+import { byCause } from "../base/collections/by-cause.ts";
+import { hasListeners, publish } from "../base/events/events.ts";
+import type { Clock } from "../base/time/clock.ts";
+import { leadsHere } from "../beat/beat-view.ts";
+import type { BeatDeps } from "../beat/leadership.ts";
+import type { See } from "../broker/why/reason.ts";
+import { RepeatedReads } from "../store/repeated-reads.ts";
+import { sampleBriefly } from "../store/sampling.ts";
+import type { Store } from "../store/store.ts";
+import { whileAvailable } from "./availability.ts";
+import { checkBeat } from "./beat.ts";
+import { checkWork, orOutage, outageFindings, problemsIn } from "./diagnose.ts";
+import { readEnds } from "./ends.ts";
+import { type Finding, LATELY_MS } from "./finding.ts";
+import { forAlerts } from "./gist.ts";
+import { checkServers } from "./servers.ts";
+import { checkSpace } from "./space.ts";
+
+export { forAlerts, outageFindings };
+
+/** A little less than the period of the alerts, which need a new round each time. */
+const ROUND_MS = 9_900;
+const LOG_EVERY_MS = 15_000;
+/** 50 kB in 10 s. Savings pay for the first rounds of an incident. */
+const BUDGET = { bytesPerMs: 5, savedMax: 1_000_000 };
+/** Everything is checked this often, whatever it costs. */
+const PAUSE_MS_MAX = 300_000;
+const NEWEST_ENDS = { oldest: 16, newest: 16 };
+
+const SEE_ALL: See = (task) => task;
+
+/** The findings as each reader may see them. */
+type Found = ReadonlyMap<See, Finding[]>;
+
+const shared = new WeakMap<Store, WeakMap<Clock, PeriodicDiagnosis>>();
+
+/** The one periodic diagnosis of an app's store. It has no timer, and needs no closing. */
+export function periodicDiagnosis(store: Store, clock: Clock): PeriodicDiagnosis {
+  const byClock = shared.get(store) ?? new WeakMap<Clock, PeriodicDiagnosis>();
+  const diagnosis = byClock.get(clock) ?? new PeriodicDiagnosis(store, clock);
+  shared.set(store, byClock.set(clock, diagnosis));
+  return diagnosis;
+}
+
+/** See {@link periodicDiagnosis}. */
+export class PeriodicDiagnosis {
+  readonly #store: Store;
+  readonly #clock: Clock;
+  readonly #view: RepeatedReads;
+  readonly #readers = new Set<See>();
+  #round: { readonly found: Promise<Found>; staleAt: number } | undefined;
+  #work: Found = new Map();
+  /** When the budget will have paid for all rounds so far. */
+  #paidAt = Number.NEGATIVE_INFINITY;
+  /** An alert needs two checks in a row, which a repeated finding must not stand in for. */
+  #mustConfirm = false;
+  #beatCodes = "";
+  /** When each kind of failure was last seen. */
+  readonly #failures = new Map<string, number>();
+  #lookedAt = 0;
+
+  constructor(store: Store, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+    this.#view = new RepeatedReads(store);
+    sampleBriefly(this.#view);
+  }
+
+  /**
+   * Everything that needs attention, errors first. Pass the same `see` each time.
+   *
+   * @throws StoreUnavailableError (`STORE_UNAVAILABLE`)
+   */
+  async problems(see: See = SEE_ALL): Promise<Finding[]> {
+    this.#readers.add(see);
+    const last = this.#round;
+    const round = last && this.#clock.monotonic() < last.staleAt ? last : this.#begin();
+    const findings = (await round.found).get(see);
+    if (findings) return findings;
+    // That round began before this reader first asked.
+    round.staleAt = Number.NEGATIVE_INFINITY;
+    return this.problems(see);
+  }
+
+  /** Like {@link problems}, but an outage of the store is a finding. */
+  findings(): Promise<Finding[]> {
+    return orOutage(this.#store, this.#clock, this.problems());
+  }
+
+  /** Unless this process leads, finds only what a leader cannot report: no Beat, or no store. */
+  ownFindings(): Promise<Finding[]> {
+    const [store, clock] = [this.#store, this.#clock];
+    const find = async () => {
+      if (await leadsHere(store)) return this.findings();
+      const beat = (await checkBeat(store, () => clock.now())).filter(({ code }) => code);
+      return beat.length === 0 ? [] : problemsIn([...(await checkServers(store, clock)), ...beat]);
+    };
+    return orOutage(store, clock, whileAvailable(store, clock, find()));
+  }
+
+  #begin() {
+    const beganAt = this.#clock.monotonic();
+    const found = whileAvailable(this.#store, this.#clock, this.#check());
+    const round = { found, staleAt: Number.POSITIVE_INFINITY };
+    const keepFor = (ms: number) => () => {
+      round.staleAt = beganAt + ms;
+    };
+    found.then(keepFor(ROUND_MS), keepFor(0));
+    this.#round = round;
+    return round;
+  }
+
+  async #check(): Promise<Found> {
+    const [store, clock] = [this.#store, this.#clock];
+    const now = clock.now();
+    const isDue = this.#paidAt <= clock.monotonic() || this.#work.size < this.#readers.size;
+    if (isDue || this.#mustConfirm || (await this.#hasNews(now))) await this.#checkWork();
+    this.#lookedAt = now;
+    const [servers, space] = [await checkServers(store, clock), await checkSpace(store, now)];
+    return new Map(
+      [...this.#work].map(([see, work]) => [see, problemsIn([...servers, ...work, ...space])]),
+    );
+  }
+
+  async #checkWork(): Promise<void> {
+    const now = () => this.#clock.now();
+    const at = now();
+    const known = new Set(keysIn(this.#work));
+    this.#view.beginRound();
+    // The readers make the same reads at the same moments, so the view makes each only once.
+    const checks = [...this.#readers].map(
+      async (see) => [see, await checkWork(this.#view, now, { see, at })] as const,
+    );
+    this.#work = new Map(await Promise.all(checks));
+    this.#mustConfirm = !this.#mustConfirm && keysIn(this.#work).some((key) => !known.has(key));
+    const endedAt = this.#clock.monotonic();
+    const from = Math.max(this.#paidAt, endedAt - BUDGET.savedMax / BUDGET.bytesPerMs);
+    const costMs = this.#view.receivedBytes / BUDGET.bytesPerMs;
+    this.#paidAt = Math.min(from + costMs, endedAt + PAUSE_MS_MAX);
+  }
+
+  /** Whether the Beat's state has changed, or tasks have failed in a new way. */
+  async #hasNews(now: number): Promise<boolean> {
+    // A failure is stored a little after its time, which is that of another clock.
+    const from = Math.min(now, this.#lookedAt) - ROUND_MS;
+    const [beat, ends] = await Promise.all([
+      checkBeat(this.#store, () => this.#clock.now()),
+      readEnds(this.#store, { from, now }, NEWEST_ENDS),
+    ]);
+    const failures = this.#failures;
+    for (const [subject, at] of failures) if (now - at >= LATELY_MS) failures.delete(subject);
+    const codes = beat.flatMap(({ code }) => code ?? []).join();
+    const hasNews = codes !== this.#beatCodes || ends.some(({ subject }) => !failures.has(subject));
+    this.#beatCodes = codes;
+    for (const { subject } of ends) failures.set(subject, now);
+    return hasNews;
+  }
+}
+
+/** Keys are the same for all readers. */
+function keysIn(found: Found): (string | undefined)[] {
+  const [findings = []] = found.values();
+  return problemsIn(findings).map(({ key }) => key);
+}
+
+/** Publishes each finding when it appears and when it is gone, until `signal` aborts. */
+export async function logFindings(
+  diagnosis: PeriodicDiagnosis,
+  beat: BeatDeps,
+  signal: AbortSignal,
+): Promise<void> {
+  let known = new Map<string | undefined, Finding>();
+  for (await pause(beat, LOG_EVERY_MS, signal); !signal.aborted; ) {
+    if (hasListeners("etask:beat:finding")) {
+      const findings = await diagnosis.findings();
+      const found = new Map(findings.map((finding) => [finding.key, finding]));
+      // An outage is logged by the store's driver, and says nothing about the other findings.
+      if (!found.has("store")) {
+        for (const { cause, consequences } of byCause(findings, ({ key }) => key)) {
+          if (!known.has(cause.key)) publishFinding(cause, false);
+          for (const each of consequences)
+            if (!known.has(each.key)) publishFinding(each, false, cause.code);
+        }
+        for (const [key, finding] of known) if (!found.has(key)) publishFinding(finding, true);
+        known = found;
+      }
+    }
+    await pause(beat, LOG_EVERY_MS, signal);
+  }
+}
+
+function publishFinding(finding: Finding, resolved: boolean, cause?: string): void {
+  const { level, check, code, message, advice } = finding;
+  publish("etask:beat:finding", {
+    severity: level,
+    check,
+    code,
+    finding: message,
+    advice,
+    resolved,
+    ...(cause && { cause }),
+  });
+}

@@ -1,0 +1,133 @@
+/**
+ * # A view of the store for those who repeat their reads in rounds
+ *
+ * The store answers every read, so no answer is outdated. But where the previous round has received
+ * large values, the view asks for the keys, and then only for the values that have changed.
+ */
+import { inLanes } from "../base/async/lanes.ts";
+import type { Epoch } from "./epochs.ts";
+import { PassingStore } from "./passing-store.ts";
+import { afterKey, sizeOf } from "./range.ts";
+import type { Entry, KeyRange, RangeOptions, RangePage } from "./store.ts";
+
+/** Fewer bytes in a page are not worth a second read. */
+const LARGE_BYTES = 1_024;
+const HELD_BYTES_MAX = 33_554_432;
+/** With more stretches of changed entries, the whole page is read. */
+const STRETCHES_MAX = 16;
+/** About what a protocol adds to an answer, and to each entry. */
+const OVERHEAD_BYTES = 32;
+
+/** Call {@link beginRound} before each round. */
+export class RepeatedReads extends PassingStore {
+  /** What the store has sent in this round. */
+  receivedBytes = 0;
+  /** The entries of the previous round's large pages, in the order of their keys. */
+  #known: readonly Entry[] = [];
+  readonly #held = new Map<string, Entry>();
+  #heldBytes = 0;
+  #epoch: Epoch | undefined;
+  /** The reads that began after the last answer. Sharing them changes no order of reads. */
+  readonly #begun = new Map<string, Promise<unknown>>();
+
+  /** Forgets the values that the last round has not used. */
+  beginRound(): void {
+    // After a restore, the same revision may stand for another value.
+    if (this.#epoch !== this.epochs?.current) this.#held.clear();
+    this.#epoch = this.epochs?.current;
+    this.#known = [...this.#held.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+    this.#held.clear();
+    this.#begun.clear();
+    this.#heldBytes = 0;
+    this.receivedBytes = 0;
+  }
+
+  override get(key: string): Promise<Entry | undefined> {
+    return this.#shared([key], async () => {
+      const entry = await this.below.get(key);
+      this.#count(entry ? [entry] : []);
+      return entry;
+    });
+  }
+
+  override range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
+    return this.#shared([range, options], async () => {
+      if (options.keysOnly) return this.#read(range, options);
+      const next = this.#knownFrom(range.start);
+      const isKnown = next !== undefined && next.key < range.end;
+      const page = await (isKnown ? this.#readChanged(range, options) : this.#read(range, options));
+      if (sizeOf(page.entries) >= LARGE_BYTES) this.#hold(page.entries);
+      return page;
+    });
+  }
+
+  #shared<T>(request: readonly unknown[], read: () => Promise<T>): Promise<T> {
+    const name = JSON.stringify(request);
+    const reading = this.#begun.get(name) ?? read().finally(() => this.#begun.clear());
+    this.#begun.set(name, reading);
+    return reading as Promise<T>;
+  }
+
+  async #readChanged(range: KeyRange, options: RangeOptions): Promise<RangePage> {
+    const page = await this.#read(range, { ...options, keysOnly: true });
+    // The store has ignored the option.
+    if (sizeOf(page.entries) > 0) return page;
+    const found = new Map<string, Entry>();
+    const stretches: { start: string; end: string }[] = [];
+    let open: { start: string; end: string } | undefined;
+    for (const { key, modRevision } of page.entries) {
+      const known = this.#knownFrom(key);
+      if (known?.key === key && known.modRevision === modRevision) {
+        found.set(key, known);
+        open = undefined;
+      } else if (open) open.end = afterKey(key);
+      else {
+        open = { start: key, end: afterKey(key) };
+        stretches.push(open);
+      }
+    }
+    if (stretches.length > STRETCHES_MAX) return this.#read(range, options);
+    await inLanes(stretches, async (stretch) => {
+      const { entries } = await this.#read(stretch, { ...options, count: false });
+      for (const entry of entries) found.set(entry.key, entry);
+    });
+    const entries = page.entries.flatMap(({ key, modRevision }) => {
+      const entry = found.get(key);
+      return entry?.modRevision === modRevision ? [entry] : [];
+    });
+    const isWhole = entries.length === page.entries.length;
+    return isWhole ? { ...page, entries } : this.#read(range, options);
+  }
+
+  async #read(range: KeyRange, options: RangeOptions): Promise<RangePage> {
+    const page = await this.below.range(range, options);
+    this.#count(page.entries);
+    return page;
+  }
+
+  #count(entries: readonly Entry[]): void {
+    this.receivedBytes += OVERHEAD_BYTES + sizeOf(entries);
+    for (const { key } of entries) this.receivedBytes += OVERHEAD_BYTES + key.length;
+  }
+
+  #hold(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      if (!this.#held.has(entry.key)) this.#heldBytes += entry.key.length + entry.value.byteLength;
+      if (this.#heldBytes > HELD_BYTES_MAX) return;
+      // A value may be a part of a whole answer's buffer, which it would keep in memory.
+      const isPart = entry.value.byteLength < entry.value.buffer.byteLength;
+      this.#held.set(entry.key, isPart ? { ...entry, value: new Uint8Array(entry.value) } : entry);
+    }
+  }
+
+  /** The first known entry at or after `key`. */
+  #knownFrom(key: string): Entry | undefined {
+    let [low, high] = [0, this.#known.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if ((this.#known[middle] as Entry).key < key) low = middle + 1;
+      else high = middle;
+    }
+    return this.#known[low];
+  }
+}
