@@ -165,6 +165,15 @@ export function namesOfLine(key: string): string | undefined {
   return /^ready\/[^/]+\/9\/([^/]+)\//.exec(key)?.[1];
 }
 
+/**
+ * The key of each limit in a waiting task's key, or "" where it has none; `undefined` for keys
+ * outside of lines, and for workflows that have paid a budget.
+ */
+export function limitKeysOfLine(key: string): string[] | undefined {
+  const keys = /^ready\/[^/]+\/9\/[^/]+\/\d\d\/([^/#]*)\//.exec(key)?.[1];
+  return keys?.replaceAll("~", "/").split("+");
+}
+
 function linesPrefix(queue: string): string {
   return `${PREFIX.ready}${queue}/9/`;
 }

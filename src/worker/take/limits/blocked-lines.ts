@@ -1,5 +1,6 @@
 import type { CancelTimer, Clock } from "../../../base/time/clock.ts";
 import { OrderedMap } from "../../../store/memory/ordered-map.ts";
+import type { KeyRange } from "../../../store/range.ts";
 import { idlePrefix } from "../../../task/keys/ready-keys.ts";
 
 /** Longest timer. What is still blocked then gets another one. */
@@ -8,6 +9,8 @@ const WAKE_MS_MAX = 86_400_000;
 const OPENED_MAX = 2_048;
 /** The range of everything that is not idle. */
 const ORDINARY = { start: "", end: idlePrefix("") };
+/** The range of all positions. */
+export const ALL_ORDERS: KeyRange = { start: "", end: "\x7f" };
 
 /** Pools to be opened at the same time. */
 interface Alarm {
@@ -130,6 +133,13 @@ export class BlockedLines<Waiting> {
       const first = this.#itemsOf(pool)?.first;
       if (first?.[0] === at) return first;
       this.#open(pool);
+    }
+  }
+
+  /** The items that may start again, pool by pool. Nothing must change during the iteration. */
+  *upcoming(): Iterable<readonly [order: string, waiting: Waiting]> {
+    for (const [, pool] of this.#freed.within(ALL_ORDERS)) {
+      yield* this.#itemsOf(pool)?.within(ALL_ORDERS) ?? [];
     }
   }
 

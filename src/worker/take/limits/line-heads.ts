@@ -3,7 +3,8 @@
  *
  * The lines of a few keys fit into one page. Of a limit with more, each read covers only one of the
  * buckets over which lines are spread, because on etcd it costs all keys of its range. The next
- * read skips the rest of a long line, and is shorter if most of a page was not needed.
+ * read skips the rest of a long line, and is shorter if most of a page was not needed. Where
+ * keys suffice (`stubs.ts`), buckets are read without values.
  *
  * A starting worker fills its slots from the lines that it reads first. So it begins at a random
  * bucket, and gets the lines of several buckets together. A long line without keys does not wait
@@ -11,6 +12,7 @@
  */
 import type { Runtime } from "../../../base/async/loop.ts";
 import { nextTurn } from "../../../base/time/clock.ts";
+import type { ReadyEntry } from "../../../broker/moves/take.ts";
 import type { RangeSource } from "../../../store/page-reader.ts";
 import { afterKey, type KeyRange } from "../../../store/range.ts";
 import type { Entry, RangePage } from "../../../store/store.ts";
@@ -22,6 +24,7 @@ import {
   linesRange,
   namesOfLine,
 } from "../../../task/keys/limit-keys.ts";
+import { type StubTemplate, stubsOf, templateOf } from "./stubs.ts";
 
 /** Most entries in one read of lines. */
 export const LINES_PAGE = 256;
@@ -34,11 +37,16 @@ export interface LineHead {
   readonly entries: readonly Entry[];
   /** Nothing else waits in the line. */
   readonly isWhole: boolean;
+  /** One for each entry, if these have no values. */
+  readonly stubs?: readonly ReadyEntry[];
+  /** With stubs: the keys of all lines of its page, if they are short enough to read together. */
+  readonly neighbours?: readonly string[] | undefined;
 }
 
 interface Read {
   readonly range: KeyRange;
   readonly limit: number;
+  readonly template: StubTemplate | undefined;
 }
 
 /** Yields the head of each line once, given the `first` page. Throws what the store throws. */
@@ -48,7 +56,7 @@ export async function* readLineHeads(
   queue: string,
   first: RangePage,
 ): AsyncGenerator<readonly LineHead[], void> {
-  const large: { names: string; limit: number }[] = [];
+  const large: ({ names: string } & Omit<Read, "range">)[] = [];
   const early = new EarlyHeads();
   for (let page = first; ; ) {
     const heads = headsIn(page);
@@ -56,8 +64,9 @@ export async function* readLineHeads(
     const names = last && namesOfLine(last.key);
     if (names === undefined) yield early.addTo(heads);
     else {
-      large.push({ names, limit: limitAfter(heads) });
       const isOfLarge = (head: LineHead) => namesOfLine(firstKeyOf(head)) === names;
+      const firsts = heads.filter(isOfLarge).flatMap(({ entries }) => entries.slice(0, 1));
+      large.push({ names, limit: limitAfter(heads), template: templateOf(firsts) });
       early.keep(heads.filter((head) => isOfLarge(head) && isInKeylessLine(firstKeyOf(head))));
       yield early.addTo(heads.filter((head) => !isOfLarge(head)));
     }
@@ -70,7 +79,7 @@ export async function* readLineHeads(
   const buckets = Array.from({ length: LINE_BUCKETS }, (_, at) => (offset + at) % LINE_BUCKETS);
   // Buckets of all limits in turn, so that none waits for all lines of another one.
   const reads = buckets.flatMap((bucket) =>
-    large.map(({ names, limit }) => ({ range: linesOf(queue, names, bucket), limit })),
+    large.map(({ names, ...read }) => ({ ...read, range: linesOf(queue, names, bucket) })),
   );
   for await (const heads of readBuckets(source, runtime, reads)) yield early.addTo(heads);
 }
@@ -105,16 +114,18 @@ async function* readBuckets(
   reads: Read[],
 ): AsyncGenerator<readonly LineHead[], void> {
   let turn = Promise.resolve();
-  const read = async ({ range, limit }: Read) => {
+  const read = async ({ range, limit, template }: Read) => {
     // Reads of the embedded store block this thread, so each gets its own turn of the event loop.
     turn = turn.then(() => nextTurn(clock));
     await turn;
-    const page = await source.range(range, { limit });
-    const heads = headsIn(page);
+    const keys = template && (await source.range(range, { limit, keysOnly: true }));
+    const stubbed = template && keys && stubbedHeadsIn(keys, template);
+    const page = keys && stubbed ? keys : await source.range(range, { limit });
+    const heads = stubbed ?? headsIn(page);
     const last = page.entries.at(-1);
     if (page.more && last) {
       const rest = { start: lineRange(last.key).end, end: range.end };
-      reads.push({ range: rest, limit: limitAfter(heads) });
+      reads.push({ range: rest, limit: limitAfter(heads), template });
     }
     return heads;
   };
@@ -136,6 +147,22 @@ function headsIn({ entries, more }: RangePage): LineHead[] {
     const mayGoOn = more && at === lines.size - 1;
     return { entries: line.slice(0, HEAD), isWhole: line.length <= HEAD && !mayGoOn };
   });
+}
+
+/** The heads in a page of keys; `undefined` if one of them needs its values. */
+function stubbedHeadsIn(page: RangePage, template: StubTemplate): LineHead[] | undefined {
+  const heads = headsIn(page);
+  // A store may return the values all the same.
+  if (page.entries.some(({ value }) => value.byteLength > 0)) return heads;
+  const areShort = page.entries.length <= HEAD * heads.length;
+  const neighbours = areShort ? heads.map((head) => lineRange(firstKeyOf(head)).start) : undefined;
+  const stubbed: LineHead[] = [];
+  for (const head of heads) {
+    const stubs = stubsOf(head.entries, template);
+    if (!stubs) return undefined;
+    stubbed.push({ ...head, stubs, neighbours });
+  }
+  return stubbed;
 }
 
 /** The size of the next page: twice what was kept of this one. */

@@ -17,6 +17,9 @@
  * is known until its turn comes (`far-lines.ts`). One turn of the event loop checks at most
  * {@link READS_MAX} lines, so that the process can do other work.
  *
+ * Keyed lines of a large backlog begin with stubs (`stubs.ts`), and are read shortly before their
+ * turn. If the turn comes first, the tasks behind such a line wait for its read.
+ *
  * All workers of a queue see all lines; `turns/line-choice.ts` decides which worker takes what.
  */
 
@@ -42,13 +45,14 @@ import {
 } from "../turns/line-choice.ts";
 import { BRIEF_MS } from "../turns/turns.ts";
 import { Alternation, behindPlain } from "./alternation.ts";
-import { BlockedLines } from "./blocked-lines.ts";
+import { ALL_ORDERS, BlockedLines } from "./blocked-lines.ts";
 import { DrainedLines } from "./drained-lines.ts";
 import { FarLines } from "./far-lines.ts";
 import { LineAges } from "./line-ages.ts";
 import type { LineHead } from "./line-heads.ts";
 import { type LineName, LineTurns, placeAmongLines } from "./line-turns.ts";
 import type { PermitView } from "./permit-view.ts";
+import { LINES_AHEAD, StubReader } from "./stub-reader.ts";
 
 /** Tasks known per line, at first and at most. */
 const KNOWN_MIN = 8;
@@ -65,6 +69,8 @@ const READS_MAX = 256;
 const SERVED_UNREAD_MAX = 20_000;
 /** Most pools whose skipped tasks are remembered. */
 const OVER_BUDGET_MAX = 20_000;
+/** The longest that plain tasks wait for the read of a line with stubs, which may fail. */
+const STUB_WAIT_MS = 1_000;
 
 /** Context of {@link Lines}. */
 export interface LinesDeps extends FeedDeps, LineChoiceDeps {
@@ -108,6 +114,10 @@ export class Lines implements TakingWindow {
   readonly #low = new Set<Line>();
   readonly #drained: DrainedLines;
   readonly #far: FarLines<LineName>;
+  readonly #stubs: StubReader<Line>;
+  /** The line with stubs whose turn has come, and the monotonic time until which others wait. */
+  #awaited: { readonly line: Line; readonly until: number } | undefined;
+  #keyedTakes = 0;
   /** Lines that were far, and are being read. */
   readonly #coming = new Set<Line>();
   /** By pool: the limit of the cheapest task that was skipped. */
@@ -145,6 +155,17 @@ export class Lines implements TakingWindow {
     this.#choice = new LineChoice(deps);
     this.#drained = new DrainedLines(deps.clock, deps.turns);
     this.#far = new FarLines(deps.clock, changed);
+    this.#stubs = new StubReader<Line>({
+      clock: deps.clock,
+      lineAt: (key) => this.#lines.get(key),
+      mayStart: (head) => this.#mayStart(head),
+      replaced: (line, gone) => {
+        // Other workers have taken them, and the events are still under way.
+        for (const stub of gone) this.#turns.had(line, limitsOf(stub));
+        this.#file(line);
+        deps.changed();
+      },
+    });
     this.#turns = new LineTurns(deps.runtime, (limit) => deps.permits.numberOf(limit));
   }
 
@@ -184,9 +205,22 @@ export class Lines implements TakingWindow {
     return false;
   }
 
-  /** Unread tasks count as starting later, except those of {@link DrainedLines}. */
+  /** Unread tasks count as starting later, except those of {@link DrainedLines} and stubs. */
   get knownBefore(): string | undefined {
-    return this.#drained.firstUnread();
+    const drained = this.#drained.firstUnread();
+    const order = this.#awaitedOrder;
+    const until = this.#awaited?.until ?? 0;
+    if (order === undefined || until <= this.#deps.clock.monotonic()) return drained;
+    this.#deps.turns.wakeAt(until);
+    const oldest = this.#ages.oldestIn(readyLevel(order)) ?? order;
+    return drained !== undefined && drained < oldest ? drained : oldest;
+  }
+
+  /** The position of the next keyed line, if it has yet to be read. */
+  get #awaitedOrder(): string | undefined {
+    const line = this.#awaited?.line;
+    const isNext = line && this.#stubs.has(line) && line === firstLine(this.#keyed);
+    return isNext ? line.at?.order : undefined;
   }
 
   /** Removes and returns the next task, with the permits that it needs. */
@@ -197,6 +231,10 @@ export class Lines implements TakingWindow {
   #take(next: Next | undefined): ReadyEntry | undefined {
     // If the permits are gone by now, another task is next.
     this.#reconsider();
+    if (next?.line.isKeyed) {
+      this.#keyedTakes += 1;
+      if (this.#keyedTakes % (LINES_AHEAD / 4) === 0) this.#readAhead();
+    }
     const permits = next && this.#deps.permits.reserve(limitsOf(next.entry), next.entry);
     if (!permits) return undefined;
     const { line, entry } = next;
@@ -244,7 +282,8 @@ export class Lines implements TakingWindow {
 
   onlyHeadFor(pool: string): ReadyEntry | undefined {
     if (!this.#areAllBlocked || this.#far.waitsFor(pool)) return undefined;
-    return this.#onlyLineFor(pool)?.feed.window.head;
+    const line = this.#onlyLineFor(pool);
+    return line && !this.#stubs.has(line) ? line.feed.window.head : undefined;
   }
 
   hasRivalOf({ key }: ReadyEntry, pool: string): boolean {
@@ -273,8 +312,11 @@ export class Lines implements TakingWindow {
   /** The limits of tasks that are not idle and wait for a permit of this pool, plain ones first. */
   *neededOf(pool: string): Iterable<readonly LimitRecord[]> {
     for (const { aside } of [this.#plain, this.#keyed]) {
-      for (const { feed } of aside.ordinary(pool)) {
-        const { entries, ordinary } = feed.window;
+      for (const line of aside.ordinary(pool)) {
+        // No idle task is stopped for a stub: its task may have expired, or be unknown here.
+        if (this.#stubs.want(line)) this.#deps.changed();
+        if (this.#stubs.has(line)) return;
+        const { entries, ordinary } = line.feed.window;
         for (let at = 0; at < ordinary; at += 1) yield limitsOf(entries[at] as ReadyEntry);
       }
     }
@@ -293,7 +335,7 @@ export class Lines implements TakingWindow {
     const low = [...this.#low];
     this.#low.clear();
     this.#drained.reading();
-    return low.map(async (line) => {
+    const refills = low.map(async (line) => {
       line.feed.window.grow(Math.min(KNOWN_MAX, 2 * line.feed.window.capacity));
       try {
         await line.feed.refill();
@@ -302,6 +344,7 @@ export class Lines implements TakingWindow {
         throw error;
       }
     });
+    return [...refills, ...this.#stubs.read(this.#store)];
   }
 
   /**
@@ -334,7 +377,7 @@ export class Lines implements TakingWindow {
       this.#renew(known, read);
       return;
     }
-    const head = readReady(first);
+    const head = read.stubs?.[0] ?? readReady(first);
     const line = known ?? this.#lineOf(first.key, head);
     if (!line) {
       // A damaged entry must not hide the tasks behind it.
@@ -344,7 +387,7 @@ export class Lines implements TakingWindow {
     if (head) this.#turns.found(line, head.position.sequence, read.entries.length);
     if (this.#servedUnread.delete(line.key)) this.#turns.had(line, head && limitsOf(head));
     // A line that got a new task meanwhile is known already, and read by its feed.
-    if (!known) fill(line.feed, read, head);
+    if (!known) this.#fill(line, read, head);
     this.#file(line);
   }
 
@@ -472,7 +515,14 @@ export class Lines implements TakingWindow {
         line.feed.window.takeHead();
         this.#file(line);
       } else if (!this.#skipOverBudget(line, head)) {
+        if (this.#stubs.has(line) && this.#mayStart(head)) {
+          if (this.#putBehindLeft(line, order, head)) continue;
+          this.#awaitRead(line);
+          return undefined;
+        }
         const obstacle = this.#deps.permits.obstacle(limitsOf(head), head);
+        // Its rate limit has got a permit since the check above.
+        if (!obstacle && this.#stubs.has(line)) continue;
         const chosen = obstacle ? undefined : this.#choice.choose(line, head);
         if (chosen) return { line, order, entry: chosen.entry, turn: chosen.turn };
         if (obstacle?.budget) this.#deps.permits.waits(limitsOf(head), head, obstacle);
@@ -485,6 +535,38 @@ export class Lines implements TakingWindow {
       this.#deps.changed();
     });
     return undefined;
+  }
+
+  /** Only a stored number holds back a stub: without one, each task brings its own. */
+  #mayStart(stub: ReadyEntry): boolean {
+    const { permits } = this.#deps;
+    const stored = limitsOf(stub).filter((limit) => permits.numberOf(limit) !== limit);
+    return !permits.obstacle(stored, stub);
+  }
+
+  #awaitRead(line: Line): void {
+    if (this.#awaited?.line !== line) {
+      this.#awaited = { line, until: this.#deps.clock.monotonic() + STUB_WAIT_MS };
+    }
+    if (!this.#stubs.want(line)) return;
+    this.#readAhead();
+    this.#deps.changed();
+  }
+
+  #readAhead(): void {
+    this.#stubs.wantFirst(this.#keyed.open.within(ALL_ORDERS));
+    this.#stubs.wantFirst(this.#keyed.aside.upcoming());
+  }
+
+  /**
+   * Puts a line aside for a moment if those that are left to other workers will use up a limit that
+   * it shares. Otherwise this worker would read every line, only to leave it too.
+   */
+  #putBehindLeft(line: Line, order: string, head: ReadyEntry): boolean {
+    const pool = this.#choice.usedUpByLeft(limitsOf(head));
+    if (pool === undefined) return false;
+    this.#putAside(line, order, { pool, until: this.#deps.clock.now() + BRIEF_MS });
+    return true;
   }
 
   /** Skips the head of a line if it costs more than a whole budget. Returns whether it did. */
@@ -539,7 +621,7 @@ export class Lines implements TakingWindow {
   /** Starts to read far lines whose turn has come, or for which there is room. */
   #bringNear(): void {
     if (this.#far.firstOrder === undefined) return;
-    const next = this.#nextOf(this.#keyed)?.order;
+    const next = this.#nextOf(this.#keyed)?.order ?? this.#awaitedOrder;
     while (this.#coming.size < COMING_MAX) {
       const order = this.#far.firstOrder;
       const isNext = order !== undefined && (next === undefined || order < next);
@@ -609,7 +691,21 @@ export class Lines implements TakingWindow {
     this.#coming.delete(line);
     this.#outdated.delete(line);
     this.#drained.delete(line);
+    this.#stubs.delete(line);
     this.#lines.delete(line.key);
+  }
+
+  /** Fills an empty line. `first` is the first entry, if that was decoded already. */
+  #fill(line: Line, { entries, isWhole, stubs, neighbours }: LineHead, first?: ReadyEntry): void {
+    const { feed } = line;
+    const last = entries.at(-1);
+    feed.window.extend(isWhole || !last ? feed.window.range.end : afterKey(last.key));
+    if (stubs) {
+      for (const stub of stubs) feed.window.insert(stub);
+      this.#stubs.add(line, neighbours);
+      return;
+    }
+    for (const entry of entries) feed.insert(entry, entry.key === first?.key ? first : undefined);
   }
 
   /** Replaces the tasks of an outdated line with those that were read. */
@@ -621,7 +717,7 @@ export class Lines implements TakingWindow {
     if (head && first && head.key < first.key) this.#turns.had(old, limitsOf(head));
     this.#forget(old);
     const line = this.#hold(old);
-    fill(line.feed, read);
+    this.#fill(line, read);
     for (const event of events) line.feed.apply(event);
     this.#file(line);
   }
@@ -653,13 +749,6 @@ export class Lines implements TakingWindow {
 /** The first line among those that may have a task to take. */
 function firstLine({ open: { first }, aside: { first: freed } }: Kind): Line | undefined {
   return (freed && !(first && first[0] <= freed[0]) ? freed : first)?.[1];
-}
-
-/** Fills an empty feed. `decoded` is one of the entries, if that was decoded already. */
-function fill(feed: ReadyFeed, { entries, isWhole }: LineHead, decoded?: ReadyEntry): void {
-  const last = entries.at(-1);
-  feed.window.extend(isWhole || !last ? feed.window.range.end : afterKey(last.key));
-  for (const entry of entries) feed.insert(entry, entry.key === decoded?.key ? decoded : undefined);
 }
 
 /** The limits of which a task still needs permits. */

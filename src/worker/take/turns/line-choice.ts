@@ -123,6 +123,19 @@ export class LineChoice<Line extends SharedLine> {
     return limit && limit.kind !== "starts" ? line.lacked : undefined;
   }
 
+  /** The pool of one of these limits whose free permits are all needed by left lines. */
+  usedUpByLeft(limits: readonly LimitRecord[]): string | undefined {
+    for (const limit of limits) {
+      if (limit.key !== undefined || this.#left.size === 0) continue;
+      let room = this.#deps.permits.room([limit]);
+      for (const { entry } of this.#left.values()) {
+        if (entry.record.limits?.some(({ name }) => name === limit.name)) room -= 1;
+        if (room <= 0) return poolOf(limit);
+      }
+    }
+    return undefined;
+  }
+
   /** The one of several limits that the line has lacked last, if it has few permits left. */
   #contestedLimit({ lacked }: Line, { record }: ReadyEntry): LimitRecord | undefined {
     const limits = lacked === undefined ? [] : openLimits(record, record);

@@ -1,0 +1,113 @@
+/** A worker that starts beside many keyed tasks reads few of them, and keeps their order. */
+import { expect, test } from "vitest";
+import { PassingStore } from "../../../src/store/passing-store.ts";
+import type { KeyRange, RangeOptions, Store } from "../../../src/store/store.ts";
+import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
+import type { LimitsOption } from "../../../src/task/define/limit-options.ts";
+import { defineTask } from "../../../src/task/define/task.ts";
+import { isLineKey } from "../../../src/task/keys/limit-keys.ts";
+import { byTenant, countingTask, type Order } from "../../features/limits/support.ts";
+import { createWorld } from "../../support/world.ts";
+
+const PER_KEY = { key: byTenant, running: 3 } as const;
+const SHARED = { across: "api", running: 1_000 } as const;
+
+function ordersOf(keys: number, each = 1, ms = 0): Order[] {
+  return Array.from({ length: keys * each }, (_, at) => ({ tenant: `eu/${at % keys}`, ms }));
+}
+
+async function setup(limit: LimitsOption<Order>) {
+  const world = createWorld(1, undefined, { checksStates: false });
+  const { task, order } = countingTask(world.clock, limit);
+  const plainAt: number[] = [];
+  const plain = defineTask({ name: "plain", run: () => void plainAt.push(order.length) });
+  const lines = { reads: 0, values: 0, refusals: 0 };
+  class SlowLines extends PassingStore {
+    override async range(range: KeyRange, options?: RangeOptions) {
+      const page = await this.below.range(range, options);
+      if (!isLineKey(range.start)) return page;
+      await world.clock.sleep(5);
+      if (lines.refusals > 0) {
+        lines.refusals -= 1;
+        throw new StoreUnavailableError("The store is away.", "no");
+      }
+      lines.reads += 1;
+      lines.values += page.entries.filter(({ value }) => value.length > 0).length;
+      return page;
+    }
+  }
+  const decorate = (store: Store) => new SlowLines(store);
+  const app = await world.app([task, plain], { decorate, beat: false });
+  const start = (concurrency = 10) =>
+    world.drive(app.createWorker({ concurrency, idle: false, awake: 0 }).start());
+  /** The worker knows the keys of all lines before it can take from one. */
+  const startPaused = async () => {
+    await world.drive(app.limits.pause("api"));
+    await start();
+    await world.clock.advance(1_000);
+  };
+  const resume = () => world.drive(app.limits.resume("api"));
+  const parts = { world, app, task, order, plain, plainAt, lines, start, startPaused, resume };
+  return { ...parts, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() };
+}
+
+test.each([
+  { lack: "permits", workers: 1, limit: { across: "api", starts: "10/1s" }, ms: 0 },
+  { lack: "permits", workers: 3, limit: { across: "api", starts: "10/1s" }, ms: 0 },
+  { lack: "slots", workers: 1, limit: SHARED, ms: 1_000 },
+] as const)("$workers workers that lack $lack read few tasks", async ({ workers, limit, ms }) => {
+  await using s = await setup([PER_KEY, limit]);
+  await s.world.drive(s.task.delayMany(ordersOf(3_000, 2, ms)));
+  await s.world.clock.advance(20_000);
+  for (let started = 0; started < workers; started += 1) await s.start();
+  await s.world.clock.advance(4_900);
+  expect(s.order).toHaveLength(50);
+  expect(s.lines.values / workers).toBeLessThan(1_500);
+});
+
+test("unread keys start by priority and age, with few reads", async () => {
+  await using s = await setup([PER_KEY, SHARED]);
+  const orders = ordersOf(2_000);
+  await s.world.drive(s.task.delayMany(orders.slice(300), { priority: 5 }));
+  await s.world.drive(s.task.delayMany(orders.slice(0, 300), { priority: 9 }));
+  await s.startPaused();
+  await s.resume();
+  await s.world.until(() => s.order.length === orders.length);
+  expect(s.order).toEqual(orders.map(byTenant));
+  expect(s.lines.reads).toBeLessThan(700);
+});
+
+test("unread keys take turns, also if reads fail", async () => {
+  await using s = await setup([{ key: byTenant, ready: 2 }, SHARED]);
+  await s.world.drive(s.task.delayMany(ordersOf(300, 4)));
+  await s.world.clock.advance(20_000);
+  await s.startPaused();
+  s.lines.refusals = 200;
+  await s.resume();
+  await s.world.until(() => s.order.length === 1_200);
+  const round = [...new Set(s.order)].flatMap((tenant) => [tenant, tenant]);
+  expect(s.order).toEqual([...round, ...round]);
+});
+
+test("a plain task of a lower priority does not pass unread keys", async () => {
+  await using s = await setup(PER_KEY);
+  await s.world.drive(s.plain.delay(undefined, { priority: 0 }));
+  await s.world.drive(s.task.delayMany(ordersOf(400, 1, 100)));
+  await s.start();
+  await s.world.until(() => s.plainAt.length > 0);
+  expect(s.plainAt).toEqual([400]);
+});
+
+test("unread tasks that were cancelled or have expired hold up no others", async () => {
+  await using s = await setup([PER_KEY, SHARED]);
+  await s.world.drive(s.task.delayMany(ordersOf(400), { expiresIn: "1s" }));
+  await s.world.drive(s.task.delay({ tenant: "eu/1" }, { id: "cancelled" }));
+  await s.world.drive(s.task.delay({ tenant: "eu/2" }));
+  await s.startPaused();
+  await s.world.drive(s.app.tasks.cancel("cancelled"));
+  await s.world.drive(s.task.delay({ tenant: "eu/3" }, { priority: 9 }));
+  await s.world.clock.advance(1_000);
+  await s.resume();
+  await s.world.clock.advance(100);
+  expect(s.order).toEqual(["eu/3", "eu/2"]);
+});
