@@ -29,6 +29,15 @@ const SETTINGS = JSON.stringify({
   tcp_keepalives_interval: "5",
 });
 
+/**
+ * Makes the server drop a listener that has stopped reading, such as a suspended process. It would
+ * keep all notifications for it, until its queue is full and every commit fails. Other connections
+ * do not get this setting, because a large answer may have to wait for a blocked event loop. The
+ * server ignores it on a Unix socket.
+ */
+const DROP_IF_UNREAD = `select set_config('tcp_user_timeout', '20s', false)
+  where pg_backend_pid() = $1::bigint`;
+
 /** The time limits that `pg` applies or sends to the server. PgBouncer refuses the latter. */
 const PG_TIMEOUTS = ["query", "statement", "lock", "idle_in_transaction_session"];
 
@@ -258,6 +267,11 @@ export class Connection {
     onNotify: (payload: string, backend: number) => void,
   ): Promise<void> {
     this.#client.on("notification", ({ payload = "", processId }) => onNotify(payload, processId));
+    if (this.isDirect) {
+      const statement = { text: DROP_IF_UNREAD, values: [this.#client.processID] };
+      // A server may refuse the setting. If the connection has failed, so does the next statement.
+      await this.runWithin(statement, OVERDUE_MS).catch(() => {});
+    }
     await this.runWithin({ text: `listen ${this.#client.escapeIdentifier(channel)}` }, OVERDUE_MS);
   }
 
