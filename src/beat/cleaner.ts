@@ -7,19 +7,21 @@
  * From its first entry on, a watch shows every removal of a task, by any process. Removals from
  * before the watch are found by one slow pass over the index. Both continue where they were after
  * an outage, so that pass is repeated only by a new leader, or if the watch has lost its history.
+ * If the last leader has not finished its pass, the next one begins there and wraps around.
  */
 import { pause, runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
 import { watchLive } from "../coordination/live-watch.ts";
 import { firstChange, ignoreLostHistory, untilKeys } from "../coordination/until-keys.ts";
 import { PageReader } from "../store/page-reader.ts";
-import { afterKey } from "../store/range.ts";
+import { afterKey, type KeyRange } from "../store/range.ts";
 import { StoreSince } from "../store/read-since.ts";
 import type { Revision } from "../store/store.ts";
 import { HistoryLostError } from "../store/store-errors.ts";
 import { cleanUpAfter, cleanUpOrphans } from "../task/indexes/cleanup.ts";
 import { cleanupRange } from "../task/keys/cleanup-keys.ts";
 import { parseTaskKey, tasksRange } from "../task/keys/keyspace.ts";
+import { handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 const PROBE_MS = 30_000;
@@ -73,16 +75,30 @@ function followRemovals(beat: BeatDeps, start: Revision, signal: AbortSignal): P
 function checkEntries(beat: BeatDeps, until: Revision, signal: AbortSignal): Promise<void> {
   const store = new StoreSince(beat.store, until);
   const reader = new PageReader(store);
-  let rest = cleanupRange();
+  let ranges: KeyRange[] | undefined;
   return runLoop("cleaner", beat, signal, async () => {
-    while (!signal.aborted) {
+    const { notes } = await handoverOf(beat);
+    ranges ??= rangesFrom(notes.cleaner?.start);
+    while (ranges[0] && !signal.aborted) {
+      const rest = ranges[0];
       const { entries, more } = await reader.range(rest, { limit: PAGE });
       const older = entries.filter(({ modRevision }) => modRevision <= until);
       await cleanUpOrphans(store, older);
       const last = entries.at(-1);
-      if (!more || !last) return;
-      rest = { ...rest, start: afterKey(last.key) };
-      if (older.length > 0) await pause(beat, PAUSE_MS, signal);
+      if (more && last) ranges[0] = { ...rest, start: afterKey(last.key) };
+      else ranges.shift();
+      notes.cleaner = ranges[0] && { start: ranges[0].start };
+      if (more && older.length > 0) await pause(beat, PAUSE_MS, signal);
     }
   });
+}
+
+/** The whole index, beginning at `start` if that is within it. */
+function rangesFrom(start: unknown): KeyRange[] {
+  const all = cleanupRange();
+  if (typeof start !== "string" || start <= all.start || start >= all.end) return [all];
+  return [
+    { ...all, start },
+    { ...all, end: start },
+  ];
 }

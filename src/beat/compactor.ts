@@ -16,14 +16,15 @@
  * right is reported long before the store is full.
  *
  * Compacting twice, or to an older revision, changes nothing, so two leaders and an operator's own
- * compaction do not disturb each other. Ages are measured, so a new leader starts with an empty
- * list of samples. Compaction is not a write and works when the store is out of space. When the
- * store is away, the loop is restarted with an empty list. If the store's user may not compact,
- * that is no error: `denied-compaction.ts` checks whether others do.
+ * compaction do not disturb each other. A new leader continues with the sample that was taken at
+ * the last compaction, and with its measured age (`handover.ts`). Compaction is not a write and
+ * works when the store is out of space. If the store's user may not compact, that is no error:
+ * `denied-compaction.ts` checks whether others do.
  */
 
 import { pause } from "../base/async/loop.ts";
 import { publish } from "../base/events/events.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { Revision, Store } from "../store/store.ts";
 import { StoreDeniedError } from "../store/store-errors.ts";
 import { type StoreUpkeep, usedShare } from "../store/upkeep.ts";
@@ -31,6 +32,7 @@ import { COMPACTION_KEY } from "../task/keys/diagnosis-keys.ts";
 import { currentRevision } from "../task/read/current-revision.ts";
 import { type BeatOptions, type ResolvedBeatOptions, resolveBeatOptions } from "./beat-options.ts";
 import { noteAllowed, noteDenied } from "./denied-compaction.ts";
+import { type Handover, handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
 import { noteChoice, noteKept, whyHistoryIsKept } from "./shared-history.ts";
 
@@ -64,10 +66,13 @@ export async function runCompactor(
   if (upkeep.mayCompact && (await store.get(COMPACTION_KEY)) && (await upkeep.mayCompact())) {
     await noteAllowed(store).catch(() => {});
   }
-  let samples: Sample[] = [];
-  for (let compactedAt = clock.monotonic(); !signal.aborted; ) {
+  const handover = await handoverOf(beat);
+  let samples = inheritedSamples(handover, clock);
+  for (let compactedAt = samples[0]?.at ?? clock.monotonic(); !signal.aborted; ) {
     const revision = await currentRevision(store);
     const now = clock.monotonic();
+    const note = { revision, ledMs: handover.ledMs };
+    if (samples.length === 0) handover.notes.compactor = note;
     samples.push({ revision, at: now });
     const usage = await upkeep.usage();
     const hurried = usage !== undefined && usedShare(usage) > HURRY_SHARE;
@@ -75,6 +80,8 @@ export async function runCompactor(
     const old = samples.findLast(({ at }) => at <= now - keptMs);
     if (old && (hurried || now - compactedAt >= compactionMs)) {
       const otherKeys = hurried || isCompactionSet ? undefined : await whyHistoryIsKept(store);
+      // Before the attempt, so that one which fails is not repeated at each restart of the loop.
+      handover.notes.compactor = note;
       if (!otherKeys) await compactTo(beat, upkeep, old, hurried);
       else if ((await upkeep.mayCompact?.()) === false) await noteRefusal(beat, old, hurried);
       else {
@@ -88,6 +95,13 @@ export async function runCompactor(
     const restMs = usage ? 0 : compactedAt + compactionMs - clock.monotonic();
     await pause(beat, Math.max(SAMPLE_MS, restMs), signal);
   }
+}
+
+function inheritedSamples(handover: Handover, clock: Clock): Sample[] {
+  const { revision, ledMs } = handover.notes.compactor ?? {};
+  if (!Number.isSafeInteger(revision) || typeof ledMs !== "number") return [];
+  const ageMs = handover.ledMs - ledMs;
+  return ageMs < 0 ? [] : [{ revision: Number(revision), at: clock.monotonic() - ageMs }];
 }
 
 /** How long history is kept at most with these options; `undefined` if etask does not remove it. */

@@ -5,7 +5,7 @@
  *
  * Usually the scan keeps to a small budget. But a process that finds the store's history lost or
  * unproven writes `beat/scan`. Then whichever Beat leads makes one prompt pass, and deletes the key
- * unless it was written again meanwhile.
+ * unless it was written again meanwhile. A new leader continues either pass (`handover.ts`).
  */
 import { pause, runLoop } from "../base/async/loop.ts";
 import type { Clock } from "../base/time/clock.ts";
@@ -21,6 +21,7 @@ import type { Entry, Store } from "../store/store.ts";
 import { parseTaskKey, SCAN_KEY, tasksRange } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeState } from "../task/records/decode.ts";
+import { handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
 import { searchRanges } from "./orphaned-tasks.ts";
 
@@ -54,6 +55,11 @@ export class DamagePass {
 
   get isDone(): boolean {
     return this.#ranges.length === 0;
+  }
+
+  /** What it has not searched yet. */
+  get rest(): KeyRange[] {
+    return [...this.#ranges];
   }
 
   /** Checks the tasks of the next keys, and returns the bytes of the keys and states. */
@@ -94,24 +100,34 @@ export class DamagePass {
 /** Scans until `signal` aborts. */
 export async function runDamageScan(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   await Promise.all([
-    scanSlowly(beat, signal),
+    runLoop("damage scan", beat, signal, () => scanSlowly(beat, signal)),
     runLoop("damage scan", beat, signal, () => scanOnRequest(beat, signal)),
   ]);
 }
 
 async function scanSlowly(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = beat;
-  await pause(beat, STEP_MS, signal);
+  const handover = await handoverOf(beat);
+  const { notes } = handover;
+  let pass = new DamagePass(store, clock, rangesIn(notes.scan?.rest) ?? []);
+  let dueAt = typeof notes.scan?.dueAt === "number" ? notes.scan.dueAt : handover.ledMs + STEP_MS;
   while (!signal.aborted) {
-    const pass = new DamagePass(store, clock, withoutFutureIds(clock.now()));
-    await runLoop("damage scan", beat, signal, async () => {
-      for (let isFirst = true; !pass.isDone && !signal.aborted; isFirst = false) {
-        const bytes = await pass.step(STEP_KEYS);
-        const leastMs = isFirst && pass.isDone ? SMALL_STORE_MS : STEP_MS;
-        await pause(beat, Math.max(leastMs, (STEP_MS * bytes) / STEP_BYTES), signal);
-      }
-    });
+    notes.scan = { dueAt, rest: pass.rest };
+    await pause(beat, Math.max(0, dueAt - handover.ledMs), signal);
+    if (signal.aborted) return;
+    const isFirst = pass.isDone;
+    if (isFirst) pass = new DamagePass(store, clock, withoutFutureIds(clock.now()));
+    const bytes = await pass.step(STEP_KEYS);
+    const leastMs = isFirst && pass.isDone ? SMALL_STORE_MS : STEP_MS;
+    dueAt = handover.ledMs + Math.max(leastMs, (STEP_MS * bytes) / STEP_BYTES);
   }
+}
+
+/** The ranges in a note; `undefined` if it is missing or damaged. */
+function rangesIn(noted: unknown): KeyRange[] | undefined {
+  const isRange = (each: Partial<KeyRange> | null) =>
+    typeof each?.start === "string" && typeof each.end === "string";
+  return Array.isArray(noted) && noted.every(isRange) ? [...noted] : undefined;
 }
 
 /** Leaves out the ids that will be generated, or a slow pass would never get past them. */
@@ -133,14 +149,18 @@ async function scanOnRequest(beat: BeatDeps, signal: AbortSignal): Promise<void>
   }
 }
 
-function scanPromptly(beat: BeatDeps, request: Entry, signal: AbortSignal): Promise<void> {
-  const pass = new DamagePass(beat.store, beat.clock);
+async function scanPromptly(beat: BeatDeps, request: Entry, signal: AbortSignal): Promise<void> {
+  const { notes } = await handoverOf(beat);
+  const rest = notes.promptScan?.request === request.modRevision && notes.promptScan.rest;
+  const pass = new DamagePass(beat.store, beat.clock, rangesIn(rest));
   return runLoop("damage scan", beat, signal, async () => {
     while (!pass.isDone) {
       await pass.step();
+      notes.promptScan = { request: request.modRevision, rest: pass.rest };
       await beat.clock.sleep(PROMPT_PAUSE_MS, signal);
     }
     const guards = [keyUnchanged(SCAN_KEY, request.modRevision)];
     await beat.store.commit([{ guards, writes: [del(SCAN_KEY)] }]);
+    notes.promptScan = undefined;
   });
 }

@@ -12,9 +12,11 @@
  * The value contains the leader's time, which shows the skew of clocks, and by which the next
  * leader checks its own (`clock-doubt.ts`). While the store is away, or after the leader's death,
  * there are no heartbeats for a while; nobody draws conclusions from that.
+ *
+ * The same commit stores the progress of the other duties (`handover.ts`).
  */
 import { pause } from "../base/async/loop.ts";
-import { put } from "../store/part.ts";
+import { put, type Write } from "../store/part.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey } from "../task/keys/keyspace.ts";
 import { encodeRecord } from "../task/records/records.ts";
@@ -23,6 +25,8 @@ import type { Leadership } from "./leadership.ts";
 
 /** Interval of the heartbeats. */
 export const HEARTBEAT_MS = 10_000;
+/** The first interval of a leader that may not last until its second regular heartbeat. */
+const EARLY_MS = 250;
 
 /** The watched ranges. Those of single shards have checks of their own. */
 export const HEARTBEAT_PREFIXES: readonly string[] = [
@@ -50,11 +54,16 @@ export async function runHeartbeat(
 ): Promise<void> {
   const { store, clock, leader } = beat;
   const prefixes = store.hasLosslessWatches ? [PREFIX.task] : HEARTBEAT_PREFIXES;
+  const handover = await beat.handover?.();
   while (!signal.aborted) {
     const record: HeartbeatRecord = { at: clock.now(), leader, ...bootTime(clock) };
     const value = encodeRecord(record);
-    const writes = prefixes.map((prefix) => put(heartbeatKey(prefix), value));
-    await store.commit([{ guards: [], writes }]);
-    await pause(beat, HEARTBEAT_MS, signal);
+    const writes: Write[] = prefixes.map((prefix) => put(heartbeatKey(prefix), value));
+    if (handover) writes.push(handover.toWrite());
+    const [result] = await store.commit([{ guards: [], writes }]);
+    if (result) handover?.written(result.revision);
+    // Growing intervals record at least two thirds of a brief leadership.
+    const ms = handover?.mayBeBrief ? Math.max(EARLY_MS, handover.ownMs / 2) : HEARTBEAT_MS;
+    await pause(beat, Math.min(ms, HEARTBEAT_MS), signal);
   }
 }

@@ -5,6 +5,7 @@ import { runCleaner } from "./cleaner.ts";
 import { runCompactor } from "./compactor.ts";
 import { runDamageScan } from "./damage-scan.ts";
 import { runDeadlines } from "./deadlines.ts";
+import { createHandoverReader } from "./handover.ts";
 import { runHeartbeat } from "./heartbeat.ts";
 import { runKeeper } from "./keeper.ts";
 import type { Leadership } from "./leadership.ts";
@@ -58,8 +59,9 @@ export async function runLeader(
   signal: AbortSignal,
   all: Loops = LOOPS,
 ): Promise<void> {
+  const leadership = { ...beat, handover: createHandoverReader(beat.store, beat.clock) };
   const loops = Object.entries(all).map(([name, run]) =>
-    runLoop(name, beat, signal, (ends) => run(beat, ends)),
+    runLoop(name, beat, signal, (ends) => run(leadership, ends)),
   );
   await Promise.all(loops);
 }

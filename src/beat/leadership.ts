@@ -2,12 +2,15 @@ import type { Runtime } from "../base/async/loop.ts";
 import type { Store } from "../store/store.ts";
 import type { Middleware } from "../task/define/middleware.ts";
 import type { ResolvedBeatOptions } from "./beat-options.ts";
+import type { Handover } from "./handover.ts";
 
 /** The store to look after, and what its loops need. */
 export interface BeatDeps extends Runtime {
   readonly store: Store;
   /** Wraps the enqueues of schedules. */
   readonly middleware?: readonly Middleware[];
+  /** Shared by the loops of one leadership. */
+  readonly handover?: () => Promise<Handover>;
 }
 
 /** The context of a leading Beat's loops. */

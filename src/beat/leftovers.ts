@@ -37,6 +37,7 @@ import { type RemovedTree, removalOf, removingTree } from "../task/removal/remov
 import { tasksBetween } from "../task/steps/above.ts";
 import { decodeOver, overDeletes } from "../task/steps/over.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
+import { type Handover, handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 /** The pause between two checks of the steps that were told to stop. */
@@ -53,7 +54,7 @@ const PAUSE_MS = 5;
 
 /** Cancels steps until `signal` aborts; throws what the store throws. */
 export async function runLeftovers(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  await using leftovers = new Leftovers(beat);
+  await using leftovers = new Leftovers(beat, await handoverOf(beat));
   await followAndAct(beat, OVER_RANGE, leftovers, signal);
 }
 
@@ -82,13 +83,15 @@ interface Tree {
 
 class Leftovers implements ActingSink, AsyncDisposable {
   readonly #beat: BeatDeps;
+  readonly #handover: Handover;
   readonly #trees = new Map<string, Tree>();
   readonly #wakeup = new Wakeup();
   readonly #awaited: AwaitedKeys;
   readonly #ending = new AbortController();
   #followingWorkers: Promise<void> | undefined;
 
-  constructor(beat: BeatDeps) {
+  constructor(beat: BeatDeps, handover: Handover) {
+    this.#handover = handover;
     this.#beat = beat;
     this.#awaited = new AwaitedKeys(beat.store, beat, (key) => this.#hurry(key));
   }
@@ -96,6 +99,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
   reset(entries: readonly Entry[]): void {
     for (const tree of this.#trees.values()) this.#forget(tree);
     for (const entry of entries) this.#see(entry);
+    this.#endWaits();
   }
 
   apply({ events }: WatchBatch): void {
@@ -118,6 +122,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
       if (due.length > 0) {
         const some = due.slice(0, TREES_AT_ONCE);
         await readBounded(this.#beat.store, some, (tree, store) => this.#goOn(tree, store));
+        this.#endWaits();
         await pause(this.#beat, PAUSE_MS, signal);
         continue;
       }
@@ -129,6 +134,22 @@ class Leftovers implements ActingSink, AsyncDisposable {
   #see(entry: Entry): void {
     this.#trees.set(entry.key, { entry, dueAt: this.#beat.clock.monotonic() });
     this.#wakeup.wake();
+  }
+
+  /** Adds the time for which earlier leaders have missed a tree's hooks. */
+  #continueWaits(key: string, missingSince: MissingSince): void {
+    for (const hook of missingSince.keys()) {
+      const waitedMs = this.#handover.waitsOf("hooks").waitedMs(`${key}\n${hook}`);
+      missingSince.set(hook, this.#beat.clock.monotonic() - waitedMs);
+    }
+  }
+
+  #endWaits(): void {
+    this.#handover.waitsOf("hooks").keep((name) => {
+      const [key = "", hook = ""] = name.split("\n");
+      const tree = this.#trees.get(key);
+      return tree !== undefined && (tree.missingSince?.has(hook) ?? true);
+    });
   }
 
   /** Wakes the runs that wait for hooks when a worker comes or goes; see `missing-hooks.ts`. */
@@ -222,6 +243,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
         ? { steps: left, keys: keysOfSteps(task.id, left) }
         : await startDeferred(store, clock, task, tree.missingSince);
     if (waits === "started") return this.#forget(tree);
+    this.#continueWaits(tree.entry.key, tree.missingSince);
     const { steps, keys, needsWorkers = false } = waits;
     tree.left = steps;
     tree.needsWorkers = needsWorkers;
@@ -239,7 +261,7 @@ class Leftovers implements ActingSink, AsyncDisposable {
     const { clock } = this.#beat;
     if (!tree.removal) {
       tree.removal = removingTree(store, removalOf(task));
-      tree.dueAt = clock.monotonic() + REMOVAL_MS;
+      tree.dueAt = clock.monotonic() + (this.#handover.mayBeBrief ? 0 : REMOVAL_MS);
       tree.restsUntil = tree.dueAt;
       return;
     }

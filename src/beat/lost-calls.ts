@@ -34,6 +34,7 @@ import { listLiveAgents } from "../task/read/live-agents.ts";
 import { mustKeepEntries, readRecords, type StoredTask } from "../task/read/task-reader.ts";
 import { editionOf } from "../task/records/current.ts";
 import { isFinal } from "../task/records/state.ts";
+import { handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
 import { runAndRest } from "./rest.ts";
 
@@ -49,30 +50,30 @@ const UNTIL_CHANGED = Number.POSITIVE_INFINITY;
 /** Checks until `signal` aborts; throws what the store throws. */
 export async function runLostCalls(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = beat;
-  /** Since when each life has had no key, by the monotonic clock. */
-  let absent = new Map<string, number>();
-  let ms = QUIET_MS;
+  const handover = await handoverOf(beat);
+  const waits = handover.waitsOf("agents");
+  let ms = handover.mayBeBrief ? 0 : QUIET_MS;
   const check = async () => {
     const all = await listAcceptances(store);
     ms = all.length > 0 ? POLL_MS : QUIET_MS;
     const lives = all.length > 0 ? await listLiveAgents(store) : undefined;
-    const now = clock.monotonic();
     const gone = all.filter(
       ({ agent, record }) => lives?.get(agent)?.incarnation !== record.incarnation,
     );
-    absent = new Map(
-      gone.map(({ record: { incarnation } }) => [incarnation, absent.get(incarnation) ?? now]),
-    );
+    const absent = new Set(gone.map(({ record }) => record.incarnation));
+    const open = gone.filter(({ record }) => !record.end);
+    const awaited = new Set(open.map(({ record }) => record.incarnation));
+    waits.keep((incarnation) => awaited.has(incarnation));
     const restsMs = await readBounded(store, all, async (call, store) => {
       const { end, incarnation, at } = call.record;
-      const since = absent.get(incarnation);
-      const isReplaced = since !== undefined && lives?.has(call.agent);
+      const isAbsent = absent.has(incarnation);
+      const isReplaced = isAbsent && lives?.has(call.agent);
       if (isDown(call)) {
         if (!isReplaced) return UNTIL_CHANGED;
         await judgeCall(store, call, undefined, clock.now());
       } else if (!end) {
-        if (since === undefined) return UNTIL_CHANGED;
-        await judge({ ...beat, store }, call, now - since >= ABSENT_MS);
+        if (!isAbsent) return UNTIL_CHANGED;
+        await judge({ ...beat, store }, call, waits.waitedMs(incarnation) >= ABSENT_MS);
       } else {
         const mayReturnMs = end.is === "lost" && !isReplaced ? at + LATE_MS - clock.now() : 0;
         if (mayReturnMs > 0) return mayReturnMs;

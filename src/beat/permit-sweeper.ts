@@ -6,7 +6,7 @@
  * A process whose clock was ahead writes permits with a start time in the future, which would block
  * their limit until then. The Beat's own clock could be the wrong one instead, so the wall clock
  * cannot tell their age. But the start certainly happened before the sweeper first saw the permit.
- * So the permit's age is measured from that moment, on the monotonic clock.
+ * So the permit's age is measured from that moment (`waits.ts`).
  */
 
 import { pause } from "../base/async/loop.ts";
@@ -25,7 +25,9 @@ import { decodeBudget } from "../task/records/budget-record.ts";
 import { decodePermit } from "../task/records/decode-limit.ts";
 import { numberFor } from "../task/records/limit-record.ts";
 import { encodeRecord } from "../task/records/records.ts";
+import { handoverOf } from "./handover.ts";
 import type { BeatDeps } from "./leadership.ts";
+import type { Waits } from "./waits.ts";
 
 const SWEEP_MS = 60_000;
 /** The permits are listed again after one was written, or after this time if that event is lost. */
@@ -34,13 +36,10 @@ const PERMITS_AT_ONCE = 1_000;
 /** Permits are removed this long after their period has ended, because clocks differ. */
 const LATE_MS = 60_000;
 
-/** The monotonic time at which starts from the future were first seen, by key and revision. */
-type FirstSeen = ReadonlyMap<string, number>;
-
 /** Sweeps until `signal` aborts; throws what the store throws. */
 export async function runPermitSweeper(beat: BeatDeps, signal: AbortSignal): Promise<void> {
   const { store, clock, random } = beat;
-  let seen: FirstSeen = new Map();
+  const waits = (await handoverOf(beat)).waitsOf("permits");
   while (!signal.aborted) {
     const { entries, revision: after } = await listAll(store, PERMITS_RANGE);
     const known = new Map(entries.map((entry) => [entry.key, entry]));
@@ -51,7 +50,7 @@ export async function runPermitSweeper(beat: BeatDeps, signal: AbortSignal): Pro
     const watching = untilPut(store, watch).then(outdate, outdate);
     try {
       do {
-        seen = await sweepPermits(beat, known, seen, signal);
+        await sweepPermits(beat, known, waits, signal);
         await pause(beat, SWEEP_MS * (1 + random.next()), signal);
       } while (!signal.aborted && !outdated.signal.aborted);
     } finally {
@@ -95,9 +94,9 @@ function sweepBudget(
 async function sweepPermits(
   { store, clock }: BeatDeps,
   known: Map<string, Entry>,
-  seen: FirstSeen,
+  waits: Waits,
   signal: AbortSignal,
-): Promise<FirstSeen> {
+): Promise<void> {
   const limits = new Map<string, StoredLimit>();
   /** The current period of a pool, which may have been changed. */
   const periodOf = async (pool: string) => {
@@ -106,12 +105,11 @@ async function sweepPermits(
     limits.set(name, limit);
     return periodMs(limit, pool.slice(name.length + 1));
   };
-  const ahead = new Map<string, number>();
+  const ahead = new Set<string>();
   const ageMs = (start: string, at: number) => {
     if (!isFromAhead(at, clock.now())) return clock.now() - at;
-    const first = seen.get(start) ?? clock.monotonic();
-    ahead.set(start, first);
-    return clock.monotonic() - first;
+    ahead.add(start);
+    return waits.waitedMs(start);
   };
   for (const left = [...known.values()]; left.length > 0; ) {
     const parts: Part[] = [];
@@ -124,13 +122,13 @@ async function sweepPermits(
       const { at, perMs = 0 } = (pool && readOr(entry, decodePermit)) || {};
       if (pool === undefined || at === undefined) continue;
       const countsMs = Math.max(perMs, await periodOf(pool));
-      if (ageMs(`${entry.key}@${entry.modRevision}`, at) < countsMs + LATE_MS) continue;
+      if (ageMs(String(entry.modRevision), at) < countsMs + LATE_MS) continue;
       const guards = [keyUnchanged(entry.key, entry.modRevision)];
       parts.push({ guards, writes: [del(entry.key)] });
     }
     await commitEach(store, parts);
     for (const { key } of parts.flatMap(({ writes }) => writes)) known.delete(key);
-    if (signal.aborted) break;
+    if (signal.aborted) return;
   }
-  return ahead;
+  waits.keep((start) => ahead.has(start));
 }

@@ -12,6 +12,7 @@
 import { pause } from "../base/async/loop.ts";
 import { rescueWorker, workersWithTraces } from "../broker/moves/rescue-worker.ts";
 import { handRange, signalRange, WORKERS_RANGE, workerKey } from "../task/keys/keyspace.ts";
+import { handoverOf } from "./handover.ts";
 import type { Leadership } from "./leadership.ts";
 import { runAndRest } from "./rest.ts";
 
@@ -23,18 +24,26 @@ export async function runRescueAudit(
   signal: AbortSignal,
 ): Promise<void> {
   const electedAt = beat.clock.monotonic();
-  // An outage may be the reason for this election.
-  const sinceOutageMs = () =>
-    Math.min(beat.clock.monotonic() - electedAt, beat.sinceOutageMs?.() ?? Infinity);
+  const handover = await handoverOf(beat);
+  const waits = handover.waitsOf("workers");
+  const sparedMs = (worker: string) => {
+    // An outage may be the reason for this election.
+    const ms = Math.max(beat.clock.monotonic() - electedAt, waits.waitedMs(worker));
+    return Math.min(ms, beat.sinceOutageMs?.() ?? Infinity);
+  };
   const audit = async () => {
     let restMs = Number.POSITIVE_INFINITY;
+    const spared = new Set<string>();
     for await (const worker of workersWithTraces(beat.store)) {
       if (await beat.store.get(workerKey(worker))) continue;
-      await rescueWorker(beat.store, beat, { worker, by: beat.leader, sinceOutageMs }, signal);
+      const who = { worker, by: beat.leader, sinceOutageMs: () => sparedMs(worker) };
+      if (Number.isFinite(await rescueWorker(beat.store, beat, who, signal))) spared.add(worker);
       restMs = 0;
     }
+    waits.keep((worker) => spared.has(worker));
     return restMs;
   };
+  if (handover.mayBeBrief && !signal.aborted) await audit();
   while (!signal.aborted) {
     // A worker that has just vanished is left to the other workers.
     await pause(beat, AUDIT_MS * (0.75 + beat.random.next() / 2), signal);

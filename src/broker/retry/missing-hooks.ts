@@ -18,10 +18,7 @@ import { currentState } from "../../task/records/current.ts";
 /** Long enough for the restart of the only worker that has the hook. */
 const MISSING_MS = 20_000;
 
-/**
- * Since when each hook that one run waits for has been missing, on the monotonic clock. It is kept
- * in memory, so a new leader counts afresh.
- */
+/** Since when each hook that one run waits for has been missing, on the monotonic clock. */
 export type MissingSince = Map<string, number>;
 
 /** Records a finding for each hook that has been missing for {@link MISSING_MS}. */

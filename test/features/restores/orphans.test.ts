@@ -142,6 +142,19 @@ test("orphans: the scan keeps to its budget, and gets to them in the end", async
   expect(await stateOf("a")).toMatchObject({ state: "pending" });
 });
 
+test("orphans: the scan and the rescue get to them although no leader lasts", async () => {
+  await using world = createWorld();
+  const { app, stateOf } = await orphan(world, { atMostOnce: true });
+  for (let n = 0; n < 30; n += 1) await write(world, `task/A${n}#spec`, {});
+  for (let leaders = 0; leaders < 50; leaders += 1) {
+    const beat = app.createBeat();
+    beat.start();
+    await world.clock.advance(5_000);
+    await world.drive(beat.stop());
+  }
+  expect(await stateOf("a")).toMatchObject({ state: "failed", error: { code: "OUTCOME_UNKNOWN" } });
+});
+
 test.each([
   ["lost", "leads"],
   ["unknown", "leads"],

@@ -1,0 +1,127 @@
+/**
+ * What one leader passes on to the next, so that no duty needs a leader that lasts.
+ *
+ * Duties keep their progress here, in memory, and each heartbeat stores it in `beat/~`. No duty
+ * waits for that write, so all of them go on while the store refuses it.
+ *
+ * Times are in *led time*: the sum of all leaderships, each measured on its own monotonic clock
+ * until its last heartbeat. It never runs faster than real time, whatever the wall clocks say. Time
+ * without a leader does not count, so clients can catch up after an outage.
+ *
+ * An older record, as after a restore, only makes duties late. A copied record names revisions of
+ * another store, so it counts only in the key for which it was written.
+ */
+import type { Clock } from "../base/time/clock.ts";
+import { fieldsIn } from "../base/values/json.ts";
+import { put, type Write } from "../store/part.ts";
+import type { Entry, Revision, Store } from "../store/store.ts";
+import { PREFIX } from "../task/keys/families.ts";
+import { heartbeatKey } from "../task/keys/keyspace.ts";
+import { encodeRecord } from "../task/records/records.ts";
+import { Waits } from "./waits.ts";
+
+const HANDOVER_KEY = heartbeatKey(PREFIX.beat);
+/** A shorter leadership may end before each loop has had its first round. */
+const BRIEF_MS = 30_000;
+/** One brief leadership is an accident. This many in a row are likely to go on. */
+const BRIEF_IN_A_ROW = 2;
+
+type Fields = Readonly<Record<string, unknown>>;
+type NotingDuty = "compactor" | "scan" | "promptScan" | "cleaner";
+type WaitingDuty = "agents" | "workers" | "hooks" | "permits";
+
+/** The progress of the duties during one leadership. */
+export class Handover {
+  /** Where each duty is. Notes come from the store, so their readers check them. */
+  readonly notes: { [Duty in NotingDuty]?: Fields | undefined };
+  readonly #clock: Clock;
+  readonly #electedAt: number;
+  readonly #ledBeforeMs: number;
+  readonly #briefBefore: number;
+  readonly #waits = new Map<string, Waits>();
+  #created: Revision | undefined;
+
+  /** `keepsWaits`: no other leader has come after the one that wrote `entry`. */
+  constructor(clock: Clock, entry?: Entry, keepsWaits = false) {
+    const stored: Fields = fieldsIn(entry?.value);
+    const isOriginal = entry && entry.version > 1 && stored.created === entry.createRevision;
+    const record: Fields = isOriginal && Number.isSafeInteger(stored.ledMs) ? stored : {};
+    this.notes = { ...Object(record.notes) };
+    this.#clock = clock;
+    this.#electedAt = clock.monotonic();
+    this.#ledBeforeMs = Number(record.ledMs ?? 0);
+    this.#briefBefore = typeof stored.brief === "number" ? stored.brief : 0;
+    this.#created = entry?.createRevision;
+    for (const [duty, waits] of Object.entries(keepsWaits ? Object(record.waits) : {})) {
+      this.#waits.set(duty, new Waits(clock, waits));
+    }
+  }
+
+  /** The length of this leadership so far. */
+  get ownMs(): number {
+    return Math.floor(this.#clock.monotonic() - this.#electedAt);
+  }
+
+  /** The present, in led time. */
+  get ledMs(): number {
+    return this.#ledBeforeMs + this.ownMs;
+  }
+
+  /** Whether this leadership may be as brief as the last ones, so that loops must start at once. */
+  get mayBeBrief(): boolean {
+    return this.#briefBefore >= BRIEF_IN_A_ROW && this.ownMs < BRIEF_MS;
+  }
+
+  waitsOf(duty: WaitingDuty): Waits {
+    const waits = this.#waits.get(duty) ?? new Waits(this.#clock);
+    this.#waits.set(duty, waits);
+    return waits;
+  }
+
+  /** The write that stores the present state. Pass its revision to {@link written}. */
+  toWrite(): Write {
+    const waits = [...this.#waits]
+      .map(([duty, each]) => [duty, each.toStored()] as const)
+      .filter(([, stored]) => stored.length > 0);
+    const record = {
+      created: this.#created,
+      ledMs: this.ledMs,
+      brief: this.ownMs < BRIEF_MS ? this.#briefBefore + 1 : undefined,
+      notes: this.notes,
+      waits: waits.length > 0 ? Object.fromEntries(waits) : undefined,
+    };
+    return put(HANDOVER_KEY, encodeRecord(record));
+  }
+
+  written(revision: Revision): void {
+    this.#created ??= revision;
+  }
+}
+
+/** The handover of a loop's leadership. A loop that runs on its own starts afresh. */
+export async function handoverOf(beat: {
+  readonly clock: Clock;
+  readonly handover?: () => Promise<Handover>;
+}): Promise<Handover> {
+  return beat.handover ? beat.handover() : new Handover(beat.clock);
+}
+
+/** Returns a function that reads the last leader's handover once, or again after an error. */
+export function createHandoverReader(store: Store, clock: Clock): () => Promise<Handover> {
+  let reading: Promise<Handover> | undefined;
+  return () => {
+    reading ??= readHandover(store, clock).catch((error: unknown) => {
+      reading = undefined;
+      throw error;
+    });
+    return reading;
+  };
+}
+
+async function readHandover(store: Store, clock: Clock): Promise<Handover> {
+  const entry = await store.get(HANDOVER_KEY);
+  const { waits }: Fields = fieldsIn(entry?.value);
+  // compat(live, 0.7): its leaders write only the heartbeat, and a wait may have ended under them.
+  const heartbeat = waits ? await store.get(heartbeatKey(PREFIX.task)) : undefined;
+  return new Handover(clock, entry, heartbeat?.modRevision === entry?.modRevision);
+}
