@@ -7,6 +7,7 @@ import {
   startableNow,
   startableSoon,
 } from "../broker/queues/startable.ts";
+import { RepeatedReads } from "../store/repeated-reads.ts";
 import { requireQueue } from "../task/keys/names.ts";
 
 /** The amount of work in a queue, for autoscalers. */
@@ -30,10 +31,28 @@ export interface Scale {
 }
 
 const NONE: Startable = { count: 0, exact: true };
+const ROUND_QUEUES_MAX = 1_000;
+
+const rounds = new WeakMap<App, { readonly reads: RepeatedReads; readonly queues: Set<string> }>();
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless it is a duration. */
 export function soonMs(given: string | null): number | undefined {
   return given === null ? undefined : durationMs("soon", given as never, 0, TEN_YEARS_MS);
+}
+
+/** An autoscaler asks again and again, so a round ends when it asks for a queue a second time. */
+function readsFor(app: App, queue: string): RepeatedReads {
+  const round = rounds.get(app) ?? {
+    reads: new RepeatedReads(app.store),
+    queues: new Set<string>(),
+  };
+  rounds.set(app, round);
+  if (round.queues.has(queue) || round.queues.size >= ROUND_QUEUES_MAX) {
+    round.reads.beginRound();
+    round.queues.clear();
+  }
+  round.queues.add(queue);
+  return round.reads;
 }
 
 /** Reads the amount of work; 0 for an unknown queue. */
@@ -43,12 +62,12 @@ export async function readScale(
   now: number,
   withinMs: number | undefined,
 ): Promise<Scale> {
-  const view = await viewQueue(app.store, requireQueue(queue), now);
+  const store = readsFor(app, requireQueue(queue));
+  const view = await viewQueue(store, queue, now);
   const { waiting, running, runningExact, paused, slots } = view;
-  const soon =
-    withinMs === undefined ? NONE : await startableSoon(app.store, queue, now + withinMs);
-  const wanted = paused ? NONE : await startableNow(app.store, view, now);
-  const working = await runningInSlots(app.store, view);
+  const soon = withinMs === undefined ? NONE : await startableSoon(store, queue, now + withinMs);
+  const wanted = paused ? NONE : await startableNow(store, view, now);
+  const working = await runningInSlots(store, view);
   return {
     queue,
     tasks: working + wanted.count + (paused ? 0 : soon.count),

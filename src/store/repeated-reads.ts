@@ -26,7 +26,7 @@ export class RepeatedReads extends PassingStore {
   #known: readonly Entry[] = [];
   readonly #held = new Map<string, Entry>();
   #heldBytes = 0;
-  #epoch: Epoch | undefined;
+  #epoch: Epoch | undefined = this.epochs?.current;
   /** The reads that began after the last answer. Sharing them changes no order of reads. */
   readonly #begun = new Map<string, Promise<unknown>>();
 

@@ -3,7 +3,7 @@ import { groupBy } from "../../base/collections/group-by.ts";
 import { listAll } from "../../coordination/follower.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, firstOfEach, prefixEnd, prefixRange } from "../../store/range.ts";
-import { isBrief } from "../../store/sampling.ts";
+import { isBrief, sampleSize } from "../../store/sampling.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { failedRange, nameOfKey, parseFailedKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
 import { isQueue, PRIORITY_MAX, takesFrom } from "../../task/keys/names.ts";
@@ -32,7 +32,7 @@ import { readQueueSettings, type StoredSettings } from "./queue-settings.ts";
 
 const READS_MAX = 50;
 /** Tasks per read; one read covers several queues that have fewer. */
-const PAGE = 100;
+const PAGE = { full: 100, brief: 20 };
 
 /** Tasks read per priority to find the one that waits longest: steps may come before it. */
 const FIRST_MAX = 32;
@@ -197,9 +197,10 @@ async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string,
   const reader = new PageReader(store);
   const depths = new Map<string, Depth>();
   const long: string[] = [];
+  const limit = sampleSize(store, PAGE);
   const { end } = readyRange();
   for (let start: string | undefined = readyRange().start; start !== undefined; ) {
-    const { entries, more } = await reader.range({ start, end }, { limit: PAGE, keysOnly: true });
+    const { entries, more } = await reader.range({ start, end }, { limit, keysOnly: true });
     const last = more ? entries.at(-1) : undefined;
     const cut = last && /^ready\/([^/]+)\//.exec(last.key)?.[1];
     const short = entries.filter(({ key }) => cut === undefined || key < readyRange(cut).start);

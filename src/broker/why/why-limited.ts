@@ -51,7 +51,10 @@ export async function whyLimited(
       if (budget) return whyBudget(book.budgets.stored(budget, now), budget, { id, before });
       const lack = book.obstacle([limit], now);
       if (!lack) return undefined;
-      const holders = await holdersOf(store, limit);
+      const holders =
+        limit.kind === "starts" && book.inForce(limit).kind === "starts"
+          ? []
+          : await holdersOf(store, limit);
       const facts = { before, leftMs: lack.until - now };
       const fullOf = (some: readonly LimitHolder[]) =>
         fullReason(book.inForce(limit), book.numberOf(limit), some, facts);

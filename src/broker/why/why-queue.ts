@@ -9,7 +9,7 @@ import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { canRun } from "../../task/keys/canvas-names.ts";
-import { readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
+import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { workersFor, workersOf } from "../../task/read/missing-worker.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
@@ -152,12 +152,8 @@ interface Group extends Pick<HeldTasks, "count" | "names"> {
 }
 
 /** Groups waiting tasks by the limit that keeps them; the others by their name. */
-async function groupsIn(
-  store: Store,
-  now: number,
-  { queue }: QueueLoad,
-): Promise<readonly Group[]> {
-  const seen = await seenIn(store, queue);
+async function groupsIn(store: Store, now: number, view: QueueLoad): Promise<readonly Group[]> {
+  const seen = await seenIn(store, view);
   const book = await bookOf(
     store,
     seen.flatMap(({ limits }) => limits),
@@ -182,10 +178,14 @@ async function groupsIn(
 }
 
 /** All tasks of a short queue; of a long one the first of each shard and line. */
-async function seenIn(store: Store, queue: string): Promise<readonly Seen[]> {
-  const whole = await new PageReader(store).range(readyRange(queue), { limit: WHOLE });
-  if (!whole.more) return seenOf(whole.entries);
-  const shards = await inLanes(shardsOf(queue), ({ prefix }) =>
+async function seenIn(store: Store, { queue, waiting }: QueueLoad): Promise<readonly Seen[]> {
+  if (waiting <= WHOLE) {
+    const whole = await new PageReader(store).range(readyRange(queue), { limit: WHOLE });
+    if (!whole.more) return seenOf(whole.entries);
+  }
+  const rare = await store.range(rareRange(queue), { limit: 1, keysOnly: true });
+  const used = shardsOf(queue).filter(({ shard }) => rare.entries[0] || !isRareShard(shard));
+  const shards = await inLanes(used, ({ prefix }) =>
     store.range(prefixRange(prefix), { limit: HEADS }),
   );
   const { lines } = await sampleLines(store, queue);

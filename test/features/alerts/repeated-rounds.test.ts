@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { forAlerts, periodicDiagnosis } from "../../../src/diagnosis/periodic.ts";
 import { defineTask } from "../../../src/index.ts";
+import { readScale } from "../../../src/probe/scale.ts";
 import { put } from "../../../src/store/part.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { createWorld, type World } from "../../support/world.ts";
@@ -112,4 +113,19 @@ test("the newest failure is found behind a thousand others", { tags: "long" }, a
   await world.clock.advance(30_000);
   const { id } = await world.drive(pay.delay(""));
   expect((await rounds(1)).map(({ task }) => task)).toContain(id);
+});
+
+test("an autoscaler that asks again receives the keys of a backlog, but no inputs", async () => {
+  await using world = createWorld();
+  const limit = { key: (text: string) => text.trim(), running: 1 };
+  const task = defineTask({ name: "invoice", run: (_: string) => {}, limit });
+  const traffic = new Traffic();
+  const app = await world.app([task], { decorate: (store) => new TrafficStore(store, traffic) });
+  await world.drive(task.delayMany(texts(100, 3_000)));
+  const ask = (queue: string) => readScale(app, queue, world.clock.now(), undefined);
+  await ask("default");
+  await ask("other");
+  traffic.clear();
+  expect(await ask("default")).toMatchObject({ tasks: 100, tasksExact: true });
+  expect(traffic.read().bytes, traffic.read().table).toBeLessThan(100 * 1_000);
 });

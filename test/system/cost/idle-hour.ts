@@ -1,5 +1,5 @@
 /**
- * A virtual hour in which three workers, their Beat and alerts have nothing to do.
+ * A virtual hour in which three workers and their Beat have nothing to do.
  * To see what the calls are, run with Node 26: node test/system/cost/idle-hour.ts delayed 1000
  */
 import { parseArgs } from "node:util";
@@ -103,6 +103,8 @@ export interface Situation {
   readonly served?: number;
   /** The number of nodes whose agent runs. */
   readonly agents?: number;
+  /** Whether alerts are on, and with them the periodic diagnosis. */
+  readonly hasAlerts?: boolean;
 }
 
 async function fill(world: World, { thing, count = 0, inputBytes = 10 }: Situation) {
@@ -130,7 +132,11 @@ export async function idleHour(situation: Situation) {
     new TrafficStore(situation.isLossy ? new LossyStore(store) : store, traffic);
   const further = Array.from({ length: (situation.served ?? 1) - 1 }, (_, n) => `served-${n}`);
   for (let started = 0; started < 3; started += 1) {
-    const options = { alerts: receiver.alerts, beat: true, decorate };
+    const options = {
+      ...(situation.hasAlerts && { alerts: receiver.alerts }),
+      beat: true,
+      decorate,
+    };
     const app = await world.app(Object.values(defineTasks()), options);
     // Without idle tasks, no write depends on the load of the real host.
     await world.drive(app.createWorker({ queues: ["default", ...further], idle: false }).start());
@@ -147,6 +153,7 @@ export async function idleHour(situation: Situation) {
 
 if (process.argv[1] === import.meta.filename) {
   const options = {
+    alerts: { type: "boolean" },
     lossy: { type: "boolean" },
     served: { type: "string" },
     agents: { type: "string" },
@@ -157,6 +164,7 @@ if (process.argv[1] === import.meta.filename) {
     thing: thing as Situation["thing"],
     count: Number(count),
     inputBytes: Number(inputBytes),
+    hasAlerts: values.alerts === true,
     isLossy: values.lossy === true,
     served: Number(values.served ?? 1),
     agents: Number(values.agents ?? 0),

@@ -16,6 +16,11 @@ const TASKS = (Object.keys(THINGS) as Thing[]).filter(
 /** The things that the checks for lost events read. */
 const CHECKED: Thing[] = ["limited", "deferred", "unknown"];
 
+/** The most that the scan for damage adds, which grows until it reads full pages. */
+const SCAN = { calls: 850, bytes: 120_000 };
+/** The budget of the periodic diagnosis for an hour. */
+const DIAGNOSIS_BYTES = 18_000_000;
+
 function expectAtMost(factor: number, hour: Hour, base: Hour) {
   const tables = `${hour.table}\ninstead of\n${base.table}`;
   expect(hour.calls, tables).toBeLessThanOrEqual(factor * base.calls);
@@ -24,8 +29,8 @@ function expectAtMost(factor: number, hour: Hour, base: Hour) {
 }
 
 describe.each([
-  { isLossy: false, things: TASKS, calls: 9_000, bytes: 720_000 },
-  { isLossy: true, things: extent(CHECKED, TASKS), calls: 27_500, bytes: 2_700_000 },
+  { isLossy: false, things: TASKS, calls: 6_400, bytes: 300_000 },
+  { isLossy: true, things: extent(CHECKED, TASKS), calls: 24_900, bytes: 2_300_000 },
 ])("an idle hour, lossy: $isLossy", { timeout: 2 * HANG_MS }, ({ isLossy, things, ...most }) => {
   let empty: Hour;
   beforeAll(async () => {
@@ -41,11 +46,12 @@ describe.each([
     const count = thing === "unknown" ? 400 : N;
     const few = await idleHour({ thing, isLossy, count });
     const many = await idleHour({ thing, isLossy, count: 10 * count });
-    expectAtMost(1.2, many, few);
-    expectAtMost(2, many, empty);
-    expect(many.calls, many.table).toBeLessThanOrEqual(1.1 * empty.calls);
+    expectAtMost(1.2, many, { ...few, bytes: few.bytes + SCAN.bytes });
+    expectAtMost(2, many, { ...empty, bytes: empty.bytes + SCAN.bytes });
+    expect(many.calls, many.table).toBeLessThanOrEqual(
+      Math.max(1.1 * empty.calls, empty.calls + SCAN.calls),
+    );
     for (const inputBytes of LARGE_BYTES) {
-      // The posts of alerts take real time, so they end in different rounds.
       expectAtMost(1.01, await idleHour({ thing, isLossy, count, inputBytes }), few);
     }
   });
@@ -60,10 +66,25 @@ describe.each([
     expect((calls - empty.calls - 3_600) / 2, table).toBeLessThan(isLossy ? 3_700 : 2_600);
   });
 
-  test("has no further calls for paused queues, but bytes for their alerts", async () => {
+  test("has no further calls for paused queues", async () => {
     const few = await idleHour({ thing: "queues", isLossy, count: 3 });
     const many = await idleHour({ thing: "queues", isLossy, count: 30, inputBytes: 3_000 });
     expect(many.calls, many.table).toBeLessThanOrEqual(1.2 * few.calls);
-    expect((many.bytes - few.bytes) / 27, many.table).toBeLessThanOrEqual(160_000);
+  });
+});
+
+describe("an idle hour with alerts", { timeout: 2 * HANG_MS }, () => {
+  test("of an empty store keeps its bounds", async () => {
+    const most = { calls: 21_500, bytes: 1_100_000, counted: 0 };
+    const hour = await idleHour({ thing: "nothing", hasAlerts: true });
+    expectAtMost(1, hour, { ...most, table: JSON.stringify(most) });
+  });
+
+  const things = extent<Thing[]>(["delayed", "limited", "sleeping", "schedules"], TASKS);
+  test.each<Thing>([...things, "queues"])("keeps the diagnosis's budget: %s", async (thing) => {
+    const count = thing === "queues" ? 30 : 10 * N;
+    const { bytes, table } = await idleHour({ thing, count, inputBytes: 3_000, hasAlerts: true });
+    // The bytes here also include requests, and all other loops.
+    expect(bytes, table).toBeLessThanOrEqual(1.2 * DIAGNOSIS_BYTES);
   });
 });
