@@ -28,6 +28,7 @@
 import { onAbort } from "../base/async/aborted.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { sharedAbort } from "../base/async/shared-abort.ts";
+import { hasExternalWork } from "../base/process/external-work.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import {
   del,
@@ -151,8 +152,12 @@ export class Session implements AsyncDisposable {
     this.#keeper.writeNow(part, ms);
   }
 
-  /** Deletes the session's key synchronously while the process exits; takes `ms` at most. */
+  /**
+   * Deletes the session's key synchronously while the process exits; takes `ms` at most. While a
+   * command or an isolated handler may be running, the key stays, because it protects the permits.
+   */
   endNow(ms: number): void {
+    if (this.#closed || hasExternalWork()) return;
     this.writeNow({ guards: [this.alive()], writes: [del(this.key)] }, ms);
   }
 

@@ -4,8 +4,10 @@
  * Other workers free the permits of a worker whose session is gone. So while a handler with permits
  * is still running, because it outlasts the drain or its timeout, the session stays open. The
  * worker counts as stopped meanwhile, and its record says that it serves no queue and has no slot.
- * The session closes when the last such handler ends, or the process does. If the process is
- * killed, the lease expires. None of this keeps the process alive.
+ * The session closes when the last such handler ends. None of this keeps the process alive.
+ *
+ * If the process exits at any time before that, its exit hook deletes the session's key. To other
+ * workers that is a crash like any other. If the process is killed, the lease expires.
  */
 
 import { within } from "../base/async/within.ts";
@@ -19,9 +21,6 @@ import { lentKey, refusedKey } from "../task/processes/stopping-key.ts";
 import type { WorkerRecord } from "../task/records/member-records.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import type { PermitView } from "./take/limits/permit-view.ts";
-
-/** Longest delay of the end of the process, for deleting the session's key. */
-const LAST_WRITE_MS = 500;
 
 /** Dependencies of a {@link Departure}. */
 interface DepartureDeps {
@@ -39,6 +38,7 @@ export class Departure {
   readonly #deps: DepartureDeps;
   readonly #permitHolders = new Set<Promise<void>>();
   #pending: Promise<void> | undefined;
+  #forgetExit: (() => void) | undefined;
 
   constructor(deps: DepartureDeps) {
     this.#deps = deps;
@@ -47,6 +47,13 @@ export class Departure {
   /** Set if {@link leave} had to keep the session open; resolves when it is closed. */
   get pending(): Promise<void> | undefined {
     return this.#pending;
+  }
+
+  /** From now on, the end of the process also ends the session; see {@link Session.endNow}. */
+  leaveAtExit(): void {
+    const { session, clock } = this.#deps;
+    if (!isSystemClock(clock)) return;
+    this.#forgetExit = beforeProcessEnds(({ leftMs }) => session.endNow(leftMs));
   }
 
   /** Notes an attempt. `run` resolves when its handler has ended. */
@@ -63,21 +70,15 @@ export class Departure {
   async leave(wasRefused: boolean): Promise<void> {
     const { session, record } = this.#deps;
     if (this.#permitHolders.size === 0 || session.lost.aborted) return this.#close(wasRefused);
-    this.#pending = this.#outliveHandlers().then(() => this.#close(wasRefused));
+    const ended = within(Promise.all(this.#permitHolders), { signals: [session.lost] });
+    this.#pending = ended.then(() => this.#close(wasRefused));
     await session.put(encodeRecord({ ...record, queues: [], concurrency: 0 })).catch(() => {});
-  }
-
-  async #outliveHandlers(): Promise<void> {
-    const { session, clock } = this.#deps;
-    const endNow = () => session.endNow(LAST_WRITE_MS);
-    const forget = isSystemClock(clock) ? beforeProcessEnds(endNow) : undefined;
-    await within(Promise.all(this.#permitHolders), { signals: [session.lost] });
-    forget?.();
   }
 
   async #close(wasRefused: boolean): Promise<void> {
     const { store, worker, session, permits } = this.#deps;
     const hasLeft = await permits.close(session.lost.aborted);
+    this.#forgetExit?.();
     await session.close().catch(() => {});
     // Deleted after the session: before, a refused take still in flight could yet succeed.
     const done = [

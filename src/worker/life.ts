@@ -482,6 +482,8 @@ export class Incarnation {
       runLoop("deferred runs", runtime, takingEnds, (signal) => this.#deferredRuns.run(signal)),
     ];
     const forgetStrays = witnessStrays((source, ms) => this.#blame(source, ms));
+    // Registered second, because the blame can be written only while the session exists.
+    this.departure.leaveAtExit();
     this.wake();
     const following = this.#following.run();
     const taking = runLoop("taker", runtime, takingEnds, (signal) => this.#taker.run(signal));

@@ -24,6 +24,7 @@
  * Processes that leave the session (by `setsid`, as daemons do) cannot be reached; even then the
  * wait for their output is bounded. Limits apply to each process separately.
  */
+
 import {
   type ChildProcess,
   type ChildProcessByStdio,
@@ -35,6 +36,7 @@ import type { Duplex, Readable, Writable } from "node:stream";
 import { finished } from "node:stream/promises";
 import { createDeferred } from "../../base/async/deferred.ts";
 import { within } from "../../base/async/within.ts";
+import { beginExternalWork } from "../../base/process/external-work.ts";
 import { type Clock, nextTurn, unfakedClock } from "../../base/time/clock.ts";
 import { CommandFailedError, CommandNotExecutableError } from "./command-errors.ts";
 import { type Stdio, withoutInheritedFiles } from "./inherited-files.ts";
@@ -136,6 +138,7 @@ export class ProcessGroup implements AsyncDisposable {
   /** Settles when all output has been read. */
   readonly #read: Promise<unknown>;
   readonly #session: ProcessSession;
+  readonly #endWork = beginExternalWork();
   #closed: Promise<readonly LiveProcess[]> | undefined;
 
   /** Use {@link startProcessGroup}. */
@@ -239,6 +242,8 @@ export class ProcessGroup implements AsyncDisposable {
     const { warden, stdin, stdout, stderr, gate } = this.#started;
     await this.#session.kill();
     const survivors = await this.#remainingAfter(KILL_MS);
+    // Nothing watches survivors from here on, so they count for as long as this process lives.
+    if (survivors.length === 0) this.#endWork();
     warden.stdin?.end("\n");
     await within(ended(warden), { ms: KILL_MS, clock: this.#clock });
     await readWhatIsReady();

@@ -13,6 +13,7 @@
 import { createDeferred, type Deferred } from "../../base/async/deferred.ts";
 import { publish } from "../../base/events/events.ts";
 import { warnOfLostGetters } from "../../base/events/lost-getters.ts";
+import { beginExternalWork } from "../../base/process/external-work.ts";
 import type { CancelTimer, Clock } from "../../base/time/clock.ts";
 import { shownBytes } from "../../base/values/byte-size.ts";
 import { warnOfTsconfigConflict } from "../../task/define/compiler.ts";
@@ -107,7 +108,12 @@ export class Runner {
   /** Runs one attempt. @throws RunnerDiedError, MemoryLimitError when the runner ends before it. */
   async run(call: RunCall, report: (report: Report) => void): Promise<RunnerAnswer> {
     this.runs += 1;
-    return this.#ask({ kind: "run", call }, report);
+    const endWork = beginExternalWork();
+    try {
+      return await this.#ask({ kind: "run", call }, report);
+    } finally {
+      endWork();
+    }
   }
 
   /** Tells the running handler to stop, if there is one. */

@@ -18,13 +18,14 @@
  * possible tasks, and the loss counts against each running one. That is harmless: the next time,
  * the storage is in use.
  *
- * The thread that renews the lease writes the record, because the main thread gets no further turn;
- * this may take {@link LAST_MS} at most. All workers of a process die together, so each of them
- * writes one. Other copies of etask in this process have listeners of their own, which recognize
- * each other by {@link OURS}.
+ * The thread that renews the lease writes the record, because the main thread gets no further turn.
+ * All workers of a process die together, so each of them writes one. Other copies of etask in this
+ * process have listeners of their own, which recognize each other by {@link OURS}.
  */
+
 import { LinkedList } from "../../base/collections/linked-list.ts";
 import { publish } from "../../base/events/events.ts";
+import { beforeProcessEnds } from "../../base/process/leave-at-signals.ts";
 import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -32,7 +33,6 @@ import { handlers } from "../../task/attempts/attempt-here.ts";
 import { lossesOf } from "../../task/records/current.ts";
 import { givenTo } from "../steps/engine/loose-failures.ts";
 
-const LAST_MS = 500;
 /** Longest time from such an error to the exit if the program handles the error itself. */
 const ENDS_WITHIN_MS = 10_000;
 
@@ -57,6 +57,7 @@ let named: { readonly source: Attempt; readonly at: number } | undefined;
 /** Whether an error is being raised again that was reported already. */
 let raising = false;
 let forgetRejections = () => {};
+let forgetExit = () => {};
 
 /**
  * Tracks a running handler, so that its unhandled errors are attributed to its attempt. If the
@@ -113,15 +114,14 @@ export function witnessStrays(witness: Witness): () => void {
   if (witnesses.size === 0) {
     forgetRejections = listenFirst("unhandledRejection", onRejection);
     process.on("uncaughtExceptionMonitor", onException);
-    // Goes first, because the embedded store refuses writes after its own listener.
-    process.prependListener("exit", onExit);
+    forgetExit = beforeProcessEnds(({ code, leftMs }) => onExit(code, leftMs));
   }
   witnesses.add(witness);
   return () => {
     if (!witnesses.delete(witness) || witnesses.size > 0) return;
     forgetRejections();
     process.off("uncaughtExceptionMonitor", onException);
-    process.off("exit", onExit);
+    forgetExit();
   };
 }
 
@@ -188,10 +188,10 @@ function report(error: unknown, source: Attempt | undefined): void {
   if (tasks.length > 0) publish("etask:task:stray", { tasks, error });
 }
 
-function onExit(code: number): void {
+function onExit(code: number | undefined, leftMs: number): void {
   const now = systemClock.monotonic();
-  if (code === 0 || !named || now > named.at + ENDS_WITHIN_MS) return;
+  if (!code || !named || now > named.at + ENDS_WITHIN_MS) return;
   for (const witness of witnesses) {
-    witness(named.source, Math.max(0, now + LAST_MS - systemClock.monotonic()));
+    witness(named.source, Math.max(0, now + leftMs - systemClock.monotonic()));
   }
 }
