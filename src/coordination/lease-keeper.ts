@@ -22,10 +22,9 @@ import { createDeferred } from "../base/async/deferred.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { publish } from "../base/events/events.ts";
-import type { Part } from "../store/part.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
 import { LeaseLostError, StoreClosedError, StoreRefusedError } from "../store/store-errors.ts";
-import { type Renewer, renewInThread } from "./lease-thread-link.ts";
+import { type LastWrite, type Renewer, renewInThread } from "./lease-thread-link.ts";
 
 /**
  * A gap between renewals counts as an outage above this fraction of the TTL. Any outage that can
@@ -46,10 +45,10 @@ export interface LeaseKeeper {
   /** Resolves when the store says that the lease is gone. */
   readonly gone: Promise<void>;
   /**
-   * Commits synchronously, for a process that is about to exit: returns once the write has landed,
+   * Writes synchronously, for a process that is about to exit: returns once the write has landed,
    * or after `ms`. Does nothing if the lease is renewed on this thread.
    */
-  writeNow(part: Part, ms: number): void;
+  writeNow(write: LastWrite, ms: number): void;
   /** Stops renewing; the lease then expires unless it is revoked. Idempotent. */
   stop(): Promise<void>;
 }

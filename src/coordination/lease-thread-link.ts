@@ -54,11 +54,14 @@ export type LeaseThreadMessage = LeaseChannel | "stop";
 /** Messages from the thread: its store is open, or refuses it for good. */
 export type LeaseThreadAnswer = "ready" | "unusable";
 
+/** What an exiting process can still do: commit a part, or revoke a lease. */
+export type LastWrite = Part | { readonly revoke: Lease };
+
 /** Messages to the thread on the channel of a lease. */
 export type LeaseMessage =
   | { readonly keep: Lease; readonly blockedKey: string | undefined }
   | { readonly pong: true }
-  | { readonly write: Part; readonly written: SharedArrayBuffer }
+  | { readonly write: LastWrite; readonly written: SharedArrayBuffer }
   | { readonly stop: true };
 
 /** Messages from the thread on that channel: the lease is gone, or it asks for a `pong`. */
@@ -68,7 +71,7 @@ export type LeaseAnswer = "gone" | "ping";
 export interface Renewer {
   readonly gone: Promise<void>;
   keep(lease: Lease, blockedKey?: string): void;
-  writeNow(part: Part, ms: number): void;
+  writeNow(write: LastWrite, ms: number): void;
   stop(): Promise<void>;
 }
 
@@ -136,9 +139,9 @@ class LeaseThread {
     return {
       gone: gone.promise,
       keep: (lease, blockedKey) => send({ keep: lease, blockedKey }),
-      writeNow: (part, ms) => {
+      writeNow: (write, ms) => {
         const written = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT);
-        send({ write: part, written });
+        send({ write, written });
         Atomics.wait(new Int32Array(written), 0, 0, ms);
       },
       stop: () => {

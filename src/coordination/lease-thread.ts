@@ -8,12 +8,12 @@ import { createDeferred } from "../base/async/deferred.ts";
 import { systemClock } from "../base/time/clock.ts";
 import { systemRandom } from "../base/values/random.ts";
 import { openStore } from "../store/open-store.ts";
-import type { Part } from "../store/part.ts";
 import { receiveLocation, setPgDefaults } from "../store/postgres/thread-credentials.ts";
 import type { Lease } from "../store/store.ts";
 import { reportBlockedLoop } from "./blocked-loop.ts";
 import { LeaseBoard, renewLease } from "./lease-keeper.ts";
 import type {
+  LastWrite,
   LeaseAnswer,
   LeaseChannel,
   LeaseMessage,
@@ -70,8 +70,8 @@ async function serve({ port, board, pgDefaults }: LeaseChannel): Promise<void> {
 }
 
 /** The caller is blocked until the write has landed or failed. */
-async function write(part: Part, written: Int32Array): Promise<void> {
-  await store.commit([part]).catch(() => {});
+async function write(last: LastWrite, written: Int32Array): Promise<void> {
+  await ("revoke" in last ? store.revoke(last.revoke.id) : store.commit([last])).catch(() => {});
   Atomics.store(written, 0, 1);
   Atomics.notify(written, 0);
 }

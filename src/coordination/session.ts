@@ -31,7 +31,6 @@ import { sharedAbort } from "../base/async/shared-abort.ts";
 import { hasExternalWork } from "../base/process/external-work.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import {
-  del,
   type Guard,
   keyAbsent,
   keyCreatedAt,
@@ -153,12 +152,12 @@ export class Session implements AsyncDisposable {
   }
 
   /**
-   * Deletes the session's key synchronously while the process exits; takes `ms` at most. While a
-   * command or an isolated handler may be running, the key stays, because it protects the permits.
+   * Revokes the lease synchronously while the process exits; takes `ms` at most. While a
+   * command or an isolated handler may be running, the lease stays, because it protects permits.
    */
   endNow(ms: number): void {
     if (this.#closed || hasExternalWork()) return;
-    this.writeNow({ guards: [this.alive()], writes: [del(this.key)] }, ms);
+    this.#keeper.writeNow({ revoke: this.lease }, ms);
   }
 
   /**

@@ -6,7 +6,7 @@
  * worker counts as stopped meanwhile, and its record says that it serves no queue and has no slot.
  * The session closes when the last such handler ends. None of this keeps the process alive.
  *
- * If the process exits at any time before that, its exit hook deletes the session's key. To other
+ * If the process exits at any time before that, its exit hook revokes the lease. To other
  * workers that is a crash like any other. If the process is killed, the lease expires.
  */
 

@@ -1,6 +1,8 @@
 /** What a worker gives back when its process exits without stopping it. */
+
 import { expect, onTestFinished, test } from "vitest";
 import { createApp, defineTask } from "../../../src/index.ts";
+import { prefixRange } from "../../../src/store/range.ts";
 import { compiledProgram } from "../../support/compiled-program.ts";
 import { HANG_MS } from "../../support/hang.ts";
 import { LONG_LEASE_MS } from "../../support/leases.ts";
@@ -36,6 +38,8 @@ test.each(["exit", "rejection"])("exit: tasks and permits return, as a crash (%s
   const { app, task, start, workersAfterExit } = await setup("inline", how);
   const [first, second] = [await start(), await task.delay(0)];
   expect(await workersAfterExit()).toEqual([]);
+  const { entries } = await app.store.range(prefixRange(""));
+  expect(entries.filter(({ lease }) => lease !== undefined)).toEqual([]);
   await app.createWorker({ leaseTtl: LONG_LEASE_MS }).start();
   expect([await first.result(), await second.result()]).toEqual(["done", "done"]);
   const lost = async () => (await app.workers.lost()).items;
