@@ -17,7 +17,7 @@ type Codes = readonly (FindingCode | undefined)[];
 /** A finding can follow only from one before it. `undefined` stands for all other codes. */
 const ORDER: Codes = [
   ...(["store-read-only", "postgres-locked", "postgres-replica-silent"] as const),
-  ...(["etcd-alarm", "disk-full", "worker-blocked", "no-worker"] as const),
+  ...(["etcd-alarm", "disk-full", "worker-silent", "worker-blocked", "no-worker"] as const),
   ...(["workers-missing", "worker-lost", "beat-missing", "beat-silent", "nodes-down"] as const),
   ...(["node-not-back", "agent-restarting", "key-holds-slots"] as const),
   ...(["certificate-expired", "agents-unreachable", "nodes-drained", "key-missing"] as const),
@@ -36,6 +36,7 @@ const UNWRITTEN: Codes = [
   ...(["request-stuck", "schedule-skips", "schedule-behind", "expired", "store-slow"] as const),
   ...(["store-full", "store-filling", "store-unavailable", "etcd-near-quota"] as const),
   "etcd-alarm",
+  "worker-silent",
 ];
 
 /** Their advice cancels work, restarts a process or raises a limit, which the cause makes wrong. */

@@ -30,6 +30,7 @@ export const CHECK_OF = {
   "written-ahead": "clocks",
   "workers-missing": "workers",
   "worker-lost": "workers",
+  "worker-silent": "workers",
   "worker-blocked": "workers",
   "handlers-hanging": "workers",
   "key-holds-slots": "workers",

@@ -81,7 +81,8 @@ async function lateFinding(
   const [reason] = await reasonsOf(store, now, task, see);
   if (!reason) return [];
   const rule = OWN_TIME[code];
-  const cancel = rule.cancels && (await cancelAdvice(store, task));
+  const isSilent = reason.code === "worker-silent";
+  const cancel = rule.cancels && !isSilent ? await cancelAdvice(store, task) : undefined;
   const oldest = `${own.length > 1 ? "the oldest " : ""}for ${ageText(now - since)}`;
   const statement: ProblemStatement = {
     headline: `${subjectOf(own.length, spec.name, more)} ${rule.says}, ${oldest}`,
@@ -100,7 +101,11 @@ async function lateFinding(
   const traits = code === "late" || code === "running" ? placeTraits(viewOf(task)) : [];
   return [
     {
-      ...warning(rule.code, statement, adviseAs(rule.advice, advised)),
+      ...warning(
+        rule.code,
+        statement,
+        adviseAs(isSilent ? "Check its worker:" : rule.advice, advised),
+      ),
       key: `${rule.code} ${spec.name}`,
       since: new Date(since),
       task: id,

@@ -17,6 +17,7 @@ import { advise, error, type Finding, ok } from "./finding.ts";
 import { checkPostgres } from "./postgres.ts";
 import { checkDisk, withoutEffects } from "./servers.ts";
 import { checkSharing } from "./sharing.ts";
+import { checkSilentWorkers } from "./silent-workers.ts";
 import { checkSpace } from "./space.ts";
 import { probeStore } from "./store-latency.ts";
 import { checkUnattended } from "./unattended.ts";
@@ -56,7 +57,7 @@ export async function* examineStore(
 
 /**
  * The findings of `diagnose`, what it found to be fine, and the checks that read too much to run
- * all the time: for damaged records, stranded tasks, and times from a wrong clock.
+ * all the time: for damaged records, stranded tasks, silent workers, and times from a wrong clock.
  */
 export async function* examineWork(
   app: ExaminedApp,
@@ -74,9 +75,11 @@ export async function* examineWork(
   const stranded = await checkStranded(store, clock.now());
   const unattended = await checkUnattended(store);
   const problems = [...stranded, ...unattended.filter(({ level }) => level !== "ok")];
-  const isRefuted = ({ level, check }: Finding) =>
-    level === "ok" && problems.some((finding) => finding.check === check);
-  yield* work.filter((finding) => !isRefuted(finding));
+  const silent = await checkSilentWorkers(store, clock.now());
+  const refuted = new Set(problems.map(({ check }) => check));
+  if (silent.length > 0) refuted.add("workers").add("running");
+  yield* silent;
+  yield* work.filter(({ level, check }) => level !== "ok" || !refuted.has(check));
   yield* unattended;
   const limits = await app.limits.list({ limit: LISTED_MAX });
   const ahead = await checkWrittenAhead(store, limits.items, clock.now());

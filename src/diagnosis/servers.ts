@@ -24,7 +24,7 @@ const BLOCKERS: Codes = ["store-read-only", "postgres-locked", "postgres-replica
 /** What follows when nothing can be written. Their advice would mislead. */
 const EFFECTS: Codes = [
   ...(["beat-silent", "beat-missing", "no-beat", "due", "schedule-late", "next"] as const),
-  ...(["workers-missing", "no-worker", "worker-blocked"] as const),
+  ...(["workers-missing", "no-worker", "worker-blocked", "worker-silent"] as const),
 ];
 
 const readers = new WeakMap<object, SparingReader<Finding[]>>();

@@ -1,5 +1,6 @@
 import type { Epochs } from "./epochs.ts";
 import type { StoreInbox } from "./inbox.ts";
+import type { LeaseTimes } from "./lease-times.ts";
 import type { Part } from "./part.ts";
 import type { KeyRange } from "./range.ts";
 import type {
@@ -49,6 +50,11 @@ export class PassingStore implements Store {
 
   get inbox(): StoreInbox | undefined {
     return this.below.inbox;
+  }
+
+  /** @internal */
+  get leaseTimes(): LeaseTimes | undefined {
+    return this.below.leaseTimes;
   }
 
   /** @internal */

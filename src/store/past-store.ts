@@ -37,6 +37,11 @@ export class PastStore extends PassingStore {
     return undefined;
   }
 
+  /** @internal Renewals have no history. */
+  override get leaseTimes(): undefined {
+    return undefined;
+  }
+
   override async get(key: string): Promise<Entry | undefined> {
     return (await this.range(keyRange(key), { limit: 1 })).entries[0];
   }

@@ -1,6 +1,7 @@
 import type { Entry, LeaseId, Revision } from "./entry.ts";
 import type { Epochs } from "./epochs.ts";
 import type { StoreInbox } from "./inbox.ts";
+import type { LeaseTimes } from "./lease-times.ts";
 import type { StoreLimits } from "./limits.ts";
 import type { Part } from "./part.ts";
 import type { StoreConfig } from "./store-url.ts";
@@ -54,6 +55,9 @@ export interface Store extends AsyncDisposable {
    * database.
    */
   readonly inbox?: StoreInbox | undefined;
+
+  /** @internal Absent if the store cannot tell when a lease expires. */
+  readonly leaseTimes?: LeaseTimes | undefined;
 
   /** @internal Absent if the store cannot go back in time while it is open. */
   readonly epochs?: Epochs | undefined;

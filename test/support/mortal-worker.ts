@@ -33,9 +33,12 @@ export async function startMortalWorker(
   const worker = app.createWorker({ leaseTtl: "5s", ...options });
   await world.drive(worker.start());
   const { id } = worker;
-  const kill = async () => {
+  const cutOff = () => {
     for (const store of troubled) store.away = true;
+  };
+  const kill = async () => {
+    cutOff();
     await dropSessions(world, id);
   };
-  return { worker, kill };
+  return { worker, kill, cutOff };
 }

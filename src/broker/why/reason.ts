@@ -49,6 +49,7 @@ export type WhyCode =
   | "running"
   | "at-node"
   | "worker-gone"
+  | "worker-silent"
   | "told-to-stop"
   // It has ended, or is gone.
   | "succeeded"

@@ -210,6 +210,8 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     waitFor: () => "a worker to take them over",
     advice: ["Any live worker takes them over", "."],
   },
+  // Reported for the worker, see `diagnosis/silent-workers.ts`.
+  "worker-silent": { check: "workers", afterMs: 0 },
   failed: { check: "failures", afterMs: 0, advice: ["Fix the cause, then retry them", ", as in:"] },
   expired: {
     check: "failures",

@@ -16,8 +16,9 @@ import { generationOf, loopRound, roundOf, snoozesOf, waitOf } from "../../task/
 import { isFinal } from "../../task/records/state.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { cancelAdvice } from "./cancel-advice.ts";
-import { stalled, type WhyReason, type WhyRemedy, withRemedy } from "./reason.ts";
+import { stalled, type WhyReason, type WhyRemedy, withDetails, withRemedy } from "./reason.ts";
 import { OWN_TIME, STALL_MS } from "./rules.ts";
+import { expiryText, findSilent, silenceText } from "./silent-workers.ts";
 
 /** Fewer successes can only lengthen the time that a task is given. */
 const SAMPLES_MIN = 5;
@@ -92,8 +93,34 @@ function lastProgressAt({ state, progress }: StoredTask): number {
 /**
  * Marks a reason as stalled if all the tasks that are in the way seem to hang. A higher limit is no
  * remedy then: it would let tasks run together that must not.
+ *
+ * The leases of their workers are read before a cancel is advised, and always with `readsLeases`.
  */
 export async function behind(
+  store: Store,
+  reason: WhyReason,
+  tasks: readonly RunningTask[],
+  now: number,
+  readsLeases = false,
+): Promise<WhyReason> {
+  const judged = await behindHanging(store, reason, tasks, now);
+  if (!readsLeases && !judged.stalled) return judged;
+  const silent = await findSilent(
+    store,
+    tasks.map(({ worker }) => worker),
+  );
+  const holder = tasks.find(({ worker }) => worker === silent?.id);
+  if (!silent || !holder) return judged;
+  // A cancel would lose that task, and would free nothing before the lease expires.
+  const held = withDetails(insteadOfRaising(reason, "etask doctor"), [
+    `It waits for task ${holder.id}, whose ${silenceText(silent)}`,
+    expiryText(silent, "its tasks and permits are released"),
+  ]);
+  const subject = { kind: "task", name: holder.id } as const;
+  return { ...held, subject, ...(judged.stalled && { stalled: true }) };
+}
+
+async function behindHanging(
   store: Store,
   reason: WhyReason,
   tasks: readonly RunningTask[],

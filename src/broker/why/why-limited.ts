@@ -27,6 +27,8 @@ interface Limited {
   readonly limits: readonly LimitRecord[];
   readonly before: number;
   readonly running: readonly RunningTask[];
+  /** Whether to check that the workers of the tasks in the way still renew their leases. */
+  readonly readsLeases?: boolean | undefined;
 }
 
 const DEADLOCK =
@@ -38,7 +40,7 @@ const DEADLOCK =
 export async function whyLimited(
   store: Store,
   now: number,
-  { id, limits, before, running }: Limited,
+  { id, limits, before, running, readsLeases }: Limited,
 ): Promise<readonly WhyReason[]> {
   const circle = new CircleSearch(store, now);
   const reasons = await Promise.all(
@@ -76,7 +78,9 @@ export async function whyLimited(
       const holding = running.filter((task) => holders.some((each) => each.id === task.id));
       const node = await guardedNode(store, limit, holders);
       const safe = node === undefined ? full : insteadOfRaising(full, `etask agents get ${node}`);
-      return holding.length === holders.length ? behind(store, safe, holding, now) : safe;
+      return holding.length === holders.length
+        ? behind(store, safe, holding, now, readsLeases)
+        : safe;
     }),
   );
   const found = reasons.filter((reason) => reason !== undefined);

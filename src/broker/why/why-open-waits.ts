@@ -29,7 +29,7 @@ export async function whyOpenWaits(
   if (!hasSteps(state) || cancel || spec.ending || has("parent-ended")) return [];
   // Reading all steps is costly, and a workflow that is only queued will soon sleep again.
   const isUnserved = state.state === "pending" && has("no-worker");
-  if (!isUnserved && !has("worker-gone")) return [];
+  if (!isUnserved && !has("worker-gone") && !has("worker-silent")) return [];
   const { records, passed } = await readAllSteps(store, id, 0);
   takeForgotten(spec, records);
   const lost = new Set(racesIn(records).flatMap((race) => race.lost));

@@ -12,7 +12,8 @@ import type { FailingStep } from "../../task/records/records.ts";
 import { readJournal } from "../../task/steps/step-record.ts";
 import { isUnlisted } from "../moves/relist.ts";
 import { isReclaimed } from "../moves/rescue-grace.ts";
-import { because, type See, template, type WhyReason } from "./reason.ts";
+import { because, type See, template, type WhyReason, withDetails } from "./reason.ts";
+import { expiryText, findSilent, type SilentWorker, silenceText } from "./silent-workers.ts";
 import { whyAtNode } from "./why-at-node.ts";
 import { BLOCKED, whySteps } from "./why-scheduled.ts";
 
@@ -54,6 +55,8 @@ export async function whyRunning(
       "until the Beat's scan of all tasks reaches it, or the store is repaired";
     return [because("worker-gone", text, "etask store repair"), ...atNode];
   }
+  const silent = worker && (await findSilent(store, [worker.id]));
+  if (silent) return [whyWorkerSilent(task, silent, atNode.length > 0), ...atNode];
   const isKept = !worker && state !== undefined && (await isReclaimed(store, state));
   const isHandled = worker !== undefined || isKept;
   if (!isHandled) reasons.push(whyWorkerGone(task, workers, atNode.length > 0));
@@ -91,6 +94,19 @@ export async function whyRunning(
     reasons.push(because("running", text, look));
   }
   return isHandled ? [...reasons, ...atNode] : [...atNode, ...reasons];
+}
+
+/** What becomes of a task whose worker no longer renews its lease. */
+function whyWorkerSilent(task: StoredTask, worker: SilentWorker, isAtNode: boolean): WhyReason {
+  const reason = because("worker-silent", `Its ${silenceText(worker)}`, "etask doctor");
+  return withDetails(reason, [expiryText(worker, outcomeOfExpiry(task, isAtNode))]);
+}
+
+function outcomeOfExpiry({ state, cancel }: StoredTask, isAtNode: boolean): string {
+  if (cancel) return "the task, which was asked to stop, is released";
+  if (isAtNode) return "another worker can take the task over";
+  if (state?.began) return "the task, which has atMostOnce, fails with an unknown outcome";
+  return "the task returns to its queue";
 }
 
 /** What becomes of a task whose worker has neither a lease nor reclaimed it. */

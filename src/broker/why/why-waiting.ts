@@ -38,6 +38,8 @@ export interface QueueFacts {
   readonly settings: QueueRecord;
   readonly workers: readonly LiveWorker[];
   readonly running: readonly RunningTask[];
+  /** Whether to check that the workers of the tasks in the way still renew their leases. */
+  readonly readsLeases?: boolean | undefined;
 }
 
 /** The reason of a task that nothing keeps from starting. */
@@ -56,7 +58,7 @@ export async function whyWaiting(
   const { record: settings } = await readQueueSettings(store, queue);
   const ahead = await tasksBefore(store, now, waitingKey(spec, state), queue);
   const { tasks: running } = await listRunning(store);
-  const facts = { settings, workers: await readWorkers(store), running };
+  const facts = { settings, workers: await readWorkers(store), running, readsLeases: true };
   const reasons = await obstaclesTo(store, now, task, facts, ahead);
   if (reasons.length > 0) return reasons;
   return [{ ...NEXT, text: `${NEXT.text}${aheadText(ahead)}` }];
@@ -72,15 +74,16 @@ export async function obstaclesTo(
   store: Store,
   now: number,
   { spec, state }: StoredTask,
-  { settings, workers, running }: QueueFacts,
+  facts: QueueFacts,
   before: Ahead = FIRST,
 ): Promise<readonly WhyReason[]> {
+  const { settings, workers, running, readsLeases } = facts;
   const at = positionOf(spec, state);
   const { queue } = at;
   const limits = openLimits(spec, state);
   const like = limitOnceMore({ name: spec.name, limits });
   const others = limits.filter((limit) => limit !== like);
-  const waits = { id: spec.id, limits: others, before: before.inLine, running };
+  const waits = { id: spec.id, limits: others, before: before.inLine, running, readsLeases };
   const limited = [
     ...(like ? await whyOnceMore(store, now, spec, like) : []),
     ...(await whyLimited(store, now, waits)),
@@ -92,8 +95,7 @@ export async function obstaclesTo(
     missing,
     ...limited,
     able.length > 0 && ready.length === 0 && noIdleHostReason(able, now),
-    ready.length > 0 &&
-      (await busyReason(store, queue, { workers: ready, running, settings }, before, now)),
+    ready.length > 0 && (await busyReason(store, queue, { ...facts, workers: ready }, before, now)),
     settings.order === "strict" && before.first !== undefined && strictReason(queue, before.first),
     heldBackReason(ready, running, at.idle === true),
   ].filter((reason) => typeof reason === "object");
@@ -116,7 +118,7 @@ function noIdleHostReason(workers: readonly LiveWorker[], now: number): WhyReaso
 async function busyReason(
   store: Store,
   queue: string,
-  { workers, running, settings }: QueueFacts,
+  { workers, running, settings, readsLeases }: QueueFacts,
   ahead: Ahead,
   now: number,
 ): Promise<WhyReason | undefined> {
@@ -130,14 +132,14 @@ async function busyReason(
   if (free.length > 0) {
     const text = `Queue ${queue} is at its concurrency limit of ${limit} per worker${before}`;
     const remedy = `etask queues set ${queue} --concurrency ${limit + 1}`;
-    return behind(store, because("queue-limit", text, remedy), ofQueue, now);
+    return behind(store, because("queue-limit", text, remedy), ofQueue, now, readsLeases);
   }
   const places = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
   const whose = counted(workers.length, "worker");
   const text = `All slots are busy: ${counted(places, "slot")} on ${whose}${hangingText(workers)}${before}`;
   const remedy = template(`etask worker --app FILE --queue ${queue}`, "etask workers list");
   const reason = because("places-taken", text, remedy);
-  return behind(store, reason, theirs, now);
+  return behind(store, reason, theirs, now, readsLeases);
 }
 
 function withPlace(

@@ -580,6 +580,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
           "unknown",
           "unknown-kind",
           "worker-gone",
+          "worker-silent",
           "workers-outdated"
         ]
       },

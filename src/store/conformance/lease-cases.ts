@@ -93,6 +93,18 @@ export const leaseCases: StoreCases = {
     assert.equal((await commitPart(store, guarded)).applied, true);
     await store.revoke(id);
   },
+  "lease: its time, if the store tells it, runs down": async (harness) => {
+    const { store, elapse } = harness;
+    const times = (await harness.another()).leaseTimes;
+    if (!times) return;
+    const { id, ttlMs } = await store.grant(600_000);
+    await elapse(1_100);
+    const time = await times.read(id);
+    assert.equal(time?.ttlMs, ttlMs);
+    assert.ok(time && time.leftMs > ttlMs / 2 && time.leftMs <= ttlMs - 1_000);
+    await store.revoke(id);
+    assert.equal(await times.read(id), undefined);
+  },
   "lease: another client may keep it alive, use it and end it": async (harness) => {
     const { store } = harness;
     const other = await harness.another();

@@ -3,6 +3,7 @@ import { InvalidOptionsError } from "../../base/errors.ts";
 import { type Clock, isSystemClock, systemClock } from "../../base/time/clock.ts";
 import { requireInteger, requireKnownKeys, shown } from "../../base/values/options.ts";
 import { type Random, systemRandom } from "../../base/values/random.ts";
+import type { LeaseTimes } from "../lease-times.ts";
 import {
   type AllLimits,
   checkCommit,
@@ -28,6 +29,7 @@ import { StoreClosedError } from "../store-errors.ts";
 import { requireInPlace } from "./damage.ts";
 import { openDirectory } from "./directory.ts";
 import { reading } from "./failure.ts";
+import { leaseTime } from "./lease.ts";
 import { inlineLink, startWriterThread, threadLink } from "./link.ts";
 import { packParts } from "./packing.ts";
 import { Past } from "./past.ts";
@@ -108,6 +110,10 @@ export class EmbeddedStore implements Store {
   readonly url: string;
   readonly limits: AllLimits = LARGE_LIMITS;
   readonly hasLosslessWatches: boolean = true;
+  /** @internal */
+  readonly leaseTimes: LeaseTimes = {
+    read: async (id) => this.#read((tables) => leaseTime(tables, id, this.#clock.monotonic())),
+  };
   readonly #tables: Tables;
   readonly #tail: Tail;
   readonly #writer: StoreWriter;

@@ -1,3 +1,4 @@
+import type { LeaseTime } from "../lease-times.ts";
 import type { Lease, LeaseId } from "../store.ts";
 import { attachment, makeChange } from "./change.ts";
 import { decodeLease, encodeLease, type LeaseRecord } from "./records.ts";
@@ -14,7 +15,7 @@ import { bytesOf, type Tables } from "./tables.ts";
  * earlier boot, and expired. If the new boot has already lasted longer than the old one had at the
  * renewal, the lease lives for at most one more time to live: it expires late, never early.
  *
- * Call everything here within a transaction, except {@link expiredLeases}, which only reads.
+ * Call everything here within a transaction, except the functions that only read.
  */
 
 /** Processors may disagree slightly on the same clock; a reboot makes a larger difference. */
@@ -33,6 +34,14 @@ export function grantLease(tables: Tables, id: LeaseId, ttlMs: number, now: numb
 export function leaseLives(tables: Tables, id: LeaseId, now: number): boolean {
   const record = leaseRecord(tables, id);
   return record !== undefined && lives(record, now);
+}
+
+/** How long a lease lasts; `undefined` if it was ended. */
+export function leaseTime(tables: Tables, id: LeaseId, now: number): LeaseTime | undefined {
+  const record = leaseRecord(tables, id);
+  if (record === undefined) return undefined;
+  const { ttlMs, renewedAt } = record;
+  return { ttlMs, leftMs: lives(record, now) ? renewedAt + ttlMs - now : 0 };
 }
 
 /** Renews a lease; returns false if it has expired. */

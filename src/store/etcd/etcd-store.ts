@@ -1,6 +1,7 @@
 import { requireInteger } from "../../base/values/options.ts";
 import type { Random } from "../../base/values/random.ts";
 import type { Epochs } from "../epochs.ts";
+import type { LeaseTime, LeaseTimes } from "../lease-times.ts";
 import {
   type AllLimits,
   checkCommit,
@@ -40,9 +41,11 @@ import { isLeaseId, rangeRequest } from "./kv.ts";
 import { LeaseRenewals } from "./lease.ts";
 import {
   decodeLeaseGrantResponse,
+  decodeLeaseTimeToLiveResponse,
   encodeCompactionRequest,
   encodeLeaseGrantRequest,
   encodeLeaseRevokeRequest,
+  encodeLeaseTimeToLiveRequest,
 } from "./proto/generated/etcd.ts";
 import { KvReader } from "./reader.ts";
 import type { EtcdEndpointStatus } from "./server-status.ts";
@@ -70,6 +73,8 @@ export class EtcdStore implements Store, StoreUpkeep {
   readonly url: string | undefined;
   /** @internal */
   readonly sharing: StoreSharing | undefined;
+  /** @internal */
+  readonly leaseTimes: LeaseTimes = { read: (lease) => this.#leaseTime(lease) };
   readonly #random: Random;
   readonly #pool: EndpointPool;
   readonly #proofs: ConnectionProofs;
@@ -206,6 +211,22 @@ export class EtcdStore implements Store, StoreUpkeep {
     this.#requireOpen();
     if (!isLeaseId(lease)) throw new LeaseLostError(lease);
     await this.#leases.keepAlive(lease);
+  }
+
+  async #leaseTime(lease: LeaseId): Promise<LeaseTime | undefined> {
+    this.#requireOpen();
+    if (!isLeaseId(lease)) return undefined;
+    const { ttl, grantedTtl } = await this.#caller.call({
+      method: "Lease/LeaseTimeToLive",
+      request: encodeLeaseTimeToLiveRequest({ id: lease }),
+      decode: decodeLeaseTimeToLiveResponse,
+      purpose: "kv",
+      repeatable: true,
+    });
+    // etcd rounds down to seconds, which would make a short lease look overdue.
+    return grantedTtl > 0
+      ? { ttlMs: grantedTtl * 1_000, leftMs: (Number(ttl) + 1) * 1_000 }
+      : undefined;
   }
 
   async revoke(lease: LeaseId): Promise<void> {

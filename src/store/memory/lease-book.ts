@@ -1,4 +1,5 @@
 import type { Clock } from "../../base/time/clock.ts";
+import type { LeaseTime } from "../lease-times.ts";
 import type { Entry, Lease, LeaseId } from "../store.ts";
 import { LeaseLostError } from "../store-errors.ts";
 
@@ -44,6 +45,11 @@ export class LeaseBook {
     const lease = this.#living(id);
     // The timer stays armed: if it fires before the new time, it is armed again.
     lease.expiresAt = this.#clock.monotonic() + lease.ttlMs;
+  }
+
+  timeOf(id: LeaseId): LeaseTime | undefined {
+    const lease = this.#leases.get(id);
+    return lease && { ttlMs: lease.ttlMs, leftMs: lease.expiresAt - this.#clock.monotonic() };
   }
 
   revoke(id: LeaseId): void {

@@ -2,6 +2,7 @@ import { onAbort } from "../../base/async/aborted.ts";
 import { createDeferred } from "../../base/async/deferred.ts";
 import { type Clock, systemClock } from "../../base/time/clock.ts";
 import { requireInteger, requireKnownKeys } from "../../base/values/options.ts";
+import type { LeaseTime, LeaseTimes } from "../lease-times.ts";
 import {
   type AllLimits,
   checkCommit,
@@ -153,6 +154,11 @@ export class MemoryStorage {
     this.#leases.keepAlive(lease);
   }
 
+  /** @internal */
+  leaseTime(lease: LeaseId): LeaseTime | undefined {
+    return this.#leases.timeOf(lease);
+  }
+
   revoke(lease: LeaseId): void {
     this.#leases.revoke(lease);
   }
@@ -202,6 +208,8 @@ export class MemoryStore implements Store {
   readonly url: undefined;
   readonly hasLosslessWatches: boolean = true;
   readonly limits: AllLimits;
+  /** @internal */
+  readonly leaseTimes: LeaseTimes = { read: async (lease) => this.#opened().leaseTime(lease) };
   readonly #storage: MemoryStorage;
   readonly #waiting = new Set<() => void>();
   #closed = false;

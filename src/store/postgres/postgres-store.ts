@@ -3,6 +3,7 @@ import { systemClock } from "../../base/time/clock.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import { systemRandom } from "../../base/values/random.ts";
 import { type Epochs, requireEpoch } from "../epochs.ts";
+import type { LeaseTime, LeaseTimes } from "../lease-times.ts";
 import {
   type AllLimits,
   checkCommit,
@@ -97,6 +98,8 @@ export class PostgresStore implements Store, StoreUpkeep {
   readonly inbox: TickingInbox;
   /** Only ticks make up for a lost notification. */
   readonly hasLosslessWatches: boolean;
+  /** @internal */
+  readonly leaseTimes: LeaseTimes = { read: (lease) => this.#leaseTime(lease) };
   readonly #database: Database;
   readonly #schema: string;
   readonly #runtime: Runtime;
@@ -200,6 +203,18 @@ export class PostgresStore implements Store, StoreUpkeep {
   async keepAlive(lease: LeaseId, keyCreatedAt?: Revision): Promise<void> {
     const hasKey = keyCreatedAt ? await renewWithKey(this.#use(), lease, keyCreatedAt) : undefined;
     if (!(hasKey ?? (await this.#extend(lease, null)))) throw new LeaseLostError(lease);
+  }
+
+  async #leaseTime(lease: LeaseId): Promise<LeaseTime | undefined> {
+    const { statements, s } = this.#use();
+    const [json] = await statements.row({
+      text: `select coalesce((select json_build_object('ttlMs', extract(epoch from ttl) * 1000,
+        'leftMs', ceil(extract(epoch from expires - clock_timestamp()) * 1000))
+        from ${s}.leases where id = $1)::text, 'null')`,
+      values: [leaseNumber(lease)],
+      columns: ["text"],
+    });
+    return JSON.parse(String(json)) ?? undefined;
   }
 
   async revoke(lease: LeaseId, lostKey?: string): Promise<void> {

@@ -349,6 +349,22 @@ export function encodeLeaseKeepAliveRequest(message: LeaseKeepAliveRequest, name
   return writeLeaseKeepAliveRequest(wire.createWriter(namespace), message).finish();
 }
 
+export interface LeaseTimeToLiveRequest {
+  readonly id?: string | undefined;
+}
+
+function writeLeaseTimeToLiveRequest(writer: wire.Writer, message: LeaseTimeToLiveRequest): wire.Writer {
+  if (message.id !== undefined && message.id !== "0") {
+    writer.uint32(8);
+    wire.writeInt64Text(writer, message.id);
+  }
+  return writer;
+}
+
+export function encodeLeaseTimeToLiveRequest(message: LeaseTimeToLiveRequest, namespace?: string): Uint8Array {
+  return writeLeaseTimeToLiveRequest(wire.createWriter(namespace), message).finish();
+}
+
 export type MemberListRequest = Readonly<Record<string, never>>;
 
 function writeMemberListRequest(writer: wire.Writer, _message: MemberListRequest): wire.Writer {
@@ -798,6 +814,36 @@ function readLeaseKeepAliveResponse(reader: wire.Reader, end: number): LeaseKeep
 
 export function decodeLeaseKeepAliveResponse(bytes: Uint8Array, namespace?: string): LeaseKeepAliveResponse {
   return readLeaseKeepAliveResponse(wire.createReader(bytes, namespace), bytes.length);
+}
+
+export interface LeaseTimeToLiveResponse {
+  ttl: string;
+  grantedTtl: number;
+}
+
+function readLeaseTimeToLiveResponse(reader: wire.Reader, end: number): LeaseTimeToLiveResponse {
+  const message: LeaseTimeToLiveResponse = {
+    ttl: "0",
+    grantedTtl: 0,
+  };
+  while (reader.pos < end) {
+    const tag = reader.uint32();
+    switch (tag) {
+      case 24:
+        message.ttl = wire.readInt64Text(reader);
+        break;
+      case 32:
+        message.grantedTtl = wire.readSafeInteger(reader);
+        break;
+      default:
+        reader.skipType(tag & 7);
+    }
+  }
+  return message;
+}
+
+export function decodeLeaseTimeToLiveResponse(bytes: Uint8Array, namespace?: string): LeaseTimeToLiveResponse {
+  return readLeaseTimeToLiveResponse(wire.createReader(bytes, namespace), bytes.length);
 }
 
 export interface Member {

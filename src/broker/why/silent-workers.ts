@@ -1,0 +1,67 @@
+/**
+ * Finds workers that are still registered, but have not renewed their leases for half of their
+ * time. A live worker renews after a third. Each worker costs a call, so read only those in doubt.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { ageText } from "../../base/time/duration.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { StoreDeniedError } from "../../store/store-errors.ts";
+import { nameOfKey, workerKey } from "../../task/keys/keyspace.ts";
+import { placeText } from "../../task/keys/worker-name.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeWorker } from "../../task/records/decode-members.ts";
+
+/** Most workers that are read to explain one task. */
+const READS_MAX = 20;
+
+/** A worker whose renewal is overdue. */
+export interface SilentWorker {
+  readonly id: string;
+  /** Its host and process. */
+  readonly place: string;
+  readonly silentMs: number;
+  /** Until its lease expires. */
+  readonly leftMs: number;
+}
+
+/** The silent ones among these entries of workers, the one whose lease expires first in front. */
+export async function silentAmong(
+  { leaseTimes }: Store,
+  entries: readonly (Entry | undefined)[],
+): Promise<SilentWorker[]> {
+  const found = await inLanes(entries, async (entry) => {
+    if (entry?.lease === undefined) return [];
+    const time = await leaseTimes?.read(entry.lease).catch((error: unknown) => {
+      // A role that may read only the keys still gets the rest of its answer.
+      if (error instanceof StoreDeniedError) return undefined;
+      throw error;
+    });
+    if (!time || time.leftMs > time.ttlMs / 2) return [];
+    const record = readOr(entry, decodeWorker);
+    if (!record) return [];
+    const { ttlMs, leftMs } = time;
+    const worker = { ...record, id: nameOfKey(entry.key) };
+    return [{ id: worker.id, place: placeText(worker), silentMs: ttlMs - leftMs, leftMs }];
+  });
+  return found.flat().sort((a, b) => a.leftMs - b.leftMs);
+}
+
+/** One of these workers that is silent, if the store can tell. */
+export async function findSilent(
+  store: Store,
+  workers: readonly string[],
+): Promise<SilentWorker | undefined> {
+  if (!store.leaseTimes) return undefined;
+  const ids = [...new Set(workers)].slice(0, READS_MAX);
+  return (await silentAmong(store, await inLanes(ids, (id) => store.get(workerKey(id)))))[0];
+}
+
+/** Completes "The …" or "Its …". */
+export function silenceText({ place, silentMs }: SilentWorker): string {
+  return `worker on ${place} has not renewed its lease for ${ageText(silentMs)}, and may be dead`;
+}
+
+/** A sentence that says when `outcome` will happen. */
+export function expiryText({ leftMs }: SilentWorker, outcome: string): string {
+  return `Unless the worker recovers, ${outcome} in about ${ageText(Math.max(1_000, leftMs))}`;
+}
