@@ -46,7 +46,7 @@ describe.each([
     const count = thing === "unknown" ? 400 : N;
     const few = await idleHour({ thing, isLossy, count });
     const many = await idleHour({ thing, isLossy, count: 10 * count });
-    expectAtMost(1.2, many, { ...few, bytes: few.bytes + SCAN.bytes });
+    expectAtMost(1.2, many, few);
     expectAtMost(2, many, { ...empty, bytes: empty.bytes + SCAN.bytes });
     expect(many.calls, many.table).toBeLessThanOrEqual(
       Math.max(1.1 * empty.calls, empty.calls + SCAN.calls),
