@@ -49,6 +49,8 @@ import type { AgentRecord } from "../task/records/member-records.ts";
 import { positionOf } from "../task/records/position.ts";
 import { DrainedLine } from "./drained-line.ts";
 import { type ActingSink, followAndAct } from "./follow-and-act.ts";
+import { handoverOf } from "./handover.ts";
+import type { LeaderWaits } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
 
 /** Pause between two groups of tasks for an agent that still has room. */
@@ -65,7 +67,7 @@ const RELIST_MS = 3_600_000;
 
 /** Releases tasks until `signal` aborts; throws what the store throws. */
 export async function runCallers(beat: BeatDeps, signal: AbortSignal): Promise<void> {
-  const callers = new Callers(beat);
+  const callers = new Callers(beat, (await handoverOf(beat)).waitsOf("reports"));
   while (!signal.aborted) {
     const round = new AbortController();
     const cancel = beat.clock.after(RELIST_MS, () => round.abort());
@@ -86,8 +88,6 @@ interface Seen {
 
 interface Report {
   readonly incarnation: string | undefined;
-  readonly revision: Revision;
-  readonly seenAt: number;
 }
 
 class Callers implements ActingSink {
@@ -96,11 +96,14 @@ class Callers implements ActingSink {
   /** The agents to check, and when, in monotonic time. */
   readonly #due = new Map<string, number>();
   readonly #wakeup = new Wakeup();
-  /** The unreachable lives of agents by name, and when their report was first seen. */
+  /** The unreachable lives of agents by name. */
   #reports = new Map<string, Report>();
   #probeAt = 0;
+  /** The ages of the reports, by their revisions. */
+  readonly #waits: LeaderWaits;
 
-  constructor(beat: BeatDeps) {
+  constructor(beat: BeatDeps, waits: LeaderWaits) {
+    this.#waits = waits;
     this.#beat = beat;
   }
 
@@ -148,14 +151,14 @@ class Callers implements ActingSink {
     for (const entry of entries) {
       const { key, modRevision: revision } = entry;
       const name = nameOfKey(key);
-      const known = this.#reports.get(name);
-      const seenAt = known?.revision === revision ? known.seenAt : now;
       const incarnation = readOr(entry, decodeUnreachable)?.incarnation;
       const gone = { guards: [keyUnchanged(key, revision)], writes: [del(key)] };
-      if (now < seenAt + REPORTED_MS) reports.set(name, { incarnation, revision, seenAt });
+      if (this.#waits.waitedMs(String(revision)) < REPORTED_MS) reports.set(name, { incarnation });
       else await store.commit([gone]);
       this.#due.set(name, now);
     }
+    const revisions = new Set(entries.map(({ modRevision }) => String(modRevision)));
+    this.#waits.keep((revision) => revisions.has(revision));
     this.#reports = reports;
     this.#probeAt = now + PROBE_MS;
   }

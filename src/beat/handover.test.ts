@@ -67,7 +67,7 @@ test("compaction goes on after a leader without a handover, and while writes fai
   const { store, compactions, lead } = setup();
   await lead(175_000);
   await lead(1_000, HEARTBEAT_ONLY);
-  store.commit = () => Promise.reject(new StoreFullError("The store is full."));
+  store.commit = () => Promise.reject(new StoreFullError("The store is full.", "no"));
   await lead(15_000 + KEPT_MS);
   expect(compactions).toHaveLength(2);
 });

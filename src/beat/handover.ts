@@ -18,7 +18,7 @@ import type { Entry, Revision, Store } from "../store/store.ts";
 import { PREFIX } from "../task/keys/families.ts";
 import { heartbeatKey } from "../task/keys/keyspace.ts";
 import { encodeRecord } from "../task/records/records.ts";
-import { Waits } from "./waits.ts";
+import { LeaderWaits } from "./leader-waits.ts";
 
 const HANDOVER_KEY = heartbeatKey(PREFIX.beat);
 /** A shorter leadership may end before each loop has had its first round. */
@@ -28,7 +28,7 @@ const BRIEF_IN_A_ROW = 2;
 
 type Fields = Readonly<Record<string, unknown>>;
 type NotingDuty = "compactor" | "scan" | "promptScan" | "cleaner";
-type WaitingDuty = "agents" | "workers" | "hooks" | "permits";
+type WaitingDuty = "agents" | "workers" | "hooks" | "permits" | "reports";
 
 /** The progress of the duties during one leadership. */
 export class Handover {
@@ -38,7 +38,7 @@ export class Handover {
   readonly #electedAt: number;
   readonly #ledBeforeMs: number;
   readonly #briefBefore: number;
-  readonly #waits = new Map<string, Waits>();
+  readonly #waits = new Map<string, LeaderWaits>();
   #created: Revision | undefined;
 
   /** `keepsWaits`: no other leader has come after the one that wrote `entry`. */
@@ -53,7 +53,7 @@ export class Handover {
     this.#briefBefore = typeof stored.brief === "number" ? stored.brief : 0;
     this.#created = entry?.createRevision;
     for (const [duty, waits] of Object.entries(keepsWaits ? Object(record.waits) : {})) {
-      this.#waits.set(duty, new Waits(clock, waits));
+      this.#waits.set(duty, new LeaderWaits(clock, waits));
     }
   }
 
@@ -72,8 +72,8 @@ export class Handover {
     return this.#briefBefore >= BRIEF_IN_A_ROW && this.ownMs < BRIEF_MS;
   }
 
-  waitsOf(duty: WaitingDuty): Waits {
-    const waits = this.#waits.get(duty) ?? new Waits(this.#clock);
+  waitsOf(duty: WaitingDuty): LeaderWaits {
+    const waits = this.#waits.get(duty) ?? new LeaderWaits(this.#clock);
     this.#waits.set(duty, waits);
     return waits;
   }

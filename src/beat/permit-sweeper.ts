@@ -6,7 +6,7 @@
  * A process whose clock was ahead writes permits with a start time in the future, which would block
  * their limit until then. The Beat's own clock could be the wrong one instead, so the wall clock
  * cannot tell their age. But the start certainly happened before the sweeper first saw the permit.
- * So the permit's age is measured from that moment (`waits.ts`).
+ * So the permit's age is measured from that moment (`leader-waits.ts`).
  */
 
 import { pause } from "../base/async/loop.ts";
@@ -26,8 +26,8 @@ import { decodePermit } from "../task/records/decode-limit.ts";
 import { numberFor } from "../task/records/limit-record.ts";
 import { encodeRecord } from "../task/records/records.ts";
 import { handoverOf } from "./handover.ts";
+import type { LeaderWaits } from "./leader-waits.ts";
 import type { BeatDeps } from "./leadership.ts";
-import type { Waits } from "./waits.ts";
 
 const SWEEP_MS = 60_000;
 /** The permits are listed again after one was written, or after this time if that event is lost. */
@@ -94,7 +94,7 @@ function sweepBudget(
 async function sweepPermits(
   { store, clock }: BeatDeps,
   known: Map<string, Entry>,
-  waits: Waits,
+  waits: LeaderWaits,
   signal: AbortSignal,
 ): Promise<void> {
   const limits = new Map<string, StoredLimit>();

@@ -140,9 +140,20 @@ async function withRemovedHook(queues: string[]) {
   await t.skip("1s");
   const hook = await hookOf(t.app, "a/ship");
   const plain = defineTask({ name: "ship", run: fail });
-  await t.restart({ tasks: [plain, loopOf(plain)], worker: { queues } });
-  return { t, hook, ship };
+  const deploy = () => t.restart({ tasks: [plain, loopOf(plain)], worker: { queues } });
+  await deploy();
+  return { t, hook, ship, deploy };
 }
+
+test("a round stops waiting for a missing hook although no process lasts", async () => {
+  const { t, deploy } = await withRemovedHook(["default", "net"]);
+  await using _test = t;
+  for (let restarts = 0; restarts < 8; restarts += 1) {
+    await t.skip("11s");
+    await deploy();
+  }
+  expect((await t.app.tasks.get("a"))?.state).toBe("succeeded");
+});
 
 test("a round stops waiting for a hook that no worker has, with a finding", async () => {
   const { t, hook, ship } = await withRemovedHook(["default", "net"]);

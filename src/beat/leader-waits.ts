@@ -17,7 +17,7 @@ interface Wait {
  * again. So a wait is over after its time under one leader, or after twice that under several. A
  * single change of the leader therefore never shortens it.
  */
-export class Waits {
+export class LeaderWaits {
   readonly #clock: Clock;
   readonly #waits = new Map<string, Wait>();
 
