@@ -114,7 +114,7 @@ export function witnessStrays(witness: Witness): () => void {
   if (witnesses.size === 0) {
     forgetRejections = listenFirst("unhandledRejection", onRejection);
     process.on("uncaughtExceptionMonitor", onException);
-    forgetExit = beforeProcessEnds(({ code, leftMs }) => onExit(code, leftMs));
+    forgetExit = beforeProcessEnds(onExit);
   }
   witnesses.add(witness);
   return () => {
@@ -188,7 +188,7 @@ function report(error: unknown, source: Attempt | undefined): void {
   if (tasks.length > 0) publish("etask:task:stray", { tasks, error });
 }
 
-function onExit(code: number | undefined, leftMs: number): void {
+function onExit({ code, leftMs }: { code: number | undefined; leftMs: number }): void {
   const now = systemClock.monotonic();
   if (!code || !named || now > named.at + ENDS_WITHIN_MS) return;
   for (const witness of witnesses) {
