@@ -21,10 +21,11 @@ async function setup(limit: LimitsOption<Order>) {
   const { task, order } = countingTask(world.clock, limit);
   const plainAt: number[] = [];
   const plain = defineTask({ name: "plain", run: () => void plainAt.push(order.length) });
-  const lines = { reads: 0, values: 0, refusals: 0 };
+  const lines = { reads: 0, values: 0, refusals: 0, keysPerPage: 0, largestStubRead: 0 };
   class SlowLines extends PassingStore {
     override async range(range: KeyRange, options?: RangeOptions) {
-      const page = await this.below.range(range, options);
+      const limit = options?.keysOnly && isLineKey(range.start) && lines.keysPerPage;
+      const page = await this.below.range(range, limit ? { ...options, limit } : options);
       if (!isLineKey(range.start)) return page;
       await world.clock.sleep(5);
       if (lines.refusals > 0) {
@@ -32,6 +33,8 @@ async function setup(limit: LimitsOption<Order>) {
         throw new StoreUnavailableError("The store is away.", "no");
       }
       lines.reads += 1;
+      if (!options?.limit)
+        lines.largestStubRead = Math.max(lines.largestStubRead, page.entries.length);
       lines.values += page.entries.filter(({ value }) => value.length > 0).length;
       return page;
     }
@@ -63,6 +66,17 @@ test.each([
   await s.world.clock.advance(4_900);
   expect(s.order).toHaveLength(50);
   expect(s.lines.values / workers).toBeLessThan(1_500);
+});
+
+test("a burst of starts while the keys are listed reads no neighbouring keys", async () => {
+  await using s = await setup([PER_KEY, { across: "api", starts: "200/1m" }]);
+  await s.world.drive(s.task.delayMany(ordersOf(5_000, 1, 10)));
+  // Each page brings keys that pass those that were read ahead.
+  s.lines.keysPerPage = 8;
+  await s.start();
+  await s.world.clock.advance(5_000);
+  expect(s.order).toHaveLength(200);
+  expect(s.lines.largestStubRead).toBe(1);
 });
 
 test("unread keys start by priority and age, with few reads", async () => {

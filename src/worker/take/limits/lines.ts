@@ -159,6 +159,7 @@ export class Lines implements TakingWindow {
       clock: deps.clock,
       lineAt: (key) => this.#lines.get(key),
       mayStart: (head) => this.#mayStart(head),
+      isListing: () => this.#isReading,
       replaced: (line, gone) => {
         // Other workers have taken them, and the events are still under way.
         for (const stub of gone) this.#turns.had(line, limitsOf(stub));
@@ -233,6 +234,7 @@ export class Lines implements TakingWindow {
     this.#reconsider();
     if (next?.line.isKeyed) {
       this.#keyedTakes += 1;
+      this.#stubs.noteTake();
       if (this.#keyedTakes % (LINES_AHEAD / 4) === 0) this.#readAhead();
     }
     const permits = next && this.#deps.permits.reserve(limitsOf(next.entry), next.entry);

@@ -5,6 +5,9 @@
  * slow down a worker that drains many short lines. Once it is so fast that it will soon need all of
  * them, it reads each together with its neighbours in the store.
  *
+ * While lines are being listed, new ones keep passing those that were read ahead. Reads then say
+ * nothing about the worker's speed, so its takes are counted instead.
+ *
  * A read only replaces or removes stubs that are still in a window, so it cannot undo an event.
  */
 import { type Clock, nextTurn } from "../../../base/time/clock.ts";
@@ -29,6 +32,7 @@ interface StubReaderDeps<Line> {
   /** The known line with this key. */
   lineAt(key: string): Line | undefined;
   mayStart(head: ReadyEntry): boolean;
+  isListing(): boolean;
   /** Called after a line was read, with the stubs whose tasks are no longer in the store. */
   replaced(line: Line, gone: readonly ReadyEntry[]): void;
 }
@@ -106,12 +110,23 @@ export class StubReader<Line extends SharedLine> {
     return reads;
   }
 
-  /** Counts a needed line. Returns the lines of its read, in key order. */
-  #readWith(line: Line): readonly Line[] {
+  /** Notes that this worker takes a task from a keyed line. */
+  noteTake(): void {
+    if (this.#deps.isListing()) this.#count(1);
+  }
+
+  /** Counts needed lines, and returns their number in this period. */
+  #count(lines: number): number {
     const now = this.#deps.clock.monotonic();
     if (now >= this.#period.until) this.#period = { until: now + PERIOD_MS, lines: 0 };
-    this.#period.lines += 1;
-    const isFast = this.#period.lines > Math.max(FAST_LINES_MIN, FAST_SHARE * this.#lines.size);
+    this.#period.lines += lines;
+    return this.#period.lines;
+  }
+
+  /** Returns the lines that are read together with a needed one, in key order. */
+  #readWith(line: Line): readonly Line[] {
+    const needed = this.#count(this.#deps.isListing() ? 0 : 1);
+    const isFast = needed > Math.max(FAST_LINES_MIN, FAST_SHARE * this.#lines.size);
     const neighbours = this.#lines.get(line);
     if (!isFast || !neighbours) return [line];
     return neighbours
