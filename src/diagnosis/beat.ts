@@ -12,6 +12,13 @@ import { advise, FACTS, type Finding, ok, warning } from "./finding.ts";
 /** How late a heartbeat may be seen: a busy store, a pause of the leader. */
 const LATE_MS_MAX = 10_000;
 
+const CODES: readonly Finding["code"][] = ["beat-missing", "beat-silent", "beat-clock"];
+
+/** The codes of {@link checkBeat} among these findings, joined for comparison. */
+export function beatStateIn(findings: readonly Finding[]): string {
+  return findings.flatMap(({ code }) => (CODES.includes(code) ? [code] : [])).join();
+}
+
 /**
  * Checks that a Beat leads and is alive, and reports one that does not trust its clock. `now` is
  * asked after the reads.

@@ -19,7 +19,7 @@ import { RepeatedReads } from "../store/repeated-reads.ts";
 import { sampleBriefly } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
 import { whileAvailable } from "./availability.ts";
-import { checkBeat } from "./beat.ts";
+import { beatStateIn, checkBeat } from "./beat.ts";
 import { checkWork, orOutage, outageFindings, problemsIn } from "./diagnose.ts";
 import { readEnds } from "./ends.ts";
 import { type Finding, LATELY_MS } from "./finding.ts";
@@ -65,7 +65,8 @@ export class PeriodicDiagnosis {
   #paidAt = Number.NEGATIVE_INFINITY;
   /** An alert needs two checks in a row, which a repeated finding must not stand in for. */
   #mustConfirm = false;
-  #beatCodes = "";
+  /** Stays set if the check fails, because its reason may be seen only once. */
+  #mustCheck = false;
   /** When each kind of failure was last seen. */
   readonly #failures = new Map<string, number>();
   #lookedAt = 0;
@@ -125,7 +126,9 @@ export class PeriodicDiagnosis {
     const [store, clock] = [this.#store, this.#clock];
     const now = clock.now();
     const isDue = this.#paidAt <= clock.monotonic() || this.#work.size < this.#readers.size;
-    if (isDue || this.#mustConfirm || (await this.#hasNews(now))) await this.#checkWork();
+    this.#mustCheck ||= isDue || this.#mustConfirm || (await this.#hasNews(now));
+    if (this.#mustCheck) await this.#checkWork();
+    this.#mustCheck = false;
     this.#lookedAt = now;
     const [servers, space] = [await checkServers(store, clock), await checkSpace(store, now)];
     return new Map(
@@ -160,9 +163,10 @@ export class PeriodicDiagnosis {
     ]);
     const failures = this.#failures;
     for (const [subject, at] of failures) if (now - at >= LATELY_MS) failures.delete(subject);
-    const codes = beat.flatMap(({ code }) => code ?? []).join();
-    const hasNews = codes !== this.#beatCodes || ends.some(({ subject }) => !failures.has(subject));
-    this.#beatCodes = codes;
+    const [reported = []] = this.#work.values();
+    const hasNews =
+      beatStateIn(beat) !== beatStateIn(reported) ||
+      ends.some(({ subject }) => !failures.has(subject));
     for (const { subject } of ends) failures.set(subject, now);
     return hasNews;
   }
@@ -181,7 +185,10 @@ export async function logFindings(
   signal: AbortSignal,
 ): Promise<void> {
   let known = new Map<string | undefined, Finding>();
-  for (await pause(beat, LOG_EVERY_MS, signal); !signal.aborted; ) {
+  const handover = await beat.handover?.();
+  // Brief leaders share one period. If each began with a round, each would repeat all findings.
+  const passedMs = handover?.mayBeBrief ? handover.ledMs % LOG_EVERY_MS : 0;
+  for (await pause(beat, LOG_EVERY_MS - passedMs, signal); !signal.aborted; ) {
     if (hasListeners("etask:beat:finding")) {
       const findings = await diagnosis.findings();
       const found = new Map(findings.map((finding) => [finding.key, finding]));

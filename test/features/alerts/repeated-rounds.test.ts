@@ -4,7 +4,9 @@ import { forAlerts, periodicDiagnosis } from "../../../src/diagnosis/periodic.ts
 import { defineTask } from "../../../src/index.ts";
 import { readScale } from "../../../src/probe/scale.ts";
 import { put } from "../../../src/store/part.ts";
+import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
+import { noteEvents } from "../../support/events.ts";
 import { createWorld, type World } from "../../support/world.ts";
 import { Traffic, TrafficStore } from "../../system/cost/traffic.ts";
 
@@ -36,11 +38,20 @@ async function setup(world: World) {
     }
     return diagnosis().problems();
   };
-  return { app, mail, pay, invoice, traffic, diagnosis, rounds };
+  return { app, mail, pay, invoice, store, traffic, diagnosis, rounds };
 }
 
 function texts(length: number, bytes = 0): string[] {
   return Array.from({ length }, (_, n) => `${n}`.padEnd(bytes));
+}
+
+/** So many that each check of them costs the budget of several rounds. */
+async function addNodes(world: World): Promise<void> {
+  const value = encodeRecord({ host: "host", labels: {}, at: world.clock.now() });
+  for (const name of texts(2_000, 100)) {
+    const writes = [put(`node/${name.replaceAll(" ", "n")}`, value)];
+    await world.store.commit([{ guards: [], writes }]);
+  }
 }
 
 test("repeated rounds find what a fresh diagnosis finds, and read no input again", async () => {
@@ -88,11 +99,7 @@ test("a backlog behind limits is sampled, and its count says so", async () => {
 test("what is not sampled is checked less often, but a new failure is found at once", async () => {
   await using world = createWorld();
   const { mail, pay, traffic, rounds } = await setup(world);
-  const value = encodeRecord({ host: "host", labels: {}, at: world.clock.now() });
-  for (const name of texts(2_000, 100)) {
-    const writes = [put(`node/${name.replaceAll(" ", "n")}`, value)];
-    await world.store.commit([{ guards: [], writes }]);
-  }
+  await addNodes(world);
   await rounds(6);
   await rounds(24);
   // The last check of all nodes, of 420 kB, is paid for afterwards.
@@ -104,6 +111,53 @@ test("what is not sampled is checked less often, but a new failure is found at o
     else expect(found).toHaveLength(2);
     await rounds(1);
   }
+});
+
+test("over the budget, a new failure is still found if its first check fails", async () => {
+  await using world = createWorld();
+  const { pay, store, rounds } = await setup(world);
+  await addNodes(world);
+  await rounds(4);
+  const { id } = await world.drive(pay.delay(""));
+  const read = store.range.bind(store);
+  store.range = (range, options) =>
+    range.start.startsWith("node/")
+      ? Promise.reject(new StoreUnavailableError("The store is away.", "no"))
+      : read(range, options);
+  await expect(rounds(1)).rejects.toThrow("away");
+  store.range = read;
+  expect((await rounds(1)).map(({ task }) => task)).toContain(id);
+});
+
+test("over the budget, a Beat that has returned is no longer reported", async () => {
+  await using world = createWorld();
+  const app = await world.app([], { beat: false });
+  await addNodes(world);
+  const codes = async () => {
+    await world.clock.advance(10_000);
+    return (await periodicDiagnosis(app.store, world.clock).problems()).map(({ code }) => code);
+  };
+  for (let round = 0; round < 2; round += 1) expect(await codes()).toContain("beat-missing");
+  (await world.app()).createBeat().start();
+  expect(await codes()).not.toContain("beat-missing");
+});
+
+test("leaders that last only 4 s log findings, but not each of them", async () => {
+  await using world = createWorld();
+  using logged = noteEvents("etask:beat:finding");
+  const task = defineTask({ name: "mail", run: () => {} });
+  const app = await world.app([task]);
+  await world.drive(task.delay());
+  await world.clock.advance(120_000);
+  for (let leaders = 0; leaders < 12; leaders += 1) {
+    const beat = app.createBeat();
+    beat.start();
+    await world.clock.advance(4_000);
+    await world.drive(beat.stop());
+  }
+  const { length } = logged.seen.filter(({ code }) => code === "no-worker");
+  expect(length).toBeGreaterThan(0);
+  expect(length).toBeLessThan(6);
 });
 
 test("the newest failure is found behind a thousand others", { tags: "long" }, async () => {
