@@ -43,7 +43,6 @@ export async function runRescueAudit(
     waits.keep((worker) => spared.has(worker));
     return restMs;
   };
-  if (handover.mayBeBrief && !signal.aborted) await audit();
   while (!signal.aborted) {
     // A worker that has just vanished is left to the other workers.
     await pause(beat, AUDIT_MS * (0.75 + beat.random.next() / 2), signal);
