@@ -2,7 +2,7 @@ import { inLanes } from "../../base/async/lanes.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../../base/time/date.ts";
 import { prefixEnd } from "../../store/range.ts";
-import { isBrief, sampleSize } from "../../store/sampling.ts";
+import { sampleSize } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { dueRange, dueTime, idOfDueKey, laterDueRange } from "../keys/keyspace.ts";
 import { SEQUENCE_LENGTH } from "../keys/ready-keys.ts";
@@ -33,8 +33,8 @@ export async function sampleScheduled(
   const ranges = (first.more ? MINUTES_AHEAD : [])
     .map((minutes) => roughly(now + minutes * 60_000, minutes * 60_000))
     .map((from) => laterDueRange(from, INSTANT_MS_MAX - 1))
-    // A brief sample skips those that would return the first page again.
-    .filter(({ start }) => !isBrief(store) || start > (first.entries[0]?.key ?? ""));
+    // The others would return the first page again.
+    .filter(({ start }) => start > (first.entries[0]?.key ?? ""));
   const later = await inLanes(ranges, (range) => store.range(range, { limit }));
   const entries = [first, ...later].flatMap((page) => page.entries);
   return { due: inTurns(recordsIn(entries)), more: first.more };

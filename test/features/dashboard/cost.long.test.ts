@@ -18,7 +18,8 @@ async function entriesRead(tasks: number): Promise<Readonly<Record<string, numbe
   const app = await world.app([], { decorate: held.decorate, beat: false });
   for (const [queue, options] of [
     ["default", {}],
-    ["later", { in: "1h" }],
+    // In both stores, these lie between the same two `MINUTES_AHEAD` of a sample.
+    ["later", { in: "3h" }],
   ] as const) {
     const request = Array.from({ length: tasks }, (_, n) => n);
     for (const n of request) {
