@@ -7,6 +7,7 @@ import { storedLimitKey } from "../../task/define/limit-options.ts";
 import { keyText } from "../../task/keys/key-text.ts";
 import { beforeHeartbeat, nameOfKey } from "../../task/keys/keyspace.ts";
 import {
+  keyInLineOf,
   LIMITS_RANGE,
   limitKey,
   linesOf,
@@ -16,7 +17,6 @@ import {
 import { listNodePermits, type NodePermit } from "../../task/nodes/node-permits.ts";
 import type { Page } from "../../task/read/page.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeReady } from "../../task/records/decode.ts";
 import { decodeLimit, decodePermit } from "../../task/records/decode-limit.ts";
 import {
   type LimitKind,
@@ -210,14 +210,11 @@ async function waitingByKey(
   name: string,
   kinds: readonly LineKind[],
 ): Promise<{ readonly waiting: ReadonlyMap<string, number>; readonly complete: boolean }> {
-  const { lines, complete } = await sampleKinds(store, kinds);
+  const { lines, complete } = await sampleKinds(store, kinds, true);
   const waiting = new Map<string, number>();
   await inLanes(lines, async ({ range, heads, long }) => {
-    const [head] = heads;
-    const limits = (head && readOr(head, decodeReady)?.limits) ?? [];
-    const limit = limits.find((each) => each.name === name);
-    if (!limit) return;
-    const { key = "" } = limit;
+    const key = keyInLineOf(range.start, name);
+    if (key === undefined) return;
     const count = long ? await countIn(store, range) : heads.length;
     waiting.set(key, (waiting.get(key) ?? 0) + count);
   });

@@ -12,7 +12,6 @@
 import { inLanes } from "../../base/async/lanes.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { afterKey, countIn, inRange, type KeyRange } from "../../store/range.ts";
-import { isBrief } from "../../store/sampling.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import {
   LINE_BUCKETS,
@@ -68,21 +67,28 @@ export interface LineKind {
   readonly names: string;
 }
 
-/** Reads the lines of one queue. */
-export async function sampleLines(store: Store, queue: string): Promise<LineSample> {
-  if (isBrief(store)) return sampleFirstLines(store, queue);
+/** Reads the lines of one queue, which are of these kinds. */
+export async function sampleQueue(
+  store: Store,
+  queue: string,
+  kinds: readonly LineKind[],
+  keysOnly: boolean,
+): Promise<LineSample> {
   const range = linesRange(queue);
-  const keys = await new PageReader(store).range(range, { limit: QUEUE_WHOLE, keysOnly: true });
-  if (keys.entries.length === 0) return { lines: [], complete: true };
-  const all = keys.more ? undefined : await sampleFirst(store, range, QUEUE_WHOLE);
-  if (all?.complete) return all;
-  return sampleKinds(store, await lineKinds(store, queue));
+  const keys = await sampleFirst(store, range, QUEUE_WHOLE, true);
+  const isFew = keys.complete && !keysOnly;
+  const all = isFew ? await sampleFirst(store, range, QUEUE_WHOLE, false) : keys;
+  return all.complete ? all : sampleKinds(store, kinds, keysOnly);
 }
 
 /** Reads the lines of these kinds. */
-export async function sampleKinds(store: Store, kinds: readonly LineKind[]): Promise<LineSample> {
+export async function sampleKinds(
+  store: Store,
+  kinds: readonly LineKind[],
+  keysOnly: boolean,
+): Promise<LineSample> {
   const first = await inLanes(kinds, ({ queue, names }) =>
-    sampleFirst(store, linesOf(queue, names), NAMES_WHOLE),
+    sampleFirst(store, linesOf(queue, names), NAMES_WHOLE, keysOnly),
   );
   const cut = kinds.filter((_, index) => first[index]?.complete === false);
   const searched = cut.slice(0, BUCKETS_MAX / LINE_BUCKETS);
@@ -93,8 +99,8 @@ export async function sampleKinds(store: Store, kinds: readonly LineKind[]): Pro
   const fullest = [...buckets.entries()].sort(([a], [b]) => (counts[b] ?? 0) - (counts[a] ?? 0));
   let cost = 0;
   const found = await inLanes(fullest, ([, bucket]) =>
-    sampleBucket(store, bucket, (entries) => {
-      cost += READ_COST + entries.reduce((sum, { value }) => sum + value.byteLength, 0);
+    sampleBucket(store, bucket, { limit: PAGE, keysOnly }, (entries) => {
+      cost += READ_COST + entries.reduce((sum, entry) => sum + costOf(entry), 0);
       return cost < COST_MAX ? MUCH : SOME;
     }),
   );
@@ -102,9 +108,18 @@ export async function sampleKinds(store: Store, kinds: readonly LineKind[]): Pro
   return joined([...rest, ...found]);
 }
 
-async function sampleFirstLines(store: Store, queue: string): Promise<LineSample> {
-  const looks = await inLanes(await lineKinds(store, queue), ({ names }) =>
-    sampleBucket(store, linesOf(queue, names), () => BRIEF.most, BRIEF.page),
+function costOf({ key, value }: Entry): number {
+  return value.byteLength || key.length;
+}
+
+/** Reads the first lines of each kind, with their values. */
+export async function sampleFirstLines(
+  store: Store,
+  kinds: readonly LineKind[],
+): Promise<LineSample> {
+  const page = { limit: BRIEF.page, keysOnly: false };
+  const looks = await inLanes(kinds, ({ queue, names }) =>
+    sampleBucket(store, linesOf(queue, names), page, () => BRIEF.most),
   );
   return joined(looks);
 }
@@ -116,8 +131,13 @@ function joined(looks: readonly LineSample[]): LineSample {
   };
 }
 
-async function sampleFirst(store: Store, range: KeyRange, limit: number): Promise<LineSample> {
-  const { entries, more } = await new PageReader(store).range(range, { limit });
+async function sampleFirst(
+  store: Store,
+  range: KeyRange,
+  limit: number,
+  keysOnly: boolean,
+): Promise<LineSample> {
+  const { entries, more } = await new PageReader(store).range(range, { limit, keysOnly });
   return { lines: linesIn(entries, more), complete: !more };
 }
 
@@ -125,14 +145,14 @@ async function sampleFirst(store: Store, range: KeyRange, limit: number): Promis
 async function sampleBucket(
   store: Store,
   { start, end }: KeyRange,
+  { limit: page, keysOnly }: { readonly limit: number; readonly keysOnly: boolean },
   spend: (entries: readonly Entry[]) => number,
-  page = PAGE,
 ): Promise<LineSample> {
   const reader = new PageReader(store);
   const lines: LineSeen[] = [];
   let [from, limit, count] = [start, page, 0];
   for (let most = spend([]); count < most; ) {
-    const { entries, more } = await reader.range({ start: from, end }, { limit });
+    const { entries, more } = await reader.range({ start: from, end }, { limit, keysOnly });
     most = spend(entries);
     count += entries.length;
     const found = linesIn(entries, more);

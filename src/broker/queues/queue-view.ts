@@ -7,28 +7,19 @@ import { isBrief, sampleSize } from "../../store/sampling.ts";
 import type { Entry, Revision, Store } from "../../store/store.ts";
 import { failedRange, nameOfKey, parseFailedKey, QUEUES_RANGE } from "../../task/keys/keyspace.ts";
 import { isQueue, PRIORITY_MAX, takesFrom } from "../../task/keys/names.ts";
-import {
-  idlePrefix,
-  parseReadyKey,
-  type ReadyPosition,
-  readyRange,
-  sequenceTime,
-  shardsOf,
-} from "../../task/keys/ready-keys.ts";
+import { idlePrefix, parseReadyKey, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { type LiveWorker, readWorkers, slotsOf } from "../../task/read/live-workers.ts";
 import { readOutlines } from "../../task/read/outline.ts";
 import { listRunning, type RunningList } from "../../task/read/running-view.ts";
 import { sampleScheduled } from "../../task/read/scheduled-sample.ts";
 import { readOr } from "../../task/read/task-reader.ts";
-import { decodeReady } from "../../task/records/decode.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
-import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { positionOf } from "../../task/records/position.ts";
 import { decodeQueue, type QueueRecord } from "../../task/records/queue-record.ts";
-import { sampleLines } from "../limits/line-sample.ts";
+import { type LimitedLine, sampleLines } from "../limits/line-limits.ts";
 import { type MayStart, mayStartAt } from "../limits/permits-of.ts";
 import type { QueueCounts } from "./queue-counts.ts";
 import { readQueueSettings, type StoredSettings } from "./queue-settings.ts";
+import { earliest, keysFirst, timeOf, type WaitingEntry, waitingIn } from "./waiting-entry.ts";
 
 const READS_MAX = 50;
 /** Tasks per read; one read covers several queues that have fewer. */
@@ -168,16 +159,6 @@ type Depth = Pick<
   "waiting" | "waitingIdle" | "oldestAt" | "waitingSince" | "oldestExact"
 >;
 
-/** A waiting task: its position, its times and its limits. */
-export interface WaitingEntry extends ReadyPosition {
-  /** Both are empty if its record cannot be read. */
-  readonly id: string;
-  readonly name: string;
-  readonly enqueuedAt: number | undefined;
-  readonly readyAt: number | undefined;
-  readonly limits: readonly LimitRecord[];
-}
-
 const NO_SETTINGS: StoredSettings = { record: {}, revision: 0 };
 const NO_DEPTH: Depth = {
   waiting: 0,
@@ -211,7 +192,7 @@ async function readDepths(store: Store, mayStart: MayStart): Promise<Map<string,
     }
     const positions = isBrief(store) ? [] : await waitingAmong(store, short);
     for (const [queue, waiting] of groupBy(positions, (position) => position.queue)) {
-      depths.set(queue, await depthOf(waiting, mayStart));
+      depths.set(queue, await depthOf(store, waiting, mayStart));
     }
     if (cut !== undefined) long.push(cut);
     start = cut === undefined ? last && afterKey(last.key) : readyRange(cut).end;
@@ -225,14 +206,18 @@ async function waitingAmong(store: Store, keys: readonly Entry[]): Promise<Waiti
   const [first, last] = [keys[0], keys.at(-1)];
   if (!first || !last) return [];
   const { entries } = await store.range({ start: first.key, end: afterKey(last.key) });
-  return entries.flatMap((entry) => waitingOf(entry) ?? []);
+  return waitingIn(entries, false);
 }
 
-async function depthOf(waiting: readonly WaitingEntry[], mayStart: MayStart): Promise<Depth> {
+async function depthOf(
+  store: Store,
+  waiting: readonly WaitingEntry[],
+  mayStart: MayStart,
+): Promise<Depth> {
   return {
     waiting: waiting.length,
     waitingIdle: idleIn(waiting),
-    ...(await agesOf(waiting, mayStart)),
+    ...(await agesOf(store, waiting, mayStart)),
     oldestExact: true,
   };
 }
@@ -242,94 +227,102 @@ function idleIn(waiting: readonly WaitingEntry[]): number {
 }
 
 async function agesOf(
+  store: Store,
   waiting: readonly WaitingEntry[],
   mayStart: MayStart,
 ): Promise<Pick<Depth, "oldestAt" | "waitingSince">> {
-  const times = waiting.flatMap(({ enqueuedAt }) => enqueuedAt ?? []);
-  const oldest = times.reduce((first, time) => Math.min(first, time), Number.POSITIVE_INFINITY);
-  const oldestAt = times.length === 0 ? undefined : new Date(oldest);
-  return { oldestAt, waitingSince: await firstToTake(waiting, mayStart) };
+  const [oldest] = await earliest(store, waiting, "enqueuedAt");
+  const next = await firstToTake(store, waiting, mayStart);
+  return { oldestAt: dateOf(oldest?.enqueuedAt), waitingSince: dateOf(next?.readyAt) };
 }
 
+function dateOf(at: number | undefined): Date | undefined {
+  return at === undefined ? undefined : new Date(at);
+}
+
+/** The task that has been ready for longest, among those that no limit holds back. */
 async function firstToTake(
+  store: Store,
   waiting: readonly WaitingEntry[],
   mayStart: MayStart,
-): Promise<Date | undefined> {
-  const wanted = waiting
-    .flatMap(({ idle, readyAt, limits }) =>
-      idle || readyAt === undefined ? [] : [{ readyAt, limits }],
-    )
-    .sort((a, b) => a.readyAt - b.readyAt);
-  for (let from = 0, size = JUDGED_FIRST; from < wanted.length; size *= JUDGED_FACTOR) {
-    const some = wanted.slice(from, from + size);
+): Promise<WaitingEntry | undefined> {
+  const byTime = (a: WaitingEntry, b: WaitingEntry) => Number(a.readyAt) - Number(b.readyAt);
+  const rest = waiting.filter(({ idle, readyAt }) => !idle && readyAt !== undefined).sort(byTime);
+  let found: WaitingEntry[] = [];
+  for (let size = JUDGED_FIRST; rest[0]; size *= JUDGED_FACTOR) {
+    if (found[0] && byTime(found[0], rest[0]) <= 0) break;
+    const some = rest.splice(0, size);
     const free = await mayStart(some.map(({ limits }) => limits));
-    const first = some.find((_, index) => free[index]);
-    if (first) return new Date(first.readyAt);
-    from += size;
+    found = await earliest(store, [...found, ...some.filter((_, at) => free[at])], "readyAt");
   }
-  return undefined;
-}
-
-/** Reads a waiting task. One that was enqueued for later is ready from its time on. */
-export function waitingOf(entry: Entry): WaitingEntry | undefined {
-  const position = parseReadyKey(entry.key);
-  if (!position) return undefined;
-  const enqueuedAt = timeOf(position.sequence);
-  const ready = readOr(entry, decodeReady);
-  // A step has the position of its task, and a resumed workflow the one that it had before, so the
-  // position does not tell since when they are ready.
-  const { spec, since = ready?.parent && spec?.createdAt } = ready ?? {};
-  const readyAt = since ?? (enqueuedAt && Math.max(enqueuedAt, spec?.dueAt ?? 0));
-  const limits = ready ? openLimits(ready, ready) : [];
-  const { id = "", name = "" } = ready ?? {};
-  return { ...position, id, name, enqueuedAt: since ?? enqueuedAt, readyAt, limits };
+  return found[0];
 }
 
 async function readDepth(store: Store, queue: string, mayStart: MayStart): Promise<Depth> {
   const count = await countIn(store, readyRange(queue));
   if (count === 0) return NO_DEPTH;
   if (isBrief(store)) return withoutAges(count);
-  const { lines, complete } = await sampleLines(store, queue);
-  const prefixes = [
-    ...shardsOf(queue).map(({ prefix }) => prefix),
-    ...lines.filter(({ long }) => long).map(({ range }) => range.start),
+  const depth = await keysFirst((prefersKeys) => sampleDepth(store, queue, mayStart, prefersKeys));
+  return { waiting: count, ...depth };
+}
+
+async function sampleDepth(
+  store: Store,
+  queue: string,
+  mayStart: MayStart,
+  prefersKeys: boolean,
+): Promise<Omit<Depth, "waiting">> {
+  const { lines, complete, keysOnly } = await sampleLines(store, queue, prefersKeys);
+  const places: Place[] = [
+    ...shardsOf(queue).map(({ prefix }) => ({ prefix, keysOnly: false, limits: undefined })),
+    ...lines
+      .filter(({ long }) => long)
+      .map(({ range, limits }) => ({ prefix: range.start, keysOnly, limits })),
   ];
-  const lined = lines
-    .flatMap(({ heads, long }) => (long ? [] : heads))
-    .flatMap((entry) => waitingOf(entry) ?? []);
-  const oldest = await inLanes(prefixes, (prefix) => oldestOfLevels(store, prefix));
-  const idle = await inLanes([...prefixes.entries()], async ([index, prefix]) =>
+  const lined = lines.flatMap(({ heads, long, limits }) =>
+    long ? [] : waitingIn(heads, keysOnly, limits),
+  );
+  const oldest = await inLanes(places, (place) => oldestOfLevels(store, place));
+  const idle = await inLanes([...places.entries()], async ([index, { prefix }]) =>
     oldest[index]?.some(({ idle: isIdle }) => isIdle)
       ? countIn(store, prefixRange(idlePrefix(prefix)))
       : 0,
   );
   return {
-    waiting: count,
     waitingIdle: idle.reduce((sum, each) => sum + each, idleIn(lined)),
-    ...(await agesOf([...oldest.flat(), ...lined], mayStart)),
+    ...(await agesOf(store, [...oldest.flat(), ...lined], mayStart)),
     oldestExact: complete,
   };
+}
+
+/** A shard or a line, and whether its keys suffice. */
+interface Place extends Pick<LimitedLine, "limits"> {
+  readonly prefix: string;
+  readonly keysOnly: boolean;
 }
 
 /**
  * The first tasks of each priority in a shard or line. Within a priority, keys are in the order of
  * age, except that steps have the position of their task.
  */
-async function oldestOfLevels(store: Store, prefix: string): Promise<WaitingEntry[]> {
+async function oldestOfLevels(
+  store: Store,
+  { prefix, keysOnly, limits }: Place,
+): Promise<WaitingEntry[]> {
   const end = prefixEnd(prefix);
   let start = prefix;
   const found: WaitingEntry[] = [];
   for (let levels = 0; levels < LEVELS_MAX; levels += 1) {
-    const { entries, more } = await store.range({ start, end }, { limit: 1 });
+    const { entries, more } = await store.range({ start, end }, { limit: 1, keysOnly });
     const [first] = entries;
     if (!first) break;
     const idle = first.key.startsWith(idlePrefix(prefix));
     const level = first.key.slice(0, (idle ? idlePrefix(prefix) : prefix).length + 1);
-    const isEnough = !more || hasWaitedLongest(waitingOf(first));
+    const isEnough = !more || hasWaitedLongest(waitingIn(entries, keysOnly, limits)[0]);
     const own = isEnough
       ? entries
-      : (await store.range(prefixRange(level), { limit: FIRST_MAX })).entries;
-    found.push(...own.flatMap((entry) => waitingOf(entry) ?? []));
+      : (await store.range(prefixRange(level), { limit: FIRST_MAX, keysOnly })).entries;
+    found.push(...waitingIn(own, keysOnly, limits));
     if (!more) break;
     start = prefixEnd(level);
   }
@@ -340,15 +333,6 @@ async function oldestOfLevels(store: Store, prefix: string): Promise<WaitingEntr
 function hasWaitedLongest(task: WaitingEntry | undefined): boolean {
   if (task?.readyAt === undefined || task.limits.length > 0) return false;
   return task.readyAt === timeOf(task.sequence);
-}
-
-/** The time in a sequence; `undefined` if etask did not generate it. */
-function timeOf(sequence: string): number | undefined {
-  try {
-    return sequenceTime(sequence);
-  } catch {
-    return undefined;
-  }
 }
 
 /** The queues of failed tasks, and of a sample of scheduled ones, which have no index by queue. */

@@ -9,9 +9,9 @@ import { idlePrefix, parseReadyKey, shardsOf } from "../../task/keys/ready-keys.
 import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readTask } from "../../task/read/task-reader.ts";
 import { viewOf } from "../../task/read/view.ts";
-import { decodeDue, decodeReady } from "../../task/records/decode.ts";
-import { openLimits } from "../../task/records/index-entries.ts";
-import { type LineSeen, sampleLines } from "../limits/line-sample.ts";
+import { decodeDue } from "../../task/records/decode.ts";
+import { sampleLines } from "../limits/line-limits.ts";
+import type { LineSeen } from "../limits/line-sample.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import type { QueueLoad } from "./queue-view.ts";
 
@@ -74,9 +74,8 @@ export async function startableSoon(
 async function startableIn(store: Store, queue: string, now: number): Promise<Startable> {
   const { lines, complete } = await sampleLines(store, queue);
   const waiting = await inLanes(lines, async (line) => {
-    const [head] = line.heads;
-    const ready = head && readOr(head, decodeReady);
-    return ready ? [{ limits: openLimits(ready, ready), count: await lengthOf(store, line) }] : [];
+    const { limits } = line;
+    return limits ? [{ limits, count: await lengthOf(store, line) }] : [];
   });
   const book = await bookOf(
     store,

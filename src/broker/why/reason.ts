@@ -109,7 +109,7 @@ export interface HeldTasks {
   readonly count: number;
   /** Not all tasks were read, so `count` is a lower bound. */
   readonly atLeast?: boolean;
-  /** Their names; empty if the queue is too long to read them all. */
+  /** Their names, from a sample; empty if the queue is too long to tell. */
   readonly names: readonly string[];
   /** Whether they wait for an idle host, as they were meant to. */
   readonly idle: boolean;

@@ -5,7 +5,7 @@ import { readWorkers } from "../../task/read/live-workers.ts";
 import { listRunning } from "../../task/read/running-view.ts";
 import { readTask } from "../../task/read/task-reader.ts";
 import { lineKinds, sampleKinds } from "../limits/line-sample.ts";
-import { waitingOf } from "../queues/queue-view.ts";
+import { earliest, keysFirst, waitingIn } from "../queues/waiting-entry.ts";
 import type { LimitWaiter, WhyReason } from "./reason.ts";
 import { createJudge } from "./why-queue.ts";
 
@@ -18,17 +18,17 @@ export async function whyLimit(
   limit: string,
 ): Promise<{ readonly first: readonly LimitWaiter[]; readonly reason: WhyReason | undefined }> {
   const kinds = (await lineKinds(store)).filter(({ names }) => names.split("+").includes(limit));
-  const { lines } = await sampleKinds(store, kinds);
-  const waiting = lines.flatMap(({ heads }) => heads).flatMap((entry) => waitingOf(entry) ?? []);
-  const first = waiting
-    .flatMap(({ id, name, queue, readyAt, limits }) => {
-      if (!id || readyAt === undefined) return [];
-      const { key } = limits.find((each) => each.name === limit) ?? {};
-      const since = new Date(readyAt);
-      return [{ id, name, queue, key: key === undefined ? undefined : keyText(key), since }];
-    })
-    .toSorted((a, b) => a.since.getTime() - b.since.getTime())
-    .slice(0, SHOWN_MAX);
+  const longest = await keysFirst(async (keysOnly) => {
+    const { lines } = await sampleKinds(store, kinds, keysOnly);
+    const waiting = lines.flatMap(({ heads }) => waitingIn(heads, keysOnly));
+    return earliest(store, waiting, "readyAt", SHOWN_MAX);
+  });
+  const first = longest.flatMap(({ id, name, queue, readyAt, limits }) => {
+    if (!id || readyAt === undefined) return [];
+    const { key } = limits.find((each) => each.name === limit) ?? {};
+    const since = new Date(readyAt);
+    return [{ id, name, queue, key: key === undefined ? undefined : keyText(key), since }];
+  });
   const task = first[0] && (await readTask(store, first[0].id));
   if (!task) return { first, reason: undefined };
   const running = await listRunning(store);

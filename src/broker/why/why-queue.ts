@@ -5,18 +5,26 @@
  */
 
 import { inLanes } from "../../base/async/lanes.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
-import type { Entry, Store } from "../../store/store.ts";
+import type { Store } from "../../store/store.ts";
 import { canRun } from "../../task/keys/canvas-names.ts";
 import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { workersFor, workersOf } from "../../task/read/missing-worker.ts";
 import { readTask, type StoredTask } from "../../task/read/task-reader.ts";
 import { positionOf } from "../../task/records/position.ts";
-import { sampleLines } from "../limits/line-sample.ts";
+import { sampleLines } from "../limits/line-limits.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
-import { type QueueLoad, type WaitingEntry, waitingOf } from "../queues/queue-view.ts";
+import type { QueueLoad } from "../queues/queue-view.ts";
+import {
+  earliest,
+  keysFirst,
+  readWaiting,
+  type WaitingEntry,
+  waitingIn,
+} from "../queues/waiting-entry.ts";
 import { viewWork, type WorkView } from "../queues/work-view.ts";
 import type { HeldTasks, WhyReason } from "./reason.ts";
 import { RULES } from "./rules.ts";
@@ -29,6 +37,8 @@ const WHOLE = 100;
 const HEADS = 25;
 /** Most groups of tasks that are judged, those that have waited longest. */
 const GROUPS_MAX = 12;
+/** Most tasks under one limit that are read only for their names. */
+const NAMED_MAX = 16;
 
 /** A waiting task, and for how many it stands. */
 interface Seen extends WaitingEntry {
@@ -63,7 +73,9 @@ async function heldIn(
   const judge = createJudge(store, now, work);
   const workers = workersOf(work.workers, view.queue);
   const isKnown = ({ name }: Seen) => workers.some(({ kinds }) => canRun(kinds, name));
-  const all = await groupsIn(store, now, view);
+  const all = await keysFirst(async (prefersKeys) =>
+    groupsIn(store, now, await seenIn(store, view, prefersKeys)),
+  );
   const groups = all
     .filter(({ first }) => !isKnown(first) || now - first.readyAt >= HELD_MS)
     .toSorted((a, b) => a.first.readyAt - b.first.readyAt)
@@ -152,58 +164,77 @@ interface Group extends Pick<HeldTasks, "count" | "names"> {
 }
 
 /** Groups waiting tasks by the limit that keeps them; the others by their name. */
-async function groupsIn(store: Store, now: number, view: QueueLoad): Promise<readonly Group[]> {
-  const seen = await seenIn(store, view);
+async function groupsIn(store: Store, now: number, seen: readonly Seen[]): Promise<Group[]> {
   const book = await bookOf(
     store,
     seen.flatMap(({ limits }) => limits),
   );
-  const groups = new Map<string, Group>();
-  for (const task of seen) {
+  const tasks = seen.map((task) => {
     const lacking = task.limits.filter((limit) => book.obstacle([limit], now));
     const over = lacking.find((limit) => book.isOverBudget(limit));
     // One for all tasks explains more than that of a single key.
     const limit = (over ?? lacking.find(({ key }) => key === undefined) ?? lacking[0])?.name;
-    const cause = limit === undefined ? task.name : `${over ? "over" : "limit"} ${limit}`;
-    const subject = `${task.idle === true} ${cause}`;
-    const { first = task, count = 0, names = [] } = groups.get(subject) ?? {};
-    groups.set(subject, {
-      limit,
-      first: task.readyAt < first.readyAt ? task : first,
-      count: count + task.count,
-      names: names.includes(task.name) ? names : [...names, task.name],
-    });
-  }
-  return [...groups.values()];
+    return { ...task, limit, isOver: over !== undefined };
+  });
+  const free = await readWaiting(
+    store,
+    tasks.filter(({ limit }) => limit === undefined),
+  );
+  const kept = tasks.filter(({ limit }) => limit !== undefined);
+  const alike = groupBy([...free, ...kept], ({ idle, name, limit, isOver }) => {
+    const cause = limit === undefined ? name : `${isOver ? "over" : "limit"} ${limit}`;
+    return `${idle === true} ${cause}`;
+  });
+  const groups = await inLanes([...alike.values()], async (own) => {
+    const [first] = await earliest(store, own, "readyAt");
+    if (!first) return [];
+    const count = own.reduce((sum, task) => sum + task.count, 0);
+    return [{ limit: first.limit, first, count, names: await namesOf(store, own, first) }];
+  });
+  return groups.flat();
+}
+
+/** Keys do not tell names, so some of the unread tasks are read, evenly spread over the lines. */
+async function namesOf(store: Store, tasks: readonly Seen[], first: Seen): Promise<string[]> {
+  const step = Math.ceil(tasks.length / NAMED_MAX);
+  const some = tasks.filter(({ unread }, at) => unread === undefined || at % step === 0);
+  const read = [...(await readWaiting(store, some)), first];
+  return [...new Set(read.flatMap(({ name }) => name || []))];
 }
 
 /** All tasks of a short queue; of a long one the first of each shard and line. */
-async function seenIn(store: Store, { queue, waiting }: QueueLoad): Promise<readonly Seen[]> {
+async function seenIn(
+  store: Store,
+  { queue, waiting }: QueueLoad,
+  prefersKeys: boolean,
+): Promise<readonly Seen[]> {
   if (waiting <= WHOLE) {
     const whole = await new PageReader(store).range(readyRange(queue), { limit: WHOLE });
-    if (!whole.more) return seenOf(whole.entries);
+    if (!whole.more) return seenOf(waitingIn(whole.entries, false));
   }
   const rare = await store.range(rareRange(queue), { limit: 1, keysOnly: true });
   const used = shardsOf(queue).filter(({ shard }) => rare.entries[0] || !isRareShard(shard));
   const shards = await inLanes(used, ({ prefix }) =>
     store.range(prefixRange(prefix), { limit: HEADS }),
   );
-  const { lines } = await sampleLines(store, queue);
+  const { lines, keysOnly } = await sampleLines(store, queue, prefersKeys);
   const counts = await inLanes(lines, async ({ range, heads, long }) =>
     long ? countIn(store, range) : heads.length,
   );
   return [
-    ...shards.flatMap(({ entries }) => seenOf(entries)),
-    ...lines.flatMap(({ heads }, index) => seenOf(heads, counts[index] ?? 0)),
+    ...shards.flatMap(({ entries }) => seenOf(waitingIn(entries, false))),
+    ...lines.flatMap(({ heads, limits }, index) =>
+      seenOf(waitingIn(heads, keysOnly, limits), counts[index] ?? 0),
+    ),
   ];
 }
 
 /** The tasks of a line have the same limits, so those that were read stand for all `count`. */
-function seenOf(entries: readonly Entry[], count = entries.length): Seen[] {
-  const each = Math.max(1, count / entries.length);
-  return entries.flatMap((entry) => {
-    const task = waitingOf(entry);
-    if (!task?.id || task.readyAt === undefined) return [];
+function seenOf(tasks: readonly WaitingEntry[], count = tasks.length): Seen[] {
+  const each = Math.max(1, count / tasks.length);
+  return tasks.flatMap((task) => {
+    const isDamaged = !task.id && task.unread === undefined;
+    if (isDamaged || task.readyAt === undefined) return [];
     return [{ ...task, readyAt: task.readyAt, count: each }];
   });
 }

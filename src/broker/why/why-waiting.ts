@@ -20,7 +20,7 @@ import { openLimits, waitingKey } from "../../task/records/index-entries.ts";
 import type { LimitRecord } from "../../task/records/limit-record.ts";
 import { positionOf } from "../../task/records/position.ts";
 import type { QueueRecord } from "../../task/records/queue-record.ts";
-import { sampleLines } from "../limits/line-sample.ts";
+import { sampleLines } from "../limits/line-limits.ts";
 import { mayStartAt } from "../limits/permits-of.ts";
 import { readQueueSettings } from "../queues/queue-settings.ts";
 import { holdersOf } from "./limit-holders.ts";
@@ -201,27 +201,27 @@ async function tasksBefore(store: Store, now: number, key: string, queue: string
   const order = readyOrder(key);
   const own = inRange(linesRange(queue), key) ? lineRange(key).start : undefined;
   const { lines, complete } = await sampleLines(store, queue);
-  const before = lines.flatMap(({ range: { start }, heads: [head] }) => {
+  const before = lines.flatMap(({ range: { start }, heads: [head], limits }) => {
     const isBefore = head && start !== own && readyOrder(head.key) < order;
-    const ready = isBefore ? readOr(head, decodeReady) : undefined;
-    return ready ? [{ start, limits: openLimits(ready, ready) }] : [];
+    return isBefore && limits ? [{ start, limits }] : [];
   });
   const free = await mayStartAt(store, now)(before.map(({ limits }) => limits));
   const open = before.filter((_, index) => free[index]).map(({ start }) => start);
   const looked = open.slice(0, LINES_MAX);
   const starts = [...shardsOf(queue).map(({ prefix }) => prefix), ...looked];
   const countBefore = (start: string) =>
-    store.range({ start, end: `${start}${order}` }, { limit: 1, count: true });
+    store.range({ start, end: `${start}${order}` }, { limit: 1, count: true, keysOnly: true });
   const inLine = own === undefined ? undefined : await countBefore(own);
   const pages = [...(await inLanes(starts, countBefore)), ...(inLine ? [inLine] : [])];
   const [first] = pages
     .flatMap(({ entries }) => entries)
     .sort((a, b) => (readyOrder(a.key) < readyOrder(b.key) ? -1 : 1));
+  const entry = first && (await store.get(first.key));
   return {
     count: pages.reduce((sum, { count = 0 }) => sum + count, 0),
     complete: complete && looked.length === open.length,
     inLine: inLine?.count ?? 0,
-    first: first && readOr(first, decodeReady)?.id,
+    first: entry && readOr(entry, decodeReady)?.id,
   };
 }
 

@@ -174,6 +174,12 @@ export function limitKeysOfLine(key: string): string[] | undefined {
   return keys?.replaceAll("~", "/").split("+");
 }
 
+/** The key of the limit `name` in a line, or "" if it has none; `undefined` without that limit. */
+export function keyInLineOf(line: string, name: string): string | undefined {
+  const at = namesOfLine(line)?.split("+").indexOf(name) ?? -1;
+  return limitKeysOfLine(line.replaceAll("#", ""))?.[at];
+}
+
 function linesPrefix(queue: string): string {
   return `${PREFIX.ready}${queue}/9/`;
 }

@@ -27,11 +27,11 @@ test("busy hour: ten times the stored tasks cost them little more", () => {
   expect(many.workers.bytes, tables).toBeLessThan(1.5 * few.workers.bytes);
 });
 
-// They read the first tasks of every line, with their inputs, so this cost grows with the keys.
+// They read the keys of every line, and the inputs of only a fixed number of tasks.
 test("busy hour: a read of the metrics and the dashboard keeps its bound per stored task", () => {
   expect(many.metrics).toContain(`etask_tasks_scheduled ${10 * N}\n`);
   const bytesPerTask = (many.observer.bytes - few.observer.bytes) / LOOKS / FURTHER_TASKS;
-  expect(bytesPerTask, many.observer.table).toBeLessThan(1.5 * INPUT_BYTES);
+  expect(bytesPerTask, many.observer.table).toBeLessThan(0.15 * INPUT_BYTES);
 });
 
 test("busy hour: history is compacted although no leader lasts", () => {

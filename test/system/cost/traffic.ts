@@ -33,9 +33,10 @@ export class Traffic {
     this.#costs.clear();
   }
 
-  /** The sum, and a table of its parts. */
-  read(): Cost & { table: string } {
-    const rows = [...this.#costs].sort(([, a], [, b]) => b.calls - a.calls);
+  /** The sum, and a table of its parts; of one key family, or of all. */
+  read(family = ""): Cost & { table: string } {
+    const own = [...this.#costs].filter(([name]) => name.endsWith(family));
+    const rows = own.sort(([, a], [, b]) => b.calls - a.calls);
     const sum = (of: keyof Cost) => rows.reduce((total, [, cost]) => total + cost[of], 0);
     const lines = rows.map(([name, cost]) => `${name.padEnd(24)}${Object.values(cost).join("\t")}`);
     const table = [`${"".padEnd(24)}calls\tbytes\tcounted`, ...lines].join("\n");

@@ -1,0 +1,126 @@
+/**
+ * Samples the lines of a queue together with their limits, if possible without their tasks, whose
+ * entries hold inputs.
+ *
+ * The key of a line has the names and keys of its limits, and tasks follow the stored kinds and
+ * numbers (`PermitBook.inForce`). Tasks must be read only if a limit is not stored, if it is a
+ * budget, or if it has become a rate limit while they wait.
+ */
+import { inLanes } from "../../base/async/lanes.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
+import { isBrief } from "../../store/sampling.ts";
+import type { Entry, Store } from "../../store/store.ts";
+import { limitKeysOfLine, namesOfLine } from "../../task/keys/limit-keys.ts";
+import { SEQUENCE_LENGTH } from "../../task/keys/ready-keys.ts";
+import { readOr } from "../../task/read/task-reader.ts";
+import { decodeReady } from "../../task/records/decode.ts";
+import { openLimits } from "../../task/records/index-entries.ts";
+import {
+  type LimitRecord,
+  type LimitSettings,
+  numberFor,
+} from "../../task/records/limit-record.ts";
+import { readLimit } from "./limit-settings.ts";
+import {
+  type LineKind,
+  type LineSample,
+  type LineSeen,
+  lineKinds,
+  sampleFirstLines,
+  sampleQueue,
+} from "./line-sample.ts";
+
+/** A line with the limits that its first task waits for; `undefined` if that is damaged. */
+export interface LimitedLine extends LineSeen {
+  readonly limits: readonly LimitRecord[] | undefined;
+}
+
+/** The lines of a queue, as far as they were read. */
+export interface LimitedLines extends LineSample {
+  readonly lines: readonly LimitedLine[];
+  /** Their entries have no values. */
+  readonly keysOnly: boolean;
+}
+
+type SettingsByName = ReadonlyMap<string, LimitSettings>;
+
+/** Reads the lines of one queue; with `prefersKeys`, only their keys if these tell the limits. */
+export async function sampleLines(
+  store: Store,
+  queue: string,
+  prefersKeys = true,
+): Promise<LimitedLines> {
+  const kinds = await lineKinds(store, queue);
+  if (kinds.length === 0) return { lines: [], complete: true, keysOnly: false };
+  if (isBrief(store)) return byValues(await sampleFirstLines(store, kinds));
+  const settings = prefersKeys ? await readSettings(store, kinds) : undefined;
+  if (settings) {
+    const { lines: seen, complete } = await sampleQueue(store, queue, kinds, true);
+    const lines = seen.map((line) => ({ ...line, limits: limitsByKey(line, settings) }));
+    const isKnown = lines.every(({ limits }) => limits);
+    if (isKnown && !(await predatesRate(store, lines, settings))) {
+      return { lines, complete, keysOnly: true };
+    }
+  }
+  return byValues(await sampleQueue(store, queue, kinds, false));
+}
+
+function byValues({ lines, complete }: LineSample): LimitedLines {
+  const limited = lines.map((line) => ({ ...line, limits: limitsIn(line.heads[0]) }));
+  return { lines: limited, complete, keysOnly: false };
+}
+
+function limitsIn(entry: Entry | undefined): readonly LimitRecord[] | undefined {
+  const ready = entry && readOr(entry, decodeReady);
+  return ready && openLimits(ready, ready);
+}
+
+/** The settings of all these limits; `undefined` if one is missing or a budget. */
+async function readSettings(
+  store: Store,
+  kinds: readonly LineKind[],
+): Promise<SettingsByName | undefined> {
+  const names = new Set(kinds.flatMap((kind) => kind.names.split("+")));
+  const found = new Map<string, LimitSettings>();
+  await inLanes([...names], async (name) => {
+    const { settings } = await readLimit(store, name);
+    if (settings && !settings.budget) found.set(name, settings);
+  });
+  return found.size === names.size ? found : undefined;
+}
+
+function limitsByKey({ range }: LineSeen, stored: SettingsByName): LimitRecord[] | undefined {
+  const keys = limitKeysOfLine(range.start);
+  const limits: LimitRecord[] = [];
+  for (const [at, name] of (namesOfLine(range.start) ?? "").split("+").entries()) {
+    const [key, settings] = [keys?.[at], stored.get(name)];
+    if (key === undefined || !settings) return undefined;
+    const { count, perMs } = numberFor(settings, key);
+    limits.push({ name, kind: settings.kind, count, ...(perMs && { perMs }), ...(key && { key }) });
+  }
+  return limits;
+}
+
+/** Whether the oldest task under a redefined rate limit was enqueued with another kind. */
+async function predatesRate(
+  store: Store,
+  lines: readonly LimitedLine[],
+  stored: SettingsByName,
+): Promise<boolean> {
+  const isRedefinedRate = ({ name }: LimitRecord) => {
+    const settings = stored.get(name);
+    return settings?.kind === "starts" && settings.declared?.superseded.length !== 0;
+  };
+  const doubtful = lines.filter(({ limits }) => limits?.some(isRedefinedRate));
+  const kinds = groupBy(doubtful, ({ range }) => namesOfLine(range.start) ?? "");
+  const found = await inLanes([...kinds.values()], async (own) => {
+    const oldest = own.flatMap(({ heads }) => heads).reduce(olderOf);
+    const limits = limitsIn(await store.get(oldest.key));
+    return !limits || limits.some((limit) => isRedefinedRate(limit) && limit.kind !== "starts");
+  });
+  return found.includes(true);
+}
+
+function olderOf(one: Entry, other: Entry): Entry {
+  return one.key.slice(-SEQUENCE_LENGTH) <= other.key.slice(-SEQUENCE_LENGTH) ? one : other;
+}
