@@ -42,6 +42,7 @@ import {
 } from "../broker/retry/retry-many.ts";
 import { WHY } from "../broker/why/on-demand.ts";
 import type { TaskWhy } from "../broker/why/reason.ts";
+import { withSilence } from "../broker/why/silent-workers.ts";
 import type { Revision, Store } from "../store/store.ts";
 import type { PlainStore } from "../store/views.ts";
 import { type LogLine, type LogOptions, type LogPage, readLog } from "../task/attempts/log.ts";
@@ -543,7 +544,11 @@ export class Workers {
     requireKnownKeys("list", options, ["at"]);
     const store = storeAsOf(this.#store, this.#clock, options.at);
     const revision = await currentRevision(store);
-    return { items: await listWorkers(store), cursor: undefined, revision };
+    return {
+      items: await withSilence(store, await listWorkers(store)),
+      cursor: undefined,
+      revision,
+    };
   }
 
   /**

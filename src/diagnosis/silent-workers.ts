@@ -1,8 +1,6 @@
-/** Reports workers that no longer renew their leases. Only `doctor` reads every worker's lease. */
-import { expiryText, silenceText, silentAmong } from "../broker/why/silent-workers.ts";
-import { listAll } from "../coordination/follower.ts";
+/** Reports workers that no longer renew their leases. The periodic diagnosis omits this. */
+import { listSilent, releaseText, silenceText } from "../broker/why/silent-workers.ts";
 import type { Store } from "../store/store.ts";
-import { WORKERS_RANGE } from "../task/keys/keyspace.ts";
 import { FACTS, type Finding, firstFindings, warning } from "./finding.ts";
 
 const ADVICE =
@@ -11,11 +9,10 @@ const ADVICE =
 
 /** One finding for each such worker. */
 export async function checkSilentWorkers(store: Store, now: number): Promise<Finding[]> {
-  const { entries } = await listAll(store, WORKERS_RANGE);
-  const findings = (await silentAmong(store, entries)).map((worker) => {
+  const findings = (await listSilent(store)).map((worker) => {
     const statement = {
       headline: `the ${silenceText(worker)}`,
-      details: [expiryText(worker, "its tasks and permits are released")],
+      details: [releaseText(worker)],
       subject: { kind: "worker", name: worker.id },
     } as const;
     return {

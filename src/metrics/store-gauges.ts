@@ -11,6 +11,7 @@ import type { Clock } from "../base/time/clock.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
 import { leadsHere } from "../beat/beat-view.ts";
 import { listQueues, type QueueLoad } from "../broker/queues/queue-view.ts";
+import { listWorkers } from "../broker/queues/worker-view.ts";
 import { periodicDiagnosis } from "../diagnosis/periodic.ts";
 import type { LimitView, WorkerView } from "../index.ts";
 import { countIn } from "../store/range.ts";
@@ -67,14 +68,14 @@ export class StoreGauges {
   }
 
   async #read(): Promise<readonly Measured[]> {
-    const { workers, limits } = this.#app;
+    const { limits } = this.#app;
     const leads = await leadsHere(this.#app.store);
     const leading = single("etask_beat_leading", leads ? 1 : 0);
     const store = this.#view;
     store.beginRound();
     if (!leads) return [leading];
     const views = await listQueues(store, this.#clock.now());
-    const live = (await workers.list()).items;
+    const live = await listWorkers(this.#app.store);
     const now = this.#clock.now();
     const failed = await inLanes(views, ({ queue }) => countIn(store, failedRange(queue)));
     const usage = await store.upkeep?.usage();

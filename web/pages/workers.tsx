@@ -30,7 +30,7 @@ export function WorkersPage() {
               </>
             )}
             {rows.map((row) => (
-              <Obstacle key={row.id} of={{ ...row, name: nameAmong(rows, row) }} />
+              <Notice key={row.id} of={{ ...row, name: nameAmong(rows, row) }} />
             ))}
             {versions.size > 1 && (
               <p class="note warn">
@@ -112,7 +112,13 @@ function RunTime({ of: { runMs, timesOthers = 1 } }: { readonly of: Required<Wor
   );
 }
 
-function Obstacle({ of: { name, obstacle } }: { readonly of: WorkerRow }) {
+function Notice({ of: { name, obstacle, silent } }: { readonly of: WorkerRow }) {
+  if (silent)
+    return (
+      <p class="note bad">
+        {name}: {silent}
+      </p>
+    );
   if (!obstacle) return null;
   return (
     <p class="note warn">
@@ -226,7 +232,7 @@ function LiveWorker({ of }: { readonly of: WorkerRow }) {
   };
   return (
     <>
-      <Obstacle of={of} />
+      <Notice of={of} />
       <dl class="facts">
         {Object.entries(facts).map(([name, value]) => (
           <div key={name}>

@@ -32,6 +32,8 @@ export interface WorkerView {
   readonly hanging?: number;
   /** What has kept it from using a free slot for a second or more. */
   readonly obstacle?: ObstacleView;
+  /** Set if it has not renewed its lease for half its `leaseTtl`: a notice for people. */
+  readonly silent?: string;
   /** The bounds within which it chooses its number of slots; `undefined` if that is fixed. */
   readonly scale: { readonly min: number; readonly max: number } | undefined;
   /** Spare capacity of its host; `undefined` if it takes no idle tasks, or has not measured yet. */

@@ -4,9 +4,10 @@
  */
 import { inLanes } from "../../base/async/lanes.ts";
 import { ageText } from "../../base/time/duration.ts";
+import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreDeniedError } from "../../store/store-errors.ts";
-import { nameOfKey, workerKey } from "../../task/keys/keyspace.ts";
+import { nameOfKey, WORKERS_RANGE, workerKey } from "../../task/keys/keyspace.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/decode-members.ts";
@@ -25,7 +26,7 @@ export interface SilentWorker {
 }
 
 /** The silent ones among these entries of workers, the one whose lease expires first in front. */
-export async function silentAmong(
+async function silentAmong(
   { leaseTimes }: Store,
   entries: readonly (Entry | undefined)[],
 ): Promise<SilentWorker[]> {
@@ -46,6 +47,25 @@ export async function silentAmong(
   return found.flat().sort((a, b) => a.leftMs - b.leftMs);
 }
 
+/** All silent workers, if the store can tell. */
+export async function listSilent(store: Store): Promise<SilentWorker[]> {
+  return store.leaseTimes ? silentAmong(store, (await listAll(store, WORKERS_RANGE)).entries) : [];
+}
+
+/** Adds a notice to the views of workers that are silent. */
+export async function withSilence<View extends { readonly id: string }>(
+  store: Store,
+  views: readonly View[],
+): Promise<(View & { readonly silent?: string })[]> {
+  const silent = new Map((await listSilent(store)).map((worker) => [worker.id, worker]));
+  return views.map((view) => {
+    const worker = silent.get(view.id);
+    return worker
+      ? { ...view, silent: `The ${silenceText(worker)}. ${releaseText(worker)}.` }
+      : view;
+  });
+}
+
 /** One of these workers that is silent, if the store can tell. */
 export async function findSilent(
   store: Store,
@@ -59,6 +79,11 @@ export async function findSilent(
 /** Completes "The …" or "Its …". */
 export function silenceText({ place, silentMs }: SilentWorker): string {
   return `worker on ${place} has not renewed its lease for ${ageText(silentMs)}, and may be dead`;
+}
+
+/** A sentence that says when the worker's tasks will return. */
+export function releaseText(worker: SilentWorker): string {
+  return expiryText(worker, "its tasks and permits are released");
 }
 
 /** A sentence that says when `outcome` will happen. */

@@ -61,8 +61,9 @@ function printLive({ output, clock }: Cli, { items: workers }: Page<WorkerView>)
   const titles = ["ID", "HOST", "PID", "QUEUES", "TASK TYPES", "CONCURRENCY", "RUNNING", "SINCE"];
   if (hasReleases) titles.push("RELEASE");
   output.table([...titles, "IDLE WORK"], rows, "No live workers.");
-  for (const { id, obstacle } of workers) {
-    if (!obstacle) continue;
+  for (const { id, obstacle, silent } of workers) {
+    if (silent) output.line(`${id}: ${silent}`);
+    if (silent || !obstacle) continue;
     const since = ageText(now - obstacle.at.getTime());
     output.line(`Worker ${id} has a free slot and ${obstacle.text}, for ${since}.`);
   }

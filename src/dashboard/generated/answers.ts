@@ -1382,6 +1382,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "concurrency": {"type":"number","format":"double"},
       "hanging": {"type":"number","format":"double"},
       "obstacle": {"$ref":"#/components/schemas/ObstacleView"},
+      "silent": {"type":"string"},
       "scale": {
         "type": "object",
         "properties": {

@@ -2,6 +2,7 @@
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import { requireInteger } from "../../base/values/options.ts";
 import type { KindList, KindRow, StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";
+import { readWorkers } from "../../task/read/live-workers.ts";
 import { readMinutes } from "../../task/read/read-statistics.ts";
 import { readTaskStats } from "../../task/read/work-series.ts";
 import { type TimeSummary, WorkCounter, type WorkSummary } from "../../task/read/work-summary.ts";
@@ -36,9 +37,9 @@ export const KINDS: View = {
   right: "read",
   fresh: 5_000,
   read: async (deps) => {
-    const { app, store, now, past } = deps;
+    const { app, store, now } = deps;
     const { kinds: hour } = await readMinutes(store, now - 60 * MINUTE_MS, now);
-    const { items: workers } = await app.workers.list(past);
+    const workers = await readWorkers(store);
     const known = workers.flatMap(({ kinds }) => kinds);
     const names = new Set([...hour.map(({ name }) => name), ...known, ...app.registry.names]);
     const rows = [...names].toSorted().map((name): KindRow => {

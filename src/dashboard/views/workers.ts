@@ -1,6 +1,7 @@
 import { MINUTE_MS, minuteOf } from "../../base/time/minute.ts";
 import { listNodes } from "../../broker/nodes/list.ts";
 import { viewWorkersWork } from "../../broker/queues/work-view.ts";
+import { withSilence } from "../../broker/why/silent-workers.ts";
 import type { WorkerList } from "../../client/contract.ts";
 import type { HeldTask, LostWorkerRow, WorkerRow } from "../../client/worker-answer.ts";
 import type { LostWorkerView, Store } from "../../index.ts";
@@ -27,15 +28,19 @@ export const WORKERS: View = {
     const { workers, running } = await viewWorkersWork(store);
     const until = minuteOf(now);
     const done = await readEachWorker(store, until - MINUTES * MINUTE_MS, until);
-    const rows = await readBounded(store, workers, async (worker, store) => {
-      const minutes = Math.ceil((until - worker.startedAt.getTime()) / MINUTE_MS);
-      const held = running.tasks.filter((task) => task.worker === worker.id);
-      return {
-        ...worker,
-        pace: paceOf(done, worker.id, Math.min(Math.max(0, minutes), MINUTES)),
-        tasks: await namesOf(store, held),
-      };
-    });
+    const rows = await readBounded(
+      store,
+      await withSilence(store, workers),
+      async (worker, store) => {
+        const minutes = Math.ceil((until - worker.startedAt.getTime()) / MINUTE_MS);
+        const held = running.tasks.filter((task) => task.worker === worker.id);
+        return {
+          ...worker,
+          pace: paceOf(done, worker.id, Math.min(Math.max(0, minutes), MINUTES)),
+          tasks: await namesOf(store, held),
+        };
+      },
+    );
     const { items: lost } = await app.workers.lost(past);
     const withNodes = deps.query.get("nodes") !== "false";
     // How busy they are would take a call to each.

@@ -1,5 +1,7 @@
-/** What `why` and `doctor` say of a killed worker whose lease has not expired yet. */
+/** What `why`, `doctor` and the lists say of a killed worker whose lease has not expired yet. */
 import { expect, test } from "vitest";
+import { Viewer } from "../../../src/dashboard/viewer.ts";
+import { WORKERS } from "../../../src/dashboard/views/workers.ts";
 import { examineWork } from "../../../src/diagnosis/examine.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
 import { defineTask } from "../../../src/index.ts";
@@ -25,7 +27,7 @@ async function setup(world: World, leaseTtl: number, atMostOnce = false) {
     for await (const each of examineWork(app, "memory:", world.clock)) findings.push(each);
     return findings;
   };
-  return { running, waiting, cutOff, why, doctor };
+  return { app, running, waiting, cutOff, why, doctor };
 }
 
 test("silent worker: after half a lease, why and doctor say so, and advise no cancel", async () => {
@@ -45,6 +47,25 @@ test("silent worker: after half a lease, why and doctor say so, and advise no ca
   const silent = findings.find(({ code }) => code === "worker-silent");
   expect(silent?.message).toMatch(/for 70s.* released in about (49|50)s/);
   expect(JSON.stringify(findings)).not.toMatch(/1 live worker|none without a worker|tasks cancel/);
+});
+
+test("silent worker: the list of workers and the dashboard say so", async () => {
+  await using world = createWorld();
+  const { app, cutOff } = await setup(world, 120_000);
+  const viewer = new Viewer(app, world.clock);
+  const visitor = { rights: new Set(["read"] as const), user: undefined };
+  const request = { name: "workers", view: WORKERS, visitor, query: new URLSearchParams() };
+  const page = async () => JSON.stringify(await world.drive(viewer.follow(request)));
+  const listed = async () => (await world.drive(app.workers.list())).items[0];
+  cutOff();
+  await world.clock.advance(55_000);
+  expect(await listed()).not.toHaveProperty("silent");
+  expect(await page()).not.toContain("silent");
+
+  await world.clock.advance(14_000);
+  const notice = /has not renewed its lease for 70s.* released in about (49|50)s/;
+  expect((await listed())?.silent).toMatch(notice);
+  expect(await page()).toMatch(notice);
 });
 
 test("silent worker: with a short lease and atMostOnce, why promises no second run", async () => {
