@@ -31,23 +31,26 @@ export async function runRescueAudit(
     const ms = Math.max(beat.clock.monotonic() - electedAt, waits.waitedMs(worker));
     return Math.min(ms, beat.sinceOutageMs?.() ?? Infinity);
   };
-  const audit = async (isAfterOutage: boolean) => {
+  const audit = async (goneMs = 0) => {
     let restMs = Number.POSITIVE_INFINITY;
     const spared = new Set<string>();
     for await (const worker of workersWithTraces(beat.store)) {
       if (await beat.store.get(workerKey(worker))) continue;
-      const who = { worker, by: beat.leader, isAfterOutage, sinceOutageMs: () => sparedMs(worker) };
-      if (Number.isFinite(await rescueWorker(beat.store, beat, who, signal))) spared.add(worker);
+      const who = { worker, by: beat.leader, sinceOutageMs: () => sparedMs(worker) };
+      const isLeft = goneMs > 0 && waits.waitedMs(worker) < goneMs;
+      if (isLeft || Number.isFinite(await rescueWorker(beat.store, beat, who, signal))) {
+        spared.add(worker);
+      }
       restMs = 0;
     }
     waits.keep((worker) => spared.has(worker));
     return restMs;
   };
-  // Outages make leaderships brief, so this audit blames no task for the loss of its worker.
-  if (handover.mayBeBrief && !signal.aborted) await audit(true);
+  // Brief leaders share the pause below. Only workers can tell an outage from a crash.
+  if (handover.mayBeBrief && !signal.aborted) await audit(AUDIT_MS);
   while (!signal.aborted) {
     // A worker that has just vanished is left to the other workers.
     await pause(beat, AUDIT_MS * (0.75 + beat.random.next() / 2), signal);
-    await runAndRest(beat, [WORKERS_RANGE, handRange(), signalRange()], signal, () => audit(false));
+    await runAndRest(beat, [WORKERS_RANGE, handRange(), signalRange()], signal, () => audit());
   }
 }

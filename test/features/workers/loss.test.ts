@@ -178,6 +178,26 @@ test("rescue: a task that has cost three workers fails and says which", async ()
   expect((await world.store.range(handRange())).entries).toEqual([]);
 });
 
+test("rescue: a task that ends the Beat together with each worker fails too", async () => {
+  await using world = createWorld();
+  const { task, calls } = defineHeldTask<number>("held");
+  const user = await world.app([task], { beat: false });
+  const { id } = await task.delay(1);
+  for (let starts = 0; starts < 5; starts += 1) {
+    const { app, store } = await troubledApp(world, [task], { beat: false });
+    app.createBeat().start();
+    await world.clock.advance(100);
+    await app.createWorker({ leaseTtl: "5s" }).start();
+    await world.clock.advance(3_000);
+    store.away = true;
+    await world.clock.advance(20_000);
+    calls.at(-1)?.end.resolve("too late");
+    await world.drive(app.close());
+  }
+  expect(calls).toHaveLength(3);
+  expect(await user.tasks.get(id)).toMatchObject({ state: "failed", reason: "worker-lost" });
+});
+
 test("rescue: lost workers do not use up the attempts of the retry policy", async () => {
   await using world = createWorld();
   const { task, calls } = defineHeldTask<number>("held", {
