@@ -22,12 +22,20 @@ async function setup(limit: LimitsOption<Order>) {
   const plainAt: number[] = [];
   const plain = defineTask({ name: "plain", run: () => void plainAt.push(order.length) });
   const lines = { reads: 0, values: 0, refusals: 0, keysPerPage: 0, largestStubRead: 0 };
+  /** The next read of several lines with stubs fails when this resolves. */
+  const hang: { until?: Promise<void> | undefined } = {};
   class SlowLines extends PassingStore {
     override async range(range: KeyRange, options?: RangeOptions) {
       const limit = options?.keysOnly && isLineKey(range.start) && lines.keysPerPage;
       const page = await this.below.range(range, limit ? { ...options, limit } : options);
       if (!isLineKey(range.start)) return page;
       await world.clock.sleep(5);
+      const { until } = hang;
+      if (until && !options?.limit && page.entries.length > 1) {
+        hang.until = undefined;
+        await until;
+        throw new StoreUnavailableError("No answer.", "no");
+      }
       if (lines.refusals > 0) {
         lines.refusals -= 1;
         throw new StoreUnavailableError("The store is away.", "no");
@@ -50,7 +58,19 @@ async function setup(limit: LimitsOption<Order>) {
     await world.clock.advance(1_000);
   };
   const resume = () => world.drive(app.limits.resume("api"));
-  const parts = { world, app, task, order, plain, plainAt, lines, start, startPaused, resume };
+  const parts = {
+    world,
+    app,
+    task,
+    order,
+    plain,
+    plainAt,
+    lines,
+    hang,
+    start,
+    startPaused,
+    resume,
+  };
   return { ...parts, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() };
 }
 
@@ -124,4 +144,39 @@ test("unread tasks that were cancelled or have expired hold up no others", async
   await s.resume();
   await s.world.clock.advance(100);
   expect(s.order).toEqual(["eu/3", "eu/2"]);
+});
+
+test("a failed read of several keys is repeated, even if the first one is gone", async () => {
+  await using s = await setup([PER_KEY, SHARED]);
+  const handles = await s.world.drive(s.task.delayMany(ordersOf(2_000)));
+  await s.startPaused();
+  s.hang.until = s.world.clock.sleep(10_000);
+  await s.resume();
+  await s.world.clock.advance(5_000);
+  await s.world.drive(s.app.tasks.cancel(handles[s.order.length]?.id ?? ""));
+  await s.world.clock.advance(20_000);
+  expect(s.order).toHaveLength(1_999);
+});
+
+test("unread tasks that are edited or removed start as they are now", async () => {
+  await using s = await setup([PER_KEY, SHARED]);
+  const handles = await s.world.drive(s.task.delayMany(ordersOf(1_000)));
+  await s.startPaused();
+  const ids = handles.map(({ id }) => id);
+  for (const id of ids.slice(0, 10)) {
+    await s.world.drive(s.app.tasks.cancel(id));
+    await s.world.drive(s.app.tasks.remove(id));
+  }
+  for (const id of ids.slice(10, 20)) {
+    await s.world.drive(s.app.tasks.edit(id, { input: { tenant: "edited", ms: 0 } }));
+  }
+  for (const id of ids.slice(-10)) await s.world.drive(s.app.tasks.edit(id, { priority: 9 }));
+  await s.resume();
+  await s.world.clock.advance(5_000);
+  const tenants = ordersOf(1_000).map(byTenant);
+  expect(s.order.filter((tenant) => tenant === "edited")).toHaveLength(10);
+  expect(s.order.filter((tenant) => tenant !== "edited")).toEqual([
+    ...tenants.slice(-10),
+    ...tenants.slice(20, -10),
+  ]);
 });

@@ -86,7 +86,7 @@ export class StubReader<Line extends SharedLine> {
     }
   }
 
-  /** Reads the marked lines. If a read fails, its line stays marked. */
+  /** Reads the marked lines. If a read fails, all its lines are marked. */
   read(store: Store): Promise<void>[] {
     const reads: Promise<void>[] = [];
     let turn = Promise.resolve();
@@ -102,7 +102,7 @@ export class StubReader<Line extends SharedLine> {
           await this.#read(store, lines);
         } finally {
           for (const each of lines) this.#reading.delete(each);
-          this.want(line);
+          for (const each of lines) this.want(each);
         }
       };
       reads.push(turn.then(read));
