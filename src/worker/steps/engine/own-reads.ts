@@ -36,8 +36,12 @@ export class OwnReads {
 
   /** Yields the items of `source`. The time in which the caller handles one is its own. */
   async *follow<Item>(source: AsyncIterator<Item, void>): AsyncGenerator<Item, void> {
-    for (let next = await this.#next(source); !next.done; next = await this.#next(source)) {
-      yield next.value;
+    try {
+      for (let next = await this.#next(source); !next.done; next = await this.#next(source)) {
+        yield next.value;
+      }
+    } finally {
+      await source.return?.();
     }
   }
 
