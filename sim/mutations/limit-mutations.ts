@@ -41,6 +41,28 @@ export const LIMIT_MUTATIONS: readonly Mutation[] = [
     }),
   },
   {
+    name: "a stub without its task",
+    bug: "A worker that has read only the keys of a line loses its tasks when it reads them.",
+    source: "considered during development",
+    edits: [
+      {
+        file: "src/worker/take/limits/stub-reader.ts",
+        find: "if (entry) line.feed.insert(entry);",
+        replace: "if (entry?.version === 0) line.feed.insert(entry);",
+      },
+    ],
+    caughtBy: ["W9", "I15"],
+    when: "No fault: a worker starts beside more keyed tasks than fit into a page.",
+    plan: definePlan({
+      cast: [beat("beat"), worker("worker", { from: 1_000 })],
+      steps: [1, 2, 3].map((n) => ({
+        at: 500,
+        act: order(n, { limit: { ...ONE, key: `k${n}` } }),
+      })),
+      linesPage: 1,
+    }),
+  },
+  {
     name: "a place that is never left",
     bug: "A task has ended, but its permit of a limit is not released.",
     source: "Prefect #8251 (limits stay full, and nothing runs)",

@@ -22,6 +22,7 @@ import {
   StoreUnavailableError,
 } from "../../src/store/store-errors.ts";
 import type { StoreUpkeep } from "../../src/store/upkeep.ts";
+import { linesRange } from "../../src/task/keys/limit-keys.ts";
 import { undeclaredIn } from "../../test/support/declared-keys.ts";
 import { type Ask, SimInbox } from "../requests/sim-inbox.ts";
 import { ANSWER, CALL_MS_MAX, LATE_MS_MAX, type Network, type Process } from "./network.ts";
@@ -100,8 +101,12 @@ export class SimStore implements Store {
     return this.#ask({ what, writes: false, act });
   }
 
-  range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
-    const { storage } = this.#network;
+  range(range: KeyRange, asked: RangeOptions = {}): Promise<RangePage> {
+    const { storage, linesPage } = this.#network;
+    const isCut = linesPage && range.end === linesRange(range.start.split("/")[1] ?? "").end;
+    const options = isCut
+      ? { ...asked, limit: Math.min(linesPage, asked.limit ?? linesPage) }
+      : asked;
     const what = `read ${range.start}`;
     const act = () => {
       if (options.revision === undefined) this.#network.database?.reveal(range);

@@ -6,7 +6,7 @@ import { type Chance, chanceFor } from "../engine/chance.ts";
 import { NO_FAULTS } from "../network/faults.ts";
 import type { Move } from "./handlers.ts";
 import type { Cast, Incident, Plan, Step } from "./plan.ts";
-import { EXTRAS, FLOODS, type Scene, VICTIM } from "./scenes.ts";
+import { EXTRAS, FLOODS, KEYED_LIMIT, type Scene, VICTIM } from "./scenes.ts";
 
 /** The share of the plan's other acts that stay. */
 const KEPT = 0.3;
@@ -17,8 +17,27 @@ const OPERATOR: Cast = { name: "operator", role: { kind: "producer" } };
 /** Longer than a producer repeats a request. */
 const DEAF_MS = 13_000;
 
+/** The share of the backlogs that are there before their workers. */
+const LATE_WORKERS = 1 / 3;
+
 /** Adds a backlog to a plan, in place of most of its other acts. */
 export function withBacklog(plan: Plan, { hasFaults }: { readonly hasFaults: boolean }): Plan {
+  return withLateWorkers(withScenes(plan, hasFaults));
+}
+
+/** Short pages make a backlog seem so large that these workers read only the keys of its lines. */
+function withLateWorkers(plan: Plan): Plan {
+  const chance = chanceFor(plan.seed, "late workers");
+  if (!chance.happens(LATE_WORKERS)) return plan;
+  const keyed = plan.steps.find(({ act }) => JSON.stringify(act).includes(KEYED_LIMIT));
+  const start = () => (keyed?.at ?? 0) + chance.between(500, 2_000);
+  const cast = plan.cast.map((each) =>
+    each.role.kind === "worker" ? { ...each, from: start() } : each,
+  );
+  return { ...plan, cast, linesPage: chance.pick([1, 2, 4]) };
+}
+
+function withScenes(plan: Plan, hasFaults: boolean): Plan {
   const chance = chanceFor(plan.seed, "backlog");
   const cast = [...fewSlots(chance, plan.cast), ...(hasFaults ? [OPERATOR] : [])];
   const names = cast.map(({ name }) => name);

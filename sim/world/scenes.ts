@@ -8,6 +8,9 @@ import type { Act } from "./acts.ts";
 import type { FlowInput, Stage } from "./flows.ts";
 import type { Input, Move } from "./handlers.ts";
 
+/** The name of the limit whose keys take turns. */
+export const KEYED_LIMIT = "backlog.keyed";
+
 const USUAL = { queue: "a", retention: 20_000 } as const;
 const OVERLAPS = ["skip", "bufferOne", "bufferAll", "cancelOther", "allow"] as const;
 const ROUGH_MOVES: readonly Move[] = ["fail", "fail", "fail", "snooze", "retry later", "work"];
@@ -53,7 +56,7 @@ const limitedFlood: Scene = (chance, input) => {
 const keyedFloods: Scene = (chance, input) => {
   const number = chance.pick([{ ready: 1 }, { ready: 2 }, { running: 5 }, { running: 1 }]);
   return ["x", "y", "z"].map((key) => {
-    const limit = { across: "backlog.keyed", key, ...number };
+    const limit = { across: KEYED_LIMIT, key, ...number };
     const count = key === "x" ? 12 : 2 + chance.below(5);
     return [chance.below(1_500), many("plain", count, () => input("work"), { limit })];
   });
