@@ -9,6 +9,8 @@ export interface Relay {
   readonly port: number;
   /** The payload so far, in both directions. */
   bytes(): number;
+  /** The part of it that the server has sent. */
+  receivedBytes(): number;
   close(): void;
 }
 
@@ -20,6 +22,7 @@ export async function startRelay(
 ): Promise<Relay> {
   const sockets = new Set<Socket>();
   let bytes = 0;
+  let receivedBytes = 0;
   const forward = (from: Socket, to: Socket, openAt: number) => {
     const inOrder = createLane();
     const later = (act: () => void) => inOrder(link.carry(Math.max(openAt, monotonicMs())), act);
@@ -37,6 +40,9 @@ export async function startRelay(
   const listener = createServer({ noDelay: true }, (client) => {
     const server = connect({ host: HOST, port, noDelay: true });
     onConnect(server);
+    server.on("data", (data) => {
+      receivedBytes += data.length;
+    });
     // The handshake of TCP takes a round trip.
     const openAt = link.carry(link.carry(monotonicMs()));
     forward(client, server, openAt);
@@ -46,6 +52,7 @@ export async function startRelay(
   return {
     port: (listener.address() as AddressInfo).port,
     bytes: () => bytes,
+    receivedBytes: () => receivedBytes,
     close: () => {
       listener.close();
       for (const socket of sockets) socket.destroy();

@@ -18,12 +18,16 @@ export interface ServerCounts {
   readonly statements: number;
   readonly walBytes: number;
   readonly trafficBytes: number;
+  /** The part of the traffic that clients have received. */
+  readonly receivedBytes: number;
 }
 
 /** A server whose clients are counted. */
 export interface RelayedServer extends AsyncDisposable {
   /** Leads through the relay. */
   readonly url: string;
+  /** For clients that are not counted. */
+  readonly directUrl: string;
   count(): Promise<ServerCounts>;
 }
 
@@ -42,9 +46,11 @@ async function relayedPostgres(roundTripMs: number): Promise<RelayedServer> {
   );
   return {
     url: server.url.replace(`:${server.port}`, `:${relay.port}`),
+    directUrl: server.url,
     async count() {
       const [row] = await server.sql("select pg_current_wal_insert_lsn() - '0/0' as bytes");
-      return { statements, walBytes: Number(row?.bytes), trafficBytes: relay.bytes() };
+      const traffic = { trafficBytes: relay.bytes(), receivedBytes: relay.receivedBytes() };
+      return { statements, walBytes: Number(row?.bytes), ...traffic };
     },
     async [Symbol.asyncDispose]() {
       relay.close();
@@ -74,10 +80,12 @@ async function relayedEtcd(roundTripMs: number): Promise<RelayedServer> {
   const relay = await startRelay(port, new Link(roundTripMs));
   return {
     url: server.url.replace(`:${port}`, `:${relay.port}`),
+    directUrl: server.url,
     count: async () => ({
       statements: await sumOfMetric(port, "grpc_server_msg_received_total"),
       walBytes: await sumOfMetric(port, "etcd_disk_wal_write_bytes_total"),
       trafficBytes: relay.bytes(),
+      receivedBytes: relay.receivedBytes(),
     }),
     async [Symbol.asyncDispose]() {
       relay.close();
