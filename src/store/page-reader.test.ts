@@ -160,3 +160,13 @@ test.each(Object.entries(KINDS))(
     expect(store.reads).toBeLessThan(1_500);
   },
 );
+
+test("pages: skipping the rest of a group takes few reads, however long its keys are", async () => {
+  const store = new Visited(Array.from({ length: 100 }, (_, n) => `ready/mail/0/5${ulid(n)}`));
+  const reader = new PageReader(store);
+  await reader.range(prefixRange("ready/"), { limit: 20 });
+  store.reads = 0;
+  const rest = { start: prefixRange("ready/mail/").end, end: prefixRange("ready/").end };
+  expect(await reader.range(rest, { limit: 20 })).toMatchObject({ entries: [], more: false });
+  expect(store.reads).toBeLessThanOrEqual(3);
+});

@@ -90,7 +90,9 @@ export class PageReader implements RangeSource {
     const entries: Entry[] = [];
     const known = this.#firstPages.get(start);
     let near = known ?? start;
-    let stretch = (known === undefined && this.#stretch) || firstStretch(near);
+    // A start that is much shorter than the last page's keys has skipped their whole group.
+    const follows = known === undefined && this.#stretch && this.#stretch.place <= start.length;
+    let stretch = (follows && this.#stretch) || firstStretch(near);
     let at = revision === undefined ? {} : { revision };
     let bytes = 0;
     for (let from = start, next = start; ; ) {
