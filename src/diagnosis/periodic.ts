@@ -6,7 +6,8 @@
  * Some things are not sampled, such as workers, nodes and schedules, and a single task can have
  * megabytes. So what a round receives is charged to a budget. While that is overdrawn, a round
  * checks only the servers, the Beat and the newest failures, and repeats the other findings. It
- * checks everything at once if the Beat's state changes, or tasks fail in a new way.
+ * checks everything at once if the state of the servers or the Beat changes, or tasks fail in a new
+ * way.
  */
 import { pause } from "../base/async/loop.ts";
 import { byCause } from "../base/collections/by-cause.ts";
@@ -43,6 +44,13 @@ const SEE_ALL: See = (task) => task;
 /** The findings as each reader may see them. */
 type Found = ReadonlyMap<See, Finding[]>;
 
+/** The result of a round. */
+interface Round<Findings> {
+  readonly findings: Findings;
+  /** Counts the checks of everything. A round that only repeats their findings keeps the number. */
+  readonly check: number;
+}
+
 const shared = new WeakMap<Store, WeakMap<Clock, PeriodicDiagnosis>>();
 
 /** The one periodic diagnosis of an app's store. It has no timer, and needs no closing. */
@@ -59,11 +67,14 @@ export class PeriodicDiagnosis {
   readonly #clock: Clock;
   readonly #view: RepeatedReads;
   readonly #readers = new Set<See>();
-  #round: { readonly found: Promise<Found>; staleAt: number } | undefined;
+  #round: { readonly found: Promise<Round<Found>>; staleAt: number } | undefined;
   #work: Found = new Map();
   /** When the budget will have paid for all rounds so far. */
   #paidAt = Number.NEGATIVE_INFINITY;
-  /** An alert needs two checks in a row, which a repeated finding must not stand in for. */
+  #checks = 0;
+  /** The keys of all problems in the last round, and of those of the servers. */
+  #keys = { all: new Set<string | undefined>(), ofServers: "" };
+  /** An alert needs two checks, and should not wait for the budget to allow the second. */
   #mustConfirm = false;
   /** Stays set if the check fails, because its reason may be seen only once. */
   #mustCheck = false;
@@ -84,14 +95,20 @@ export class PeriodicDiagnosis {
    * @throws StoreUnavailableError (`STORE_UNAVAILABLE`)
    */
   async problems(see: See = SEE_ALL): Promise<Finding[]> {
+    return (await this.round(see)).findings;
+  }
+
+  /** Like {@link problems}, with the number of the check that has found them. */
+  async round(see: See): Promise<Round<Finding[]>> {
     this.#readers.add(see);
     const last = this.#round;
     const round = last && this.#clock.monotonic() < last.staleAt ? last : this.#begin();
-    const findings = (await round.found).get(see);
-    if (findings) return findings;
+    const found = await round.found;
+    const findings = found.findings.get(see);
+    if (findings) return { ...found, findings };
     // That round began before this reader first asked.
     round.staleAt = Number.NEGATIVE_INFINITY;
-    return this.problems(see);
+    return this.round(see);
   }
 
   /** Like {@link problems}, but an outage of the store is a finding. */
@@ -122,31 +139,38 @@ export class PeriodicDiagnosis {
     return round;
   }
 
-  async #check(): Promise<Found> {
+  async #check(): Promise<Round<Found>> {
     const [store, clock] = [this.#store, this.#clock];
     const now = clock.now();
+    const [servers, space] = [await checkServers(store, clock), await checkSpace(store, now)];
+    const ofServers = keysOf([...servers, ...space]).join();
     const isDue = this.#paidAt <= clock.monotonic() || this.#work.size < this.#readers.size;
-    this.#mustCheck ||= isDue || this.#mustConfirm || (await this.#hasNews(now));
+    this.#mustCheck ||= isDue || this.#mustConfirm || ofServers !== this.#keys.ofServers;
+    this.#mustCheck ||= await this.#hasNews(now);
     if (this.#mustCheck) await this.#checkWork();
     this.#mustCheck = false;
     this.#lookedAt = now;
-    const [servers, space] = [await checkServers(store, clock), await checkSpace(store, now)];
-    return new Map(
+    const findings = new Map(
       [...this.#work].map(([see, work]) => [see, problemsIn([...servers, ...work, ...space])]),
     );
+    // Keys are the same for all readers.
+    const [first = []] = findings.values();
+    const all = new Set(first.map(({ key }) => key));
+    this.#mustConfirm = !this.#mustConfirm && [...all].some((key) => !this.#keys.all.has(key));
+    this.#keys = { all, ofServers };
+    return { findings, check: this.#checks };
   }
 
   async #checkWork(): Promise<void> {
     const now = () => this.#clock.now();
     const at = now();
-    const known = new Set(keysIn(this.#work));
     this.#view.beginRound();
     // The readers make the same reads at the same moments, so the view makes each only once.
     const checks = [...this.#readers].map(
       async (see) => [see, await checkWork(this.#view, now, { see, at })] as const,
     );
     this.#work = new Map(await Promise.all(checks));
-    this.#mustConfirm = !this.#mustConfirm && keysIn(this.#work).some((key) => !known.has(key));
+    this.#checks += 1;
     const endedAt = this.#clock.monotonic();
     const from = Math.max(this.#paidAt, endedAt - BUDGET.savedMax / BUDGET.bytesPerMs);
     const costMs = this.#view.receivedBytes / BUDGET.bytesPerMs;
@@ -172,9 +196,7 @@ export class PeriodicDiagnosis {
   }
 }
 
-/** Keys are the same for all readers. */
-function keysIn(found: Found): (string | undefined)[] {
-  const [findings = []] = found.values();
+function keysOf(findings: readonly Finding[]): (string | undefined)[] {
   return problemsIn(findings).map(({ key }) => key);
 }
 

@@ -30,6 +30,7 @@ import {
   type AlertLedger,
   afterFailedPost,
   afterPost,
+  afterRepeatedRound,
   afterRound,
   NO_ALERTS,
   newsIn,
@@ -65,6 +66,8 @@ export class Alerter implements AsyncDisposable {
   #outage = NO_ALERTS;
   #failedRounds = 0;
   #roundsLeft = 0;
+  /** The number of the last check whose findings are in the ledger. */
+  #check: number | undefined;
   #cancel: CancelTimer | undefined;
   #posting: Promise<unknown> | undefined;
 
@@ -151,16 +154,19 @@ export class Alerter implements AsyncDisposable {
     const { store, clock, title } = this.#deps;
     const poster = this.#poster;
     const { periodicDiagnosis, forAlerts } = DIAGNOSIS.loaded ?? (await DIAGNOSIS.load());
-    const finding = periodicDiagnosis(store, clock).problems(forAlerts);
-    const all = await within(finding, { signals: [this.#ending.signal] });
-    const findings = all?.filter(({ code }) => code !== UNALERTED);
-    if (!findings) return;
+    const finding = periodicDiagnosis(store, clock).round(forAlerts);
+    const round = await within(finding, { signals: [this.#ending.signal] });
+    if (!round) return;
+    const findings = round.findings.filter(({ code }) => code !== UNALERTED);
     const before = poster.ledger;
-    const isHeld = await poster.hold(afterRound(before, findings)).catch((error: unknown) => {
+    const isRepeated = round.check === this.#check;
+    const after = isRepeated ? afterRepeatedRound(before) : afterRound(before, findings);
+    const isHeld = await poster.hold(after).catch((error: unknown) => {
       // The outage is reported by itself, and says nothing about the other findings.
       poster.ledger = before;
       throw error;
     });
+    this.#check = round.check;
     if (isHeld) await this.#post(title, poster.ledger, (ledger) => poster.hold(ledger));
   }
 

@@ -63,8 +63,19 @@ export function afterRound(ledger: AlertLedger, findings: readonly Finding[]): A
     const cause = alert.status === "new" && awaited.has(alert.id) && found.get(alert.id);
     return cause ? present(alert.id, cause, alert, idOf) : alert;
   });
+  return aged(ledger, withCauses.slice(0, ALERTS_MAX));
+}
+
+/** The ledger after a round without a new check. Time passes, but only a check changes a status. */
+export function afterRepeatedRound(ledger: AlertLedger): AlertLedger {
+  const older = (alert: LedgerEntry) =>
+    alert.gone > 0 ? { ...alert, gone: alert.gone + 1 } : alert;
+  return aged(ledger, ledger.alerts.map(older));
+}
+
+function aged(ledger: AlertLedger, alerts: readonly LedgerEntry[]): AlertLedger {
   return {
-    alerts: withCauses.slice(0, ALERTS_MAX),
+    alerts,
     spent: Math.max(0, ledger.spent - 1),
     failures: ledger.failures,
     wait: Math.max(0, ledger.wait - 1),

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { forAlerts, periodicDiagnosis } from "../../../src/diagnosis/periodic.ts";
-import { defineTask } from "../../../src/index.ts";
+import { type AlertPost, defineTask, type Store } from "../../../src/index.ts";
 import { readScale } from "../../../src/probe/scale.ts";
-import { put } from "../../../src/store/part.ts";
+import { del, put } from "../../../src/store/part.ts";
 import { StoreUnavailableError } from "../../../src/store/store-errors.ts";
 import { encodeRecord } from "../../../src/task/records/records.ts";
 import { noteEvents } from "../../support/events.ts";
@@ -140,6 +140,37 @@ test("over the budget, a Beat that has returned is no longer reported", async ()
   for (let round = 0; round < 2; round += 1) expect(await codes()).toContain("beat-missing");
   (await world.app()).createBeat().start();
   expect(await codes()).not.toContain("beat-missing");
+});
+
+test("over the budget, one check alone neither fires nor resolves an alert", async () => {
+  await using world = createWorld();
+  await addNodes(world);
+  const told: string[] = [];
+  const send = ({ findings }: AlertPost) => {
+    for (const { code, status } of findings) if (code === "pause-forgotten") told.push(status);
+  };
+  const traffic = new Traffic();
+  const decorate = (store: Store) => new TrafficStore(store, traffic);
+  const mail = defineTask({ name: "mail", run: () => {} });
+  const app = await world.app([mail], { beat: true, alerts: { send }, decorate });
+  await world.drive(app.createWorker({ idle: false }).start());
+  await world.clock.advance(300_000);
+  const paused = encodeRecord({ paused: { at: world.clock.now() - 2 * 86_400_000 } });
+  /** Lets the next check of everything find one of two queues paused, or none. */
+  const check = async (queue?: "a" | "b") => {
+    const writes = ["a", "b"].map((name) =>
+      name === queue ? put(`queue/${name}`, paused) : del(`queue/${name}`),
+    );
+    await world.store.commit([{ guards: [], writes }]);
+    traffic.clear();
+    while (traffic.read().bytes < 2 * ROUND_BYTES) await world.clock.advance(1_000);
+  };
+  for (const queue of ["a", "b", undefined] as const) await check(queue);
+  expect(told).toEqual([]);
+  for (const queue of ["a", "a", undefined, "a"] as const) await check(queue);
+  expect(told).toEqual(["warning"]);
+  for (let checks = 0; checks < 3; checks += 1) await check();
+  expect(told).toEqual(["warning", "resolved"]);
 });
 
 test("leaders that last only 4 s log findings, but not each of them", async () => {
