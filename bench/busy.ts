@@ -32,10 +32,12 @@ const ROWS: readonly Row[] = [
   {
     name: "limited",
     title: "GB a day: 1 task a second beside 15,000 limited ones",
-    async measure(site) {
-      await site.fill("invoice", { count: 15_000, customers: 5_000, bytes: 500 });
-      return site.enqueueUntil("mail", 1_000, gigabytesPerDay(site));
-    },
+    measure: (site) => besideLimited(site),
+  },
+  {
+    name: "silent",
+    title: "the same with `logger: false`, and so without the diagnosis",
+    measure: (site) => besideLimited(site, "--silent"),
   },
   {
     name: "delayed",
@@ -84,9 +86,14 @@ const { values, number } = readOptions(import.meta.url, {
 });
 const measuredMs = number("seconds", 1, 3_600) * 1_000;
 
-async function gigabytesPerDay(site: Site): Promise<number> {
+async function besideLimited(site: Site, ...flags: "--silent"[]): Promise<number> {
+  await site.fill("invoice", { count: 15_000, customers: 5_000, bytes: 500 });
+  return site.enqueueUntil("mail", 1_000, gigabytesPerDay(site, ...flags));
+}
+
+async function gigabytesPerDay(site: Site, ...flags: "--silent"[]): Promise<number> {
   const { signal } = site;
-  await site.startWorker();
+  await site.startWorker(...flags);
   await sleep(START_MS, undefined, { signal });
   const before = await site.receivedBytes();
   await sleep(measuredMs, undefined, { signal });

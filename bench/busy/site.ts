@@ -33,8 +33,8 @@ export class Site implements AsyncDisposable {
   }
 
   /** Resolves when the new worker has started. */
-  async startWorker(): Promise<ChildProcess> {
-    const worker = fork(new URL("./worker.ts", import.meta.url), [this.#server.url], {
+  async startWorker(...flags: "--silent"[]): Promise<ChildProcess> {
+    const worker = fork(new URL("./worker.ts", import.meta.url), [this.#server.url, ...flags], {
       execArgv: ["--import", "tsx"],
       stdio: ["ignore", "ignore", "ignore", "ipc"],
     });

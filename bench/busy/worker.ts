@@ -9,6 +9,7 @@ for (const event of ["beat:compacted", "task:taken"]) {
 process.once("message", () => Promise.reject(new Error("A call that nobody awaits has failed.")));
 process.once("disconnect", () => process.exit(1));
 
-const app = await createApp({ store: process.argv[2] ?? "", tasks: TASKS });
+const [store = "", flag] = process.argv.slice(2);
+const app = await createApp({ store, tasks: TASKS, ...(flag === "--silent" && { logger: false }) });
 await app.createWorker({ leaseTtl: "2m" }).start();
 process.send?.("started");
