@@ -80,8 +80,17 @@ describe("an idle hour with alerts", { timeout: 2 * HANG_MS }, () => {
     expectAtMost(1, hour, { ...most, table: JSON.stringify(most) });
   });
 
-  const things = extent<Thing[]>(["delayed", "limited", "sleeping", "schedules"], TASKS);
-  test.each<Thing>([...things, "queues"])("keeps the diagnosis's budget: %s", async (thing) => {
+  const sampled: Thing[] = ["delayed", "limited", "sleeping"];
+  test.each(sampled)("hardly grows with the number of tasks: %s", async (thing) => {
+    const few = await idleHour({ thing, count: N, inputBytes: 3_000, hasAlerts: true });
+    const many = await idleHour({ thing, count: 10 * N, inputBytes: 3_000, hasAlerts: true });
+    // A finding says how many tasks wait, so the server counts them.
+    expectAtMost(1.2, many, { ...few, counted: 10 * few.counted });
+    expect(many.bytes, many.table).toBeLessThanOrEqual(DIAGNOSIS_BYTES / 3);
+  });
+
+  const others = extent<Thing[]>(["schedules"], TASKS).filter((thing) => !sampled.includes(thing));
+  test.each<Thing>([...others, "queues"])("keeps the diagnosis's budget: %s", async (thing) => {
     const count = thing === "queues" ? 30 : 10 * N;
     const { bytes, table } = await idleHour({ thing, count, inputBytes: 3_000, hasAlerts: true });
     // The bytes here also include requests, and all other loops.
