@@ -32,7 +32,7 @@ export { forAlerts, outageFindings };
 
 /** A little less than the period of the alerts, which need a new round each time. */
 const ROUND_MS = 9_900;
-const LOG_EVERY_MS = 15_000;
+const LOG_EVERY_MS = 30_000;
 /** 50 kB in 10 s. Savings pay for the first rounds of an incident. */
 const BUDGET = { bytesPerMs: 5, savedMax: 1_000_000 };
 /** Everything is checked this often, whatever it costs. */
