@@ -1,7 +1,8 @@
 /**
- * `npm run soak [-- --duration 30m --store etcd|embedded|URL --leak heap|handles|streams]`: runs
- * processes under a low, steady load, and ends with code 1 if any of their resources, or of the
- * store's, grows without end. Ctrl-C ends it early, with a verdict on the data so far.
+ * `npm run soak [-- --duration 30m --store etcd|postgres|embedded|URL
+ * --leak heap|handles|streams]`: runs processes under a low, steady load, and ends with code 1 if
+ * any of their resources, or of the store's, grows without end. Ctrl-C ends it early, with a
+ * verdict on the data so far.
  */
 import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -7,6 +7,7 @@ import { prefixRange } from "../src/store/range.ts";
 import type { Store } from "../src/store/store.ts";
 import { redactStoreUrl } from "../src/store/store-url.ts";
 import { startEtcd } from "../test/support/etcd-server.ts";
+import { startPostgres } from "../test/support/postgres-server.ts";
 
 /** The store of a run. */
 export interface Place extends AsyncDisposable {
@@ -21,13 +22,18 @@ export interface Place extends AsyncDisposable {
  */
 const SHORT_LOG = ["--snapshot-count=1000", "--experimental-snapshot-catchup-entries=500"];
 
-/** Opens a store for one run: a new `etcd` or `embedded` one, or an empty one at a URL. */
+/** Opens a store for one run: a new one of the named kind, or an empty one at a URL. */
 export async function openPlace(given: string): Promise<Place> {
   switch (given) {
     case "etcd": {
       const server = await startEtcd({ flags: SHORT_LOG });
       const title = `etcd ${server.version}`;
       return placeAt(title, server.url, { compaction: "1m" }, () => server.stop());
+    }
+    case "postgres": {
+      const server = await startPostgres();
+      const stop = () => server[Symbol.asyncDispose]();
+      return placeAt("PostgreSQL", server.url, { compaction: "1m" }, stop);
     }
     case "embedded": {
       const directory = await mkdtemp(join(tmpdir(), "etask-soak-store-"));

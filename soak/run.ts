@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { systemClock } from "../src/base/time/clock.ts";
 import type { BeatOptions } from "../src/beat/beat-options.ts";
 import type { Store } from "../src/store/store.ts";
-import { parseStoreUrl } from "../src/store/store-url.ts";
 import { measureStore } from "./gauges/store-gauge.ts";
 import { type Course, judge, type Reading } from "./judge/judge.ts";
 import { LoadProcess } from "./load/process.ts";
@@ -135,7 +134,7 @@ class Run {
 
   async #read(): Promise<void> {
     const { url, store } = this.#options;
-    this.#note("store", await measureStore(store, parseStoreUrl(url)));
+    this.#note("store", await measureStore(store, url));
     for (const process of [...this.#residents, this.#guest]) {
       const values = await process?.measure();
       if (process && values) this.#note(process.name, values);

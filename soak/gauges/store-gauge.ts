@@ -1,26 +1,42 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
+import pg from "pg";
 import { DATA_FILE } from "../../src/store/embedded/tables.ts";
 import { prefixRange } from "../../src/store/range.ts";
 import type { Store } from "../../src/store/store.ts";
-import type { StoreLocation } from "../../src/store/store-url.ts";
+import { parseStoreUrl, type StoreLocation } from "../../src/store/store-url.ts";
 
 const MIB = 1024 ** 2;
 const ANSWER_MS = 5_000;
 
 /** Measures a store: its number of keys, and what its driver reports. */
-export async function measureStore(
-  store: Store,
-  location: StoreLocation,
-): Promise<Record<string, number>> {
+export async function measureStore(store: Store, url: string): Promise<Record<string, number>> {
   const { count = 0 } = await store.range(prefixRange(""), { limit: 1, count: true });
-  const more = location.driver === "etcd" ? await measureEtcd(location) : measureFile(location);
-  return { keys: count, ...more };
+  return { keys: count, ...(await measureDriver(url)) };
 }
 
-function measureFile(location: StoreLocation): Record<string, number> {
-  if (location.driver !== "embedded") return {};
-  return { size: statSync(join(location.directory, DATA_FILE)).size / MIB };
+async function measureDriver(url: string): Promise<Record<string, number>> {
+  const location = parseStoreUrl(url);
+  switch (location.driver) {
+    case "etcd":
+      return measureEtcd(location);
+    case "postgres":
+      return measurePostgres(url, location.schema);
+    case "embedded":
+      return { size: statSync(join(location.directory, DATA_FILE)).size / MIB };
+    default:
+      return {};
+  }
+}
+
+async function measurePostgres(url: string, schema: string): Promise<Record<string, number>> {
+  const client = new pg.Client(url);
+  await client.connect();
+  const text = `select sum(pg_total_relation_size(relid))::float8 / ${MIB} as tables,
+      (select count(*)::int from ${client.escapeIdentifier(schema)}.log) as history,
+      (select count(*)::int from pg_stat_activity where datname = current_database()) as connections
+    from pg_stat_user_tables where schemaname = $1`;
+  return (await client.query(text, [schema]).finally(() => client.end())).rows[0];
 }
 
 /** From the metrics of its first server; empty if they need a client certificate. */
