@@ -7,7 +7,7 @@ import { ageText } from "../../base/time/duration.ts";
 import { listAll } from "../../coordination/follower.ts";
 import type { Entry, Store } from "../../store/store.ts";
 import { StoreDeniedError } from "../../store/store-errors.ts";
-import { nameOfKey, WORKERS_RANGE, workerKey } from "../../task/keys/keyspace.ts";
+import { nameOfKey, reclaimedKey, WORKERS_RANGE, workerKey } from "../../task/keys/keyspace.ts";
 import { placeText } from "../../task/keys/worker-name.ts";
 import { readOr } from "../../task/read/task-reader.ts";
 import { decodeWorker } from "../../task/records/decode-members.ts";
@@ -74,6 +74,19 @@ export async function findSilent(
   if (!store.leaseTimes) return undefined;
   const ids = [...new Set(workers)].slice(0, READS_MAX);
   return (await silentAmong(store, await inLanes(ids, (id) => store.get(workerKey(id)))))[0];
+}
+
+/** One of these workers whose lease has ended, and which has not reclaimed its tasks. */
+export async function findGone(
+  store: Store,
+  workers: readonly string[],
+): Promise<string | undefined> {
+  const ids = [...new Set(workers)].slice(0, READS_MAX);
+  const found = await inLanes(
+    ids,
+    async (id) => (await store.get(workerKey(id))) ?? store.get(reclaimedKey(id)),
+  );
+  return ids.find((_, index) => !found[index]);
 }
 
 /** Completes "The …" or "Its …". */

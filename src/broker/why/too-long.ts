@@ -18,7 +18,7 @@ import { isPaused } from "../../task/steps/paused.ts";
 import { cancelAdvice } from "./cancel-advice.ts";
 import { stalled, type WhyReason, type WhyRemedy, withDetails, withRemedy } from "./reason.ts";
 import { OWN_TIME, STALL_MS } from "./rules.ts";
-import { expiryText, findSilent, silenceText } from "./silent-workers.ts";
+import { findGone, findSilent, releaseText, silenceText } from "./silent-workers.ts";
 
 /** Fewer successes can only lengthen the time that a task is given. */
 const SAMPLES_MIN = 5;
@@ -105,19 +105,24 @@ export async function behind(
 ): Promise<WhyReason> {
   const judged = await behindHanging(store, reason, tasks, now);
   if (!readsLeases && !judged.stalled) return judged;
-  const silent = await findSilent(
-    store,
-    tasks.map(({ worker }) => worker),
-  );
-  const holder = tasks.find(({ worker }) => worker === silent?.id);
-  if (!silent || !holder) return judged;
-  // A cancel would lose that task, and would free nothing before the lease expires.
-  const held = withDetails(insteadOfRaising(reason, "etask doctor"), [
-    `It waits for task ${holder.id}, whose ${silenceText(silent)}`,
-    expiryText(silent, "its tasks and permits are released"),
-  ]);
+  const holder = await withoutWorker(store, tasks);
+  if (!holder) return judged;
+  // A cancel would lose that task, and would free nothing before it is rescued.
+  const held = withDetails(insteadOfRaising(reason, "etask doctor"), holder.details);
   const subject = { kind: "task", name: holder.id } as const;
   return { ...held, subject, ...(judged.stalled && { stalled: true }) };
+}
+
+/** One of the tasks whose worker is silent or gone, and what becomes of it. */
+async function withoutWorker(store: Store, tasks: readonly RunningTask[]) {
+  const workers = tasks.map(({ worker }) => worker);
+  const [silent, gone] = await Promise.all([findSilent(store, workers), findGone(store, workers)]);
+  const { id } = tasks.find(({ worker }) => worker === (silent?.id ?? gone)) ?? {};
+  if (id === undefined) return undefined;
+  const [state, outlook] = silent
+    ? [silenceText(silent), releaseText(silent)]
+    : ["worker is gone", "Any running worker releases its tasks and permits"];
+  return { id, details: [`It waits for task ${id}, whose ${state}`, outlook] };
 }
 
 async function behindHanging(

@@ -62,7 +62,8 @@ export async function whyRunning(
   if (!isHandled) reasons.push(whyWorkerGone(task, workers, atNode.length > 0));
   if (cancel) {
     const leftMs = cancel.at + cancel.graceMs - now;
-    const left = leftMs > 0 ? `has ${ageText(leftMs)} left to stop` : "will end within seconds";
+    const end = isHandled ? "will end within seconds" : "ends when it is released";
+    const left = leftMs > 0 && isHandled ? `has ${ageText(leftMs)} left to stop` : end;
     const text =
       `It was asked to stop ${ageText(now - cancel.at)} ago${byWhom(seen.cancel ?? {})}; it ` +
       `${left}`;

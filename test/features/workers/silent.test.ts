@@ -49,6 +49,17 @@ test("silent worker: after half a lease, why and doctor say so, and advise no ca
   expect(JSON.stringify(findings)).not.toMatch(/1 live worker|none without a worker|tasks cancel/);
 });
 
+test("silent worker: once its lease has expired, why still advises no cancel", async () => {
+  await using world = createWorld();
+  const { running, waiting, cutOff, app } = await setup(world, 15_000);
+  await world.clock.advance(60_000);
+  cutOff();
+  await world.clock.advance(20_000);
+  const { reasons } = await world.drive(app.tasks.why(waiting.id));
+  expect(JSON.stringify(reasons)).toContain(`${running.id}, whose worker is gone`);
+  expect(JSON.stringify(reasons)).not.toContain("cancel");
+});
+
 test("silent worker: the list of workers and the dashboard say so", async () => {
   await using world = createWorld();
   const { app, cutOff } = await setup(world, 120_000);
