@@ -22,6 +22,7 @@ import { createDeferred } from "../base/async/deferred.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { Wakeup } from "../base/async/wakeup.ts";
 import { publish } from "../base/events/events.ts";
+import type { LastWait } from "../base/process/last-acts.ts";
 import type { Lease, Revision, Store } from "../store/store.ts";
 import { LeaseLostError, StoreClosedError, StoreRefusedError } from "../store/store-errors.ts";
 import { type LastWrite, type Renewer, renewInThread } from "./lease-thread-link.ts";
@@ -45,10 +46,10 @@ export interface LeaseKeeper {
   /** Resolves when the store says that the lease is gone. */
   readonly gone: Promise<void>;
   /**
-   * Writes synchronously, for a process that is about to exit: returns once the write has landed,
-   * or after `ms`. Does nothing if the lease is renewed on this thread.
+   * Begins a write of a process that is about to exit, after its earlier ones. Does nothing if the
+   * lease is renewed on this thread.
    */
-  writeNow(write: LastWrite, ms: number): void;
+  writeNow(write: LastWrite): readonly LastWait[];
   /** Stops renewing; the lease then expires unless it is revoked. Idempotent. */
   stop(): Promise<void>;
 }
@@ -143,7 +144,7 @@ function renewHere(store: Store, board: LeaseBoard, runtime: Runtime): Renewer {
     keep: (lease) => {
       running = renewLease(store, lease, board, runtime, ending.signal, () => gone.resolve());
     },
-    writeNow: () => {},
+    writeNow: () => [],
     stop: async () => {
       ending.abort();
       await running;

@@ -9,6 +9,7 @@
 import { MessageChannel, type MessagePort, type Worker as Thread } from "node:worker_threads";
 import { createDeferred } from "../base/async/deferred.ts";
 import { within } from "../base/async/within.ts";
+import type { LastWait } from "../base/process/last-acts.ts";
 import { startThread } from "../base/thread.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { LEASE_TTL_MS_MIN } from "../store/limits.ts";
@@ -71,7 +72,7 @@ export type LeaseAnswer = "gone" | "ping";
 export interface Renewer {
   readonly gone: Promise<void>;
   keep(lease: Lease, blockedKey?: string): void;
-  writeNow(write: LastWrite, ms: number): void;
+  writeNow(write: LastWrite): readonly LastWait[];
   stop(): Promise<void>;
 }
 
@@ -139,10 +140,10 @@ class LeaseThread {
     return {
       gone: gone.promise,
       keep: (lease, blockedKey) => send({ keep: lease, blockedKey }),
-      writeNow: (write, ms) => {
+      writeNow: (write) => {
         const written = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT);
         send({ write, written });
-        Atomics.wait(new Int32Array(written), 0, 0, ms);
+        return [(ms) => Atomics.wait(new Int32Array(written), 0, 0, ms)];
       },
       stop: () => {
         send({ stop: true });

@@ -40,11 +40,13 @@ async function serve({ port, board, pgDefaults }: LeaseChannel): Promise<void> {
   const ending = new AbortController();
   const given = createDeferred<{ keep: Lease; blockedKey: string | undefined } | undefined>();
   let pong = createDeferred<void>();
+  let writing = Promise.resolve();
   port.on("message", (message: LeaseMessage) => {
     if ("keep" in message) given.resolve(message);
     else if ("pong" in message) pong.resolve();
-    else if ("write" in message) void write(message.write, new Int32Array(message.written));
-    else {
+    else if ("write" in message) {
+      writing = writing.then(() => write(message.write, new Int32Array(message.written)));
+    } else {
       ending.abort();
       given.resolve(undefined);
     }

@@ -29,6 +29,7 @@ import { onAbort } from "../base/async/aborted.ts";
 import type { Runtime } from "../base/async/loop.ts";
 import { sharedAbort } from "../base/async/shared-abort.ts";
 import { hasExternalWork } from "../base/process/external-work.ts";
+import type { LastWait } from "../base/process/last-acts.ts";
 import type { CancelTimer } from "../base/time/clock.ts";
 import {
   type Guard,
@@ -146,18 +147,18 @@ export class Session implements AsyncDisposable {
     return written;
   }
 
-  /** Commits synchronously while the process exits; see {@link LeaseKeeper.writeNow}. */
-  writeNow(part: Part, ms: number): void {
-    this.#keeper.writeNow(part, ms);
+  /** Commits while the process exits; see {@link LeaseKeeper.writeNow}. */
+  writeNow(part: Part): readonly LastWait[] {
+    return this.#keeper.writeNow(part);
   }
 
   /**
-   * Revokes the lease synchronously while the process exits; takes `ms` at most. While a
-   * command or an isolated handler may be running, the lease stays, because it protects permits.
+   * Revokes the lease while the process exits. While a command or an isolated handler may be
+   * running, the lease stays, because it protects permits.
    */
-  endNow(ms: number): void {
-    if (this.#closed || hasExternalWork()) return;
-    this.#keeper.writeNow({ revoke: this.lease }, ms);
+  endNow(): readonly LastWait[] {
+    if (this.#closed || hasExternalWork()) return [];
+    return this.#keeper.writeNow({ revoke: this.lease });
   }
 
   /**

@@ -11,7 +11,7 @@
  */
 
 import { within } from "../base/async/within.ts";
-import { beforeProcessEnds } from "../base/process/leave-at-signals.ts";
+import { beforeProcessEnds } from "../base/process/last-acts.ts";
 import { type Clock, isSystemClock } from "../base/time/clock.ts";
 import { forgetHandPart } from "../broker/moves/rescue.ts";
 import type { Session } from "../coordination/session.ts";
@@ -53,7 +53,7 @@ export class Departure {
   leaveAtExit(): void {
     const { session, clock } = this.#deps;
     if (!isSystemClock(clock)) return;
-    this.#forgetExit = beforeProcessEnds(({ leftMs }) => session.endNow(leftMs));
+    this.#forgetExit = beforeProcessEnds(() => session.endNow());
   }
 
   /** Notes an attempt. `run` resolves when its handler has ended. */

@@ -20,6 +20,7 @@ import { type Runtime, runLoop } from "../base/async/loop.ts";
 import { within } from "../base/async/within.ts";
 import { publish } from "../base/events/events.ts";
 import type { Interruption } from "../base/process/interruption.ts";
+import type { LastWait } from "../base/process/last-acts.ts";
 import type { BytesMax } from "../base/values/payload.ts";
 import type { BudgetWriterDeps } from "../broker/limits/budget-writer.ts";
 import { strayPart } from "../broker/moves/rescue.ts";
@@ -481,7 +482,7 @@ export class Incarnation {
       runLoop("ended trees", runtime, takingEnds, (signal) => this.#endedTrees.run(signal)),
       runLoop("deferred runs", runtime, takingEnds, (signal) => this.#deferredRuns.run(signal)),
     ];
-    const forgetStrays = witnessStrays((source, ms) => this.#blame(source, ms));
+    const forgetStrays = witnessStrays((source) => this.#blame(source));
     // Registered second, because the blame can be written only while the session exists.
     this.departure.leaveAtExit();
     this.wake();
@@ -520,8 +521,8 @@ export class Incarnation {
   }
 
   /** Records, while the process exits, which task caused the error that ends it. */
-  #blame(source: Attempt, ms: number): void {
-    this.#session.writeNow(strayPart(this.worker, source, this.#session.alive()), ms);
+  #blame(source: Attempt): readonly LastWait[] {
+    return this.#session.writeNow(strayPart(this.worker, source, this.#session.alive()));
   }
 
   #watchLeftQueues(signal: AbortSignal): Promise<void> {

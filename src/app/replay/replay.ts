@@ -78,7 +78,7 @@ export async function replayAll(
     onProgress?.(tally.progress);
   };
   const forgetSignal = signal && onAbort(signal, (reason) => stop.abort(reason));
-  const forgetStrays = witnessStrays(() => {});
+  const forgetStrays = witnessStrays(() => []);
   try {
     for await (const ids of pagesOf(app, selection)) {
       stop.signal.throwIfAborted();

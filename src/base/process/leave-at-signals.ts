@@ -13,6 +13,7 @@
  */
 import type { Clock } from "../time/clock.ts";
 import { isSystemClock, systemClock } from "../time/clock.ts";
+import { runLastActs } from "./last-acts.ts";
 import {
   createSignalListeners,
   forgetOurs,
@@ -25,17 +26,11 @@ import {
 } from "./stop-signals.ts";
 
 type Leave = (signal: StopSignalName) => Promise<void>;
-/** Gets the exit code, which a signal lacks, and the time for which it may block. */
-type LastAct = (end: { readonly code: number | undefined; readonly leftMs: number }) => void;
-
-/** Longest delay of the end of the process, by all last acts together. */
-const LAST_ACTS_MS = 1_000;
 
 /** How long a program may continue after a `run()` that SIGUSR2 has ended. */
 const RESTART_GRACE_MS = 2_000;
 
 const leaving = new Set<Leave>();
-const lastActs = new Set<LastAct>();
 const listen = createSignalListeners("leaving");
 let forgetSignals: (() => void) | undefined;
 /** The arrival time of the signal that the `leaving` callbacks are handling. */
@@ -55,24 +50,6 @@ export function leaveAtSignals(clock: Clock, leave: Leave): () => void {
   return () => {
     if (leaving.delete(leave) && leaving.size === 0 && heardAt === undefined) forget();
   };
-}
-
-/**
- * Calls `act` when the process exits, and just before this module ends the process with a signal.
- * Acts run in the order of their registration. Returns a function that unregisters `act`.
- */
-export function beforeProcessEnds(act: LastAct): () => void {
-  // Prepended, because the embedded store refuses writes once its own exit listener has run.
-  if (lastActs.size === 0) process.prependListener("exit", runLastActs);
-  lastActs.add(act);
-  return () => {
-    if (lastActs.delete(act) && lastActs.size === 0) process.off("exit", runLastActs);
-  };
-}
-
-function runLastActs(code?: number): void {
-  const until = systemClock.monotonic() + LAST_ACTS_MS;
-  for (const act of lastActs) act({ code, leftMs: Math.max(0, until - systemClock.monotonic()) });
 }
 
 async function onSignal(name: StopSignalName): Promise<void> {

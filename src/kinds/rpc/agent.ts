@@ -25,7 +25,8 @@ import { runLoop } from "../../base/async/loop.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import { PackageReplacedError } from "../../base/package-folder.ts";
-import { beforeProcessEnds, leaveAtSignals } from "../../base/process/leave-at-signals.ts";
+import { beforeProcessEnds } from "../../base/process/last-acts.ts";
+import { leaveAtSignals } from "../../base/process/leave-at-signals.ts";
 import { stoppedBySignals } from "../../base/process/stop-signals.ts";
 import { isSystemClock } from "../../base/time/clock.ts";
 import type { Duration } from "../../base/time/duration.ts";
@@ -69,8 +70,6 @@ import { isCallWanted } from "./task-wanted.ts";
 const OBEY_MS = 5_000;
 /** A store that is away must not keep an agent from stopping. */
 const LEAVE_MS = 2_000;
-/** Longest delay of the end of the process, for deleting the agent's key. */
-const LAST_WRITE_MS = 500;
 /** How often the watch of the drain begins anew, because it may have fallen silent. */
 const POLL_MS = 30_000;
 
@@ -425,7 +424,7 @@ export class Agent implements AsyncDisposable {
       // The process then stays until the methods end, but the agent must still leave.
       reportFailure(error);
     }
-    const endNow = () => this.#presence?.session.endNow(LAST_WRITE_MS);
+    const endNow = () => this.#presence?.session.endNow() ?? [];
     const forget = isSystemClock(this.#options.clock) ? beforeProcessEnds(endNow) : undefined;
     await this.#dispatcher.untilBegunEnd();
     await this.#storeEnds(OBEY_MS);

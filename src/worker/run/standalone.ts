@@ -68,7 +68,7 @@ export async function runStandalone<Out>(
   const store = withoutCodec(alone.openStore(clock));
   const host = hostOf(alone, { store, clock, wait, fail: failed.reject }, state);
   const workflow = new Workflow(host, new Journal(host));
-  const forgetStrays = witnessStrays(() => {});
+  const forgetStrays = witnessStrays(() => []);
   try {
     const ended = alone.io.around(() => call(workflow));
     state.isCalling = false;

@@ -25,7 +25,7 @@
 
 import { LinkedList } from "../../base/collections/linked-list.ts";
 import { publish } from "../../base/events/events.ts";
-import { beforeProcessEnds } from "../../base/process/leave-at-signals.ts";
+import { beforeProcessEnds, type LastWait } from "../../base/process/last-acts.ts";
 import { listenFirst } from "../../base/process/listen-first.ts";
 import { systemClock } from "../../base/time/clock.ts";
 import type { Attempt } from "../../task/attempts/attempt.ts";
@@ -37,7 +37,7 @@ import { givenTo } from "../steps/engine/loose-failures.ts";
 const ENDS_WITHIN_MS = 10_000;
 
 /** Records, for one worker of this process, which task caused the error that ends the process. */
-export type Witness = (source: Attempt, ms: number) => void;
+export type Witness = (source: Attempt) => readonly LastWait[];
 
 const OURS = Symbol.for("etask.strayListener");
 /** In these modes Node has acted already, whoever listens. */
@@ -188,10 +188,8 @@ function report(error: unknown, source: Attempt | undefined): void {
   if (tasks.length > 0) publish("etask:task:stray", { tasks, error });
 }
 
-function onExit({ code, leftMs }: { code: number | undefined; leftMs: number }): void {
-  const now = systemClock.monotonic();
-  if (!code || !named || now > named.at + ENDS_WITHIN_MS) return;
-  for (const witness of witnesses) {
-    witness(named.source, Math.max(0, now + leftMs - systemClock.monotonic()));
-  }
+function onExit(code: number | undefined): readonly LastWait[] {
+  if (!code || !named || systemClock.monotonic() > named.at + ENDS_WITHIN_MS) return [];
+  const { source } = named;
+  return [...witnesses].flatMap((witness) => witness(source));
 }

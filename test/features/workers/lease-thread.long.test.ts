@@ -51,7 +51,8 @@ test("leases share a thread, end one by one, and the last one ends the thread", 
   await expectRenewed(last);
   await expectRenewed(last);
   expect(stopped.lastAnsweredAt()).toBe(stoppedAt);
-  last.writeNow({ guards: [], writes: [put("last", new Uint8Array())] }, 60_000);
+  const waits = last.writeNow({ guards: [], writes: [put("last", new Uint8Array())] });
+  for (const wait of waits) wait(60_000);
   expect(await store.get("last")).toBeDefined();
   expect(threads).toHaveLength(1);
   await last.stop();

@@ -1,0 +1,33 @@
+/** What a process still does while it ends, when its event loop gets no further turn. */
+import { systemClock } from "../time/clock.ts";
+
+/** Blocks until something that another thread does is done, but for `ms` at most. */
+export type LastWait = (ms: number) => void;
+
+/** Gets the exit code, which a signal lacks. It must not block, and returns what to wait for. */
+type LastAct = (code: number | undefined) => readonly LastWait[];
+
+/** Longest delay of the end of the process, by all last acts together. */
+const LAST_ACTS_MS = 1_000;
+
+const lastActs = new Set<LastAct>();
+
+/**
+ * Calls `act` when the process exits, and just before `leave-at-signals.ts` ends it with a signal.
+ * Acts run in the order of their registration. Returns a function that unregisters `act`.
+ */
+export function beforeProcessEnds(act: LastAct): () => void {
+  // Prepended, because the embedded store refuses writes once its own exit listener has run.
+  if (lastActs.size === 0) process.prependListener("exit", runLastActs);
+  lastActs.add(act);
+  return () => {
+    if (lastActs.delete(act) && lastActs.size === 0) process.off("exit", runLastActs);
+  };
+}
+
+/** Begins all acts before it waits for one, so that a silent store delays no other. */
+export function runLastActs(code?: number): void {
+  const until = systemClock.monotonic() + LAST_ACTS_MS;
+  const waits = [...lastActs].flatMap((act) => act(code));
+  for (const wait of waits) wait(Math.max(0, until - systemClock.monotonic()));
+}
