@@ -76,7 +76,7 @@ export class RepeatedReads extends PassingStore {
     const stretches: { start: string; end: string }[] = [];
     let open: { start: string; end: string } | undefined;
     for (const { key, modRevision } of page.entries) {
-      const known = this.#knownFrom(key);
+      const known = this.#held.get(key) ?? this.#knownFrom(key);
       if (known?.key === key && known.modRevision === modRevision) {
         found.set(key, known);
         open = undefined;
