@@ -31,13 +31,18 @@ interface Row {
 const ROWS: readonly Row[] = [
   {
     name: "limited",
-    title: "GB a day: 1 task a second beside 15,000 limited ones",
-    measure: (site) => besideLimited(site),
+    title: "GB a day: 1 task a second beside 15,000 limited ones of 5,000 keys",
+    measure: (site) => besideLimited(site, 5_000),
   },
   {
     name: "silent",
     title: "the same with `logger: false`, and so without the diagnosis",
-    measure: (site) => besideLimited(site, "--silent"),
+    measure: (site) => besideLimited(site, 5_000, "--silent"),
+  },
+  {
+    name: "single",
+    title: "with the logger, and one task for each key",
+    measure: (site) => besideLimited(site, 15_000),
   },
   {
     name: "delayed",
@@ -86,8 +91,8 @@ const { values, number } = readOptions(import.meta.url, {
 });
 const measuredMs = number("seconds", 1, 3_600) * 1_000;
 
-async function besideLimited(site: Site, ...flags: "--silent"[]): Promise<number> {
-  await site.fill("invoice", { count: 15_000, customers: 5_000, bytes: 500 });
+async function besideLimited(site: Site, customers: number, ...flags: "--silent"[]) {
+  await site.fill("invoice", { count: 15_000, customers, bytes: 500 });
   return site.enqueueUntil("mail", 1_000, gigabytesPerDay(site, ...flags));
 }
 
