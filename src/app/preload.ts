@@ -6,6 +6,8 @@ import { DIAGNOSIS } from "../diagnosis/on-demand.ts";
 import * as diagnosis from "../diagnosis/periodic.ts";
 import * as life from "../worker/life.ts";
 import { LIFE } from "../worker/on-demand.ts";
+import { ALERT_ROUNDS } from "./alerts/on-demand.ts";
+import * as alertRounds from "./alerts/rounds.ts";
 import * as erasure from "./erase/erase.ts";
 import { ERASURE } from "./erase/on-demand.ts";
 import { REPLAY } from "./replay/on-demand.ts";
@@ -19,4 +21,5 @@ export function preloadModules(): void {
   LIFE.loaded = life;
   LEADER.loaded = leader;
   DIAGNOSIS.loaded = diagnosis;
+  ALERT_ROUNDS.loaded = alertRounds;
 }

@@ -21,14 +21,11 @@ import { sampleBriefly } from "../store/sampling.ts";
 import type { Store } from "../store/store.ts";
 import { whileAvailable } from "./availability.ts";
 import { beatStateIn, checkBeat } from "./beat.ts";
-import { checkWork, orOutage, outageFindings, problemsIn } from "./diagnose.ts";
+import { checkWork, orOutage, problemsIn } from "./diagnose.ts";
 import { readEnds } from "./ends.ts";
 import { type Finding, LATELY_MS } from "./finding.ts";
-import { forAlerts } from "./gist.ts";
 import { checkServers } from "./servers.ts";
 import { checkSpace } from "./space.ts";
-
-export { forAlerts, outageFindings };
 
 /** A little less than the period of the alerts, which need a new round each time. */
 const ROUND_MS = 9_900;

@@ -2,6 +2,9 @@
 import { InvalidOptionsError } from "../../base/errors.ts";
 import { requireKnownKeys } from "../../base/values/options.ts";
 
+/** The pause between two rounds of checking and posting. */
+export const ROUND_MS = 10_000;
+
 /** The findings that have begun or ended since the last alert. */
 export interface AlertPost {
   /** Lines of plain text for people. The first one starts with `etask`. */

@@ -6,9 +6,8 @@
  */
 import { digestOf } from "../../base/values/digest.ts";
 import { adviceOf, type Finding } from "../../diagnosis/finding.ts";
+import { ROUND_MS } from "./alert-options.ts";
 
-/** The pause between two rounds. */
-export const ROUND_MS = 10_000;
 const MINUTE = 60_000 / ROUND_MS;
 /** Rounds without its finding until an alert is resolved, and until it is forgotten. */
 const GONE = { once: MINUTE, again: 15 * MINUTE, forgotten: 60 * MINUTE };

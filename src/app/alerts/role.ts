@@ -6,7 +6,8 @@ import { keyRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreUnavailableError } from "../../store/store-errors.ts";
 import { encodeRecord } from "../../task/records/records.ts";
-import { type AlertLedger, ledgerIn, NO_ALERTS, ROUND_MS } from "./ledger.ts";
+import { ROUND_MS } from "./alert-options.ts";
+import { type AlertLedger, ledgerIn, NO_ALERTS } from "./ledger.ts";
 
 const VACANT_MS = 2 * ROUND_MS;
 const ANSWER_MS = 5_000;

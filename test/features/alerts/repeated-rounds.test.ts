@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { diagnose } from "../../../src/diagnosis/diagnose.ts";
-import { forAlerts, periodicDiagnosis } from "../../../src/diagnosis/periodic.ts";
+import { forAlerts } from "../../../src/diagnosis/gist.ts";
+import { periodicDiagnosis } from "../../../src/diagnosis/periodic.ts";
 import { type AlertPost, defineTask, type Store } from "../../../src/index.ts";
 import { readScale } from "../../../src/probe/scale.ts";
 import { del, put } from "../../../src/store/part.ts";

@@ -13,6 +13,7 @@ const OWN_FILE = /\b(packageRequire|packageFolder|createRequire)[(,]|import\.met
  */
 const LATE_LOADS: Readonly<Record<string, string>> = {
   "app/agents.ts": "later: a caller lists agents",
+  "app/alerts/on-demand.ts": "at the start of a worker or Beat, and in the first round of alerts",
   "app/alerts/webhook.ts": "at the start of a worker or Beat, and in the first round of alerts",
   "app/erase/on-demand.ts": "at the start of a worker; later: a caller erases",
   "app/replay/on-demand.ts": "later: a caller replays workflows",
@@ -22,7 +23,7 @@ const LATE_LOADS: Readonly<Record<string, string>> = {
   "broker/why/on-demand.ts": "at the start of a worker; later: a caller asks why",
   "dashboard/assets.ts": "later: a browser asks for the page",
   "diagnosis/etcd.ts": "later: only for doctor",
-  "diagnosis/on-demand.ts": "at the start of a Beat, and with the alerts",
+  "diagnosis/on-demand.ts": "at the start of a Beat",
   "diagnosis/postgres.ts": "later: only for doctor",
   "kinds/http/http-client.ts": "with the alerts",
   "kinds/http/undici-parser.ts": "with the alerts, and when an HTTP task is defined",
