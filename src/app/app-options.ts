@@ -61,7 +61,10 @@ export interface AppOptions {
   readonly logger?: Logger | false;
   /** Traces and metrics for your monitoring tools, such as `otel()` from `etask/otel`. */
   readonly telemetry?: Telemetry;
-  /** Gets each finding's start and end: `{ webhook }`, a URL like Slack's, or `{ send }`. */
+  /**
+   * Gets each finding's start and end: `{ webhook }`, a URL like Slack's, or `{ send }`. With
+   * `messages: true`, alerts quote errors.
+   */
   readonly alerts?: AlertOptions | undefined;
   /** Functions that wrap every enqueue and every attempt, outermost first. */
   readonly middleware?: readonly Middleware[];
@@ -139,6 +142,7 @@ export interface AppPlan {
   readonly random: Random;
   readonly coder: Coder;
   readonly alertTarget: AlertTarget | undefined;
+  readonly alertsHaveMessages: boolean;
   readonly watched: boolean;
   /** See {@link FOR_COMMAND}. */
   readonly isForCommand?: boolean;
@@ -196,6 +200,7 @@ export function appPlanOf(options: AppOptions): AppPlan {
     ),
     coder,
     alertTarget: alertTargetOf(options.alerts),
+    alertsHaveMessages: options.alerts?.messages === true,
     name,
     schedules,
     registry,

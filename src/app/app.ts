@@ -600,11 +600,11 @@ async function openApp(plan: AppPlan): Promise<App> {
 }
 
 function alerterFor(store: Store, plan: AppPlan, isWorking: () => boolean): Alerter | undefined {
-  const { alertTarget: target, name, clock, random } = plan;
+  const { alertTarget: target, alertsHaveMessages: hasMessages, name, clock, random } = plan;
   if (target === undefined) return undefined;
   const title = name === NAMELESS ? "etask" : `etask: ${name}`;
   const expectsWork = () => plan.schedules.length > 0 || isWorking();
-  return new Alerter({ store, target, title, expectsWork, clock, random });
+  return new Alerter({ store, target, hasMessages, title, expectsWork, clock, random });
 }
 
 function withCodec(store: Store, { coder, clock, random }: AppPlan): PlainStore {

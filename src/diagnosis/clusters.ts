@@ -152,7 +152,7 @@ function factsOf(
   if (kind === "release")
     explains.push(...rows.map(({ worker }) => ["code replay-failed", `worker ${worker.id}`]));
   const traits = kind === "node" && isUnreached(error) ? [place, "unreached"] : [];
-  return { explains, traits };
+  return { explains, traits, failure: error };
 }
 
 /** The last error of a task in the cluster's place. A later attempt may have run elsewhere. */

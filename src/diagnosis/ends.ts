@@ -1,9 +1,13 @@
 /** Reads the indexes of tasks that have failed or expired. */
 import { inLanes } from "../base/async/lanes.ts";
+import { groupBy } from "../base/collections/group-by.ts";
 import { INSTANT_MS_MAX } from "../base/time/date.ts";
+import { digestOf } from "../base/values/digest.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
+import { sampleSize } from "../store/sampling.ts";
 import type { Entry, KeyRange, Store } from "../store/store.ts";
+import type { TaskFailure } from "../task/failure.ts";
 import {
   failedKey,
   failedRange,
@@ -13,17 +17,33 @@ import {
 } from "../task/keys/keyspace.ts";
 import { readOr } from "../task/read/task-reader.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
-import type { End } from "./ended-advice.ts";
+import type { FailReason } from "../task/records/entry-records.ts";
+import { LATELY_MS } from "./finding.ts";
+import { plainKindOf } from "./gist.ts";
 
 /** Most queues with failed tasks that are examined. */
 const QUEUES_MAX = 200;
+/** How far back the beginning of an incident is sought, and the ends that each step reads. */
+const BACK_MS_MAX = 256 * LATELY_MS;
+const BACK_PAGE = { full: 100, brief: 20 };
 
 /** The end of one task. */
-export interface IndexedEnd extends End {
+export interface End {
   readonly id: string;
+  readonly name: string;
+  readonly at: number;
   readonly code: "failed" | "expired";
-  /** Its type and kind of end. */
+  /** These four are absent if it has expired. */
+  readonly queue?: string;
+  readonly reason: FailReason | undefined;
+  readonly failure: TaskFailure | undefined;
+  /** See {@link plainKindOf}. */
+  readonly error: string | undefined;
+  readonly isUnknown: boolean;
+  /** Its type, reason and error. It does not reveal the error. */
   readonly subject: string;
+  /** Some ends were not read. */
+  readonly more: boolean;
 }
 
 interface Period {
@@ -39,21 +59,61 @@ export async function readEnds(
   store: Store,
   period: Period,
   most: { readonly oldest: number; readonly newest: number },
-): Promise<IndexedEnd[]> {
+): Promise<End[]> {
   const firsts = await firstOfEach(new PageReader(store), failedRange(), QUEUES_MAX);
   const failed = firsts.flatMap(({ key }): Index[] => {
     const { queue } = parseFailedKey(key) ?? {};
-    if (!queue) return [];
-    return [(from) => ({ start: failedKey(queue, from, ""), end: failedRange(queue).end })];
+    return queue ? [indexOf(queue)] : [];
   });
-  const expired: Index = (from) => troubleRange("expired", from, INSTANT_MS_MAX);
-  const ends = await inLanes([expired, ...failed], async (index) => {
+  const ends = await inLanes([indexOf(undefined), ...failed], async (index) => {
     const { entries, more } = await store.range(index(period.from), { limit: most.oldest });
     const newest = more ? await readNewest(store, index, period, most.newest) : [];
     const later = newest.filter(({ key }) => key > (entries.at(-1)?.key ?? ""));
     return [...entries, ...later].flatMap((entry) => endOf(entry, more) ?? []);
   });
   return ends.flat();
+}
+
+/** The index of a queue's failed tasks, or that of all expired ones. */
+function indexOf(queue: string | undefined): Index {
+  if (!queue) return (from) => troubleRange("expired", from, INSTANT_MS_MAX);
+  return (from) => ({ start: failedKey(queue, from, ""), end: failedRange(queue).end });
+}
+
+/**
+ * By subject, when the incidents of these ends began, if that was before `from`. An incident begins
+ * after {@link LATELY_MS} without such an end. Where too many others hide that, the time is earlier.
+ */
+export async function readBeginnings(
+  store: Store,
+  from: number,
+  ends: readonly End[],
+): Promise<ReadonlyMap<string, number>> {
+  const beginnings = new Map<string, number>();
+  const limit = sampleSize(store, BACK_PAGE);
+  await inLanes([...groupBy(ends, ({ queue = "" }) => queue)], async ([queue, own]) => {
+    const index = indexOf(queue);
+    const open = new Set(own.map(({ subject }) => subject));
+    // Each step reads the first ends of a period that is as long as all later ones together.
+    for (
+      let backMs = LATELY_MS, until = from;
+      open.size > 0 && backMs <= BACK_MS_MAX;
+      backMs *= 2
+    ) {
+      const since = Math.max(0, from - backMs);
+      const range = { start: index(since).start, end: index(until).start };
+      const { entries, more } = await store.range(range, { limit });
+      const earlier = entries.flatMap((entry) => endOf(entry, more) ?? []);
+      for (const subject of open) {
+        const first = earlier.find((end) => end.subject === subject);
+        const at = (first ?? (more ? earlier.at(-1) : undefined))?.at;
+        if (at !== undefined) beginnings.set(subject, Math.min(at, beginnings.get(subject) ?? at));
+        if (!first || first.at - since >= LATELY_MS) open.delete(subject);
+      }
+      until = since;
+    }
+  });
+  return beginnings;
 }
 
 /** A store reads only forwards, so this bisects the period for a time that few entries follow. */
@@ -68,14 +128,17 @@ async function readNewest(store: Store, index: Index, { from, now }: Period, lim
   return (await store.range(index(count > 0 ? late : early), { limit })).entries;
 }
 
-function endOf(entry: Entry, more: boolean): IndexedEnd | undefined {
+function endOf(entry: Entry, more: boolean): End | undefined {
   const failed = parseFailedKey(entry.key);
   const letter = failed && readOr(entry, decodeFailed);
   const { name } = (failed ? letter : readOr(entry, decodeDue)) ?? {};
   const place = failed ?? parseTroubleKey(entry.key);
   if (!place || name === undefined) return undefined;
   const code = failed ? ("failed" as const) : ("expired" as const);
-  const isUnknown = letter?.error.code === "OUTCOME_UNKNOWN";
-  const subject = `${name} ${isUnknown ? "unknown" : (letter?.reason ?? code)}`;
-  return { ...place, name, code, more, subject, isUnknown, reason: letter?.reason };
+  const { reason, error: failure } = letter ?? {};
+  const error = failure && plainKindOf(failure);
+  const isUnknown = error === "OUTCOME_UNKNOWN";
+  const kind = error && !isUnknown ? ` ${digestOf(error)}` : "";
+  const subject = `${name} ${isUnknown ? "unknown" : (reason ?? code)}${kind}`;
+  return { ...place, name, code, reason, failure, error, isUnknown, subject, more };
 }

@@ -1,5 +1,5 @@
 import { counted } from "../base/text/counted.ts";
-import { commandFields, type Fix } from "../broker/why/fix.ts";
+import { commandFields, type EndedSelection, type Fix } from "../broker/why/fix.ts";
 import type { See, WhyReason } from "../broker/why/reason.ts";
 import {
   type ProblemSeverity,
@@ -26,6 +26,17 @@ export interface FindingFacts {
   readonly ifUnwritten?: string;
   /** The start of the message that names an error, and the error that the message quotes later. */
   readonly quotes?: { readonly lead: string; readonly error: TaskFailure };
+  /** The error behind it as it is stored, whatever the reader may see. */
+  readonly failure?: TaskFailure | undefined;
+  readonly incident?: Incident | undefined;
+  /** compat(data): the key under which 0.7.0 may have stored an open alert about it. */
+  readonly formerKey?: string | undefined;
+}
+
+/** Tasks that have failed or expired alike. They stay so when their finding has ended. */
+export interface Incident {
+  readonly filter: EndedSelection;
+  readonly mayRetry: boolean;
 }
 
 /** The result of one check. */

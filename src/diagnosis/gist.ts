@@ -2,7 +2,7 @@
 
 import { ERROR_CODES } from "../base/errors.ts";
 import { shortened } from "../base/text/printable.ts";
-import { failureText, type TaskFailure } from "../task/failure.ts";
+import { errorKind, failureText, type TaskFailure } from "../task/failure.ts";
 import { type FailureFacts, factsIn } from "../task/failure-facts.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import type { TaskView } from "../task/read/view.ts";
@@ -31,6 +31,17 @@ const OWN_CODES = new Set<string | undefined>(ERROR_CODES);
 export function gistOf(failure: TaskFailure): string {
   const codes = codesOf(failure);
   return `${plainFailure(failure).name}${codes.length > 0 ? ` (${codes.join(", ")})` : ""}`;
+}
+
+/** A value of the filter `error` that selects this failure, and that an alert may show. */
+export function plainKindOf(failure: TaskFailure): string | undefined {
+  const kind = errorKind(failure);
+  if (isPlainCode(kind) || (isPlainClass(kind) && !hasCode(failure, kind))) return kind;
+  return isPlainClass(failure.name) ? failure.name : undefined;
+}
+
+function hasCode({ code, cause }: TaskFailure, wanted: string): boolean {
+  return code === wanted || (cause !== undefined && hasCode(cause, wanted));
 }
 
 /** The plain codes of an error and its causes. */
@@ -121,17 +132,24 @@ function plainFailure(failure: TaskFailure): TaskFailure {
   const step = failedStepIn(failure);
   const steps = failedStepsIn(failure);
   return {
-    name: name.length <= PLAIN_LENGTH_MAX && PLAIN_CLASS.test(name) ? name : "Error",
+    name: isPlainClass(name) ? name : "Error",
     message: [...(step ? [`step ${steps.join("/")}`] : []), ...cluesIn(failure)].join(", "),
     ...(code && { code }),
-    ...factsIn({ ...programEndOf(failure), node: failure.node, step }),
+    ...factsIn({ ...programEndOf(failure), node: failure.node, step, status: failure.status }),
     ...(cause && { cause: plainFailure(cause) }),
   };
 }
 
 function plainCode({ code = "" }: TaskFailure): string | undefined {
-  const isPlain = code.length <= PLAIN_LENGTH_MAX && PLAIN_CODES.some((form) => form.test(code));
-  return isPlain ? code : undefined;
+  return isPlainCode(code) ? code : undefined;
+}
+
+function isPlainCode(code: string): boolean {
+  return code.length <= PLAIN_LENGTH_MAX && PLAIN_CODES.some((form) => form.test(code));
+}
+
+function isPlainClass(name: string): boolean {
+  return name.length <= PLAIN_LENGTH_MAX && PLAIN_CLASS.test(name);
 }
 
 /**
@@ -154,7 +172,8 @@ function cluesIn(failure: TaskFailure): string[] {
   const { message, code } = failure;
   const { exitCode, signal } = programEndOf(failure);
   const system = systemErrorIn(message);
-  const status = HTTP_STATUS.exec(message.replace(LEADING_AMOUNT, "_"))?.[1];
+  const status =
+    failure.status?.toString() ?? HTTP_STATUS.exec(message.replace(LEADING_AMOUNT, "_"))?.[1];
   const ofRpc = code === "RPC_FAILED" ? /\breturned [A-Z_]{2,19}\b/.exec(message)?.[0] : undefined;
   const validity = /not yet valid/i.test(message) ? "is not yet valid" : "has expired";
   return [

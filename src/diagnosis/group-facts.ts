@@ -59,7 +59,7 @@ export function failingFacts(
   const traits = failureTraits(tasks);
   const { name, error } =
     tasks.find((each) => each.error && traits.includes(errorTrait(each.error))) ?? {};
-  if (!error) return { traits };
+  if (!error) return { traits, failure: tasks[0]?.error };
   const same = errorTrait(error);
   const node = traits.filter((trait) => trait.startsWith("node "));
   // A class alone is too common to connect task types; so is a generic code, except on one node.
@@ -68,6 +68,7 @@ export function failingFacts(
   const waiting = tasks.some(({ state }) => state !== "failed") ? [name, workflow] : [];
   return {
     traits,
+    failure: error,
     explains: waiting.map((type) => [`type ${type}`, "state scheduled"]),
     resembles: [[...shared, ...node]],
   };

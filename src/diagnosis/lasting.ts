@@ -6,7 +6,7 @@ import { failureText, isOutcomeUnknown } from "../task/failure.ts";
 import { findingsIn, type StoredFinding } from "../task/indexes/lasting-findings.ts";
 import { findingRange } from "../task/keys/diagnosis-keys.ts";
 import { viewOf } from "../task/read/view.ts";
-import { advise, error, type Finding, type Scene } from "./finding.ts";
+import { advise, error, FACTS, type Finding, type Scene } from "./finding.ts";
 import { nodeOf } from "./gist.ts";
 
 const READS_MAX = 200;
@@ -88,6 +88,7 @@ function findingOf({ now, see }: Scene, found: StoredFinding): Finding {
     since: new Date(at),
     queue,
     dismiss: id,
+    [FACTS]: { failure: task?.state?.error },
     ...(task && { task: id }),
   };
 }

@@ -9,19 +9,10 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import { digestOf } from "../base/values/digest.ts";
-import {
-  aboutTask,
-  because,
-  type HeldTasks,
-  template,
-  type WhyReason,
-  withError,
-} from "../broker/why/reason.ts";
+import { aboutTask, because, template, type WhyReason, withError } from "../broker/why/reason.ts";
 import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
 import type { ProblemStatement, ProblemSubject } from "../broker/why/statement.ts";
-import { reasonsOf } from "../broker/why/why.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
-import { withRetryAdvice } from "../broker/why/why-retry.ts";
 import { BLOCKED, pausedForKey, whyPaused } from "../broker/why/why-scheduled.ts";
 import { listAll } from "../coordination/follower.ts";
 import { readBounded } from "../store/bounded-reads.ts";
@@ -38,30 +29,18 @@ import {
 } from "../task/keys/keyspace.ts";
 import { readMinutes } from "../task/read/read-statistics.ts";
 import { readTask } from "../task/read/task-reader.ts";
-import { type TaskView, viewOf } from "../task/read/view.ts";
+import { viewOf } from "../task/read/view.ts";
 import { tasksAbove } from "../task/steps/above.ts";
 import { isRoutinePause } from "../task/steps/paused.ts";
 import { checkDurations } from "./durations.ts";
-import { endedAdvice, mayHaveFinished } from "./ended-advice.ts";
-import { readEnds } from "./ends.ts";
-import {
-  type Advice,
-  advise,
-  adviseAs,
-  FACTS,
-  type Finding,
-  LATELY_MS,
-  problem,
-  type Scene,
-} from "./finding.ts";
-import { gistOf, withoutRepeat } from "./gist.ts";
-import { errorLead, failingFacts, sampleOf, waitingFacts } from "./group-facts.ts";
-import { type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
+import { ended } from "./ended.ts";
+import { errorGroups } from "./error-groups.ts";
+import { advise, adviseAs, FACTS, type Finding, problem, type Scene } from "./finding.ts";
+import { gistOf, plainKindOf, withoutRepeat } from "./gist.ts";
+import { errorLead, failingFacts, waitingFacts } from "./group-facts.ts";
+import { type Retrying, type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
+import { explained, GROUPS_MAX, type Group } from "./task-groups.ts";
 
-/** Most agents and groups of ended tasks that are examined. */
-const GROUPS_MAX = 200;
-/** Most ended tasks that are read of one index or queue. */
-const ENDED_MAX = { oldest: 1_000, newest: 100 };
 /** The statistics of this period tell occasional errors from an outage. */
 const RECENT_MS = 180_000;
 /** The steps of a task are read once it has run for this long. */
@@ -72,23 +51,6 @@ const AGENT_STATES: Partial<Record<WhyReason["code"], string>> = {
   "agent-drained": ", which is drained",
   "agent-unreachable": ", which is unreachable",
 };
-
-/** Tasks with the same reason. */
-interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
-  /** What tells them from others that wait for the same. */
-  readonly subject: string;
-  /** Absent if it is not recorded. */
-  readonly since?: Date;
-  /** Replaces the words of the rule. */
-  readonly waitFor?: string;
-  readonly advice?: Advice | undefined;
-  readonly idle?: boolean;
-  readonly isError?: boolean;
-  /** Replaces the words of the rule in the message alone, because it depends on the reader. */
-  readonly shownWait?: string;
-  /** Some of the tasks, if they have errors. */
-  readonly failing?: readonly TaskView[] | undefined;
-}
 
 type Source = (scene: Scene, work: HeldWork) => Promise<readonly Group[]>;
 
@@ -125,6 +87,13 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const ofRule = rule.command
     ? advise(rule.advice ?? "", rule.command)
     : adviseAs(rule.advice, reason);
+  // With the key of a paused limit, because that is what "Resume" acts on.
+  const keyOf = (about: string) =>
+    JSON.stringify([
+      waitFor ?? reason.code,
+      about,
+      reason.code === "limit-paused" && reason.limit?.key,
+    ]);
   return [
     {
       ...problem(kind, statementOf(group, headline, lead, error), group.advice ?? ofRule),
@@ -133,13 +102,10 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
       [FACTS]: {
         ...(failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow)),
         ...(error && { quotes: { lead, error } }),
+        incident: group.incident,
+        formerKey: group.formerSubject && keyOf(group.formerSubject),
       },
-      // With the key of a paused limit, because that is what "Resume" acts on.
-      key: JSON.stringify([
-        waitFor ?? reason.code,
-        subject,
-        reason.code === "limit-paused" && reason.limit?.key,
-      ]),
+      key: keyOf(subject),
       reason,
       task: first,
       ...(since && { since }),
@@ -189,20 +155,6 @@ function groupText(group: Group, waitFor: string | undefined, now: number): stri
   }
   const [tasks, oldest] = count === 1 ? ["task is", ""] : ["tasks are", "the oldest "];
   return `${number}${tasks} waiting for ${waitFor}${age ? `, ${oldest}for ${age}` : ""}`;
-}
-
-/** A group with the reason of its first task that belongs to a check; none if it has none now. */
-async function explained(
-  { store, now, see }: Scene,
-  check: string,
-  group: Omit<Group, "reason">,
-  ifRemoved?: WhyReason,
-): Promise<Group[]> {
-  const task = await readTask(store, group.first);
-  const unchecked = task ? await reasonsOf(store, now, task, see) : [];
-  const reasons = task && (await withRetryAdvice(store, now, task, unchecked));
-  const reason = reasons ? reasons.find(({ code }) => RULES[code]?.check === check) : ifRemoved;
-  return reason ? [{ ...group, reason }] : [];
 }
 
 /** Tasks that are ready. Those of several queues that wait for the same are one group. */
@@ -314,7 +266,7 @@ function pausedGroups({ now, see }: Scene, { paused, more }: RetryingPage): Grou
   });
 }
 
-/** Tasks whose attempts fail, by type. A few first failures among many successes are normal. */
+/** Tasks whose attempts fail, by type and error. A few among many successes are normal. */
 async function failingGroups(
   { store, now, see }: Scene,
   { tasks, more }: RetryingPage,
@@ -327,53 +279,33 @@ async function failingGroups(
     const failures = ends.reduce((sum, { retry = 0, timeout = 0 }) => sum + retry + timeout, 0);
     // Steps are not in the statistics, and record only their last failure.
     const isStepOutage = own.some((task) => task.view.asleep && task.failures >= 3);
-    const blocked = own.filter(({ isBlocked }) => isBlocked);
-    const isOutage = blocked.length > 0 || isStepOutage || (failures >= 10 && failures > successes);
+    const hasBlocked = own.some(({ isBlocked }) => isBlocked);
+    const isOutage = hasBlocked || isStepOutage || (failures >= 10 && failures > successes);
     const isRare = 10 * own.length < successes && own.every((task) => task.failures < 3);
-    const [oldest] = (blocked.length > 0 ? blocked : own).toSorted((a, b) => a.since - b.since);
-    if (!oldest || (isRare && !isOutage)) return [];
-    const { id } = oldest.view;
-    const { error } = see(oldest.view);
-    const times = oldest.failures === 1 ? "once" : `${oldest.failures} times`;
-    const what = oldest.isBlocked ? BLOCKED : `It has failed ${times}`;
-    const reason = withError(because("retry-later", what, `etask tasks get ${id}`), error);
-    return {
-      count: own.length,
-      atLeast: more,
-      names: [name],
-      subject: name,
-      first: id,
-
-      failing: own.map(({ view }) => view),
-      since: new Date(oldest.since),
-      reason: isOutage ? { ...reason, stalled: true } : reason,
-    };
+    if (isRare && !isOutage) return [];
+    const inOrder = own.toSorted((a, b) => a.since - b.since);
+    const kindOf = ({ view: { error } }: Retrying) => digestOf((error && plainKindOf(error)) ?? "");
+    return errorGroups(inOrder, kindOf).flatMap(({ subject = "others", items }) => {
+      const oldest = items.find(({ isBlocked }) => isBlocked) ?? items[0];
+      if (!oldest) return [];
+      const reason = retryReason(oldest, see);
+      return {
+        count: items.length,
+        atLeast: more,
+        names: [name],
+        subject: `${name} ${subject}`,
+        ...(items[0] === inOrder[0] && { formerSubject: name }),
+        first: oldest.view.id,
+        failing: items.map(({ view }) => view),
+        since: new Date(oldest.since),
+        reason: isOutage ? { ...reason, stalled: true } : reason,
+      };
+    });
   });
 }
 
-/** Tasks that have failed or expired lately, by type and kind of end. */
-async function ended(scene: Scene): Promise<Group[]> {
-  const { store, now } = scene;
-  const ends = await readEnds(store, { from: now - LATELY_MS, now }, ENDED_MAX);
-  const alike = [...groupBy(ends, ({ subject }) => subject).values()]
-    .toSorted((a, b) => b.length - a.length)
-    .slice(0, GROUPS_MAX);
-  const groups = await inLanes(alike, async (own): Promise<Group[]> => {
-    const inOrder = own.toSorted((a, b) => a.at - b.at);
-    const [oldest, newest] = [inOrder[0], inOrder.at(-1)];
-    if (!oldest || !newest) return [];
-    const { id: first, name, subject, isUnknown } = newest;
-    const counts = { count: own.length, atLeast: own.some(({ more }) => more) };
-    const group = { ...counts, names: [name], subject, first, since: new Date(oldest.at) };
-    const ifRemoved = because(newest.code, "It has been removed since");
-    const failing = newest.code === "failed" ? await sampleOf(scene.store, inOrder) : undefined;
-    const needsCheck = isUnknown || failing?.some(mayHaveFinished);
-    return (await explained(scene, "failures", { ...group, failing }, ifRemoved)).map((found) => {
-      const check = ["Retry only those that had no effect", ". Check each, as in:"] as const;
-      const ofOne = needsCheck ? adviseAs(check, found.reason) : undefined;
-      const hasAtMostOnce = failing?.some(({ atMostOnce }) => atMostOnce) ?? false;
-      return { ...found, advice: endedAdvice(inOrder, found.reason, hasAtMostOnce) ?? ofOne };
-    });
-  });
-  return groups.flat();
+function retryReason({ view, failures, isBlocked }: Retrying, see: Scene["see"]): WhyReason {
+  const times = failures === 1 ? "once" : `${failures} times`;
+  const what = isBlocked ? BLOCKED : `It has failed ${times}`;
+  return withError(because("retry-later", what, `etask tasks get ${view.id}`), see(view).error);
 }

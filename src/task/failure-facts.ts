@@ -1,6 +1,7 @@
 /**
  * Where and how work failed. Alerts show these facts, so only etask's own code states them, with
  * {@link withFacts}. A field of the same name on a user's error may hold anything, and is not read.
+ * The exception is `status`, which is only ever a small number.
  */
 import { shortened } from "../base/text/printable.ts";
 
@@ -11,6 +12,7 @@ export interface FailureFacts {
   readonly exitCode?: number;
   readonly signal?: string;
   readonly undoOf?: string;
+  readonly status?: number;
 }
 
 type Unchecked = { readonly [Fact in keyof FailureFacts]?: unknown };
@@ -37,18 +39,24 @@ export function statedFacts(error: Error): FailureFacts {
 }
 
 /** The well-formed facts of a failure, and nothing else of it. */
-export function factsIn({ node, step, exitCode, signal, undoOf }: Unchecked = {}): FailureFacts {
+export function factsIn(given: Unchecked = {}): FailureFacts {
+  const { node, step, exitCode, signal, undoOf, status } = given;
   return {
     ...(isText(node) && { node: shortened(node, NAME_LENGTH_MAX) }),
     ...(isText(step) && { step: shortened(step, NAME_LENGTH_MAX) }),
     ...(isExitCode(exitCode) && { exitCode }),
     ...(isText(signal) && SIGNAL.test(signal) && { signal }),
     ...(isText(undoOf) && { undoOf }),
+    ...(isStatus(status) && { status }),
   };
 }
 
 function isText(value: unknown): value is string {
   return typeof value === "string" && value !== "";
+}
+
+function isStatus(value: unknown): value is number {
+  return typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= 999;
 }
 
 function isExitCode(value: unknown): value is number {

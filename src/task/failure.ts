@@ -30,6 +30,8 @@ export interface TaskFailure {
   readonly signal?: string;
   /** The id of the task that could not undo its steps. */
   readonly undoOf?: string;
+  /** The error's `status` or `statusCode`, if that is a whole number from 1 to 999. */
+  readonly status?: number;
   /**
    * For a step or a task with `onFailed`: the error's own JSON fields, up to 4 KiB. Passwords of
    * URLs, and headers for authorization and cookies, are masked.
@@ -104,6 +106,8 @@ export function failureOf(
       : undefined),
     ...(typeof stack === "string" ? { stack: storedText(stack, STACK_LENGTH_MAX) } : undefined),
     ...factsIn(inner),
+    ...factsIn({ status: memberOf(thrown, "statusCode") }),
+    ...factsIn({ status: memberOf(thrown, "status") }),
     ...statedFacts(thrown),
     ...(inner && { cause: inner }),
     ...(fields && { fields }),
@@ -174,22 +178,46 @@ export function shownFailure<Given extends TaskFailure | undefined>(failure: Giv
   return summary as Given;
 }
 
+/** These codes say only how an error has ended a task. Its cause says what went wrong. */
+const PASSING_CODES: readonly unknown[] = ["STEP_FAILED", "FINAL_ERROR"];
+
+/** The error that a step has thrown, if this one only passes it on. */
+export function insideSteps(failure: TaskFailure): TaskFailure {
+  return failure.code === "STEP_FAILED" && failure.cause ? insideSteps(failure.cause) : failure;
+}
+
+/** The first of a chain of errors whose code says what went wrong. */
+function firstCoded(failure: TaskFailure | undefined): TaskFailure | undefined {
+  if (!failure || (failure.code && !PASSING_CODES.includes(failure.code))) return failure;
+  return firstCoded(failure.cause);
+}
+
+/**
+ * What tells a failure from other kinds: its code or that of a cause, or else its name, also inside
+ * a step. {@link briefFailure} keeps it.
+ */
+export function errorKind(failure: TaskFailure): string {
+  return firstCoded(failure)?.code ?? insideSteps(failure).name;
+}
+
 const BRIEF_LENGTH_MAX = 500;
 
 /**
  * Shortens a failure for histories and listings: no stack, and the beginning of the message. Of its
- * causes, the first code remains, which is all that tells one "fetch failed" from another.
+ * causes, the first code remains, which is all that tells one "fetch failed" from another. Without
+ * a code, the name of a step's error does.
  */
 export function briefFailure(failure: TaskFailure): TaskFailure {
   const { name, code, message, cause, encoded } = failure;
-  let coded = cause;
-  while (coded && coded.code === undefined) coded = coded.cause;
+  const inner = firstCoded(cause) ?? (code === "STEP_FAILED" && cause && insideSteps(cause));
   return {
     name,
     message: shortened(message, BRIEF_LENGTH_MAX),
     ...(code === undefined ? undefined : { code }),
     ...factsIn(failure),
-    ...(coded?.code && { cause: { name: coded.name, message: "", code: coded.code } }),
+    ...(inner && {
+      cause: { name: inner.name, message: "", ...(inner.code && { code: inner.code }) },
+    }),
     ...(encoded !== undefined && { encoded }),
   };
 }

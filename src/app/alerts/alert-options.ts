@@ -1,6 +1,6 @@
 /** The option `alerts`. A webhook's URL is a secret, so no message here contains it. */
 import { InvalidOptionsError } from "../../base/errors.ts";
-import { requireKnownKeys } from "../../base/values/options.ts";
+import { requireBoolean, requireKnownKeys } from "../../base/values/options.ts";
 
 /** The pause between two rounds of checking and posting. */
 export const ROUND_MS = 10_000;
@@ -20,12 +20,14 @@ export interface AlertPost {
 /** Delivers an alert, and throws if it could not. `signal` aborts after 10 s. */
 export type AlertSender = (alert: AlertPost, options: { readonly signal: AbortSignal }) => unknown;
 
-/** The `alerts` option of an app. Without either field, nothing is posted. */
+/** The `alerts` option of an app. Without `webhook` or `send`, nothing is posted. */
 export interface AlertOptions {
   /** The URL to post to, such as Slack's incoming webhook. */
   readonly webhook?: string | undefined;
   /** In place of `webhook`, for a service with another format. It gets the same retries. */
   readonly send?: AlertSender | undefined;
+  /** Also quotes the beginning of an error's message, which may hold users' data. Default false. */
+  readonly messages?: boolean | undefined;
 }
 
 /** Where alerts go: a checked URL, or a function. */
@@ -44,7 +46,8 @@ export function alertTargetOf(alerts: AlertOptions | undefined): AlertTarget | u
       'alerts must be an object such as { webhook: "https://…" } or { send: async (alert) => … }.',
     );
   }
-  requireKnownKeys("alerts", alerts, ["webhook", "send"]);
+  requireKnownKeys("alerts", alerts, ["webhook", "send", "messages"]);
+  requireBoolean("alerts.messages", alerts.messages ?? false);
   const { webhook = "", send } = alerts;
   if (send !== undefined && typeof send !== "function") {
     throw new InvalidOptionsError("alerts.send must be a function. For a URL, use alerts.webhook.");

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { error, type Finding, warning, withKeys } from "../../diagnosis/finding.ts";
+import { error, FACTS, type Finding, warning, withKeys } from "../../diagnosis/finding.ts";
 import { afterPost, afterRound, ledgerIn, NO_ALERTS, newsIn } from "./ledger.ts";
 import { alertOf, postBody } from "./webhook.ts";
 
@@ -87,4 +87,16 @@ test.each([
   }
   expect(posts.map(({ text }) => text.match(/(↳ )?[A-Z]+ store-\w+/g)?.join())).toEqual(all);
   expect(posts.flatMap(({ findings }) => findings)).toHaveLength(2);
+});
+
+test("alerts: one that 0.7.0 has stored without its error stays open, and hides no other", () => {
+  const failed = (key: string, formerKey?: string) => ({
+    ...slow(key),
+    key,
+    [FACTS]: { formerKey },
+  });
+  const old = [failed("mail")];
+  const [first, second] = [failed("mail declined", "mail"), failed("mail refused")];
+  expect(postsOf((n) => (n < 9 ? old : [first]))).toEqual(["1 warning"]);
+  expect(postsOf((n) => (n < 9 ? old : [first, second]))).toEqual(["1 warning", "10 warning"]);
 });

@@ -5,7 +5,7 @@
  * has stayed away. It is news while that differs from what the webhook has confirmed.
  */
 import { digestOf } from "../../base/values/digest.ts";
-import { adviceOf, type Finding } from "../../diagnosis/finding.ts";
+import { adviceOf, FACTS, type Finding, type Incident } from "../../diagnosis/finding.ts";
 import { ROUND_MS } from "./alert-options.ts";
 
 const MINUTE = 60_000 / ROUND_MS;
@@ -15,7 +15,7 @@ const GONE = { once: MINUTE, again: 15 * MINUTE, forgotten: 60 * MINUTE };
 const PACE = 5 * MINUTE;
 const BURST = 5;
 const ALERTS_MAX = 200;
-const LENGTH_MAX = { message: 500, advice: 300 };
+const LENGTH_MAX = { message: 500, advice: 600 };
 
 /** What is known of one finding. */
 export interface LedgerEntry {
@@ -30,6 +30,8 @@ export interface LedgerEntry {
   readonly hasReturned?: boolean;
   /** The id of the alert that it follows from. */
   readonly causedBy?: string | undefined;
+  /** Kept, so that the last post can say what is left of it. */
+  readonly incident?: Incident | undefined;
 }
 
 /** The alerts of one webhook. */
@@ -47,11 +49,7 @@ export const NO_ALERTS: AlertLedger = { alerts: [], spent: 0, failures: 0, wait:
 
 /** The ledger after a round with these findings. */
 export function afterRound(ledger: AlertLedger, findings: readonly Finding[]): AlertLedger {
-  const known = new Map(ledger.alerts.map((alert) => [alert.id, alert]));
-  const keyOf = ({ key, message }: Finding) => key ?? message;
-  const formerIds = new Map(findings.map((each) => [keyOf(each), formerId(each, known)]));
-  const idOf = (key: string) => formerIds.get(key) ?? digestOf(key);
-  const found = new Map(findings.map((each) => [idOf(keyOf(each)), each]));
+  const { known, found, idOf } = matched(ledger, findings);
   const alerts = [
     ...[...found].map(([id, finding]) => present(id, finding, known.get(id), idOf)),
     ...ledger.alerts.filter(({ id }) => !found.has(id)).flatMap(absent),
@@ -63,6 +61,23 @@ export function afterRound(ledger: AlertLedger, findings: readonly Finding[]): A
     return cause ? present(alert.id, cause, alert, idOf) : alert;
   });
   return aged(ledger, withCauses.slice(0, ALERTS_MAX));
+}
+
+/** The findings by the ids of their alerts. */
+export function byAlertId(ledger: AlertLedger, findings: readonly Finding[]): Map<string, Finding> {
+  return matched(ledger, findings).found;
+}
+
+function matched(ledger: AlertLedger, findings: readonly Finding[]) {
+  const known = new Map(ledger.alerts.map((alert) => [alert.id, alert]));
+  const formerIds = new Map(findings.map((each) => [keyOf(each), formerId(each, known)]));
+  const idOf = (key: string) => formerIds.get(key) ?? digestOf(key);
+  const found = new Map(findings.map((each) => [idOf(keyOf(each)), each]));
+  return { known, found, idOf };
+}
+
+function keyOf({ key, message }: Finding): string {
+  return key ?? message;
 }
 
 /** The ledger after a round without a new check. Time passes, but only a check changes a status. */
@@ -82,12 +97,17 @@ function aged(ledger: AlertLedger, alerts: readonly LedgerEntry[]): AlertLedger 
 }
 
 /**
- * compat(data): the default key of 0.6.0 was the message without its durations and sizes. An alert
- * that is stored as open under such a key keeps its id, or an upgrade would report it as resolved.
+ * compat(data): the default key of 0.6.0 was the message without its durations and sizes, and the
+ * keys of 0.7.0 had no errors. An alert that is stored as open under such a key keeps its id, or an
+ * upgrade would report it as resolved.
  */
-function formerId({ message, headline = message }: Finding, known: Map<string, LedgerEntry>) {
+function formerId(finding: Finding, known: Map<string, LedgerEntry>) {
+  const { message, headline = message } = finding;
+  if (known.has(digestOf(keyOf(finding)))) return undefined;
   return [message, headline, `${headline}.`]
-    .map((text) => digestOf(text.replace(/\d[\d.]* ?[smhdM]\w*/g, "")))
+    .map((text) => text.replace(/\d[\d.]* ?[smhdM]\w*/g, ""))
+    .concat(finding[FACTS]?.formerKey ?? [])
+    .map((key) => digestOf(key))
     .find((id) => known.has(id) && known.get(id)?.status !== "resolved");
 }
 
@@ -100,12 +120,9 @@ function present(
   const { check, code = check, level, message } = finding;
   const advice = adviceOf(finding);
   const causedBy = finding.causedBy && idOf(finding.causedBy);
-  const texts = {
-    message: message.slice(0, LENGTH_MAX.message),
-    // A command that is cut short could do something else.
-    advice: advice.length > LENGTH_MAX.advice ? "For the remedy, run: etask doctor" : advice,
-  };
-  if (!before) return { id, code, ...texts, causedBy, status: "new", gone: 0 };
+  const texts = boundedTexts({ message, advice });
+  const incident = joined(before?.incident, finding[FACTS]?.incident);
+  if (!before) return { id, code, ...texts, causedBy, incident, status: "new", gone: 0 };
   const isBack = before.status === "resolved";
   if (isBack && before.gone > 0) return { ...before, gone: 0 };
   const status = level === "error" || before.status === "error" ? "error" : "warning";
@@ -113,17 +130,35 @@ function present(
     ...before,
     status,
     causedBy,
+    incident,
     gone: 0,
     ...(isBack && { hasReturned: true }),
   } as const;
   return isNews(alert) ? { ...alert, code, ...texts } : alert;
 }
 
+type Texts = Pick<LedgerEntry, "message" | "advice">;
+
+/** Shortens the texts of an alert. */
+export function boundedTexts({ message, advice }: Texts): Texts {
+  return {
+    message: message.slice(0, LENGTH_MAX.message),
+    // A command that is cut short could do something else.
+    advice: advice.length > LENGTH_MAX.advice ? "For the remedy, run: etask doctor" : advice,
+  };
+}
+
+/** The beginning of an incident never moves forward. */
+function joined(before: Incident | undefined, now: Incident | undefined): Incident | undefined {
+  if (!before || !now || now.filter.since <= before.filter.since) return now ?? before;
+  return { ...now, filter: { ...now.filter, since: before.filter.since } };
+}
+
 function absent(alert: LedgerEntry): LedgerEntry[] {
   const gone = alert.gone + 1;
   if (alert.status === "new" || (gone > GONE.forgotten && !isNews(alert))) return [];
   const isOver = gone >= (alert.hasReturned ? GONE.again : GONE.once);
-  return [{ ...alert, gone, status: isOver ? "resolved" : alert.status }];
+  return [{ ...alert, gone, ...(isOver && { status: "resolved", advice: "" }) }];
 }
 
 function isNews({ status, told }: LedgerEntry): boolean {
@@ -159,8 +194,11 @@ export function afterFailedPost(ledger: AlertLedger, askedMs = 0): AlertLedger {
 export function ledgerIn(stored: unknown): AlertLedger {
   const { alerts, spent, failures, wait } = Object(stored);
   const isAlert = (alert: unknown) => {
-    const { id, code, status, message, advice, gone } = Object(alert);
-    return gone >= 0 && [id, code, status, message, advice].every((x) => typeof x === "string");
+    const { id, code, status, message, advice, gone, incident } = Object(alert);
+    const texts = [id, code, status, message, advice];
+    if (incident !== undefined) texts.push(...Object.values(Object(incident?.filter)));
+    const hasTime = incident === undefined || Date.parse(incident?.filter?.since) >= 0;
+    return gone >= 0 && hasTime && texts.every((text) => typeof text === "string");
   };
   if (!Array.isArray(alerts) || ![spent, failures, wait].every(Number.isInteger)) return NO_ALERTS;
   return { alerts: alerts.filter(isAlert), spent, failures, wait };

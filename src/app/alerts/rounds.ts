@@ -11,14 +11,16 @@
  */
 
 import { hostname } from "node:os";
+import { inLanes } from "../../base/async/lanes.ts";
 import type { Runtime } from "../../base/async/loop.ts";
 import { loadAll } from "../../base/async/on-demand.ts";
 import { within } from "../../base/async/within.ts";
 import { publish } from "../../base/events/events.ts";
 import { digestOf } from "../../base/values/digest.ts";
+import { readAftermath } from "../../diagnosis/aftermath.ts";
 import { UNALERTED } from "../../diagnosis/codes.ts";
 import { outageFindings } from "../../diagnosis/diagnose.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
+import { FACTS, type Finding } from "../../diagnosis/finding.ts";
 import { forAlerts } from "../../diagnosis/gist.ts";
 import { periodicDiagnosis } from "../../diagnosis/periodic.ts";
 import type { Store } from "../../store/store.ts";
@@ -31,9 +33,12 @@ import {
   afterPost,
   afterRepeatedRound,
   afterRound,
+  boundedTexts,
+  byAlertId,
   NO_ALERTS,
   newsIn,
 } from "./ledger.ts";
+import { quoteOf } from "./quote.ts";
 import { AlertRole } from "./role.ts";
 import { sendWith } from "./sender.ts";
 import { alertOf, HTTP_CLIENT, postBody, postTo } from "./webhook.ts";
@@ -45,6 +50,8 @@ const DEPUTY_ROUNDS = 12;
 export interface AlertRoundsDeps extends Runtime {
   readonly store: Store;
   readonly target: AlertTarget;
+  /** Whether posts quote the messages of errors. */
+  readonly hasMessages: boolean;
   /** The first line of each post. */
   readonly title: string;
   /** Aborts when the app closes. */
@@ -118,7 +125,7 @@ export class AlertRounds {
   }
 
   async #postFindings(): Promise<void> {
-    const { store, clock, title } = this.#deps;
+    const { store, clock, title, hasMessages } = this.#deps;
     const poster = this.#poster;
     const finding = periodicDiagnosis(store, clock).round(forAlerts);
     const round = await within(finding, { signals: [this.#deps.signal] });
@@ -133,14 +140,37 @@ export class AlertRounds {
       throw error;
     });
     this.#check = round.check;
-    if (isHeld) await this.#post(title, poster.ledger, (ledger) => poster.hold(ledger));
+    if (!isHeld || newsIn(after).length === 0) return;
+    const quotes = hasMessages ? quotesOf(after, findings) : undefined;
+    await this.#post(
+      title,
+      await this.#withAftermath(after),
+      (ledger) => poster.hold(ledger),
+      quotes,
+    );
   }
 
-  async #post(title: string, ledger: AlertLedger, record: (ledger: AlertLedger) => unknown) {
+  /** Lets the incidents that are about to be posted as resolved say what they have left. */
+  async #withAftermath(ledger: AlertLedger): Promise<AlertLedger> {
+    const { store, clock } = this.#deps;
+    const news = new Set(newsIn(ledger));
+    const alerts = await inLanes(ledger.alerts, async (alert) => {
+      if (!alert.incident || alert.status !== "resolved" || !news.has(alert)) return alert;
+      return { ...alert, ...boundedTexts(await readAftermath(store, clock.now(), alert.incident)) };
+    });
+    return { ...ledger, alerts };
+  }
+
+  async #post(
+    title: string,
+    ledger: AlertLedger,
+    record: (ledger: AlertLedger) => unknown,
+    quotes?: ReadonlyMap<string, string>,
+  ) {
     const { target, clock } = this.#deps;
     const news = newsIn(ledger);
     if (news.length === 0 || this.#deps.signal.aborted) return;
-    const alert = alertOf(title, news, ledger.alerts);
+    const alert = alertOf(title, news, ledger.alerts, quotes);
     const sent =
       typeof target === "string"
         ? postTo(target, postBody(alert), clock)
@@ -151,4 +181,14 @@ export class AlertRounds {
     });
     await this.#posting;
   }
+}
+
+/** The messages by the ids of alerts. They are not in the ledger, which a codec does not encrypt. */
+function quotesOf(ledger: AlertLedger, findings: readonly Finding[]): Map<string, string> {
+  const quotes = new Map<string, string>();
+  for (const [id, finding] of byAlertId(ledger, findings)) {
+    const failure = finding[FACTS]?.failure;
+    if (failure) quotes.set(id, quoteOf(failure));
+  }
+  return quotes;
 }

@@ -48,11 +48,12 @@ export const NO_ALERT_ANSWER: FailedPost = {
   reason: `no answer within ${ALERT_ANSWER.ms / 1_000} s`,
 };
 
-/** One alert. `all` has the news' causes. Users' names mention nobody. */
+/** One alert. `all` has the news' causes, and `quotes` are by id. Users' names mention nobody. */
 export function alertOf(
   title: string,
   news: readonly LedgerEntry[],
   all: readonly LedgerEntry[] = news,
+  quotes: ReadonlyMap<string, string> = new Map(),
 ): AlertPost {
   const isNews = (alert: LedgerEntry) => news.includes(alert);
   const open = all.filter((alert) => isNews(alert) || /warning|error/.test(alert.status));
@@ -66,7 +67,7 @@ export function alertOf(
       return [cause, ...[...consequences.filter(isNews), ...earlier].slice(0, BENEATH_MAX)];
     });
   const lines = groups.flatMap((group) =>
-    group.flatMap((alert, index) => linesOf(alert, isNews(alert), index > 0)),
+    group.flatMap((alert, index) => linesOf(alert, isNews(alert), index > 0, quotes.get(alert.id))),
   );
   const listed = new Set(groups.flat());
   const rest = news
@@ -91,12 +92,18 @@ export function postBody({ text, findings }: AlertPost): string {
   return JSON.stringify({ text: escaped, mrkdwn: false, unfurl_links: false, findings });
 }
 
-function linesOf(alert: LedgerEntry, isNews: boolean, isConsequence: boolean): string[] {
+function linesOf(
+  alert: LedgerEntry,
+  isNews: boolean,
+  isConsequence: boolean,
+  quote?: string,
+): string[] {
   const { status, code, message, advice } = alert;
   const [mark, indent] = isConsequence ? ["    ↳ ", "        "] : ["", "    "];
   return [
     `${mark}${isNews ? status.toUpperCase() : "ONGOING"} ${code}: ${message}`,
-    ...(advice && status !== "resolved" ? [`${indent}${advice}`] : []),
+    ...(quote && isNews && status !== "resolved" ? [`${indent}Message: "${quote}"`] : []),
+    ...(advice && (status !== "resolved" || alert.incident) ? [`${indent}${advice}`] : []),
   ];
 }
 

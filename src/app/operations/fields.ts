@@ -110,7 +110,7 @@ const NAMED: InputFields = {
   name: textField("task", "only tasks with this name", { list: true }),
   node: textField("name", "only tasks that wait for this node, run on it or ran on it", NODE_NAMES),
   agent: textField("name", "like node, but only a task's last attempt counts", NODE_NAMES),
-  error: textField("name", "only tasks whose last error has this name or code"),
+  error: textField("name", "only tasks whose last error, or its step's, has this name or code"),
 };
 
 /** Selects tasks in any state. */

@@ -309,6 +309,7 @@ export const NAMED_SCHEMAS: Readonly<Record<string, object>> = {
       "exitCode": {"type":"number","format":"double"},
       "signal": {"type":"string"},
       "undoOf": {"type":"string"},
+      "status": {"type":"number","format":"double"},
       "fields": {"type":"object","additionalProperties":{}},
       "cause": {"$ref":"#/components/schemas/TaskFailure"},
       "errors": {"type":"array","items":{"$ref":"#/components/schemas/TaskFailure"}},

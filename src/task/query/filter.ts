@@ -8,7 +8,7 @@ import {
   requireOneOf,
   requireText,
 } from "../../base/values/options.ts";
-import type { TaskFailure } from "../failure.ts";
+import { errorKind, type TaskFailure } from "../failure.ts";
 import { hookedType } from "../keys/hook-names.ts";
 import { isTaskName, requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
 import type { AtOption } from "../read/as-of.ts";
@@ -44,7 +44,10 @@ export interface TaskFilter extends RootFilter {
   readonly agent?: string | readonly string[];
   /** Only tasks in this state, or in one of these. */
   readonly state?: TaskState | readonly TaskState[];
-  /** Only tasks whose last attempt ended with an error of this name or code. */
+  /**
+   * Only tasks whose last attempt ended with an error of this name or code. The error of a failed
+   * step counts too, and so does the code of a cause, if the error has none itself.
+   */
   readonly error?: string;
   /** Only tasks that failed for this reason. */
   readonly reason?: FailReason;
@@ -135,7 +138,7 @@ export function selectionOf(
     (queues?.includes(facts.queue) ?? true) &&
     (names?.includes(facts.name) ?? true) &&
     (reasons?.some((reason) => reason === facts.reason) ?? true) &&
-    (error === undefined || facts.error?.name === error || facts.error?.code === error) &&
+    (error === undefined || isErrorOf(error, facts.error)) &&
     facts.createdMs <= untilMs &&
     facts.changedMs >= sinceMs;
   const queue = queues?.length === 1 ? queues[0] : undefined;
@@ -186,6 +189,10 @@ export function requireFilter(filter: TaskFilter): TaskFilter {
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) unless `prefix` is absent or can start an id. */
 export function prefixOf(prefix: unknown): string {
   return prefix === undefined || prefix === "" ? "" : requireIdPrefix(prefix, "prefix");
+}
+
+function isErrorOf(kind: string, failure: TaskFailure | undefined): boolean {
+  return failure !== undefined && [failure.name, failure.code, errorKind(failure)].includes(kind);
 }
 
 function listOf<T>(

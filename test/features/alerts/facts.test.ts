@@ -34,10 +34,10 @@ test("facts: a failed task states its cause, and whether a retry is dangerous", 
     headline: expect.stringMatching(/^1 mail task failed \w+ ago$/),
     cause,
     hint: "Fix the cause, then retry them.",
-    command: "etask tasks retry mail",
+    command: expect.stringMatching(/^etask tasks retry --name mail --reason error --error Error /),
   });
-  expect(about("mail")?.fix).toEqual({ action: "retry", task: "mail" });
-  expect(about("flow")?.fix).toEqual({ action: "retry", task: "flow", dangerous: true });
+  expect(about("mail")?.fix).toEqual({ action: "retryMany", filter: expect.any(Object) });
+  expect(about("flow")?.fix).toMatchObject({ action: "retryMany", dangerous: true });
 
   const hidden = { name: "Error", message: "hidden" };
   const see = (task: TaskView) => ({ ...task, error: task.error && hidden, attempts: [] });

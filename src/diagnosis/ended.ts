@@ -1,0 +1,103 @@
+/** Finds the tasks that have failed or expired lately. */
+import { inLanes } from "../base/async/lanes.ts";
+import { groupBy } from "../base/collections/group-by.ts";
+import type { EndedSelection } from "../broker/why/fix.ts";
+import { because } from "../broker/why/reason.ts";
+import type { TaskFailure } from "../task/failure.ts";
+import { readOutline } from "../task/read/outline.ts";
+import { viewOf } from "../task/read/view.ts";
+import { endedAdvice, mayHaveFinished } from "./ended-advice.ts";
+import { type End, readBeginnings, readEnds } from "./ends.ts";
+import { ERROR_GROUPS_MAX, type ErrorGroup, errorGroups } from "./error-groups.ts";
+import { LATELY_MS, type Scene } from "./finding.ts";
+import { sampleOf } from "./group-facts.ts";
+import { explained, GROUPS_MAX, type Group } from "./task-groups.ts";
+
+/** Most ended tasks that are read of one index or queue. */
+const ENDED_MAX = { oldest: 1_000, newest: 100 };
+
+/** The groups by type, reason and error. */
+export async function ended(scene: Scene): Promise<Group[]> {
+  const { store, now } = scene;
+  const from = now - LATELY_MS;
+  const ends = (await readEnds(store, { from, now }, ENDED_MAX)).sort((a, b) => a.at - b.at);
+  const alike = [...groupBy(ends, ({ name }) => name).values()]
+    .flatMap(groupsOfType)
+    .sort((a, b) => b.items.length - a.items.length)
+    .slice(0, GROUPS_MAX);
+  const earlier = await readBeginnings(store, from, ends);
+  const firsts = new Set([...groupBy(ends, formerSubjectOf).values()].map(([first]) => first));
+  const groups = await inLanes(alike, async ({ subject, items }) => {
+    const [oldest] = items;
+    if (!oldest) return [];
+    const beganAt = items.reduce(
+      (at, end) => Math.min(at, earlier.get(end.subject) ?? at),
+      oldest.at,
+    );
+    const former = subject !== undefined && firsts.has(oldest) && formerSubjectOf(oldest);
+    const found = await groupOf(scene, { subject, items }, beganAt);
+    return found.map((group) => ({ ...group, ...(former && { formerSubject: former }) }));
+  });
+  return groups.flat();
+}
+
+function groupsOfType(ends: readonly End[]): ErrorGroup<End>[] {
+  const groupsOf = (code: End["code"], most: number) =>
+    errorGroups(
+      ends.filter((end) => end.code === code),
+      ({ subject }) => subject,
+      most,
+    );
+  const expired = groupsOf("expired", 1);
+  return [...expired, ...groupsOf("failed", ERROR_GROUPS_MAX - expired.length)];
+}
+
+/** compat(data): the subject under which 0.7.0 has stored its open alerts. */
+function formerSubjectOf({ name, isUnknown, reason, code }: End): string {
+  return `${name} ${isUnknown ? "unknown" : (reason ?? code)}`;
+}
+
+async function groupOf(
+  scene: Scene,
+  { subject, items }: ErrorGroup<End>,
+  beganAt: number,
+): Promise<Group[]> {
+  const [oldest, newest] = [items[0], items.at(-1)];
+  if (!oldest || !newest) return [];
+  const { id: first, name, code } = newest;
+  const failing = code === "failed" ? await sampleOf(scene.store, items) : undefined;
+  const counts = { count: items.length, atLeast: items.some(({ more }) => more) };
+  const about = { names: [name], subject: subject ?? `${name} others`, first, failing };
+  const group = { ...counts, ...about, since: new Date(oldest.at) };
+  const found = await explained(
+    scene,
+    "failures",
+    group,
+    because(code, "It has been removed since"),
+  );
+  const since = new Date(beganAt).toISOString();
+  const filter = subject === undefined ? { name, since } : await selectionOf(scene, newest, since);
+  const facts = {
+    filter,
+    isMixed: subject === undefined,
+    needsCheck: newest.isUnknown || (failing?.[0] !== undefined && failing.every(mayHaveFinished)),
+    isDangerous: failing?.some(({ atMostOnce }) => atMostOnce) ?? false,
+  };
+  return found.map((each) => ({ ...each, ...endedAdvice(facts, each.reason) }));
+}
+
+/** Selects the ends like this one, also those that are yet to come. */
+async function selectionOf(scene: Scene, end: End, since: string): Promise<EndedSelection> {
+  const { name, reason, error } = end;
+  if (!reason) return { name, state: "expired", since };
+  if (end.isUnknown) return { name, error: "OUTCOME_UNKNOWN", since };
+  return { name, reason, ...(error && (await maySeeError(scene, end)) && { error }), since };
+}
+
+/** Whether the reader may see the code or name that tells this end from others. */
+async function maySeeError({ store, see }: Scene, { id, failure, error }: End): Promise<boolean> {
+  const task = await readOutline(store, id);
+  const shows = (seen: TaskFailure | undefined): boolean =>
+    seen !== undefined && (seen.code === error || seen.name === error || shows(seen.cause));
+  return task !== undefined && shows(see({ ...viewOf(task), error: failure }).error);
+}
