@@ -52,8 +52,8 @@ test("cards: the remedy of failed tasks selects them as the command does", async
     await world.drive((await send.delay(undefined, { id })).settle());
     return (await read<Overview>(world, app, "overview")).concerns[0]?.remedy;
   };
-  expect(await fail("a")).toEqual({ action: "retry", task: "a" });
-  const remedy = await fail("b");
+  const remedy = await fail("a");
+  expect(await fail("b")).toEqual(remedy);
   if (remedy?.action !== "retryMany") throw new Error(`Got ${JSON.stringify(remedy)}.`);
   expect((await app.tasks.retryMany({ ...remedy.filter, dryRun: true })).ids).toEqual(["a", "b"]);
 });

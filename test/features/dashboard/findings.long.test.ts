@@ -350,8 +350,8 @@ test("errors: attempts that will be retried are grouped by cause, and hidden wit
     ["secret (ETIMEDOUT)", 2],
   ]);
   const { concerns } = await look<Overview>(world, app, "overview", false);
-  expect(concerns.map(({ check }) => check)).toEqual(["retries", "failures"]);
-  expect(JSON.stringify(concerns)).not.toContain("secret");
+  expect(concerns.map(({ check }) => check)).toEqual(["retries", "retries", "failures"]);
+  expect(JSON.stringify(concerns)).not.toMatch(/secret|EBAD|ETIMEDOUT/);
   await world.clock.advance(300_000);
   expect((await world.store.range(prefixRange("retry/"))).entries).toEqual([]);
 });

@@ -80,7 +80,8 @@ async function serveSite() {
   const tab = async (script = "", path = "/") => {
     const page = await context.newPage();
     await page.goto(url + path);
-    await page.evaluate(`import("/follow-task.js").then((client) => {
+    // Chromium may collect a promise that only its debugger awaits.
+    await page.evaluate(`globalThis.loading = import("/follow-task.js").then((client) => {
       const token = () => fetch("/token").then((response) => response.text());
       ${script}
     })`);

@@ -97,9 +97,9 @@ test("findings: an atMostOnce program that was killed gets no plain retry", asyn
 
   expect(await scene.alerts()).toMatchObject([
     {
-      message: expect.stringContaining("killed by SIGKILL"),
+      message: expect.stringMatching(/killed by SIGKILL.*--result JSON$/),
       advice: expect.stringMatching(/^Retry only those that had no effect/),
-      command: "etask tasks retry w --dry-run",
+      command: expect.stringMatching(/^etask tasks failed --name work /),
     },
   ]);
 });
