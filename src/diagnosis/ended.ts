@@ -8,10 +8,10 @@ import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
 import { endedAdvice, mayHaveFinished } from "./ended-advice.ts";
 import { type End, readBeginnings, readEnds } from "./ends.ts";
-import { ERROR_GROUPS_MAX, type ErrorGroup, errorGroups } from "./error-groups.ts";
+import { type AlikeFailures, ERROR_GROUPS_MAX, errorGroups } from "./error-groups.ts";
 import { LATELY_MS, type Scene } from "./finding.ts";
 import { sampleOf } from "./group-facts.ts";
-import { explained, GROUPS_MAX, type Group } from "./task-groups.ts";
+import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 
 /** Most ended tasks that are read of one index or queue. */
 const ENDED_MAX = { oldest: 1_000, newest: 100 };
@@ -41,7 +41,7 @@ export async function ended(scene: Scene): Promise<Group[]> {
   return groups.flat();
 }
 
-function groupsOfType(ends: readonly End[]): ErrorGroup<End>[] {
+function groupsOfType(ends: readonly End[]): AlikeFailures<End>[] {
   const groupsOf = (code: End["code"], most: number) =>
     errorGroups(
       ends.filter((end) => end.code === code),
@@ -59,7 +59,7 @@ function formerSubjectOf({ name, isUnknown, reason, code }: End): string {
 
 async function groupOf(
   scene: Scene,
-  { subject, items }: ErrorGroup<End>,
+  { subject, items }: AlikeFailures<End>,
   beganAt: number,
 ): Promise<Group[]> {
   const [oldest, newest] = [items[0], items.at(-1)];
@@ -69,7 +69,7 @@ async function groupOf(
   const counts = { count: items.length, atLeast: items.some(({ more }) => more) };
   const about = { names: [name], subject: subject ?? `${name} others`, first, failing };
   const group = { ...counts, ...about, since: new Date(oldest.at) };
-  const found = await explained(
+  const found = await withReason(
     scene,
     "failures",
     group,

@@ -82,7 +82,7 @@ function indexOf(queue: string | undefined): Index {
 
 /**
  * By subject, when the incidents of these ends began, if that was before `from`. An incident begins
- * after {@link LATELY_MS} without such an end. Where too many others hide that, the time is earlier.
+ * after {@link LATELY_MS} without such an end. If too many others hide that, the time is earlier.
  */
 export async function readBeginnings(
   store: Store,

@@ -5,7 +5,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 export const ERROR_GROUPS_MAX = 5;
 
 /** Failures with the same subject; or without one, all those of the rarest subjects. */
-export interface ErrorGroup<Item> {
+export interface AlikeFailures<Item> {
   readonly subject: string | undefined;
   readonly items: readonly Item[];
 }
@@ -15,7 +15,7 @@ export function errorGroups<Item>(
   items: readonly Item[],
   subjectOf: (item: Item) => string,
   most: number = ERROR_GROUPS_MAX,
-): ErrorGroup<Item>[] {
+): AlikeFailures<Item>[] {
   const groups = [...groupBy(items, subjectOf)]
     .map(([subject, own]) => ({ subject, items: own }))
     .sort((a, b) => b.items.length - a.items.length);

@@ -31,7 +31,7 @@ export interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
 }
 
 /** A group with the reason of its first task that belongs to a check; none if it has none now. */
-export async function explained(
+export async function withReason(
   { store, now, see }: Scene,
   check: string,
   group: Omit<Group, "reason">,

@@ -9,7 +9,14 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import { digestOf } from "../base/values/digest.ts";
-import { aboutTask, because, template, type WhyReason, withError } from "../broker/why/reason.ts";
+import {
+  aboutTask,
+  because,
+  template,
+  type WhyReason,
+  withError,
+  withoutUsage,
+} from "../broker/why/reason.ts";
 import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
 import type { ProblemStatement, ProblemSubject } from "../broker/why/statement.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
@@ -39,7 +46,7 @@ import { advise, adviseAs, FACTS, type Finding, problem, type Scene } from "./fi
 import { gistOf, plainKindOf, withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, waitingFacts } from "./group-facts.ts";
 import { type Retrying, type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
-import { explained, GROUPS_MAX, type Group } from "./task-groups.ts";
+import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 
 /** The statistics of this period tell occasional errors from an outage. */
 const RECENT_MS = 180_000;
@@ -80,7 +87,8 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const late = workflow ? `, so ${workflow} is late` : "";
   const lead = errorLead(failing ?? [], scene.see);
   const error = task && failing && scene.see(viewOf(task)).error;
-  const text = error ? withoutRepeat(reason.text, error, lead) : reason.text;
+  const said = group.advice ? withoutUsage(reason) : reason.text;
+  const text = error ? withoutRepeat(said, error, lead) : said;
   const headline = `${groupText(group, shownWait, now)}${late}`;
   const level = rule.isError || group.isError ? "error" : "warning";
   const kind = { level, check: rule.check, code: reason.code } as const;
@@ -195,7 +203,7 @@ async function called(scene: Scene): Promise<Group[]> {
     const { when } = view;
     const isShown = isNamed && see(view).waitsFor !== undefined;
     const facts = { count, names: [], first: task.id, since: new Date(at), idle: when === "idle" };
-    const found = await explained(scene, "agents", { ...facts, subject: digestOf(callee) });
+    const found = await withReason(scene, "agents", { ...facts, subject: digestOf(callee) });
     return found.map((group) => {
       const shownWait = `agent ${calls}${AGENT_STATES[group.reason.code] ?? ""}`;
       return isShown ? { ...group, shownWait } : group;
@@ -212,7 +220,7 @@ async function overdue(scene: Scene): Promise<Group[]> {
   const first = idOfDueKey(key);
   if (first === undefined) return [];
   const since = new Date(dueTime(key) ?? 0);
-  return explained(scene, "beat", { count, names: [], first, since, subject: "" });
+  return withReason(scene, "beat", { count, names: [], first, since, subject: "" });
 }
 
 /** Running tasks whose workers are gone. The workers were read after the tasks. */
@@ -227,7 +235,7 @@ async function orphaned(scene: Scene, { running, workers }: HeldWork): Promise<G
   if (!left[0]) return [];
   const isError = workers.every(({ concurrency }) => concurrency === 0);
   const counts = { count: left.length, atLeast: !running.complete };
-  return explained(scene, "running", {
+  return withReason(scene, "running", {
     ...counts,
     names: [],
     subject: "",

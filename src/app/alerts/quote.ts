@@ -14,7 +14,7 @@ export function quoteOf(failure: TaskFailure): string {
   return shortened(text.trim(), QUOTE_LENGTH_MAX).replace(ACTIVE, "$&\u200b");
 }
 
-/** Only the cause of "fetch failed" names the server, and only the parts of an AggregateError do. */
+/** The server is named only by the cause of "fetch failed", or the parts of an AggregateError. */
 function messageOf({ message, errors = [], cause = errors[0] }: TaskFailure): string {
   const inner = cause ? messageOf(cause) : "";
   if (message.includes(inner)) return message;

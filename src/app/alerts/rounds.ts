@@ -183,7 +183,7 @@ export class AlertRounds {
   }
 }
 
-/** The messages by the ids of alerts. They are not in the ledger, which a codec does not encrypt. */
+/** The messages by the ids of alerts. They stay out of the ledger, which is not encrypted. */
 function quotesOf(ledger: AlertLedger, findings: readonly Finding[]): Map<string, string> {
   const quotes = new Map<string, string>();
   for (const [id, finding] of byAlertId(ledger, findings)) {
