@@ -6,6 +6,7 @@ import {
   DashboardError,
   type DashboardSession,
   type Right,
+  type TimeRange,
 } from "../src/client/index.ts";
 
 /** The address after `#/`: a page, the name of its subject, and its settings. */
@@ -174,6 +175,21 @@ export function may(right: Right): boolean {
 export const past: ReadonlySignal<string | undefined> = computed(
   () => route.value.query.get("at") ?? undefined,
 );
+
+/** The time range of errors, tasks and task types. */
+export const range: ReadonlySignal<TimeRange> = computed(() => {
+  const { query } = route.value;
+  return { since: query.get("since") || undefined, until: query.get("until") || undefined };
+});
+
+/** Whether a time range is chosen. */
+export const hasRange: ReadonlySignal<boolean> = computed(() =>
+  Object.values(range.value).some(Boolean),
+);
+
+/** Like {@link linkTo}, but it keeps the time range if that page has one. */
+export const linkInRange: typeof linkTo = (page, name, query) =>
+  linkTo(page, name, { ...(/^(tasks|errors?|kinds?)$/.test(page) && range.value), ...query });
 
 /** Since when there is no answer. `store`: what the server says of its store, if that is why. */
 export const lost = signal<

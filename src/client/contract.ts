@@ -80,6 +80,18 @@ export interface TaskRow {
 export type TaskTab =
   "recent" | "waiting" | "scheduled" | "running" | "workflows" | "failed" | "all";
 
+/** Each end is a time, or how long ago, as in `"1h"`. */
+export interface TimeRange {
+  readonly since?: string | undefined;
+  readonly until?: string | undefined;
+}
+
+/** Which failures to group; the range is about the time of the failure. */
+export interface ErrorSearch extends TimeRange {
+  /** Only those with this text in the name of their task, or in their error. */
+  readonly text?: string | undefined;
+}
+
 /** Which tasks to list. */
 export interface TaskQuery {
   readonly tab?: TaskTab | undefined;
@@ -99,8 +111,8 @@ export interface TaskQuery {
   /** Name or code of their last error. */
   readonly error?: string | undefined;
   /**
-   * For `recent` and `all`: only tasks that were created or changed since then, and created until
-   * then: a time, or how long ago.
+   * Only tasks that were created or changed since then, and created until then: a time, or how long
+   * ago. For `failed`: only tasks that have failed in between.
    */
   readonly since?: string | undefined;
   readonly until?: string | undefined;
@@ -301,18 +313,39 @@ export interface StatSeries extends ShownMoment {
   readonly releases?: readonly { readonly release: string; readonly at: string }[];
 }
 
-/** A kind of task with its statistics for the last hour. */
-export interface KindRow extends WorkDone {
+/** The work of a kind of task in a period. */
+export interface KindWork extends WorkDone {
+  /** For tasks with steps: from their enqueue to their end, as `run`. */
+  readonly lasted?: readonly [number, number] | undefined;
+  /** The exact means, in seconds. */
+  readonly meanWait?: number | undefined;
+  readonly meanRun?: number | undefined;
+  readonly meanLasted?: number | undefined;
+}
+
+/** A kind of task with its statistics, by default for the last hour. */
+export interface KindRow extends KindWork {
   readonly name: string;
   readonly queues: readonly string[];
   readonly workers: number;
-  /** For tasks with steps: from their enqueue to their end, as `run`. */
-  readonly lasted?: readonly [number, number] | undefined;
+  /** Its work in the period before; absent if none is recorded. */
+  readonly before?: KindWork | undefined;
+}
+
+/** The time that statistics were read for: the range, in whole minutes or hours. */
+export interface KindPeriod {
+  readonly since: string;
+  readonly until: string;
+  /** The start of the period before, which is as long and ends at `since`. */
+  readonly beforeSince: string;
+  /** The start of the oldest statistics that are kept; absent if there are none. */
+  readonly recordedSince?: string | undefined;
 }
 
 /** All kinds of tasks that a worker knows, or has worked on. */
 export interface KindList extends ShownMoment {
   readonly rows: readonly KindRow[];
+  readonly period?: KindPeriod;
 }
 
 /** The doctor's findings. */
@@ -368,6 +401,10 @@ export type Act =
   | {
       readonly action: "retryGroup";
       readonly group: string;
+      /** With `since` and `until`: only these of its tasks, as in {@link ErrorSearch}. */
+      readonly text?: string | undefined;
+      readonly since?: string | undefined;
+      readonly until?: string | undefined;
       /** For a retry: leaves out the tasks whose plans have warnings. */
       readonly skipWarnings?: boolean | undefined;
       readonly dryRun?: boolean | undefined;

@@ -16,6 +16,7 @@ import type {
   Acted,
   DashboardSession,
   ErrorList,
+  ErrorSearch,
   HealthAnswer,
   HistoryAnswer,
   KindList,
@@ -30,6 +31,7 @@ import type {
   TaskAnswer,
   TaskList,
   TaskQuery,
+  TimeRange,
   WorkerList,
 } from "./contract.ts";
 import { type Connect, checkClientOptions, type FollowOptions, followEvents } from "./events.ts";
@@ -83,7 +85,10 @@ export interface DashboardAnswers {
     query: AtQuery & { readonly id: string; readonly part: "input" | "result" },
     answer: { readonly value: unknown },
   ];
-  readonly errors: readonly [query: AtQuery & { readonly text?: string }, answer: ErrorList];
+  readonly errors: readonly [
+    query: AtQuery & ErrorSearch & { readonly sort?: "newest" | "size" | undefined },
+    answer: ErrorList,
+  ];
   readonly failed: readonly [query: AtQuery, answer: FailedCount];
   readonly queues: readonly [query: AtQuery, answer: QueueList];
   readonly limits: readonly [query: AtQuery, answer: LimitList];
@@ -93,7 +98,7 @@ export interface DashboardAnswers {
   readonly workers: readonly [query: AtQuery & { readonly nodes?: boolean }, answer: WorkerList];
   readonly nodes: readonly [query: AtQuery & NodeQuery, answer: NodeList];
   readonly node: readonly [query: AtQuery & { readonly name: string }, answer: NodeAnswer];
-  readonly kinds: readonly [query: AtQuery, answer: KindList];
+  readonly kinds: readonly [query: AtQuery & TimeRange, answer: KindList];
   readonly names: readonly [query: AtQuery, answer: NameList];
   readonly stats: readonly [
     query: AtQuery & {

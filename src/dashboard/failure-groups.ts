@@ -9,6 +9,7 @@ import type { DeadLetter, Store } from "../index.ts";
 import { readBounded } from "../store/bounded-reads.ts";
 import { redactedLetter } from "../task/query/dead-letter.ts";
 import type { Redaction } from "./redaction.ts";
+import { isWithin, type RangeMs } from "./time-range.ts";
 
 /** Most groups that are ever shown at once. */
 export const GROUPS_SHOWN_MAX = 200;
@@ -20,6 +21,21 @@ export interface FailureGroup {
   /** The newest one, as shown to the user. */
   readonly last: DeadLetter;
   readonly letters: readonly DeadLetter[];
+}
+
+/** Which failures a list of errors shows, and so which of them its actions change. */
+export interface FailureSearch extends RangeMs {
+  readonly text: string;
+}
+
+/** The test of a search. Apply it to each group's `last` too, or it finds what was redacted. */
+export function failureTest(search: FailureSearch): (letter: DeadLetter) => boolean {
+  const text = search.text.toLowerCase();
+  return ({ name, error, failedAt }) =>
+    isWithin(search, failedAt) &&
+    `${name} ${error.name} ${error.code ?? ""} ${error.message} ${error.cause?.code ?? ""}`
+      .toLowerCase()
+      .includes(text);
 }
 
 /** Groups similar failures, newest group first. */

@@ -6,15 +6,22 @@ import { act } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { Command, CommandTemplate } from "../parts/basics.tsx";
 import { confirmWith } from "../parts/confirm.tsx";
+import { tasksText } from "../parts/filters.tsx";
 import { buttonOf, Help } from "../parts/help.tsx";
 import { allowedRemedy, FoldedCommand, RemedyButton } from "../parts/remedy-button.tsx";
 import { Renew, type Standing, useStill } from "../parts/still.tsx";
-import { linkToTask, may, past } from "../state.ts";
+import { linkTo, linkToTask, may, past } from "../state.ts";
 
 const SEVERITIES = ["critical", "high", "medium", "low"] as const;
 
 /** The worst first, as they were when the page was opened: each keeps its place and its button. */
-export function Concerns({ of: all }: { readonly of: readonly Concern[] }) {
+export function Concerns({
+  of: all,
+  failed,
+}: {
+  readonly of: readonly Concern[];
+  readonly failed: number;
+}) {
   const of = all.filter((each) => !isRepeated(each, all));
   // Without any buttons, the list may follow every change.
   const subject = of.some(({ reason, dismiss, remedy }) => reason ?? dismiss ?? remedy)
@@ -29,7 +36,7 @@ export function Concerns({ of: all }: { readonly of: readonly Concern[] }) {
   const first = standing[0]?.item;
   // Decided once, because a row that changed its size would move the others.
   const isGrave = useMemo(() => first && rankOf(first) === 0, [first && keyOf(first.cause)]);
-  if (of.length === 0) return <p class="note good">Nothing needs attention.</p>;
+  if (of.length === 0) return <NoConcerns failed={failed} />;
   const isOutdated = standing.some(({ item }, index) => item !== groups[index]);
   return (
     <section aria-labelledby="attention">
@@ -43,6 +50,18 @@ export function Concerns({ of: all }: { readonly of: readonly Concern[] }) {
         ))}
       </ul>
     </section>
+  );
+}
+
+/** Old failures are no alarm, but somebody may still have to retry them. */
+function NoConcerns({ failed }: { readonly failed: number }) {
+  if (failed === 0) return <p class="note good">Nothing needs attention.</p>;
+  return (
+    <p class="note">
+      No current problems.{" "}
+      <a href={linkTo("tasks", undefined, { tab: "failed" })}>{tasksText(failed)} failed earlier</a>
+      .
+    </p>
   );
 }
 

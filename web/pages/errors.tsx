@@ -3,21 +3,30 @@ import { actOnAll } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { Answer, Heading } from "../parts/basics.tsx";
 import { confirm } from "../parts/confirm.tsx";
+import { RangePicker, rangeText } from "../parts/range.tsx";
+import { SortBy } from "../parts/sorting.tsx";
 import { Renew, type Standing, useStill } from "../parts/still.tsx";
 import { Ago } from "../parts/time.tsx";
-import { linkTo, may, past, route, setQuery } from "../state.ts";
+import { hasRange, linkInRange, may, past, range, route, setQuery } from "../state.ts";
 import { Tasks } from "./tasks.tsx";
 
 /** `retrying`: its tasks have not ended. */
 type Shown = ErrorGroup & { readonly retrying?: { readonly atLeast: boolean } };
 
+const ORDERS = [
+  ["newest", "Newest"],
+  ["size", "Size"],
+] as const;
+
 /** Failures, grouped by similarity. */
 export function ErrorsPage() {
   const text = route.value.query.get("text") ?? "";
-  const errors = useAnswer("errors", { text });
+  // The server refuses any other order.
+  const sort = (route.value.query.get("sort") || "newest") as "newest" | "size";
+  const errors = useAnswer("errors", { text, sort, ...range.value });
   const { groups: failed = [], retrying } = errors.answer ?? {};
   const atLeast = retrying?.complete === false;
-  const groups: readonly Shown[] = [
+  const groups: Shown[] = [
     ...(retrying?.groups ?? []).map((each) => ({
       ...each,
       key: `retrying ${each.key}`,
@@ -25,11 +34,13 @@ export function ErrorsPage() {
     })),
     ...failed,
   ];
-  const subject = `${text} ${past.value}`;
+  if (sort === "size") groups.sort((a, b) => b.count - a.count);
+  const subject = JSON.stringify([text, sort, range.value, past.value]);
+  const when = rangeText(range.value);
   const { standing, added, renew } = useStill(subject, groups, ({ key }) => key);
   return (
     <>
-      <Heading>Errors</Heading>
+      <Heading aside={<RangePicker />}>Errors</Heading>
       <form class="filters" onSubmit={(event) => event.preventDefault()}>
         <label>
           Find
@@ -39,26 +50,27 @@ export function ErrorsPage() {
             onChange={({ currentTarget: { value } }) => setQuery({ text: value || undefined })}
           />
         </label>
+        <SortBy orders={ORDERS} chosen={sort} />
         <Renew text={added > 0 ? `${added} new` : ""} renew={renew} />
       </form>
       <Answer
         of={errors}
         isEmpty={({ complete }) => standing.length === 0 && complete}
-        empty={text ? "No failure matches." : "There are no failed tasks."}
+        empty={text ? `No failure matches${when}.` : `There are no failed tasks${when}.`}
       >
         {({ looked, complete }) => (
           <>
             {!complete && (
               <p class="faint">
                 Based on the first {looked.toLocaleString("en")} failed tasks.{" "}
-                <a href={linkTo("tasks", undefined, { state: "failed", text })}>
+                <a href={linkInRange("tasks", undefined, { state: "failed", text })}>
                   Search all of them
                 </a>
               </p>
             )}
             <ul class="errors">
               {standing.map((each) => (
-                <Group key={each.item.key} of={each} />
+                <Group key={each.item.key} of={each} text={text} />
               ))}
             </ul>
           </>
@@ -70,15 +82,17 @@ export function ErrorsPage() {
 
 /** One group of failures: how they are spread over time, and its tasks. */
 export function ErrorPage({ group }: { readonly group: string }) {
-  const errors = useAnswer("errors", {});
+  const errors = useAnswer("errors", range.value);
   const groups = errors.answer?.groups.filter(({ key }) => key === group) ?? [];
-  const { standing } = useStill(`${group} ${past.value}`, groups, ({ key }) => key);
+  const subject = JSON.stringify([group, range.value, past.value]);
+  const { standing } = useStill(subject, groups, ({ key }) => key);
   const [{ item: found, isGone } = { item: undefined, isGone: true }] = standing;
   return (
     <>
       <Heading aside={found && <RetryGroup of={found} isGone={isGone} />}>
         {found?.error ?? "Error"}
       </Heading>
+      <RangePicker />
       <Answer of={errors}>
         {() =>
           found ? (
@@ -90,7 +104,7 @@ export function ErrorPage({ group }: { readonly group: string }) {
               <Trend of={found} />
             </div>
           ) : (
-            <p class="note">No failed task is in this group.</p>
+            <p class="note">No failed task is in this group{rangeText(range.value)}.</p>
           )
         }
       </Answer>
@@ -102,7 +116,7 @@ export function ErrorPage({ group }: { readonly group: string }) {
 function Where({ of: { name, queues, first, last } }: { readonly of: ErrorGroup }) {
   return (
     <>
-      <a href={linkTo("kind", name)}>{name}</a> in {queues.join(", ")}; last <Ago at={last} />,
+      <a href={linkInRange("kind", name)}>{name}</a> in {queues.join(", ")}; last <Ago at={last} />,
       first <Ago at={first} />
     </>
   );
@@ -120,18 +134,25 @@ function Trend({ of: { count, times } }: { readonly of: ErrorGroup }) {
 }
 
 function RetryGroup({
-  of: { key, name, error, message, count },
+  of: { key, name, error, message, count, first, last },
+  text: search,
   isGone = false,
 }: {
   readonly of: ErrorGroup;
+  /** The search that has found the group. */
+  readonly text?: string;
   readonly isGone?: boolean;
 }) {
   if (!may("retry") || past.value !== undefined) return null;
   const retry = async () => {
     const title = `Retry ${count.toLocaleString("en")} failed tasks?`;
-    const text = `All ${name} tasks that failed with ${error}: ${message}`;
+    const which = search ? ` match “${search}” and` : "";
+    const when = rangeText(range.value);
+    const text = `All ${name} tasks that${which} failed${when} with ${error}: ${message}`;
+    // The times of the failures that were counted, which do not move while the dialog is open.
+    const counted = { text: search, ...(hasRange.value && { since: first, until: last }) };
     if ((await confirm({ title, text, yes: "Retry all" })) === undefined) return;
-    await actOnAll({ action: "retryGroup", group: key, skipWarnings: true }, "retried");
+    await actOnAll({ action: "retryGroup", group: key, ...counted, skipWarnings: true }, "retried");
   };
   return (
     <button type="button" disabled={isGone} onClick={retry}>
@@ -140,11 +161,17 @@ function RetryGroup({
   );
 }
 
-function Group({ of: { item: group, isGone } }: { readonly of: Standing<Shown> }) {
+function Group({
+  of: { item: group, isGone },
+  text,
+}: {
+  readonly of: Standing<Shown>;
+  readonly text: string;
+}) {
   const { key, name, error, message, count, retrying } = group;
   const tasks = retrying
-    ? linkTo("tasks", undefined, { tab: "scheduled", name })
-    : linkTo("error", key);
+    ? linkInRange("tasks", undefined, { tab: "scheduled", name })
+    : linkInRange("error", key);
   return (
     <li class={isGone ? "gone" : ""}>
       <div>
@@ -162,7 +189,7 @@ function Group({ of: { item: group, isGone } }: { readonly of: Standing<Shown> }
       {retrying ? (
         <span class="state scheduled">will be retried</span>
       ) : (
-        <RetryGroup of={group} isGone={isGone} />
+        <RetryGroup of={group} text={text} isGone={isGone} />
       )}
     </li>
   );

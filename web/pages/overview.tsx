@@ -36,7 +36,7 @@ export function OverviewPage() {
               <Tile name="Workers" value={workers} link={linkTo("workers")} />
               {nodes && <NodesTile of={nodes} />}
             </div>
-            <Concerns of={concerns} />
+            <Concerns of={concerns} failed={failed} />
           </div>
         )}
       </Answer>

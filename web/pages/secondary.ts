@@ -1,5 +1,8 @@
 /** The pages and forms that the first render does not need. They load after it. */
+export { actOnMatching } from "../parts/bulk-matching.ts";
 export { Log } from "../parts/log.tsx";
+export { fixedRange, RangePicker } from "../parts/range.tsx";
+export { Shortcuts } from "../parts/shortcuts.tsx";
 export { Work } from "../parts/work.tsx";
 export { Workflow } from "../parts/workflow.tsx";
 export { AcceptCodeInBulk } from "./accept-code.tsx";
@@ -7,7 +10,8 @@ export { ActionList } from "./action-log.tsx";
 export { Edit } from "./edit.tsx";
 export { ErrorPage, ErrorsPage } from "./errors.tsx";
 export { HealthPage } from "./health.tsx";
-export { KindPage, KindsPage } from "./kinds.tsx";
+export { KindsPage } from "./kind-list.tsx";
+export { KindPage } from "./kinds.tsx";
 export { LimitPage, LimitsPage } from "./limits.tsx";
 export { NodePage } from "./node.tsx";
 export { NodesPage } from "./nodes.tsx";

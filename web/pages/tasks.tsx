@@ -1,10 +1,11 @@
-import type { TaskRow, TaskTab } from "../../src/client/index.ts";
+import type { TaskQuery, TaskRow, TaskTab } from "../../src/client/index.ts";
 import { meant } from "../names.ts";
 import { Answer, CommandTemplate, Heading } from "../parts/basics.tsx";
 import { Filters, PerhapsGone, SEARCHED, Searching, tasksText } from "../parts/filters.tsx";
 import { Renew, type StillRow, useStillTasks } from "../parts/still.tsx";
 import { TaskTable } from "../parts/task-table.tsx";
-import { linkHere, linkTo, route } from "../state.ts";
+import { hasRange, linkHere, linkInRange, range, route } from "../state.ts";
+import { secondary } from "./loaded.ts";
 
 const TABS: readonly (readonly [tab: TaskTab, name: string, empty: string])[] = [
   ["recent", "Recent", "No tasks yet."],
@@ -16,20 +17,27 @@ const TABS: readonly (readonly [tab: TaskTab, name: string, empty: string])[] = 
   ["all", "By id", "No tasks yet."],
 ];
 
-const SEARCHES = {
-  ...{ state: undefined, prefix: undefined, error: undefined, text: undefined },
-  ...{ since: undefined, until: undefined },
-};
+const SEARCHES = { state: undefined, prefix: undefined, error: undefined, text: undefined };
 const PAGE = 50;
 
 /** Lists of all tasks. */
 export function TasksPage() {
   return (
     <>
-      <Heading>Tasks</Heading>
+      <Heading aside={<Range />}>Tasks</Heading>
       <Tasks />
     </>
   );
+}
+
+function Range() {
+  return typeof secondary.value === "object" ? <secondary.value.RangePicker /> : null;
+}
+
+/** The filter for actions, whose range stays as it was when the list was read. */
+function asListed(filter: TaskQuery, listedAt: string | undefined): TaskQuery {
+  if (typeof secondary.value !== "object" || !listedAt) return filter;
+  return { ...filter, ...secondary.value.fixedRange(filter, listedAt) };
 }
 
 /** Lists of tasks, of one queue, of one kind, or of all; or the tasks in a group of errors. */
@@ -48,6 +56,7 @@ export function Tasks({
   const tag = text("tag");
   const filter = {
     ...{ tab, group },
+    ...range.value,
     queue: queue ?? meant("queues", text("queue")),
     name: name ?? meant("kinds", text("name")),
     node: text("node"),
@@ -58,8 +67,6 @@ export function Tasks({
       state: text("state") as TaskRow["state"] | undefined,
       prefix: text("prefix"),
       error: text("error"),
-      since: text("since"),
-      until: text("until"),
       text: text("text"),
     }),
   };
@@ -73,6 +80,7 @@ export function Tasks({
     <>
       {!group && (
         <>
+          {(queue ?? name) && hasRange.value && <Range />}
           <Tabs of={tab} />
           <Filters tab={tab} withQueue={queue === undefined} withName={name === undefined} />
         </>
@@ -93,7 +101,7 @@ export function Tasks({
               {tag && (
                 <>
                   A tag lists only top-level tasks;{" "}
-                  <a href={linkTo("tasks", undefined, { text: tag })}>search steps too</a>.{" "}
+                  <a href={linkInRange("tasks", undefined, { text: tag })}>search steps too</a>.{" "}
                 </>
               )}
               <a
@@ -105,6 +113,8 @@ export function Tasks({
                   agent: undefined,
                   tag: undefined,
                   roots: undefined,
+                  since: undefined,
+                  until: undefined,
                 })}
               >
                 Clear the filter
@@ -120,7 +130,7 @@ export function Tasks({
         {({ rows, cursor: next, complete, newer, looked, unsorted }) => (
           <>
             {rows.length > 0 && (
-              <TaskTable rows={rows} tab={tab} filter={filter}>
+              <TaskTable rows={rows} tab={tab} filter={asListed(filter, list.listedAt)}>
                 <Renew text={renewText(rows, newer, tab)} renew={list.renew} />
               </TaskTable>
             )}

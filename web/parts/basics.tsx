@@ -179,12 +179,14 @@ export function Table({
   label,
   name = "",
   head,
+  sorted,
   children,
 }: {
   readonly label: string;
   /** Its class in the style sheet. */
   readonly name?: string;
   readonly head: readonly ComponentChildren[];
+  readonly sorted?: readonly [column: number, order: "ascending" | "descending"];
   readonly children: ComponentChildren;
 }) {
   const table = useRef<HTMLTableElement>(null);
@@ -203,7 +205,11 @@ export function Table({
         <thead>
           <tr>
             {head.map((cell, index) => (
-              <th key={String(index)} scope="col">
+              <th
+                key={String(index)}
+                scope="col"
+                aria-sort={sorted?.[0] === index ? sorted[1] : undefined}
+              >
                 {cell}
               </th>
             ))}

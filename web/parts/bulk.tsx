@@ -1,7 +1,6 @@
 /** The actions on selected tasks, or on all that match. */
-import { printable } from "../../src/base/text/printable.ts";
-import type { Act, TaskAction, TaskRow, TaskTab } from "../../src/client/index.ts";
-import { act, actOnAll, notice, skippedText, tryOut } from "../acting.ts";
+import type { TaskAction, TaskRow, TaskTab } from "../../src/client/index.ts";
+import { act } from "../acting.ts";
 import { shortId } from "../ids.ts";
 import { secondary } from "../pages/loaded.ts";
 import { may } from "../state.ts";
@@ -10,7 +9,8 @@ import { SEARCHED } from "./filters.tsx";
 import { repeatText } from "./repeat.ts";
 import { retryTask } from "./retry-plan.tsx";
 
-interface Deed {
+/** An action that a list offers. */
+export interface Deed {
   readonly action: TaskAction;
   readonly label: string;
   /** What is said afterwards. */
@@ -43,7 +43,7 @@ const DEEDS: readonly Deed[] = [
 ];
 
 /** The words of the two buttons: "Cancel" alone could mean either. */
-function wordsFor({ action, label }: Deed): { readonly yes: string; readonly no?: string } {
+export function wordsFor({ action, label }: Deed): { readonly yes: string; readonly no?: string } {
   return action === "cancel" ? { yes: "Cancel tasks", no: "Don’t cancel" } : { yes: label };
 }
 
@@ -71,33 +71,9 @@ export function retryMatching(filter: object, isDangerous = false): Promise<void
   return actOnMatching(filter, RETRY, isDangerous);
 }
 
-async function actOnMatching(
-  filter: { readonly tag?: string },
-  request: Deed,
-  isDangerous = false,
-): Promise<void> {
-  const { action, label, done } = request;
-  const asked: Act = { action, filter, ...request.options };
-  const would = await tryOut(asked);
-  if (!would) return;
-  if (would.done === 0) {
-    notice.value = {
-      text: `This action applies to none of the matching tasks.${skippedText(would)}`,
-    };
-    return;
-  }
-  const count = `${would.done.toLocaleString("en")}${would.cursor ? " or more" : ""}`;
-  const title = `${label} ${count} ${count === "1" ? "task" : "tasks"}?`;
-  const some = would.ids.slice(0, 3).map(shortId).join(", ");
-  const whose = filter.tag ? ` with the tag “${printable(filter.tag)}”` : "";
-  const text = `All matching tasks${whose}, such as ${some}.${skippedText(would)}`;
-  const typed = action === "remove" && would.done > 100 ? String(would.done) : undefined;
-  const words = {
-    ...wordsFor(request),
-    yes: action === "cancel" ? "Cancel tasks" : `${label} all`,
-  };
-  if ((await confirm({ title, text, ...words, typed, isDangerous })) === undefined) return;
-  await actOnAll(asked, done);
+async function actOnMatching(filter: object, request: Deed, isDangerous = false): Promise<void> {
+  if (typeof secondary.value !== "object") return;
+  await secondary.value.actOnMatching(filter, request, isDangerous);
 }
 
 /** The buttons above a list. */
@@ -134,6 +110,7 @@ export function Bulk({
         </button>
       ))}
       {canMeanAll &&
+        typeof secondary.value === "object" &&
         deeds.map((request) => (
           <button
             key={request.action}

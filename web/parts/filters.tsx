@@ -5,7 +5,7 @@ import { TASK_STATES } from "../../src/task/records/state.ts";
 import { knowsNodes, names, readNames } from "../names.ts";
 import { linkTo, may, route, setQuery } from "../state.ts";
 import type { StillTasks } from "./still.tsx";
-import { Ago, dateText, minuteText } from "./time.tsx";
+import { Ago } from "./time.tsx";
 
 /** Lists with further filters. */
 export const SEARCHED: readonly TaskTab[] = ["recent", "all"];
@@ -79,7 +79,6 @@ export function Filters({
           }
         />
       </label>
-      {searches && <Between since={query.get("since")} until={query.get("until")} />}
     </form>
   );
 }
@@ -107,26 +106,6 @@ export function Field({ name, label }: { readonly name: string; readonly label: 
         }}
       />
     </label>
-  );
-}
-
-/** The time from which somebody came here, such as a peak in a plot. */
-function Between({
-  since,
-  until,
-}: {
-  readonly since: string | null;
-  readonly until: string | null;
-}) {
-  if (!since || !until) return null;
-  return (
-    <button
-      type="button"
-      aria-label="Show tasks of any time"
-      onClick={() => setQuery({ since: undefined, until: undefined, cursor: undefined })}
-    >
-      Active {minuteText(since)} – {dateText(until)} ✕
-    </button>
   );
 }
 

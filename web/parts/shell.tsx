@@ -6,7 +6,9 @@ import { notice } from "../acting.ts";
 import { useAnswer } from "../answers.ts";
 import { pressOwn } from "../keys.ts";
 import { knowsNodes } from "../names.ts";
+import { secondary } from "../pages/loaded.ts";
 import {
+  linkInRange,
   linkTo,
   lost,
   past,
@@ -67,7 +69,7 @@ export function Shell({ children }: { readonly children: ComponentChildren }) {
         {pages.map(([each, name, , of]) => (
           <a
             key={each}
-            href={linkTo(each)}
+            href={linkInRange(each)}
             aria-current={each === page || of.includes(page) ? "page" : undefined}
           >
             {name}
@@ -226,49 +228,15 @@ function Door() {
   );
 }
 
-const KEYS: readonly (readonly [keys: string, what: string])[] = [
-  ["/", "Search"],
-  ["[ ]", "Back and forward in time"],
-  ["j k", "Next and previous task"],
-  ["Enter", "Open the task"],
-  ["Esc", "Close the task"],
-  ["x", "Select the task"],
-  ["r", "Retry the task, or the selected ones"],
-];
-
 const shown = signal(false);
 
 function Keys() {
-  const dialog = useRef<HTMLDialogElement>(null);
-  useEffect(() => {
-    if (shown.value) dialog.current?.showModal();
-  }, [shown.value]);
-  if (!shown.value) return null;
+  if (!shown.value || typeof secondary.value !== "object") return null;
   const close = () => {
     shown.value = false;
   };
-  return (
-    <dialog ref={dialog} aria-labelledby="keys" onClose={close}>
-      <h2 id="keys">Keyboard shortcuts</h2>
-      <dl class="keys">
-        {[...KEYS, ...PAGES.map(([, name, key]) => [`g ${key}`, name] as const)].map(
-          ([keys, what]) => (
-            <div key={keys}>
-              <dt>
-                {keys.split(" ").map((key) => (
-                  <kbd key={key}>{key}</kbd>
-                ))}
-              </dt>
-              <dd>{what}</dd>
-            </div>
-          ),
-        )}
-      </dl>
-      <form method="dialog">
-        <button type="submit">Close</button>
-      </form>
-    </dialog>
-  );
+  const pages = PAGES.map(([, name, key]) => [`g ${key}`, name] as const);
+  return <secondary.value.Shortcuts pages={pages} close={close} />;
 }
 
 const WRITING = "input:not([type=checkbox]), textarea, select, dialog";
@@ -282,7 +250,7 @@ function useKeys(): void {
       const writes = (target as HTMLElement).closest(WRITING);
       if (writes || ctrlKey || metaKey || altKey) return;
       const page = PAGES.find(([, , letter]) => letter === key)?.[0];
-      if (isGoing && page) location.hash = linkTo(page);
+      if (isGoing && page) location.hash = linkInRange(page);
       else if (key === "/") document.getElementById("search")?.focus();
       else if (key === "?") shown.value = true;
       else if (key === "[" || key === "]") step(key === "[" ? STEP_S : -STEP_S);

@@ -67,6 +67,8 @@ function remember(key: string, page: TaskList): void {
 /** A list of tasks, with the search that fills its page. */
 export interface StillTasks extends Shown<StillPage> {
   readonly renew: () => void;
+  /** When the rows were chosen, by the server's clock. */
+  readonly listedAt: string | undefined;
   /** The page has room, and not all tasks have been searched. */
   readonly isShort: boolean;
   /** Why the search does not continue. */
@@ -121,6 +123,7 @@ export function useStillTasks(query: TaskQuery & { readonly limit: number }): St
   }, [own]);
   return {
     ...{ answer: shown, error, isShort, stopped: own?.stopped },
+    listedAt: (first ?? own?.page)?.now,
     renew: () => change({ isOver: true }),
     setStopped: (stopped) => change({ stopped }),
   };
@@ -134,6 +137,7 @@ function extended(page: TaskList, next: TaskList): TaskList {
   return {
     ...page,
     ...next,
+    now: page.now,
     cursor: next.cursor,
     rows: [...rows.values()],
     looked: { count, backTo: next.looked?.backTo },

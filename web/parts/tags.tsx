@@ -1,9 +1,9 @@
 import { printable } from "../../src/base/text/printable.ts";
-import { linkTo } from "../state.ts";
+import { linkInRange } from "../state.ts";
 
 /** The address of the list of a tag's tasks. */
 export function linkToTag(tag: string): string {
-  return linkTo("tasks", undefined, { tag });
+  return linkInRange("tasks", undefined, { tag });
 }
 
 /** Tags, each a link to the list of its tasks. */

@@ -13,6 +13,7 @@ import {
   print,
   printChanged,
 } from "../operation-commands.ts";
+import { noteUselessPause } from "../pause-notes.ts";
 import { SET_QUEUE } from "./queues-set.ts";
 import { runningText } from "./workers.ts";
 
@@ -40,7 +41,7 @@ export function addQueues(program: Command, cli: Cli): void {
   addOperations(queues, cli, {
     list: { examples: [""], render: printQueues },
     get: { examples: ["mail"], render: printQueue },
-    pause: { examples: ["mail --reason 'relay is down'"], render: printChanged("is paused") },
+    pause: { examples: ["mail --reason 'relay is down'"], act: pause },
     resume: { examples: ["mail"], render: printChanged("is active") },
     drain: {
       notes: "The queue stays paused even if --timeout expires or the command is interrupted.",
@@ -51,6 +52,11 @@ export function addQueues(program: Command, cli: Cli): void {
     purge: { notes: PURGE_NOTES, examples: ["mail --confirm mail"], act: purge },
     set: SET_QUEUE,
   });
+}
+
+async function pause(run: CommandRun): Promise<void> {
+  print(run, await perform(run, "queues.pause", run.input), printChanged("is paused"));
+  await noteUselessPause(run, requireQueue(run.input.queue));
 }
 
 async function purge(run: CommandRun): Promise<void> {

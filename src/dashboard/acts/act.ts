@@ -17,6 +17,8 @@ import { requireRight } from "../access.ts";
 import { operate, operationNamed, type Requester } from "../operate.ts";
 import { acted, actOnTasks, retryGroup, withValues } from "./tasks.ts";
 
+const ERROR_SEARCH = ["text", "since", "until"];
+
 /** The operation of each action, then its fields. The first one names what it acts on. */
 const ACTIONS: Readonly<Record<Act["action"], readonly [string, ...string[]]>> = {
   cancel: ["tasks.cancel", "reason"],
@@ -24,7 +26,7 @@ const ACTIONS: Readonly<Record<Act["action"], readonly [string, ...string[]]>> =
   remove: ["tasks.remove"],
   run: ["tasks.edit"],
   edit: ["tasks.edit", "change"],
-  retryGroup: ["tasks.retry", "group", "dryRun", "cursor", "skipWarnings"],
+  retryGroup: ["tasks.retry", "group", "dryRun", "cursor", "skipWarnings", ...ERROR_SEARCH],
   enqueue: ["tasks.enqueue", ...Object.keys(fieldsOf(operationNamed("tasks.enqueue")))],
   pause: ["queues.pause", "queue", "reason", "revision"],
   resume: ["queues.resume", "queue", "revision"],

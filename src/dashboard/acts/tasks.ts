@@ -3,6 +3,7 @@ import { TASK_FILTER } from "../../app/operations/fields.ts";
 import type { OperationInput } from "../../app/operations/operation.ts";
 import { inLanes } from "../../base/async/lanes.ts";
 import { InvalidOptionsError, isEtaskError } from "../../base/errors.ts";
+import { systemClock } from "../../base/time/clock.ts";
 import {
   requireInteger,
   requireKnownKeys,
@@ -16,11 +17,14 @@ import type { Act, Acted, SeenTask, TaskAction, TaskQuery } from "../../client/c
 import type { RetryManyReport, Revision, TaskState } from "../../index.ts";
 import { readBounded } from "../../store/bounded-reads.ts";
 import { currentRevision } from "../../task/read/current-revision.ts";
+import { readOutline } from "../../task/read/outline.ts";
 import { readTask } from "../../task/read/task-reader.ts";
+import { viewOf } from "../../task/read/view.ts";
 import { isFinal } from "../../task/records/state.ts";
 import { requireRight } from "../access.ts";
-import { groupFailures } from "../failure-groups.ts";
+import { failureTest, groupFailures } from "../failure-groups.ts";
 import { authorOf, CHANGED_MAX, operate, type Requester } from "../operate.ts";
+import { isWithin, resolveRange } from "../time-range.ts";
 
 const SHOWN_MAX = 20;
 const GROUP_LENGTH_MAX = 10_000;
@@ -88,6 +92,9 @@ export async function actOnTasks(
       `A filter can retry only failed or expired tasks; got state ${filter.state}.`,
     );
   }
+  if (action === "remove" && given.filter.tab === "failed" && filter.until !== undefined) {
+    return removeFailed(requester, filter, given);
+  }
   const isInChange = reason && action !== "cancel" && action !== "remove";
   const own = isInChange ? { change: { ...change, reason } } : { change, reason };
   const input = withValues({ filter, ...own, dryRun, cursor, skipWarnings });
@@ -100,17 +107,54 @@ export async function actOnTasks(
   return acted(report.ids, { cursor: report.cursor, ...(warned && { warned }) });
 }
 
+/**
+ * Removes what the tab `failed` lists. `removeMany` alone would also remove the tasks that were
+ * created before `until`, but have failed after it.
+ */
+async function removeFailed(
+  requester: Requester,
+  filter: OperationInput,
+  { dryRun, cursor: from }: Pick<Extract<Act, { filter: unknown }>, "dryRun" | "cursor">,
+): Promise<Acted> {
+  const range = resolveRange(filter, systemClock.now());
+  const { ids, cursor } = await operate<Pick<RetryManyReport, "ids" | "cursor">>(
+    requester,
+    "tasks.removeMany",
+    withValues({ filter, cursor: from, dryRun: true }),
+  );
+  const found = await readBounded(requester.app.services.store, ids, async (id, store) => {
+    const task = await readOutline(store, id);
+    if (!task) return [];
+    const { state, finishedAt, revision } = viewOf(task);
+    return state === "failed" && isWithin(range, finishedAt) ? [{ id, revision }] : [];
+  });
+  const done = await toEach(found.flat(), async ({ id, revision: ifRevision }) => {
+    if (!dryRun) await operate(requester, "tasks.remove", { id, ifRevision });
+  });
+  return { ...done, cursor };
+}
+
 /** Retries the tasks in a group of errors. */
 export async function retryGroup(
   requester: Requester,
-  { group, dryRun, cursor, skipWarnings }: Extract<Act, { readonly action: "retryGroup" }>,
+  given: Extract<Act, { readonly action: "retryGroup" }>,
 ): Promise<Acted> {
   const { app } = requester;
+  const { group, dryRun, cursor, skipWarnings } = given;
   requireText("group", group, GROUP_LENGTH_MAX);
+  const { text, ...range } = withValues({
+    text: given.text,
+    since: given.since,
+    until: given.until,
+  });
+  const fits = failureTest({
+    ...resolveRange(range, systemClock.now()),
+    text: text === undefined ? "" : requireText("text", text, GROUP_LENGTH_MAX),
+  });
   const until = cursor === undefined ? await currentRevision(app.store) : untilOf(cursor);
   const { letters, complete } = await readFailures(app.services.store, until);
-  const groups = await groupFailures(app.services.store, letters, requester);
-  const { letters: all = [] } = groups.find(({ key }) => key === group) ?? {};
+  const groups = await groupFailures(app.services.store, letters.filter(fits), requester);
+  const { letters: all = [] } = groups.find(({ key, last }) => key === group && fits(last)) ?? {};
   const { tasks: alike, ...skipped } = await withoutWarned(requester, all, skipWarnings);
   const some = alike.slice(0, CHANGED_MAX);
   const rest = { cursor: alike.length > some.length || !complete ? `${until}/` : undefined };

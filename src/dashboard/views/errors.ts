@@ -1,28 +1,30 @@
+import { requireOneOf } from "../../base/values/options.ts";
 import { readFailures } from "../../broker/queues/dead-letters.ts";
 import type { ErrorGroup, ErrorList } from "../../client/contract.ts";
 import { type Retrying, readRetrying } from "../../diagnosis/retries.ts";
 import type { DeadLetter } from "../../index.ts";
 import {
   type FailureGroup,
+  failureTest,
   GROUPS_SHOWN_MAX,
   groupFailures,
   groupMessage,
 } from "../failure-groups.ts";
+import { rangeIn, resolveRange } from "../time-range.ts";
 import { momentOf, type View } from "./view.ts";
 
 const TIMES = 12;
 
-/** `GET api/errors?text=` */
+/** `GET api/errors?text=&since=&until=&sort=` */
 export const ERRORS: View = {
   right: "payloads",
   fresh: 2_000,
   read: async (deps) => {
+    const { query, clock } = deps;
+    const sort = requireOneOf("sort", query.get("sort") || "newest", ["newest", "size"]);
+    const range = resolveRange(rangeIn(query), clock.now());
+    const fits = failureTest({ ...range, text: query.get("text") ?? "" });
     const { letters, complete } = await readFailures(deps.store);
-    const text = deps.query.get("text")?.toLowerCase() ?? "";
-    const fits = ({ name, error }: DeadLetter) =>
-      `${name} ${error.name} ${error.code ?? ""} ${error.message} ${error.cause?.code ?? ""}`
-        .toLowerCase()
-        .includes(text);
     const retried = await readRetrying(deps.store);
     const [failed, retrying] = [letters.filter(fits), retried.tasks.flatMap(letterOf).filter(fits)];
     const placeOf = placesIn([...failed, ...retrying]);
@@ -30,6 +32,7 @@ export const ERRORS: View = {
       (await groupFailures(deps.store, alike, deps))
         // A search must not find what was redacted.
         .filter(({ last }) => fits(last))
+        .sort((a, b) => (sort === "size" ? b.letters.length - a.letters.length : 0))
         .slice(0, GROUPS_SHOWN_MAX)
         .map((group) => answerOf(group, placeOf));
     return {

@@ -1,11 +1,9 @@
 /** The work done, from the statistics that workers write once a minute. */
 import { MINUTE_MS } from "../../base/time/minute.ts";
 import { requireInteger } from "../../base/values/options.ts";
-import type { KindList, KindRow, StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";
-import { readWorkers } from "../../task/read/live-workers.ts";
-import { readMinutes } from "../../task/read/read-statistics.ts";
+import type { StatPoint, StatSeries, WorkDone } from "../../client/contract.ts";
 import { readTaskStats } from "../../task/read/work-series.ts";
-import { type TimeSummary, WorkCounter, type WorkSummary } from "../../task/read/work-summary.ts";
+import type { TimeSummary, WorkSummary } from "../../task/read/work-summary.ts";
 import { momentOf, type View } from "./view.ts";
 
 const MINUTES_MAX = 30 * 24 * 60;
@@ -32,36 +30,12 @@ export const STATS: View = {
   },
 };
 
-/** `GET api/kinds` */
-export const KINDS: View = {
-  right: "read",
-  fresh: 5_000,
-  read: async (deps) => {
-    const { app, store, now } = deps;
-    const { kinds: hour } = await readMinutes(store, now - 60 * MINUTE_MS, now);
-    const workers = await readWorkers(store);
-    const known = workers.flatMap(({ kinds }) => kinds);
-    const names = new Set([...hour.map(({ name }) => name), ...known, ...app.registry.names]);
-    const rows = [...names].toSorted().map((name): KindRow => {
-      const own = hour.filter((kind) => kind.name === name);
-      const { summary } = new WorkCounter().add(own);
-      return {
-        name,
-        queues: [...new Set(own.map(({ queue }) => queue))].toSorted(),
-        workers: workers.filter(({ kinds }) => kinds.includes(name)).length,
-        ...workOf(summary),
-        lasted: quantiles(summary.lasted),
-      };
-    });
-    return { rows, ...momentOf(deps) } satisfies KindList;
-  },
-};
-
-function workOf({ succeeded, failed, retried, wait, run }: WorkSummary): WorkDone {
+/** A summary as it is sent. */
+export function workOf({ succeeded, failed, retried, wait, run }: WorkSummary): WorkDone {
   return { succeeded, failed, retried, wait: quantiles(wait), run: quantiles(run) };
 }
 
 /** Median and 95th percentile in seconds. */
-function quantiles(times: TimeSummary | undefined): readonly [number, number] | undefined {
+export function quantiles(times: TimeSummary | undefined): readonly [number, number] | undefined {
   return times && [times.medianMs / 1_000, times.p95Ms / 1_000];
 }

@@ -26,6 +26,7 @@ import { readOutline } from "../../task/read/outline.ts";
 import { viewOf } from "../../task/read/view.ts";
 import { groupFailures } from "../failure-groups.ts";
 import { Forbidden } from "../refusal.ts";
+import { isWithin, type RangeMs, rangeIn, resolveRange } from "../time-range.ts";
 import { rowOf } from "./task-row.ts";
 import { momentOf, type View, type ViewDeps } from "./view.ts";
 
@@ -165,8 +166,12 @@ const IN_TAB: Readonly<Partial<Record<TaskTab, Query["fits"]>>> = {
 function listTab(deps: ViewDeps, tab: TaskTab, asked: Asked): Promise<TabPage> {
   const { store, clock, query, redact } = deps;
   const inTab = query.has("tag") ? IN_TAB[tab] : undefined;
-  const selection = selectionOf(filterOf(deps), clock.now(), inTab);
-  if (tab === "failed" && query.has("group")) return inGroup(deps, asked, selection.fits);
+  const range = resolveRange(rangeIn(query), clock.now());
+  // Failed tasks are selected by the time of their failure, like their groups.
+  const isOwn: Query["fits"] = (task, view) =>
+    (inTab?.(task, view) ?? true) && (tab !== "failed" || isWithin(range, view.finishedAt));
+  const selection = selectionOf(filterOf(deps), clock.now(), isOwn);
+  if (tab === "failed" && query.has("group")) return inGroup(deps, asked, range, selection.fits);
   const order = inTab ? "latest" : ORDERS[tab];
   return searchTasks({ store, clock, order, ...selection, ...asked, redact });
 }
@@ -187,10 +192,12 @@ function filterOf({ query, payloads }: ViewDeps): TaskFilter {
 async function inGroup(
   deps: ViewDeps,
   { cursor, limit }: Asked,
+  range: RangeMs,
   fits: Query["fits"],
 ): Promise<TabPage> {
   const { letters, complete } = await readFailures(deps.store);
-  const groups = await groupFailures(deps.store, letters, deps);
+  const within = letters.filter(({ failedAt }) => isWithin(range, failedAt));
+  const groups = await groupFailures(deps.store, within, deps);
   const placeOf = ({ failedAt, id }: DeadLetter) => `${failedAt.toISOString()}/${id}`;
   const places = (groups.find(({ key }) => key === deps.query.get("group"))?.letters ?? [])
     .map((letter) => ({ id: letter.id, place: placeOf(letter) }))

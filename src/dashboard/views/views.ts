@@ -13,10 +13,11 @@ import { dueRange, failedRange } from "../../task/keys/keyspace.ts";
 import { concernsOf } from "./concerns.ts";
 import { ERRORS } from "./errors.ts";
 import { HISTORY } from "./history.ts";
+import { KINDS, readKindNames } from "./kinds.ts";
 import { LIMIT, LIMITS } from "./limits.ts";
 import { countNodes, NODE_VIEW, NODES } from "./nodes.ts";
 import { SCHEDULE, SCHEDULES } from "./schedules.ts";
-import { KINDS, STATS } from "./stats.ts";
+import { STATS } from "./stats.ts";
 import { LOG, PAYLOAD, STEP_RESULT, STREAM_NAMES, TASK } from "./task.ts";
 import { TASKS } from "./tasks.ts";
 import { TASK_TREE } from "./tree.ts";
@@ -72,12 +73,12 @@ const NAMES: View = {
   fresh: 5_000,
   read: async (deps) => {
     const { app, past } = deps;
-    const kinds = (await KINDS.read(deps)) as { rows: readonly { name: string }[] };
+    const kinds = await readKindNames(deps);
     const queues = await listQueues(deps.store, deps.now);
     const { items: schedules } = await app.schedules.list({ limit: NAMES_MAX, ...past });
     const { items: limits } = await app.limits.list({ limit: NAMES_MAX, ...past });
     return {
-      kinds: kinds.rows.map(({ name }) => name),
+      kinds,
       queues: queues.map(({ queue }) => queue),
       schedules: schedules.map(({ name }) => name),
       limits: limits.map(({ limit }) => limit),

@@ -106,7 +106,7 @@ function rangeOf({ since, until, every }: TaskStatsOptions, now: number) {
 }
 
 /** The record of each hour, or its minutes if the Beat has not added them up yet. */
-async function* hoursBetween(
+export async function* hoursBetween(
   store: Store,
   from: number,
   to: number,

@@ -1,0 +1,79 @@
+/** Notes for commands that succeed, but because of a pause do not do what the user may expect. */
+import type { App } from "../app/app.ts";
+import { byWhom } from "../base/text/by-whom.ts";
+import { firstFew } from "../base/text/first-few.ts";
+import { readQueueSettings } from "../broker/queues/queue-settings.ts";
+import { isQueue } from "../task/keys/names.ts";
+import { HOUR_MS } from "../task/keys/stat-keys.ts";
+import { resumeCommand } from "../task/processes/loss-record.ts";
+import { readWorkers } from "../task/read/live-workers.ts";
+import { readOutlines } from "../task/read/outline.ts";
+import { readMinutes } from "../task/read/read-statistics.ts";
+import { positionOf } from "../task/records/position.ts";
+import type { CommandRun } from "./operation-commands.ts";
+
+type Run = Pick<CommandRun, "cli" | "app">;
+
+/** Most new tasks whose queues are looked up. */
+const TASKS_MAX = 20;
+
+/** Says so if the pause of `queue` stops nothing that the user can have meant. Never throws. */
+export async function noteUselessPause({ cli, app }: Run, queue: string): Promise<void> {
+  const text = await uselessPauseText(app, queue, cli.clock.now()).catch(() => undefined);
+  if (text === undefined) return;
+  cli.output.note(text, { queue });
+  cli.output.note(`To undo this pause, run: etask queues resume ${queue}`, { queue });
+}
+
+/** Says so if new tasks are in a paused queue. Never throws. */
+export async function notePausedQueues(run: Run, ids: readonly string[]): Promise<void> {
+  const { store } = run.app.services;
+  try {
+    const tasks = await readOutlines(store, ids.slice(0, TASKS_MAX));
+    const queues = tasks.flatMap((task) => (task ? positionOf(task.spec, task.state).queue : []));
+    for (const queue of new Set(queues)) {
+      const { paused } = (await readQueueSettings(store, queue)).record;
+      if (!paused) continue;
+      run.cli.output.note(
+        `Queue ${queue} is paused${byWhom(paused)}. Its tasks do not start until you run: ` +
+          resumeCommand(queue, paused.by),
+        { queue },
+      );
+    }
+  } catch {
+    // The tasks are stored. A failure now would make a script enqueue them again.
+  }
+}
+
+async function uselessPauseText(app: App, name: string, now: number): Promise<string | undefined> {
+  const { waiting, running, scheduled, failed, workers } = await app.queues.get(name);
+  const hasTasks = waiting + running + scheduled + failed > 0;
+  const queues = await queuesOfType(app, name, now);
+  // A task type and its queue may have the same name.
+  const mayBeItsQueue = queues?.length ? queues.includes(name) : hasTasks;
+  if (queues && !mayBeItsQueue) {
+    const advice = await howToStop(app, name, queues);
+    return `${name} is a task type, and this pause does not stop its tasks in other queues. ${advice}`;
+  }
+  if (hasTasks || workers > 0) return undefined;
+  return `Queue ${name} has no tasks and no worker. To check its name, run: etask queues list`;
+}
+
+/** Where tasks of this type have run lately, or else may run; `undefined` for an unknown type. */
+async function queuesOfType(app: App, name: string, now: number): Promise<string[] | undefined> {
+  const { store } = app.services;
+  const { kinds } = await readMinutes(store, now - HOUR_MS, now);
+  const used = kinds.filter((kind) => kind.name === name).map(({ queue }) => queue);
+  if (used.length > 0) return [...new Set(used)].sort();
+  const workers = (await readWorkers(store)).filter((worker) => worker.kinds.includes(name));
+  if (workers.length === 0 && ![...app.registry.names].includes(name)) return undefined;
+  return [...new Set(workers.flatMap(({ queues }) => queues.filter(isQueue)))].sort();
+}
+
+async function howToStop(app: App, name: string, queues: readonly string[]): Promise<string> {
+  const limit = await app.limits.get(name).catch(() => undefined);
+  if (limit) return `To stop them, pause their limit: etask limits pause ${name}`;
+  const which = queues.length > 1 ? ` (among ${firstFew(queues)})` : "";
+  const queue = queues.length === 1 ? queues[0] : "QUEUE";
+  return `To stop them, pause their whole queue${which}: etask queues pause ${queue}`;
+}

@@ -1,0 +1,40 @@
+/** An action on all tasks that match a filter, after a question that says how many they are. */
+import { printable } from "../../src/base/text/printable.ts";
+import type { Act, TaskQuery } from "../../src/client/index.ts";
+import { actOnAll, notice, skippedText, tryOut } from "../acting.ts";
+import { shortId } from "../ids.ts";
+import { type Deed, wordsFor } from "./bulk.tsx";
+import { confirm } from "./confirm.tsx";
+import { rangeText } from "./range.tsx";
+
+/** Counts, asks and acts with the same filter, so its times must not be relative. */
+export async function actOnMatching(
+  filter: TaskQuery,
+  request: Deed,
+  isDangerous = false,
+): Promise<void> {
+  const { action, label, done } = request;
+  const asked: Act = { action, filter, ...request.options };
+  const would = await tryOut(asked);
+  if (!would) return;
+  if (would.done === 0) {
+    notice.value = {
+      text: `This action applies to none of the matching tasks.${skippedText(would)}`,
+    };
+    return;
+  }
+  const count = `${would.done.toLocaleString("en")}${would.cursor ? " or more" : ""}`;
+  const title = `${label} ${count} ${count === "1" ? "task" : "tasks"}?`;
+  const some = would.ids.slice(0, 3).map(shortId).join(", ");
+  const whose = filter.tag ? ` with the tag “${printable(filter.tag)}”` : "";
+  const verb = action === "retry" || filter.tab === "failed" ? "failed" : "were active";
+  const when = rangeText(filter) && ` that ${verb}${rangeText(filter)}`;
+  const text = `All matching tasks${whose}${when}, such as ${some}.${skippedText(would)}`;
+  const typed = action === "remove" && would.done > 100 ? String(would.done) : undefined;
+  const words = {
+    ...wordsFor(request),
+    yes: action === "cancel" ? "Cancel tasks" : `${label} all`,
+  };
+  if ((await confirm({ title, text, ...words, typed, isDangerous })) === undefined) return;
+  await actOnAll(asked, done);
+}
