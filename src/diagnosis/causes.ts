@@ -24,7 +24,7 @@ const ORDER: Codes = [
   ...(["failures-on-release", "failures-on-worker", "failures-on-node"] as const),
   "running-too-long",
   undefined,
-  ...(["retry-later", "failed", "expired", "task-late", "cannot-resume"] as const),
+  ...(["retry-later", "limit", "failed", "expired", "task-late", "cannot-resume"] as const),
   ...(["schedule-skips", "schedule-behind"] as const),
 ];
 

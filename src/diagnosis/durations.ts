@@ -34,8 +34,11 @@ const YOUNG_MS = 1_000;
 
 type Late = Allowance & { readonly task: StoredTask };
 
-/** At most one finding for each task type and way of being late. */
-export async function checkDurations(scene: Scene, work: HeldWork): Promise<Finding[]> {
+/** At most one finding for each task type and way of being late, and the tasks that were read. */
+export async function checkDurations(
+  scene: Scene,
+  work: HeldWork,
+): Promise<{ readonly findings: Finding[]; readonly tasks: readonly StoredTask[] }> {
   const { store, now } = scene;
   const [types, { due, more }] = await Promise.all([
     readTimesByType(store, now),
@@ -66,8 +69,8 @@ export async function checkDurations(scene: Scene, work: HeldWork): Promise<Find
     lateFinding(scene, own, own.some(isSampled)),
   );
   const unknown = await checkUnknownTypes(scene, work.workers, { due, more }, tasks);
-  const held = await checkHeldCalls(scene, tasks);
-  return [...found.flat(), ...held, ...unknown, ...slowdowns(types, now)];
+  const held = await checkHeldCalls(scene, tasks, work.running.tasks);
+  return { findings: [...found.flat(), ...held, ...unknown, ...slowdowns(types, now)], tasks };
 }
 
 async function lateFinding(

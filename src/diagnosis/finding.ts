@@ -120,7 +120,8 @@ export function advise(words: AdviceWords, fix: Fix | string): AdviceFields {
 }
 
 function wordsBefore(words: AdviceWords, command = ""): AdviceFields {
-  const advice = `${[words].flat().join("")} ${command}`.trim();
+  const alone = typeof words === "string" ? "" : `${words[0]}.`;
+  const advice = command ? `${[words].flat().join("")} ${command}`.trim() : alone;
   return { ...(advice && { advice }), ...(typeof words !== "string" && { hint: `${words[0]}.` }) };
 }
 

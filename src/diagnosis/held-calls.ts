@@ -1,14 +1,15 @@
 /**
- * Finds rollouts that do not move: calls that `beforeCall` keeps postponing while a node is down.
- * Nothing records what a `beforeCall` waits for, so the finding states both facts, and no cause.
+ * Finds rollouts that do not move: calls that `beforeCall` keeps postponing while a node is down or
+ * drained. Nothing records what a `beforeCall` waits for, so the finding states both facts, and no
+ * cause.
  */
 import { inLanes } from "../base/async/lanes.ts";
 import { groupBy } from "../base/collections/group-by.ts";
 import { counted } from "../base/text/counted.ts";
 import { isNodeDown, listNodes } from "../broker/nodes/list.ts";
-import { GRACE_MS } from "../broker/why/rules.ts";
-import { downText, isHeldCall } from "../broker/why/why-held-call.ts";
+import { isHeldOften, lastingAbsences, outText } from "../broker/why/why-held-call.ts";
 import { readOutlines } from "../task/read/outline.ts";
+import type { RunningTask } from "../task/read/running-view.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
 import { viewOf } from "../task/read/view.ts";
 import { tasksAbove } from "../task/steps/above.ts";
@@ -16,29 +17,39 @@ import { advise, FACTS, type Finding, type Scene, warning } from "./finding.ts";
 
 /** Most task types that are reported. */
 const TYPES_MAX = 10;
-/** A single snooze may just wait for a time of day. */
-const SNOOZES_MIN = 2;
+/** Most tasks that are read because they have just been taken. */
+const JUST_TAKEN_MAX = 20;
 
-/** One finding for each type among these tasks whose calls are held back. */
+const IF_DOWN = [
+  "If their beforeCall waits for a node, bring that back, or forget it if it is gone for good",
+  ". For what forgetting would cancel, run:",
+] as const;
+const IF_DRAINED = [
+  "If their beforeCall waits for a node, resume that when its maintenance is done",
+  ". To see who drained it and why, run:",
+] as const;
+
+/** One finding for each type whose calls are held back, among these tasks and the running ones. */
 export async function checkHeldCalls(
   { store, now }: Scene,
   tasks: readonly StoredTask[],
+  running: readonly RunningTask[],
 ): Promise<Finding[]> {
-  const postponed = tasks.filter(
-    (task) => isHeldCall(task) && (task.state?.refused ?? 0) >= SNOOZES_MIN,
+  const known = new Set(tasks.map(({ id }) => id));
+  const unread = running.filter(({ id }) => !known.has(id));
+  if (unread.length === 0 && !tasks.some(({ state }) => state?.refused)) return [];
+  const out = lastingAbsences(await listNodes(store), now);
+  if (!out[0]) return [];
+  const newest = unread.sort((a, b) => Number(b.takenAt) - Number(a.takenAt));
+  const ids = newest.slice(0, JUST_TAKEN_MAX).map(({ id }) => id);
+  const all = [...tasks, ...(await readOutlines(store, ids))];
+  const postponed = await inLanes(all, async (task) =>
+    task && (await isHeldOften(store, now, task)) ? [task] : [],
   );
-  if (postponed.length === 0) return [];
-  const down = (await listNodes(store)).filter(
-    (node) => isNodeDown(node) && now - (node.offSince?.getTime() ?? 0) >= GRACE_MS,
-  );
-  if (!down[0]) return [];
-  const types = [...groupBy(postponed, ({ spec }) => spec.name)];
+  const types = [...groupBy(postponed.flat(), ({ spec }) => spec.name)];
   const advice = advise(
-    [
-      "If their beforeCall waits for a node, bring that back, or forget it if it is gone for good",
-      ". For what forgetting would cancel, run:",
-    ],
-    `etask agents get ${down[0].name}`,
+    isNodeDown(out[0]) ? IF_DOWN : IF_DRAINED,
+    `etask agents get ${out[0].name}`,
   );
   return inLanes(types.slice(0, TYPES_MAX), async ([name, own]) => {
     const first = own[0] as StoredTask;
@@ -48,10 +59,9 @@ export async function checkHeldCalls(
     const held = `${counted(own.length, `${name} task`)} ${own.length === 1 ? "is" : "are"}`;
     const statement = {
       headline: `${held} held back by beforeCall${blocked}`,
-      details: [`Meanwhile ${downText(down, now)}`],
+      details: [`Meanwhile ${outText(out, now)}`],
       subject: { kind: "type", name, count: own.length },
     } as const;
-    // A higher limit for the workflows above would only take more nodes down at once.
     const limits = above.flatMap((spec) => spec.limits ?? []);
     const explains = [
       ...[first.spec, ...above].map((spec) => [`type ${spec.name}`, "state scheduled"]),

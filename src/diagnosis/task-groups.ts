@@ -24,6 +24,10 @@ export interface Group extends Omit<HeldTasks, "waitFor" | "idle" | "since"> {
   readonly incident?: Incident;
   readonly idle?: boolean;
   readonly isError?: boolean;
+  /** Their queue has a concurrency limit. */
+  readonly isQueueLimited?: boolean;
+  /** Those of what holds them up. */
+  readonly traits?: readonly string[];
   /** Replaces the words of the rule in the message alone, because it depends on the reader. */
   readonly shownWait?: string;
   /** Some of the tasks, if they have errors. */
@@ -40,6 +44,7 @@ export async function withReason(
   const task = await readTask(store, group.first);
   const unchecked = task ? await reasonsOf(store, now, task, see) : [];
   const reasons = task && (await withRetryAdvice(store, now, task, unchecked));
-  const reason = reasons ? reasons.find(({ code }) => RULES[code]?.check === check) : ifRemoved;
+  const fits = ({ code, stalled }: WhyReason) => stalled || RULES[code]?.check === check;
+  const reason = reasons ? reasons.find(fits) : ifRemoved;
   return reason ? [{ ...group, reason }] : [];
 }

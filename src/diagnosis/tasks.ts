@@ -17,7 +17,7 @@ import {
   withError,
   withoutUsage,
 } from "../broker/why/reason.ts";
-import { GRACE_MS, IDLE_MS, RULES } from "../broker/why/rules.ts";
+import { GRACE_MS, RULES, ruleOf } from "../broker/why/rules.ts";
 import type { ProblemStatement, ProblemSubject } from "../broker/why/statement.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
 import { BLOCKED, pausedForKey, whyPaused } from "../broker/why/why-scheduled.ts";
@@ -45,7 +45,9 @@ import { errorGroups } from "./error-groups.ts";
 import { advise, adviseAs, FACTS, type Finding, problem, type Scene } from "./finding.ts";
 import { gistOf, plainKindOf, withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, waitingFacts } from "./group-facts.ts";
+import { isOverdue } from "./patience.ts";
 import { type Retrying, type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
+import { stalledDeferrals, withStalledLine } from "./stalled-waits.ts";
 import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
 
 /** The statistics of this period tell occasional errors from an outage. */
@@ -68,17 +70,16 @@ export async function checkTasks(scene: Scene, work: HeldWork): Promise<Finding[
     inLanes(sources, (source) => source(scene, work)),
     checkDurations(scene, work),
   ]);
-  return [...(await inLanes(groups.flat(), (group) => findingOf(scene, group))).flat(), ...late];
+  const deferred = mergeHeld(await stalledDeferrals(scene, work, late.tasks), scene.now);
+  const all = [...groups.flat(), ...deferred.map((each) => ({ ...each, subject: "deferred" }))];
+  return [...(await inLanes(all, (group) => findingOf(scene, group))).flat(), ...late.findings];
 }
 
 async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const { store, now } = scene;
   const { reason, first, since, subject } = group;
-  const rule = RULES[reason.code];
-  if (!rule) return [];
-  const afterMs = group.idle && rule.afterMs > 0 ? IDLE_MS : rule.afterMs;
-  const isStalled = reason.stalled && (!group.idle || reason.code === "no-idle-host");
-  if (afterMs > 0 && since && now - since.getTime() < afterMs && !isStalled) return [];
+  const rule = ruleOf(reason);
+  if (!rule || !(await isOverdue(scene, rule, group))) return [];
   const waitFor = group.waitFor ?? rule.waitFor?.("", reason);
   const { failing, shownWait = waitFor } = group;
   const task = await readTask(store, first);
@@ -102,13 +103,15 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
       about,
       reason.code === "limit-paused" && reason.limit?.key,
     ]);
+  const facts = failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow);
   return [
     {
       ...problem(kind, statementOf(group, headline, lead, error), group.advice ?? ofRule),
       // An alert may show only the start of a message, so that starts with the error.
       message: `${lead}${headline}. ${aboutTask(first, text)}`,
       [FACTS]: {
-        ...(failing ? failingFacts(failing, workflow) : waitingFacts(reason, task, workflow)),
+        ...facts,
+        ...(group.traits && { traits: [...(facts.traits ?? []), ...group.traits] }),
         ...(error && { quotes: { lead, error } }),
         incident: group.incident,
         formerKey: group.formerSubject && keyOf(group.formerSubject),
@@ -166,10 +169,15 @@ function groupText(group: Group, waitFor: string | undefined, now: number): stri
 }
 
 /** Tasks that are ready. Those of several queues that wait for the same are one group. */
-async function queued({ now }: Scene, { queues }: HeldWork): Promise<Group[]> {
-  const all = queues.flatMap(({ queue, held }) =>
-    held.map((each) => ({ ...each, queue, subject: `${each.idle}` })),
-  );
+async function queued(scene: Scene, work: HeldWork): Promise<Group[]> {
+  const { now } = scene;
+  const ofQueues = work.queues.flatMap((view) => view.held.map((held) => ({ view, held })));
+  const all = await inLanes(ofQueues, async ({ view, held }) => ({
+    ...(await withStalledLine(scene, work, held)),
+    queue: view.queue,
+    subject: `${held.idle}`,
+    isQueueLimited: view.settings.concurrency !== undefined,
+  }));
   const left = all.filter(({ reason }) => reason.code === "no-worker");
   const names = [...new Set(left.map(({ queue }) => queue))];
   if (names.length < 2) return mergeHeld(all, now);

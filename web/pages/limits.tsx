@@ -145,7 +145,11 @@ function LimitFacts({ of: { limit: of, first = [], reason } }: { readonly of: Li
           .
         </p>
       )}
-      {reason && !paused && <p class="note warn">{reason.text}.</p>}
+      {reason && !paused && (
+        <p class={reason.stalled || reason.code !== "limit" ? "note warn" : "note"}>
+          {reason.text}.
+        </p>
+      )}
       {whole && whole.used > 0 && of.kind !== "starts" && (
         <p>
           In use by <Holders of={whole} />

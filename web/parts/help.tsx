@@ -31,9 +31,11 @@ export function ReasonText({
 }
 
 /** The button that {@link Help} shows to this user, if any. */
-export function buttonOf({ code, limit }: Reason): "raise" | "resume" | undefined {
+export function buttonOf({ code, limit, remedy }: Reason): "raise" | "resume" | undefined {
   if (past.value !== undefined) return undefined;
-  if (limit?.more && may("configure")) return "raise";
+  // Only a deadlock and a cost above the budget have that remedy.
+  const isTooLow = limit?.more && remedy?.startsWith(`etask limits set ${limit.name} `);
+  if (isTooLow && may("configure")) return "raise";
   // A workflow has the limit of its step under another code. An older server sends no `paused`.
   const isPaused = limit?.paused || code === "paused" || code === "limit-paused";
   return isPaused && may("pause") ? "resume" : undefined;

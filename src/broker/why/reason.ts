@@ -85,7 +85,7 @@ export interface WhyReason {
   readonly severity?: ProblemSeverity;
   /** The limit that keeps it. */
   readonly limit?: WhyLimit;
-  /** What it waits for makes no progress: a deadlock, or slots that have not changed hands. */
+  /** What it waits for makes no progress: a deadlock, or a stuck holder of a slot or permit. */
   readonly stalled?: true;
 }
 
@@ -99,6 +99,9 @@ export interface WhyLimit {
   /** It is paused: for `key`, or else for all tasks. */
   readonly paused?: true;
 }
+
+/** The key of a field that JSON omits, because only the diagnosis needs it. */
+export const SUSPECTS: unique symbol = Symbol("suspects");
 
 /** Waiting tasks of a queue that are kept by the same obstacle. */
 export interface HeldTasks {
@@ -116,6 +119,8 @@ export interface HeldTasks {
   /** The one that has been ready for the longest time, and since when. */
   readonly first: string;
   readonly since: Date;
+  /** Set if `reason` may hide a stall: the tasks to examine besides `first`, of other keys. */
+  readonly [SUSPECTS]?: readonly string[];
 }
 
 /** A task that waits for a limit. */

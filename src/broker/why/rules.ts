@@ -10,6 +10,8 @@ export const GRACE_MS = 30_000;
 const BACKLOG_MS = 300_000;
 /** How long tasks may wait that are meant to wait for spare capacity. */
 export const IDLE_MS = 3_600_000;
+/** How long tasks without a `warnAfter` may wait for a limit, which is meant to make them wait. */
+export const LIMITED_MS = 3_600_000;
 /** Slots that have not changed hands for this long count as stalled. */
 export const STALL_MS = 45_000;
 
@@ -31,6 +33,8 @@ export interface Rule {
   readonly isError?: true;
   /** How long they may be like this, unless the reason is stalled. */
   readonly afterMs: number;
+  /** A limit is doing its job, so the task's `warnAfter` replaces `afterMs`. */
+  readonly isLimit?: true;
   /** Completes "They are waiting for …", given their queue. Absent if they have ended. */
   readonly waitFor?: (queue: string, reason: WhyReason) => string;
   /** It applies to all tasks of a queue, also to those that were not read. */
@@ -43,6 +47,7 @@ export interface Rule {
 
 const MISSING = { isError: true, afterMs: 0 } as const;
 const QUEUE = { check: "queues", afterMs: BACKLOG_MS };
+const LIMITED = { afterMs: LIMITED_MS, isLimit: true } as const;
 const AGENT = { check: "agents", afterMs: GRACE_MS, waitFor: () => "an agent" };
 const OVERDUE = { check: "beat", afterMs: GRACE_MS, waitFor: () => "the Beat to queue them" };
 const HELD_BACK = { ...QUEUE, waitFor: () => "a worker that is allowed to start them" };
@@ -133,7 +138,8 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     waitFor: (queue) => `a free slot for queue ${queue}`,
   },
   "queue-limit": {
-    ...QUEUE,
+    ...LIMITED,
+    check: "queues",
     isOfQueue: true,
     waitFor: (queue) => `the concurrency limit of queue ${queue}`,
   },
@@ -153,8 +159,8 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
     waitFor: (_, { limit }) => `the limit ${limit?.name}, which is paused`,
   },
   limit: {
+    ...LIMITED,
     check: "limits",
-    afterMs: BACKLOG_MS,
     waitFor: (_, { limit }) =>
       limit ? `the limit ${limit.name}` : "other tasks with the same key",
   },
@@ -240,3 +246,14 @@ export const RULES: Readonly<Record<WhyCode, Rule | undefined>> = {
   removed: undefined,
   unknown: undefined,
 };
+
+const STALLED: Rule = {
+  check: "queues",
+  afterMs: 0,
+  waitFor: () => "work that makes no progress",
+};
+
+/** The rule for a reason. One that is stalled has a rule, whatever its code. */
+export function ruleOf({ code, stalled }: WhyReason): Rule | undefined {
+  return RULES[code] ?? (stalled && STALLED);
+}

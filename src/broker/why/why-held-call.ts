@@ -2,12 +2,18 @@
 import { firstFew } from "../../base/text/first-few.ts";
 import { ageText } from "../../base/time/duration.ts";
 import type { Store } from "../../store/store.ts";
+import { listAcceptances } from "../../task/nodes/acceptances.ts";
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { TaskView } from "../../task/read/view.ts";
-import { hasYielded, waitOf } from "../../task/records/current.ts";
+import { hasSteps, hasYielded, isUnstarted, waitOf } from "../../task/records/current.ts";
 import { isPaused } from "../../task/steps/paused.ts";
 import { isNodeDown, listNodes, type NodeView } from "../nodes/list.ts";
+import { isRebooting } from "../nodes/reboots.ts";
 import { because, type WhyReason } from "./reason.ts";
+import { GRACE_MS } from "./rules.ts";
+
+/** A single snooze may just wait for a time of day. */
+const SNOOZES_MIN = 2;
 
 /** Whether a task has been postponed before its call, and not for want of an agent. */
 export function isHeldCall({ state }: StoredTask): boolean {
@@ -15,22 +21,62 @@ export function isHeldCall({ state }: StoredTask): boolean {
   return !hasYielded(state) && !isPaused(state) && state.waitsFor !== undefined;
 }
 
-/** The reason of the snooze, and the nodes that are down: those are what a rollout waits for. */
+/**
+ * Whether `beforeCall` has postponed a task repeatedly, and has not let it through since. That
+ * includes the time in which it checks again.
+ */
+export async function isHeldOften(store: Store, now: number, task: StoredTask): Promise<boolean> {
+  const { id, state, progress } = task;
+  if (!state || (state.refused ?? 0) < SNOOZES_MIN) return false;
+  if (state.state === "pending") return isUnstarted(state) && now - state.at < GRACE_MS;
+  if (state.state !== "running") return isHeldCall(task);
+  if (hasYielded(state) || hasSteps(state) || (state.agent ?? progress?.agent)) return false;
+  return !(await listAcceptances(store)).some((call) => call.id === id);
+}
+
+/** The reason of the snooze, and the nodes that are out: those are what a rollout waits for. */
 export async function whyHeldCall(
   store: Store,
   now: number,
   { id, waitsFor }: TaskView,
-  left: string,
+  left?: string,
 ): Promise<WhyReason> {
   const what = waitsFor ? `: ${waitsFor}` : "";
-  const text = `It was postponed before its call, and checks again in ${left}${what}`;
-  const down = (await listNodes(store)).filter(isNodeDown);
-  if (down.length === 0) return because("put-off", text, `etask tasks edit ${id} --in 0`);
-  return because("put-off", `${text}. Meanwhile ${downText(down, now)}`, "etask agents list --all");
+  const next = left === undefined ? "is checking again" : `checks again in ${left}`;
+  const text = `It was postponed before its call, and ${next}${what}`;
+  const out = (await listNodes(store)).filter(isOut);
+  if (out.length === 0) {
+    const remedy = left === undefined ? `etask tasks get ${id}` : `etask tasks edit ${id} --in 0`;
+    return because("put-off", text, remedy);
+  }
+  return because("put-off", `${text}. Meanwhile ${outText(out, now)}`, "etask agents list --all");
 }
 
-/** As in "node n2 is down (offline for 5m)". */
-export function downText(nodes: readonly NodeView[], now: number): string {
+function isOut(node: NodeView): boolean {
+  return isNodeDown(node) || (node.drain !== undefined && !isRebooting(node));
+}
+
+/** The nodes that have been down or drained for longer than a restart takes; those down first. */
+export function lastingAbsences(nodes: readonly NodeView[], now: number): NodeView[] {
+  const sinceOf = (node: NodeView) => (isNodeDown(node) ? node.offSince : node.drain?.at);
+  return nodes
+    .filter((node) => isOut(node) && now - Number(sinceOf(node) ?? 0) >= GRACE_MS)
+    .sort((a, b) => Number(isNodeDown(b)) - Number(isNodeDown(a)));
+}
+
+/** As in "node n2 is down (offline for 5m), and node n3 is drained". */
+export function outText(nodes: readonly NodeView[], now: number): string {
+  const down = nodes.filter(isNodeDown);
+  const drained = nodes.filter((node) => !isNodeDown(node)).map(({ name }) => name);
+  const ofDrained =
+    drained.length === 1
+      ? `node ${drained[0]} is drained`
+      : `${drained.length} nodes are drained: ${firstFew(drained, 5)}`;
+  const parts = [down.length > 0 && downText(down, now), drained.length > 0 && ofDrained];
+  return parts.filter(Boolean).join(", and ");
+}
+
+function downText(nodes: readonly NodeView[], now: number): string {
   const how = ({ unreachable, offSince }: NodeView) => {
     if (unreachable) return "unreachable";
     return offSince ? `offline for ${ageText(now - offSince.getTime())}` : "offline";

@@ -16,7 +16,7 @@ import { readLimit } from "../limits/limit-settings.ts";
 import { pauseOf } from "../limits/pauses.ts";
 import { bookOf } from "../limits/permits-of.ts";
 import { holdersOf, type LimitHolder } from "./limit-holders.ts";
-import { because, stalled, type WhyLimit, type WhyReason } from "./reason.ts";
+import { because, stalled, type WhyLimit, type WhyReason, withRemedy } from "./reason.ts";
 import { RESTART_HITS } from "./rules.ts";
 import { behind, insteadOfRaising } from "./too-long.ts";
 import { CircleSearch } from "./why-circle.ts";
@@ -65,12 +65,14 @@ export async function whyLimited(
       const atNodes = await permitsAtNodes(store, limit, holders);
       if (atNodes[0]) {
         const { text } = fullOf(holders.map(({ id }) => ({ id })));
-        // A higher limit is no remedy: it would take down more nodes.
         const texts = [text, ...atNodes.slice(0, 3).map(nodePermitText)];
         const remedy = `etask agents get ${atNodes[0].node}`;
-        return because("limit", texts.join(". "), remedy, aboutOf(limit.name, limit.key));
+        const held = because("limit", texts.join(". "), remedy, aboutOf(limit.name, limit.key));
+        const lost = new Set(atNodes.flatMap(({ overdue, task }) => (overdue ? task : [])));
+        const isLost = lost.size > 0 && lost.size >= holders.length;
+        return isLost ? { ...held, stalled: true as const } : held;
       }
-      if (await circle.shuts(limit, id)) return stalled(full, DEADLOCK);
+      if (await circle.shuts(limit, id)) return stalled(withRaise(full, limit), DEADLOCK);
       if (holders[0]?.hangsIn) {
         const advice = `If the handler does not return, restart that worker to free the permit (${RESTART_HITS})`;
         return stalled(insteadOfRaising(full, "etask workers list"), advice);
@@ -170,14 +172,19 @@ function fullReason(
   const line = before === 0 ? "" : `; ${before} ${before === 1 ? "is" : "are"} ahead of it in line`;
   const more = kind === "starts" ? count * 2 : count + 1;
   const given = numberText({ ...number, count: Math.min(more, LIMIT_COUNT_MAX) });
-  const remedy = `etask limits set ${name}${keyOption(key)} --${kind} ${given}`;
   const isMost = count >= LIMIT_COUNT_MAX;
   return because(
     "limit",
     `Limit ${name} allows ${tasks} ${lets}${line}`,
-    isMost ? undefined : remedy,
+    `etask limits get ${name}`,
     { ...aboutOf(name, key), ...(isMost ? undefined : { more: { [kind]: given } }) },
   );
+}
+
+/** Only a deadlock is a reason to raise a full limit. Otherwise the limit is doing its job. */
+function withRaise(full: WhyReason, { name, key }: LimitRecord): WhyReason {
+  const [[kind, number] = []] = Object.entries(full.limit?.more ?? {});
+  return withRemedy(full, kind && `etask limits set ${name}${keyOption(key)} --${kind} ${number}`);
 }
 
 function holderText({ id, hangsIn }: LimitHolder): string {
@@ -217,5 +224,5 @@ function whyBudget(
       : `there is room in ${ageText(leftMs + 999)}`,
     ...(before === 0 ? [] : [`${before} ${before === 1 ? "is" : "are"} ahead of it in line`]),
   ];
-  return because("limit", facts.join("; "), remedy, about);
+  return because("limit", facts.join("; "), `etask limits get ${name}`, about);
 }

@@ -26,8 +26,8 @@ import {
   waitingIn,
 } from "../queues/waiting-entry.ts";
 import { viewWork, type WorkView } from "../queues/work-view.ts";
-import type { HeldTasks, WhyReason } from "./reason.ts";
-import { RULES } from "./rules.ts";
+import { type HeldTasks, SUSPECTS, type WhyReason } from "./reason.ts";
+import { GRACE_MS, RULES, ruleOf } from "./rules.ts";
 import { NEXT, obstaclesTo, type QueueFacts } from "./why-waiting.ts";
 
 /** A task that has been ready for less long is just about to start, if a worker knows it. */
@@ -39,6 +39,8 @@ const HEADS = 25;
 const GROUPS_MAX = 12;
 /** Most tasks under one limit that are read only for their names. */
 const NAMED_MAX = 16;
+/** Most further keys of a full limit whose holders the diagnosis checks. */
+const KEYS_MAX = 3;
 
 /** A waiting task, and for how many it stands. */
 interface Seen extends WaitingEntry {
@@ -83,12 +85,14 @@ async function heldIn(
   const found = await inLanes(groups, async ({ first, limit, ...group }) => {
     const task = await readTask(store, first.id);
     if (!task) return [];
-    const worst = (await judge(task, limit))?.reason ?? NEXT;
+    const verdict = await judge(task, limit);
+    const worst = verdict?.reason ?? NEXT;
     // A pause must not hide that no worker could run the tasks afterwards.
     const { missing = worst } = workersFor(workers, task);
     const facts = { idle: first.idle === true, first: first.id, since: new Date(first.readyAt) };
     const reasons = missing.code === worst.code ? [worst] : [worst, missing];
-    return reasons.map((reason) => ({ ...group, ...facts, ...judged(reason, view.queue) }));
+    const common = { ...verdict, ...group, ...facts };
+    return reasons.map((reason) => ({ ...common, ...judged(reason, view.queue) }));
   });
   const unread = view.waiting - all.reduce((sum, { count }) => sum + count, 0);
   const held = mergeHeld(found.flat(), now).map((each) => {
@@ -102,11 +106,11 @@ async function heldIn(
 }
 
 function judged(reason: WhyReason, queue: string): Judged {
-  return { reason, waitFor: RULES[reason.code]?.waitFor?.(queue, reason) ?? "" };
+  return { reason, waitFor: ruleOf(reason)?.waitFor?.(queue, reason) ?? "" };
 }
 
 /** Why a waiting task does not start. */
-type Judged = Pick<HeldTasks, "reason" | "waitFor">;
+type Judged = Pick<HeldTasks, "reason" | "waitFor" | typeof SUSPECTS>;
 
 /**
  * Tells why waiting tasks do not start, from one look at the workers. Of several limits, it names
@@ -132,7 +136,10 @@ export function createJudge(
     if (!worst) return undefined;
     const shared = limit ?? reasons.find((each) => each.limit && !each.limit.key)?.limit?.name;
     const reason = (worst.limit && reasons.find((each) => each.limit?.name === shared)) ?? worst;
-    return judged(reason, queue);
+    // What is reported only after a while must not hide a stall.
+    const isPatient = !reason.stalled && (RULES[reason.code]?.afterMs ?? Infinity) > GRACE_MS;
+    const hidesStall = isPatient && reasons.some((each) => each.stalled);
+    return { ...judged(reason, queue), ...(hidesStall && { [SUSPECTS]: [] }) };
   };
 }
 
@@ -142,7 +149,7 @@ export function mergeHeld<Held extends HeldTasks>(held: readonly Held[], now: nu
   for (const each of held) {
     const subject = `${each.waitFor} ${each.idle}`;
     const known = merged.get(subject);
-    const [first, other] = known && known.since <= each.since ? [known, each] : [each, known];
+    const [first, other] = known && speaksFor(known, each) ? [known, each] : [each, known];
     const isUnnamed = first.names.length === 0 || other?.names.length === 0;
     merged.set(subject, {
       ...first,
@@ -157,7 +164,13 @@ export function mergeHeld<Held extends HeldTasks>(held: readonly Held[], now: nu
   return [...merged.values()].toSorted((a, b) => weight(b) - weight(a));
 }
 
-interface Group extends Pick<HeldTasks, "count" | "names"> {
+/** A stall goes before age. */
+function speaksFor(one: HeldTasks, other: HeldTasks): boolean {
+  if (one.reason.stalled !== other.reason.stalled) return one.reason.stalled === true;
+  return one.since <= other.since;
+}
+
+interface Group extends Pick<HeldTasks, "count" | "names" | typeof SUSPECTS> {
   readonly first: Seen;
   /** The limit that has no permit for them. */
   readonly limit: string | undefined;
@@ -189,9 +202,25 @@ async function groupsIn(store: Store, now: number, seen: readonly Seen[]): Promi
     const [first] = await earliest(store, own, "readyAt");
     if (!first) return [];
     const count = own.reduce((sum, task) => sum + task.count, 0);
-    return [{ limit: first.limit, first, count, names: await namesOf(store, own, first) }];
+    const names = await namesOf(store, own, first);
+    const hasHolders = first.limits.some(
+      (each) =>
+        (each.kind === "running" || each.kind === "unfinished") && book.obstacle([each], now),
+    );
+    const others = hasHolders && { [SUSPECTS]: await firstOfOtherKeys(store, own, first) };
+    return [{ limit: first.limit, first, count, names, ...others }];
   });
   return groups.flat();
+}
+
+/** The line of one key can stall while an older one moves. */
+async function firstOfOtherKeys(store: Store, tasks: readonly Seen[], first: Seen) {
+  const keysOf = ({ limits }: Seen) => JSON.stringify(limits.map(({ key }) => key));
+  const byAge = tasks.toSorted((a, b) => a.readyAt - b.readyAt);
+  const lines = groupBy(byAge, keysOf);
+  lines.delete(keysOf(first));
+  const heads = [...lines.values()].slice(0, KEYS_MAX).flatMap((line) => line.slice(0, 1));
+  return (await readWaiting(store, heads)).flatMap(({ id }) => id || []);
 }
 
 /** Keys do not tell names, so some of the unread tasks are read, evenly spread over the lines. */

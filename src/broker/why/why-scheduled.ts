@@ -101,7 +101,8 @@ function whyUntimed(leader: Entry | undefined): readonly WhyReason[] {
   return [because("no-beat", text, "etask beat")];
 }
 
-const IN_PROGRESS = "It is in progress and ";
+/** Begins the reason of a workflow that waits for a step. */
+export const IN_PROGRESS = "It is in progress and ";
 const STOPPING = "It is stopping after a failure: no further task starts. It ";
 
 /** What a workflow waits for between two of its steps, asleep or awake. */

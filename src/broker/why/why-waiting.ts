@@ -131,7 +131,7 @@ async function busyReason(
   if (free.some(({ id }) => runs(id) < limit)) return undefined;
   if (free.length > 0) {
     const text = `Queue ${queue} is at its concurrency limit of ${limit} per worker${before}`;
-    const remedy = `etask queues set ${queue} --concurrency ${limit + 1}`;
+    const remedy = `etask tasks list --queue ${queue} --state running`;
     return behind(store, because("queue-limit", text, remedy), ofQueue, now, readsLeases);
   }
   const places = workers.reduce((sum, { concurrency }) => sum + concurrency, 0);
@@ -244,5 +244,9 @@ async function whyOnceMore(
   const text =
     `It runs once more after ${whose} has ended: only one task with key ` +
     `${keyText(limit.key ?? "")} runs at a time`;
-  return [because("limit", text, first && `etask tasks why ${first}`)];
+  const stall = reasons.find((each) => each.stalled);
+  if (!stall) return [because("limit", text, first && `etask tasks why ${first}`)];
+  const remedy = stall.limit?.more ? `etask tasks why ${first}` : stall;
+  const evidence = stall.limit?.more ? "That task waits for this one in turn" : stall.text;
+  return [stalled(because("limit", text, remedy), evidence)];
 }

@@ -24,6 +24,7 @@ import { stoppedBy } from "../../task/steps/above.ts";
 import { readPassed } from "../../task/steps/step-record.ts";
 import { readFailedWorkflow, wasUndone } from "../retry/failed-step.ts";
 import { assessed } from "./assess.ts";
+import { HoldUpSearch } from "./hold-up.ts";
 import {
   because,
   type See,
@@ -35,6 +36,7 @@ import {
 import { whyAtNode } from "./why-at-node.ts";
 import { whyEnded } from "./why-ended.ts";
 import { whyGone } from "./why-gone.ts";
+import { withHoldUps } from "./why-held-up.ts";
 import { whyOpenWaits } from "./why-open-waits.ts";
 import { withRetryAdvice } from "./why-retry.ts";
 import { whyRunning } from "./why-running.ts";
@@ -119,6 +121,16 @@ export async function reasonsOf(
   now: number,
   task: StoredTask,
   see: See,
+): Promise<readonly WhyReason[]> {
+  const reasons = await ownReasons(store, now, task, see);
+  return withHoldUps(new HoldUpSearch(store, now, see), task, reasons);
+}
+
+async function ownReasons(
+  store: Store,
+  now: number,
+  task: StoredTask,
+  see: See,
   depth = 0,
 ): Promise<readonly WhyReason[]> {
   const seen = see(viewOf(task));
@@ -132,7 +144,7 @@ export async function reasonsOf(
     case "scheduled":
       return whyScheduled(store, now, task, seen, async (step) => {
         if (depth === BELOW_MAX) return undefined;
-        const [first] = await reasonsOf(store, now, step, see, depth + 1);
+        const [first] = await ownReasons(store, now, step, see, depth + 1);
         return first;
       });
     case "running":

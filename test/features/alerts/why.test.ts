@@ -85,7 +85,7 @@ test("why: each worker runs as many of the queue as it may", async () => {
   await task.delay(2, { id: "second" });
   expect(await whyUntil(world, "second", "queue-limit")).toEqual([
     "Queue default is at its concurrency limit of 1 per worker " +
-      "→ etask queues set default --concurrency 2",
+      "→ etask tasks list --queue default --state running",
   ]);
 });
 

@@ -16,10 +16,11 @@ describe("an incident", () => {
   });
   afterAll(() => browser.close());
 
-  test("the overview says what is late, for what and since when, and the button helps", async () => {
+  test("the overview says what is late, for what and since when, and offers to raise only a budget that is too low", async () => {
     const charge = defineTask({
       name: "payment.charge",
-      limit: { across: "stripe-api", starts: "1/1h" },
+      limit: { across: "stripe-api", starts: "2/1h", cost: () => 2 },
+      warnAfter: "5m",
       run: () => {},
     });
     const order = defineTask({
@@ -44,11 +45,15 @@ describe("an incident", () => {
       name: /in progress.*payment\.charge: the limit stripe-api/,
     });
     await late.getByRole("link").click();
-    await page.getByText(/is waiting for step payment\.charge: limit stripe-api allows/).waitFor();
+    await page.getByText(/is waiting for step payment\.charge: budget stripe-api allows/).waitFor();
+    await page.getByText("etask limits get stripe-api").waitFor();
+    expect(await page.getByRole("button", { name: "Raise it" }).count()).toBe(0);
+    await app.limits.set("stripe-api", { starts: "1/1h" });
     await page.getByRole("link", { name: "Overview" }).click();
     await worst.getByRole("button", { name: "Raise it" }).click();
     const dialog = page.getByRole("dialog");
     expect(await dialog.getByLabel("Rate, such as").inputValue()).toBe("2/1h");
+    await dialog.getByLabel("Rate, such as").fill("4/1h");
     await dialog.getByRole("button", { name: "Raise it" }).click();
     for (const handle of orders) await handle.settle();
     await page.getByText(/is late/).waitFor({ state: "hidden" });

@@ -26,6 +26,7 @@ test("overview: a limit that keeps steps is named with their workflow, the numbe
     name: "payment.charge",
     queue: "payments",
     limit: { across: "stripe-api", starts: "2/1h" },
+    warnAfter: "5m",
     run: () => {},
   });
   const order = defineTask({
@@ -51,6 +52,7 @@ test("overview: a limit that keeps steps is named with their workflow, the numbe
   expect(concerns.map(({ level, text }) => `${level}: ${text.split(". ")[0]}`)).toEqual([
     "error: 1 legacy task is waiting for a worker that knows the task type, for 7m",
     "warning: 3 payment.charge tasks are waiting for the limit stripe-api, the oldest for 8m, so order.fulfil is late",
+    "warning: At least 1 payment.charge task is still unfinished, for 8m",
   ]);
   expect(concerns[1]).toMatchObject({
     link: "limit/stripe-api",

@@ -47,10 +47,7 @@ test("dashboard: workflows in progress are listed, the oldest first, with what t
   expect(text).toMatch(
     /^It is in progress and is waiting for step ship, which is waiting for step payment\.charge: limit stripe-api allows 1 task/,
   );
-  expect([limit?.name, remedy]).toEqual([
-    "stripe-api",
-    "etask limits set stripe-api --starts 2/1h",
-  ]);
+  expect([limit?.name, remedy]).toEqual(["stripe-api", "etask limits get stripe-api"]);
   await app.tasks.signal("late", "hurry", 1);
   const tree = await client.get("tree", { id: "late" });
   expect([tree.unread, tree.task.asleep, tree.why.reasons[0].code]).toEqual([

@@ -25,11 +25,11 @@ test("why: who has the permits of a task's limit, and how many stand before it",
   await task.delay({ tenant: "other" }, { id: "free", in: "1h" });
   expect(await whyOf(world, app, "three")).toEqual([
     "limit: Limit order allows 2 tasks for acme to run at once, and that many are running: one, two " +
-      "→ etask limits set order --key acme --running 3",
+      "→ etask limits get order",
   ]);
   expect(await whyOf(world, app, "five")).toEqual([
     "limit: Limit order allows 2 tasks for acme to run at once, and that many are running: one, two; 2 are " +
-      "ahead of it in line → etask limits set order --key acme --running 3",
+      "ahead of it in line → etask limits get order",
   ]);
 });
 
@@ -96,8 +96,8 @@ test("why: a paused limit goes before one that is full, with who paused it", asy
   await world.until(async () => (await first.state()).state === "scheduled");
   await task.delay(undefined, { id: "next" });
   const full =
-    "limit: Limit region allows 1 task for eu to be in progress at once, and one is in progress: first " +
-    "→ etask limits set region --key eu --unfinished 2";
+    "limit: Limit region allows 1 task for eu to be in progress at once, and one is in progress: first. " +
+    "It is held up by task first: attempt 2 starts in 60m: Error: Not yet → etask tasks edit first --in 0";
   expect(await whyOf(world, app, "next")).toEqual([full]);
   await world.drive(app.limits.pause("stripe", { for: "30s", by: "anna", reason: "429" }));
   expect(await whyOf(world, app, "next")).toEqual([
@@ -123,7 +123,7 @@ test("why: a limit of starts says when the next one may", async () => {
   await task.delay({ tenant: "a" }, { id: "third" });
   expect(await whyOf(world, app, "third")).toEqual([
     expect.stringMatching(
-      /^limit: Limit stripe allows 2 tasks to start per 1m; the next can start in (49|50|51)s → etask limits set stripe --starts 4\/1m$/,
+      /^limit: Limit stripe allows 2 tasks to start per 1m; the next can start in (49|50|51)s → etask limits get stripe$/,
     ),
   ]);
 });

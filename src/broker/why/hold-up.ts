@@ -1,0 +1,248 @@
+/**
+ * Finds what a line is really waiting for. The search goes from a waiting task to the holders of
+ * its full limits, and from a sleeping workflow to its steps, until it meets a task that cannot go
+ * on. A task that sleeps, runs normally or waits for a planned reboot can go on.
+ *
+ * It visits each task and limit once, so a circle ends it. Deadlocks are found by `why-circle.ts`.
+ */
+import { ageText } from "../../base/time/duration.ts";
+import { sampleSize } from "../../store/sampling.ts";
+import type { Store } from "../../store/store.ts";
+import { limitOnceMore } from "../../task/define/limit-options.ts";
+import { decodeSelector } from "../../task/nodes/node-selector.ts";
+import { type LiveWorker, readWorkers } from "../../task/read/live-workers.ts";
+import { readOutline } from "../../task/read/outline.ts";
+import { listRunning, type RunningList } from "../../task/read/running-view.ts";
+import type { StoredTask } from "../../task/read/task-reader.ts";
+import { readTimesByType } from "../../task/read/usual-times.ts";
+import { viewOf } from "../../task/read/view.ts";
+import { currentState } from "../../task/records/current.ts";
+import { openLimits } from "../../task/records/index-entries.ts";
+import type { LimitRecord } from "../../task/records/limit-record.ts";
+import { listNodes, type NodeView } from "../nodes/list.ts";
+import { isRebooting } from "../nodes/reboots.ts";
+import { readQueueSettings } from "../queues/queue-settings.ts";
+import { holdersOf } from "./limit-holders.ts";
+import { because, type See, type WhyCode, type WhyReason, withError } from "./reason.ts";
+import { GRACE_MS, RULES } from "./rules.ts";
+import { allowanceOf } from "./too-long.ts";
+import { isHeldOften, lastingAbsences, whyHeldCall } from "./why-held-call.ts";
+import { whyScheduled } from "./why-scheduled.ts";
+import { obstaclesTo } from "./why-waiting.ts";
+
+/** Most tasks that one search reads, and most steps and limits that it follows in a row. */
+const READS_MAX = { full: 40, brief: 12 };
+const DEPTH_MAX = 8;
+/** Fewer failures are routine. */
+const FAILURES_MIN = 3;
+
+const PAUSES: readonly WhyCode[] = ["paused", "limit-paused"];
+const NO_NODE: readonly WhyCode[] = [
+  "agent-away",
+  "agent-drained",
+  "agent-unreachable",
+  "no-such-agent",
+];
+
+/** A task that cannot go on, and that others wait for. */
+export interface HoldUp {
+  readonly task: StoredTask;
+  readonly reason: WhyReason;
+  /** Its trouble has lasted, and no other holder of a limit on the way can free a permit. */
+  readonly blocks: boolean;
+}
+
+interface Work {
+  readonly workers: readonly LiveWorker[];
+  readonly running: RunningList;
+}
+
+/** One search. Its reasons contain no more of a task than `see` leaves. */
+export class HoldUpSearch {
+  readonly #store: Store;
+  readonly #now: number;
+  readonly #see: See;
+  /** By task or limit. What is being visited has no result yet. */
+  readonly #visited = new Map<string, HoldUp | undefined>();
+  #readsLeft: number;
+  #work: Work | undefined;
+  #nodes: readonly NodeView[] | undefined;
+
+  constructor(store: Store, now: number, see: See, work?: Work) {
+    this.#store = store;
+    this.#now = now;
+    this.#see = see;
+    this.#work = work;
+    this.#readsLeft = sampleSize(store, READS_MAX);
+  }
+
+  /** What holds up the holders of the limit that `reason` gives for a waiting task. */
+  async behindLimit(task: StoredTask, reason: WhyReason, depth = 0): Promise<HoldUp | undefined> {
+    const limit = fullLimitOf(task, reason);
+    if (!limit) return undefined;
+    return this.#once(`limit ${limit.name} ${limit.key}`, async () => {
+      const found: (HoldUp | undefined)[] = [];
+      for (const { id } of await holdersOf(this.#store, limit)) {
+        found.push(await this.#visit(id, depth));
+      }
+      const worst = worstOf(found);
+      return worst && { ...worst, blocks: found.every((each) => each?.blocks) };
+    });
+  }
+
+  /** What holds up one of the steps that a workflow waits for. */
+  async amongSteps({ state }: StoredTask, depth = 0): Promise<HoldUp | undefined> {
+    return firstBlocking(state?.asleep?.on ?? [], (id) => this.#visit(id, depth));
+  }
+
+  /** All that keeps a pending task from starting. */
+  async obstaclesTo(task: StoredTask): Promise<readonly WhyReason[]> {
+    const store = this.#store;
+    this.#work ??= { running: await listRunning(store), workers: await readWorkers(store) };
+    const { record: settings } = await readQueueSettings(store, viewOf(task).queue);
+    const { workers, running } = this.#work;
+    return obstaclesTo(store, this.#now, task, { settings, workers, running: running.tasks });
+  }
+
+  async #once(key: string, find: () => Promise<HoldUp | undefined>): Promise<HoldUp | undefined> {
+    if (!this.#visited.has(key)) {
+      this.#visited.set(key, undefined);
+      this.#visited.set(key, await find());
+    }
+    return this.#visited.get(key);
+  }
+
+  #visit(id: string, depth: number): Promise<HoldUp | undefined> {
+    return this.#once(`task ${id}`, async () => {
+      if (depth === DEPTH_MAX || this.#readsLeft === 0) return undefined;
+      this.#readsLeft -= 1;
+      const task = await readOutline(this.#store, id);
+      if (!task) return undefined;
+      switch (currentState(task.spec, task.state).state) {
+        case "pending":
+          return (await this.#ofPending(task, depth + 1)) ?? this.#ofNextTry(task);
+        case "scheduled":
+          return this.#ofScheduled(task, depth + 1);
+        case "running":
+          return (await this.#ofNextTry(task)) ?? this.#ofRunning(task);
+        default:
+          return undefined;
+      }
+    });
+  }
+
+  async #ofPending(task: StoredTask, depth: number): Promise<HoldUp | undefined> {
+    const reasons = await this.obstaclesTo(task);
+    const reason = reasons.find((each) => isBroken(each) || PAUSES.includes(each.code));
+    const since = task.state?.at ?? task.spec.dueAt ?? task.spec.createdAt;
+    if (reason) return { task, reason, blocks: this.#hasLasted(since) };
+    return firstBlocking(reasons, (each) => this.behindLimit(task, each, depth));
+  }
+
+  async #ofScheduled(task: StoredTask, depth: number): Promise<HoldUp | undefined> {
+    const { asleep } = task.state ?? {};
+    if (asleep && !asleep.failing) return this.amongSteps(task, depth);
+    const seen = this.#see(viewOf(task));
+    const [reason] = await whyScheduled(this.#store, this.#now, task, seen, async () => undefined);
+    if (!reason) return undefined;
+    if (isBroken(reason)) return { task, reason, blocks: true };
+    if (NO_NODE.includes(reason.code)) return this.#withoutNode(task, reason);
+    if (asleep?.failing) {
+      const { tries = 0, blocked } = asleep.failing;
+      return { task, reason, blocks: Boolean(blocked) || tries >= FAILURES_MIN };
+    }
+    if (reason.code === "retry-later") return { task, reason, blocks: this.#keepsFailing(task) };
+    const isHeld = reason.code === "put-off" && (await isHeldOften(this.#store, this.#now, task));
+    return isHeld ? { task, reason, blocks: await this.#lacksNodes() } : undefined;
+  }
+
+  async #withoutNode(task: StoredTask, reason: WhyReason): Promise<HoldUp | undefined> {
+    const nodes = (await this.#listNodes()).filter((node) => isCalled(task, node));
+    if (nodes.some(isRebooting)) return undefined;
+    const since = Math.max(task.spec.createdAt, ...nodes.map((node) => Number(node.offSince ?? 0)));
+    return { task, reason, blocks: this.#hasLasted(since) };
+  }
+
+  /** A task that keeps failing, or being postponed, is no better off during its next try. */
+  async #ofNextTry(task: StoredTask): Promise<HoldUp | undefined> {
+    const seen = this.#see(viewOf(task));
+    if (await isHeldOften(this.#store, this.#now, task)) {
+      const reason = await whyHeldCall(this.#store, this.#now, seen);
+      return { task, reason, blocks: await this.#lacksNodes() };
+    }
+    const last = task.attempts.at(-1);
+    if (!last?.error || !this.#keepsFailing(task) || this.#hasLasted(task.state?.at ?? 0)) {
+      return undefined;
+    }
+    const text = "It keeps failing, and is being tried again";
+    const reason = because("retry-later", text, `etask tasks get ${task.id}`);
+    return { task, reason: withError(reason, seen.error), blocks: true };
+  }
+
+  async #ofRunning(task: StoredTask): Promise<HoldUp | undefined> {
+    if (!this.#hasLasted(task.state?.takenAt ?? this.#now)) return undefined;
+    const allowance = allowanceOf(task, await readTimesByType(this.#store, this.#now));
+    if (!allowance || allowance.until > this.#now) return undefined;
+    const text = `It has been running for ${ageText(this.#now - allowance.since)}. ${allowance.basis}`;
+    return { task, reason: because("running", text, `etask tasks why ${task.id}`), blocks: true };
+  }
+
+  #keepsFailing({ attempts }: StoredTask): boolean {
+    const failed = attempts.filter(({ error }) => error);
+    return failed.length >= FAILURES_MIN && this.#hasLasted(failed[0]?.endedAt ?? this.#now);
+  }
+
+  #hasLasted(since: number): boolean {
+    return this.#now - since >= GRACE_MS;
+  }
+
+  async #lacksNodes(): Promise<boolean> {
+    return lastingAbsences(await this.#listNodes(), this.#now).length > 0;
+  }
+
+  async #listNodes(): Promise<readonly NodeView[]> {
+    this.#nodes ??= await listNodes(this.#store);
+    return this.#nodes;
+  }
+}
+
+function isBroken({ code, stalled }: WhyReason): boolean {
+  return Boolean(stalled || RULES[code]?.isError);
+}
+
+/** The limit that a reason is about, if it has holders and the reason names no culprit yet. */
+function fullLimitOf({ spec, state }: StoredTask, reason: WhyReason): LimitRecord | undefined {
+  if (reason.code !== "limit" || reason.stalled || reason.subject?.kind === "task")
+    return undefined;
+  const limits = openLimits(spec, state);
+  const limit = reason.limit
+    ? limits.find(({ name }) => name === reason.limit?.name)
+    : limitOnceMore({ name: spec.name, limits });
+  return limit?.kind === "running" || limit?.kind === "unfinished" ? limit : undefined;
+}
+
+function isCalled({ state }: StoredTask, node: NodeView): boolean {
+  const calls = state?.calls;
+  if (typeof calls !== "object") return calls === node.name;
+  const { labels, after, only = after } = decodeSelector(calls.labels);
+  if (only !== undefined) return only === node.name;
+  return Object.entries(labels).every(([name, value]) => node.labels[name] === value);
+}
+
+function worstOf(found: readonly (HoldUp | undefined)[]): HoldUp | undefined {
+  return found.find((each) => each?.blocks) ?? found.find((each) => each !== undefined);
+}
+
+/** The first hold-up that blocks, or else the first of all. */
+async function firstBlocking<Item>(
+  items: readonly Item[],
+  find: (item: Item) => Promise<HoldUp | undefined>,
+): Promise<HoldUp | undefined> {
+  let first: HoldUp | undefined;
+  for (const item of items) {
+    const found = await find(item);
+    if (found?.blocks) return found;
+    first ??= found;
+  }
+  return first;
+}

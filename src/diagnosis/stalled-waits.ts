@@ -1,0 +1,76 @@
+/** Looks for stalled waits that the first reason of a group's first task does not show. */
+import { HoldUpSearch } from "../broker/why/hold-up.ts";
+import { type HeldTasks, SUSPECTS, type WhyReason } from "../broker/why/reason.ts";
+import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";
+import { reasonsOf } from "../broker/why/why.ts";
+import { heldUpBy } from "../broker/why/why-held-up.ts";
+import type { HeldWork } from "../broker/why/why-queue.ts";
+import { readOutline } from "../task/read/outline.ts";
+import type { StoredTask } from "../task/read/task-reader.ts";
+import { viewOf } from "../task/read/view.ts";
+import { isDeferred } from "../task/records/current.ts";
+import { placeTraits } from "./causes.ts";
+import type { Scene } from "./finding.ts";
+
+/** Most deferred tasks that are explained. */
+const DEFERRED_MAX = 20;
+
+/** Waiting tasks, and the traits that lead to the finding about what holds them up. */
+export type TracedTasks = HeldTasks & { readonly traits?: readonly string[] };
+
+/** Tasks behind a full limit get the reason of one whose line is stalled, if there is one. */
+export async function withStalledLine(
+  { store, now, see }: Scene,
+  work: HeldWork,
+  held: HeldTasks,
+): Promise<TracedTasks> {
+  const others = held[SUSPECTS];
+  const isReported = held.reason.stalled || (ruleOf(held.reason)?.afterMs ?? Infinity) <= GRACE_MS;
+  if (!others || isReported) return held;
+  for (const first of [held.first, ...others]) {
+    const search = new HoldUpSearch(store, now, see, work);
+    const task = await readOutline(store, first);
+    if (!task || viewOf(task).state !== "pending") continue;
+    for (const reason of await search.obstaclesTo(task)) {
+      const waitFor = ruleOf(reason)?.waitFor?.(viewOf(task).queue, reason) ?? "";
+      if (reason.stalled) return { ...held, first, reason, waitFor };
+      const holdUp = await search.behindLimit(task, reason);
+      if (!holdUp?.blocks) continue;
+      const traits = traitsOf(holdUp.task, holdUp.reason);
+      return { ...held, first, reason: heldUpBy(reason, holdUp), waitFor, traits };
+    }
+  }
+  return held;
+}
+
+/** The findings about a task explain these traits. */
+function traitsOf(task: StoredTask, { code, subject }: WhyReason): string[] {
+  const view = viewOf(task);
+  // Such a task is found by its waits, and only runs in between.
+  const state = code === "retry-later" || code === "put-off" ? "scheduled" : view.state;
+  const calls = task.state?.calls;
+  return [
+    ...placeTraits({ ...view, state }),
+    `stalled behind ${subject?.kind === "task" ? subject.name : task.id}`,
+    ...(typeof calls === "string" ? [`waits for node ${calls}`] : []),
+  ];
+}
+
+/** Those of these tasks that are deferred until a handler returns that hangs. */
+export async function stalledDeferrals(
+  { store, now, see }: Scene,
+  { workers }: HeldWork,
+  tasks: readonly StoredTask[],
+): Promise<HeldTasks[]> {
+  if (!workers.some(({ hanging = 0 }) => hanging > 0)) return [];
+  const found: HeldTasks[] = [];
+  for (const task of tasks.filter(({ state }) => isDeferred(state)).slice(0, DEFERRED_MAX)) {
+    const reason = (await reasonsOf(store, now, task, see)).find(({ stalled }) => stalled);
+    if (!reason) continue;
+    const waitFor = ruleOf(reason)?.waitFor?.(viewOf(task).queue, reason) ?? "";
+    const since = new Date(task.state?.at ?? now);
+    const names = [task.spec.name];
+    found.push({ reason, waitFor, count: 1, names, idle: false, first: task.id, since });
+  }
+  return found;
+}
