@@ -15,8 +15,8 @@ interface Waiting {
   readonly isQueueLimited?: boolean;
 }
 
-/** A stalled wait always is. A wait for a limit is after the task's `warnAfter`, or an hour. */
-export async function isOverdue(
+/** Always true of a stall. A limit may hold a task for its `warnAfter`, or else an hour. */
+export async function hasWaitedTooLong(
   { store, now }: Scene,
   rule: Rule,
   group: Waiting,

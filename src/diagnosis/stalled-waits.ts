@@ -1,4 +1,5 @@
 /** Looks for stalled waits that the first reason of a group's first task does not show. */
+import { awaitedZombie } from "../broker/moves/zombie-marks.ts";
 import { HoldUpSearch } from "../broker/why/hold-up.ts";
 import { type HeldTasks, SUSPECTS, type WhyReason } from "../broker/why/reason.ts";
 import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";
@@ -59,12 +60,12 @@ function traitsOf(task: StoredTask, { code, subject }: WhyReason): string[] {
 /** Those of these tasks that are deferred until a handler returns that hangs. */
 export async function stalledDeferrals(
   { store, now, see }: Scene,
-  { workers }: HeldWork,
   tasks: readonly StoredTask[],
 ): Promise<HeldTasks[]> {
-  if (!workers.some(({ hanging = 0 }) => hanging > 0)) return [];
+  const deferred = tasks.filter(({ spec, state }) => spec.replace && isDeferred(state));
   const found: HeldTasks[] = [];
-  for (const task of tasks.filter(({ state }) => isDeferred(state)).slice(0, DEFERRED_MAX)) {
+  for (const task of deferred.slice(0, DEFERRED_MAX)) {
+    if (!(await awaitedZombie(store, task.spec))) continue;
     const reason = (await reasonsOf(store, now, task, see)).find(({ stalled }) => stalled);
     if (!reason) continue;
     const waitFor = ruleOf(reason)?.waitFor?.(viewOf(task).queue, reason) ?? "";

@@ -45,7 +45,7 @@ import { errorGroups } from "./error-groups.ts";
 import { advise, adviseAs, FACTS, type Finding, problem, type Scene } from "./finding.ts";
 import { gistOf, plainKindOf, withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, waitingFacts } from "./group-facts.ts";
-import { isOverdue } from "./patience.ts";
+import { hasWaitedTooLong } from "./patience.ts";
 import { type Retrying, type RetryingPage, readBlocked, readRetrying } from "./retries.ts";
 import { stalledDeferrals, withStalledLine } from "./stalled-waits.ts";
 import { GROUPS_MAX, type Group, withReason } from "./task-groups.ts";
@@ -70,7 +70,7 @@ export async function checkTasks(scene: Scene, work: HeldWork): Promise<Finding[
     inLanes(sources, (source) => source(scene, work)),
     checkDurations(scene, work),
   ]);
-  const deferred = mergeHeld(await stalledDeferrals(scene, work, late.tasks), scene.now);
+  const deferred = mergeHeld(await stalledDeferrals(scene, late.tasks), scene.now);
   const all = [...groups.flat(), ...deferred.map((each) => ({ ...each, subject: "deferred" }))];
   return [...(await inLanes(all, (group) => findingOf(scene, group))).flat(), ...late.findings];
 }
@@ -79,7 +79,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const { store, now } = scene;
   const { reason, first, since, subject } = group;
   const rule = ruleOf(reason);
-  if (!rule || !(await isOverdue(scene, rule, group))) return [];
+  if (!rule || !(await hasWaitedTooLong(scene, rule, group))) return [];
   const waitFor = group.waitFor ?? rule.waitFor?.("", reason);
   const { failing, shownWait = waitFor } = group;
   const task = await readTask(store, first);

@@ -6,6 +6,7 @@ import { readWorkers } from "../../task/read/live-workers.ts";
 import { readOr, readRecords } from "../../task/read/task-reader.ts";
 import { decodePermit } from "../../task/records/decode-limit.ts";
 import type { LimitRecord, PermitRecord } from "../../task/records/limit-record.ts";
+import { isFinal } from "../../task/records/state.ts";
 import { lentTo } from "../limits/lent-to.ts";
 
 /** Most holders that are checked for hanging handlers. */
@@ -32,10 +33,13 @@ export async function holdersOf(
   const lent = (await lentTo(store, name, permits)).filter((each) => each.key === key);
   const ids = [...permits, ...lent].flatMap(({ id }) => id ?? []).sort();
   const all = ids.map((id) => ({ id }));
-  if (kind !== "running") return all;
-  const looked = await readBounded(store, permits.slice(0, READS_MAX), async (permit, store) =>
-    permit.id !== undefined && (await hangs(store, permit)) ? [permit] : [],
-  );
+  if (kind !== "running" && kind !== "unfinished") return all;
+  const looked = await readBounded(store, entries.slice(0, READS_MAX), async (entry, store) => {
+    const permit = readOr(entry, decodePermit);
+    if (permit?.id === undefined || !(await hangs(store, permit, kind))) return [];
+    // A task that has ended between the two reads has returned its permit.
+    return (await store.get(entry.key))?.modRevision === entry.modRevision ? [permit] : [];
+  });
   const hanging = looked.flat();
   if (hanging.length === 0) return all;
   const workers = await readWorkers(store);
@@ -46,9 +50,14 @@ export async function holdersOf(
   return [...first, ...all.filter(({ id }) => !hanging.some((each) => each.id === id))];
 }
 
-async function hangs(store: Store, { id = "", worker }: PermitRecord): Promise<boolean> {
+async function hangs(
+  store: Store,
+  { id = "", worker }: PermitRecord,
+  kind: LimitRecord["kind"],
+): Promise<boolean> {
   // The permit is held for a node or a map.
-  if (worker === "") return false;
+  if (!worker) return false;
   const { state } = await readRecords(store, id);
+  if (kind === "unfinished") return !state || isFinal(state.state);
   return state?.state !== "running" || state.worker !== worker;
 }

@@ -246,7 +246,9 @@ async function whyOnceMore(
     `${keyText(limit.key ?? "")} runs at a time`;
   const stall = reasons.find((each) => each.stalled);
   if (!stall) return [because("limit", text, first && `etask tasks why ${first}`)];
-  const remedy = stall.limit?.more ? `etask tasks why ${first}` : stall;
-  const evidence = stall.limit?.more ? "That task waits for this one in turn" : stall.text;
+  // Of the stalls, only a deadlock offers a higher limit.
+  const [remedy, evidence] = stall.limit?.more
+    ? [`etask tasks why ${first}`, "That task waits for this one in turn"]
+    : [stall, stall.text];
   return [stalled(because("limit", text, remedy), evidence)];
 }
