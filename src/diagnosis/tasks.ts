@@ -17,7 +17,7 @@ import {
   withError,
   withoutUsage,
 } from "../broker/why/reason.ts";
-import { GRACE_MS, RULES, ruleOf } from "../broker/why/rules.ts";
+import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";
 import type { ProblemStatement, ProblemSubject } from "../broker/why/statement.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
 import { BLOCKED, pausedForKey, whyPaused } from "../broker/why/why-scheduled.ts";

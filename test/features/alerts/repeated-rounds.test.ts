@@ -91,7 +91,7 @@ test("a backlog behind limits is sampled, and its count says so", async () => {
   await using world = createWorld();
   const { invoice, traffic, rounds } = await setup(world);
   await world.drive(invoice.delayMany(texts(600, 500)));
-  await world.clock.advance(300_000);
+  await world.clock.advance(3_600_000);
   await rounds(1);
   expect((await rounds(1))[0]?.message).toMatch(/^at least \d+ invoice tasks are waiting/);
   expect(traffic.read().bytes, traffic.read().table).toBeLessThan(ROUND_BYTES);

@@ -56,7 +56,7 @@ describe("an incident", () => {
     await dialog.getByLabel("Rate, such as").fill("4/1h");
     await dialog.getByRole("button", { name: "Raise it" }).click();
     for (const handle of orders) await handle.settle();
-    await page.getByText(/is late/).waitFor({ state: "hidden" });
+    await expect.poll(() => page.getByText(/is late/).count()).toBe(0);
     expect(watched.faults).toEqual([]);
   });
 });

@@ -222,9 +222,7 @@ test.for([
   await scene.pass(90_000);
 
   const finding = (await scene.found()).find(({ task }) => task === id);
-  expect(
-    finding?.command ?? `none: ${(await scene.why(id)).text.replace("--no-undo", "")}`,
-  ).toMatch(command);
+  expect(finding?.command).toMatch(command);
 });
 
 test("advice without a command ends with its hint", () => {
