@@ -1,19 +1,23 @@
 /** What an incident has left behind, once its finding is gone. */
 import { ageText } from "../base/time/duration.ts";
 import type { Store } from "../store/store.ts";
+import { wordOfKind } from "../task/failure-kind.ts";
 import { incidentCommand } from "./ended-advice.ts";
 import { readEnds } from "./ends.ts";
-import type { Incident } from "./finding.ts";
+import { type Incident, LATELY_MS } from "./finding.ts";
 
 /** Most ended tasks that are read of one index or queue. */
 const COUNTED_MAX = { oldest: 1_000, newest: 100 };
 
-/** Says how many tasks of the incident are still failed or expired, and what to do about them. */
+/**
+ * Says how many tasks of the incident are still failed or expired, and what to do about them.
+ * Returns `undefined` if it goes on, and only counts among the rarest errors of its type now.
+ */
 export async function readAftermath(
   store: Store,
   now: number,
   incident: Incident,
-): Promise<{ readonly message: string; readonly advice: string }> {
+): Promise<{ readonly message: string; readonly advice: string } | undefined> {
   const { name, reason, error, state = "failed", since } = incident.filter;
   const ends = await readEnds(store, { from: Date.parse(since), now }, COUNTED_MAX);
   const own = ends.filter(
@@ -24,7 +28,7 @@ export async function readAftermath(
       (error === undefined || end.error === error),
   );
   const isSample = ends.some(({ code, more }) => more && code === state);
-  const subject = `${name}${error ? ` (${error})` : ""}`;
+  const subject = `${name}${error ? ` (${wordOfKind(error)})` : ""}`;
   const quiet = `${subject}: no new ${state === "failed" ? "failures" : "expiries"}`;
   if (own.length === 0 && !isSample) {
     return { message: `${quiet}, and no task is still ${state}`, advice: "" };
@@ -33,8 +37,13 @@ export async function readAftermath(
   const advice = `${words} ${incidentCommand(incident)}`;
   if (own.length === 0) return { message: `${quiet}. Some tasks may still be ${state}`, advice };
   const lastAt = own.reduce((latest, { at }) => Math.max(latest, at), 0);
+  const isRecent = now - lastAt < LATELY_MS;
+  // The filter of the rarest errors selects all failures of their type.
+  const isMixed = state === "failed" && reason === undefined && error === undefined;
+  if (isRecent && !isMixed) return undefined;
   const period = isSample ? "" : ` for ${ageText(Math.max(0, now - lastAt))}`;
   const tasks = `${own.length.toLocaleString("en")} ${own.length === 1 ? "task is" : "tasks are"}`;
-  const message = `${quiet}${period}. ${isSample ? "At least " : ""}${tasks} still ${state}`;
+  const start = isRecent ? `${name}: each of its errors now has its own alert` : quiet + period;
+  const message = `${start}. ${isSample ? "At least " : ""}${tasks} still ${state}`;
   return { message, advice };
 }

@@ -4,6 +4,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import type { EndedSelection } from "../broker/why/fix.ts";
 import { because } from "../broker/why/reason.ts";
 import type { TaskFailure } from "../task/failure.ts";
+import { plainKindOf, wordOfKind } from "../task/failure-kind.ts";
 import { readOutline } from "../task/read/outline.ts";
 import { viewOf } from "../task/read/view.ts";
 import { endedAdvice, mayHaveFinished } from "./ended-advice.ts";
@@ -95,9 +96,14 @@ async function selectionOf(scene: Scene, end: End, since: string): Promise<Ended
 }
 
 /** Whether the reader may see the code or name that tells this end from others. */
-async function maySeeError({ store, see }: Scene, { id, failure, error }: End): Promise<boolean> {
+async function maySeeError(
+  { store, see }: Scene,
+  { id, failure, error = "" }: End,
+): Promise<boolean> {
   const task = await readOutline(store, id);
+  const word = wordOfKind(error);
   const shows = (seen: TaskFailure | undefined): boolean =>
-    seen !== undefined && (seen.code === error || seen.name === error || shows(seen.cause));
+    seen !== undefined &&
+    (seen.code === word || seen.name === word || plainKindOf(seen) === error || shows(seen.cause));
   return task !== undefined && shows(see({ ...viewOf(task), error: failure }).error);
 }

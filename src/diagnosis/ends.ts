@@ -8,6 +8,7 @@ import { countIn, firstOfEach } from "../store/range.ts";
 import { sampleSize } from "../store/sampling.ts";
 import type { Entry, KeyRange, Store } from "../store/store.ts";
 import type { TaskFailure } from "../task/failure.ts";
+import { plainKindOf } from "../task/failure-kind.ts";
 import {
   failedKey,
   failedRange,
@@ -19,7 +20,6 @@ import { readOr } from "../task/read/task-reader.ts";
 import { decodeDue, decodeFailed } from "../task/records/decode.ts";
 import type { FailReason } from "../task/records/entry-records.ts";
 import { LATELY_MS } from "./finding.ts";
-import { plainKindOf } from "./gist.ts";
 
 /** Most queues with failed tasks that are examined. */
 const QUEUES_MAX = 200;

@@ -2,22 +2,14 @@
 
 import { ERROR_CODES } from "../base/errors.ts";
 import { shortened } from "../base/text/printable.ts";
-import { errorKind, failureText, type TaskFailure } from "../task/failure.ts";
+import { failureText, type TaskFailure } from "../task/failure.ts";
 import { type FailureFacts, factsIn } from "../task/failure-facts.ts";
+import { isPlainClass, isPlainCode } from "../task/failure-kind.ts";
 import { isExpiredCertificate } from "../task/nodes/nodes.ts";
 import type { TaskView } from "../task/read/view.ts";
 import { withoutPayloads } from "../task/read/without-payloads.ts";
 import { systemErrorIn } from "./system-errors.ts";
 
-/** The forms that libraries give their codes. Tokens, ids, addresses and sentences have others. */
-const PLAIN_CODES = [
-  /^[A-Z]{1,15}\d{0,3}(_([A-Z]{1,15}\d{0,3}|\d{3}))*$/, // EACCES, ERR_HTTP2_ERROR
-  /^(-?\d{1,5}|(?=.*\d)[\dA-Z]{5})$/, // 503, 42P01
-  /^[a-z]{2,15}(_[a-z]{2,15})+$/, // card_declined
-  /^([A-Z][a-z]{1,14}){2,}$/, // NoSuchKey
-];
-const PLAIN_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
-const PLAIN_LENGTH_MAX = 64;
 const HTTP_STATUS = /(?:^|\b(?:returned|status|status code|HTTP):? )([45]\d\d)(?![\w.@-]\w)\b/;
 /** A number before a unit or a lowercase noun, as in `450 EUR`, is no status. */
 const LEADING_AMOUNT = /^\d+ (?!status|[A-Z][a-z]|[{<-])/;
@@ -31,17 +23,6 @@ const OWN_CODES = new Set<string | undefined>(ERROR_CODES);
 export function gistOf(failure: TaskFailure): string {
   const codes = codesOf(failure);
   return `${plainFailure(failure).name}${codes.length > 0 ? ` (${codes.join(", ")})` : ""}`;
-}
-
-/** A value of the filter `error` that selects this failure, and that an alert may show. */
-export function plainKindOf(failure: TaskFailure): string | undefined {
-  const kind = errorKind(failure);
-  if (isPlainCode(kind) || (isPlainClass(kind) && !hasCode(failure, kind))) return kind;
-  return isPlainClass(failure.name) ? failure.name : undefined;
-}
-
-function hasCode({ code, cause }: TaskFailure, wanted: string): boolean {
-  return code === wanted || (cause !== undefined && hasCode(cause, wanted));
 }
 
 /** The plain codes of an error and its causes. */
@@ -142,14 +123,6 @@ function plainFailure(failure: TaskFailure): TaskFailure {
 
 function plainCode({ code = "" }: TaskFailure): string | undefined {
   return isPlainCode(code) ? code : undefined;
-}
-
-function isPlainCode(code: string): boolean {
-  return code.length <= PLAIN_LENGTH_MAX && PLAIN_CODES.some((form) => form.test(code));
-}
-
-function isPlainClass(name: string): boolean {
-  return name.length <= PLAIN_LENGTH_MAX && PLAIN_CLASS.test(name);
 }
 
 /**

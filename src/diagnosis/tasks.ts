@@ -26,6 +26,7 @@ import { readBounded } from "../store/bounded-reads.ts";
 import { PageReader } from "../store/page-reader.ts";
 import { countIn, firstOfEach } from "../store/range.ts";
 import type { TaskFailure } from "../task/failure.ts";
+import { plainKindOf } from "../task/failure-kind.ts";
 import { CALLS_RANGE, callRange, parseCallKey, restartKey } from "../task/keys/call-keys.ts";
 import {
   dueRange,
@@ -43,7 +44,7 @@ import { checkDurations } from "./durations.ts";
 import { ended } from "./ended.ts";
 import { errorGroups } from "./error-groups.ts";
 import { advise, adviseAs, FACTS, type Finding, problem, type Scene } from "./finding.ts";
-import { gistOf, plainKindOf, withoutRepeat } from "./gist.ts";
+import { gistOf, withoutRepeat } from "./gist.ts";
 import { errorLead, failingFacts, waitingFacts } from "./group-facts.ts";
 import { hasWaitedTooLong } from "./patience.ts";
 import { type Retrying, type RetryingPage, readBlocked, readRetrying } from "./retries.ts";

@@ -133,7 +133,8 @@ export class AlertRounds {
     const findings = round.findings.filter(({ code }) => code !== UNALERTED);
     const before = poster.ledger;
     const isRepeated = round.check === this.#check;
-    const after = isRepeated ? afterRepeatedRound(before) : afterRound(before, findings);
+    const next = isRepeated ? afterRepeatedRound(before) : afterRound(before, findings);
+    const after = await this.#withAftermath(next, before);
     const isHeld = await poster.hold(after).catch((error: unknown) => {
       // The outage is reported by itself, and says nothing about the other findings.
       poster.ledger = before;
@@ -142,21 +143,21 @@ export class AlertRounds {
     this.#check = round.check;
     if (!isHeld || newsIn(after).length === 0) return;
     const quotes = hasMessages ? quotesOf(after, findings) : undefined;
-    await this.#post(
-      title,
-      await this.#withAftermath(after),
-      (ledger) => poster.hold(ledger),
-      quotes,
-    );
+    await this.#post(title, after, (ledger) => poster.hold(ledger), quotes);
   }
 
-  /** Lets the incidents that are about to be posted as resolved say what they have left. */
-  async #withAftermath(ledger: AlertLedger): Promise<AlertLedger> {
+  /** Lets the incidents that would be posted as resolved say what they have left, or stay open. */
+  async #withAftermath(ledger: AlertLedger, before: AlertLedger): Promise<AlertLedger> {
     const { store, clock } = this.#deps;
     const news = new Set(newsIn(ledger));
     const alerts = await inLanes(ledger.alerts, async (alert) => {
-      if (!alert.incident || alert.status !== "resolved" || !news.has(alert)) return alert;
-      return { ...alert, ...boundedTexts(await readAftermath(store, clock.now(), alert.incident)) };
+      if (!alert.incident || alert.status !== "resolved") return alert;
+      const earlier = before.alerts.find(({ id }) => id === alert.id) ?? alert;
+      const wasOpen = earlier.status !== "resolved";
+      if (!wasOpen && !news.has(alert)) return alert;
+      const left = await readAftermath(store, clock.now(), alert.incident);
+      if (left) return { ...alert, ...boundedTexts(left) };
+      return wasOpen ? { ...earlier, gone: 0 } : alert;
     });
     return { ...ledger, alerts };
   }

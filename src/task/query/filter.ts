@@ -9,6 +9,7 @@ import {
   requireText,
 } from "../../base/values/options.ts";
 import { errorKind, type TaskFailure } from "../failure.ts";
+import { plainKindOf } from "../failure-kind.ts";
 import { hookedType } from "../keys/hook-names.ts";
 import { isTaskName, requireIdPrefix, requireQueue, requireTaskName } from "../keys/names.ts";
 import type { AtOption } from "../read/as-of.ts";
@@ -46,7 +47,8 @@ export interface TaskFilter extends RootFilter {
   readonly state?: TaskState | readonly TaskState[];
   /**
    * Only tasks whose last attempt ended with an error of this name or code. The error of a failed
-   * step counts too, and so does the code of a cause, if the error has none itself.
+   * step counts too, and so does the code of a cause, if the error has none itself. `only:Error`
+   * leaves out the errors of that name which findings group by their code.
    */
   readonly error?: string;
   /** Only tasks that failed for this reason. */
@@ -192,7 +194,8 @@ export function prefixOf(prefix: unknown): string {
 }
 
 function isErrorOf(kind: string, failure: TaskFailure | undefined): boolean {
-  return failure !== undefined && [failure.name, failure.code, errorKind(failure)].includes(kind);
+  if (!failure) return false;
+  return [failure.name, failure.code, errorKind(failure), plainKindOf(failure)].includes(kind);
 }
 
 function listOf<T>(

@@ -34,7 +34,9 @@ test("facts: a failed task states its cause, and whether a retry is dangerous", 
     headline: expect.stringMatching(/^1 mail task failed \w+ ago$/),
     cause,
     hint: "Fix the cause, then retry them.",
-    command: expect.stringMatching(/^etask tasks retry --name mail --reason error --error Error /),
+    command: expect.stringMatching(
+      /^etask tasks retry --name mail --reason error --error only:Error /,
+    ),
   });
   expect(about("mail")?.fix).toEqual({ action: "retryMany", filter: expect.any(Object) });
   expect(about("flow")?.fix).toMatchObject({ action: "retryMany", dangerous: true });

@@ -18,6 +18,7 @@ const ERRORS = {
   revoked: () => Object.assign(new Error("secret"), { status: 401 }),
   gone: () => Object.assign(new Error("secret"), { status: "gone", statusCode: 410 }),
   loud: () => new Error(`@ada <!here> https://bob:pw@evil.example/x ${"y".repeat(500)}`),
+  unnamed: () => Object.assign(new Error("no"), { name: "API_ERROR 7" }),
 };
 type Kind = keyof typeof ERRORS;
 const TYPES = ["charge", "in-step", "in-child"] as const;
@@ -70,7 +71,7 @@ test.each(TYPES)(
     for (const [kind, word] of [
       ["refused", "ECONNREFUSED"],
       ["fetch", "ECONNRESET"],
-      ["bug", "RangeError"],
+      ["bug", "only:RangeError"],
       ["final", "NoSuchKey"],
     ] as const) {
       await fail(name, kind, 1);
@@ -163,4 +164,43 @@ test("with messages, an alert quotes them without a mention, a link or a passwor
   expect(quote.length).toBeLessThan(230);
   const { entries } = await app.store.range(prefixRange("beat/alerts"));
   expect(entries.map(({ value }) => Buffer.from(value)).join()).not.toContain("fetch failed");
+});
+
+test.each(TYPES)("the command for errors without a code retries no others: %s", async (name) => {
+  await using world = createWorld();
+  const { posts, fail, follow } = await setup(world);
+  const commands: (string | undefined)[] = [];
+  for (const kind of ["loud", "token"] as const) {
+    await fail(name, kind, 2);
+    commands.push(posts.at(-1));
+  }
+  await fail(name, "declined", 3);
+  await fail(name, "unnamed", 1);
+  // An alert may show neither the token nor the odd name, so those errors are one group.
+  if (name === "charge") expect(await follow(commands[0])).toBe(5);
+  else expect(await follow(commands[1])).toBe(3);
+});
+
+test("an incident that goes on among the rarest errors is not resolved", async () => {
+  await using world = createWorld();
+  const { posts, fail } = await setup(world);
+  await fail("charge", "refused", 1);
+  for (const kind of ["declined", "fetch", "bug", "final", "loud"] as const) {
+    await fail("charge", kind, 5, "1s");
+  }
+  for (let round = 0; round < 3; round += 1) await fail("charge", "refused", 1, "2m");
+  expect(posts.join()).not.toContain("RESOLVED");
+  await world.clock.advance("25m");
+  expect(posts.join()).toMatch(/\(ECONNREFUSED\): no new failures for \d\dm.*\. 4 tasks are/);
+});
+
+test("the end of the fifth group does not say that its type has stopped failing", async () => {
+  await using world = createWorld();
+  const { posts, fail } = await setup(world);
+  for (const kind of ["refused", "fetch", "bug", "final", "loud"] as const) {
+    await fail("charge", kind, 1, "0s");
+  }
+  for (let round = 0; round < 10; round += 1) await fail("charge", "declined", 2, "2m");
+  expect(posts.join()).toContain("RESOLVED failed: charge: ");
+  expect(posts.join()).not.toContain("charge: no new failures");
 });

@@ -1,0 +1,44 @@
+/** Tells kinds of failures apart by words that hold no users' data. */
+import { errorKind, insideSteps, type TaskFailure } from "./failure.ts";
+
+/** The forms that libraries give their codes. Tokens, ids, addresses and sentences have others. */
+const PLAIN_CODES = [
+  /^[A-Z]{1,15}\d{0,3}(_([A-Z]{1,15}\d{0,3}|\d{3}))*$/, // EACCES, ERR_HTTP2_ERROR
+  /^(-?\d{1,5}|(?=.*\d)[\dA-Z]{5})$/, // 503, 42P01
+  /^[a-z]{2,15}(_[a-z]{2,15})+$/, // card_declined
+  /^([A-Z][a-z]{1,14}){2,}$/, // NoSuchKey
+];
+const PLAIN_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
+const PLAIN_LENGTH_MAX = 64;
+/** A name alone would also select the errors of that class which are told apart by their codes. */
+const ONLY = "only:";
+
+/** The value of the filter `error` that selects just this kind of failure. An alert may show it. */
+export function plainKindOf(failure: TaskFailure): string {
+  // compat(data): a dead letter of 0.7.0 lacks the error of its step, unless that has a code.
+  if (insideSteps(failure).code === "STEP_FAILED") return "StepFailedError";
+  const kind = errorKind(failure);
+  const isCode = hasCode(failure, kind);
+  if (isCode && isPlainCode(kind)) return kind;
+  const names = isCode ? [failure.name] : [kind, failure.name];
+  return `${ONLY}${names.find(isPlainClass) ?? "Error"}`;
+}
+
+/** The code or name in a value of {@link plainKindOf}. */
+export function wordOfKind(kind: string): string {
+  return kind.startsWith(ONLY) ? kind.slice(ONLY.length) : kind;
+}
+
+function hasCode({ code, cause }: TaskFailure, wanted: string): boolean {
+  return code === wanted || (cause !== undefined && hasCode(cause, wanted));
+}
+
+/** Whether a code has a form that libraries use. */
+export function isPlainCode(code: string): boolean {
+  return code.length <= PLAIN_LENGTH_MAX && PLAIN_CODES.some((form) => form.test(code));
+}
+
+/** Whether an error's name has the form of a class. */
+export function isPlainClass(name: string): boolean {
+  return name.length <= PLAIN_LENGTH_MAX && PLAIN_CLASS.test(name);
+}
