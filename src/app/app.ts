@@ -604,7 +604,8 @@ function alerterFor(store: Store, plan: AppPlan, isWorking: () => boolean): Aler
   if (target === undefined) return undefined;
   const title = name === NAMELESS ? "etask" : `etask: ${name}`;
   const expectsWork = () => plan.schedules.length > 0 || isWorking();
-  return new Alerter({ store, target, hasMessages, title, expectsWork, clock, random });
+  const decoded = plan.coder.decodes ? withCodec(store, plan) : undefined;
+  return new Alerter({ store, decoded, target, hasMessages, title, expectsWork, clock, random });
 }
 
 function withCodec(store: Store, { coder, clock, random }: AppPlan): PlainStore {

@@ -26,6 +26,8 @@ import { periodicDiagnosis } from "../../diagnosis/periodic.ts";
 import type { Store } from "../../store/store.ts";
 import { StoreClosedError, StoreError } from "../../store/store-errors.ts";
 import { alertsKey } from "../../task/keys/diagnosis-keys.ts";
+import { readOutline } from "../../task/read/outline.ts";
+import { viewOf } from "../../task/read/view.ts";
 import type { AlertTarget } from "./alert-options.ts";
 import {
   type AlertLedger,
@@ -49,6 +51,8 @@ const DEPUTY_ROUNDS = 12;
 /** What {@link AlertRounds} need. */
 export interface AlertRoundsDeps extends Runtime {
   readonly store: Store;
+  /** The store through the codec, if there is one. Only the messages to quote are read from it. */
+  readonly decoded: Store | undefined;
   readonly target: AlertTarget;
   /** Whether posts quote the messages of errors. */
   readonly hasMessages: boolean;
@@ -125,7 +129,7 @@ export class AlertRounds {
   }
 
   async #postFindings(): Promise<void> {
-    const { store, clock, title, hasMessages } = this.#deps;
+    const { store, clock, title, hasMessages, decoded } = this.#deps;
     const poster = this.#poster;
     const finding = periodicDiagnosis(store, clock).round(forAlerts);
     const round = await within(finding, { signals: [this.#deps.signal] });
@@ -142,7 +146,7 @@ export class AlertRounds {
     });
     this.#check = round.check;
     if (!isHeld || newsIn(after).length === 0) return;
-    const quotes = hasMessages ? quotesOf(after, findings) : undefined;
+    const quotes = hasMessages ? await quotesOf(after, findings, decoded) : undefined;
     await this.#post(title, after, (ledger) => poster.hold(ledger), quotes);
   }
 
@@ -185,11 +189,20 @@ export class AlertRounds {
 }
 
 /** The messages by the ids of alerts. They stay out of the ledger, which is not encrypted. */
-function quotesOf(ledger: AlertLedger, findings: readonly Finding[]): Map<string, string> {
+async function quotesOf(
+  ledger: AlertLedger,
+  findings: readonly Finding[],
+  decoded: Store | undefined,
+): Promise<Map<string, string>> {
+  const found = byAlertId(ledger, findings);
   const quotes = new Map<string, string>();
-  for (const [id, finding] of byAlertId(ledger, findings)) {
-    const failure = finding[FACTS]?.failure;
-    if (failure) quotes.set(id, quoteOf(failure));
+  for (const { id } of newsIn(ledger)) {
+    const finding = found.get(id);
+    const failure = finding?.[FACTS]?.failure;
+    if (!failure) continue;
+    // The diagnosis does not decode what it reads.
+    const task = decoded && finding.task ? await readOutline(decoded, finding.task) : undefined;
+    quotes.set(id, quoteOf((task && viewOf(task).error) ?? failure));
   }
   return quotes;
 }

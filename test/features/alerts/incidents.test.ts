@@ -1,5 +1,6 @@
 /** An alert tells the whole incident, and its command finishes the job. */
 import { expect, test } from "vitest";
+import { encrypt } from "../../../src/codec/index.ts";
 import { diagnose } from "../../../src/diagnosis/diagnose.ts";
 import { type AlertPost, defineTask, FinalError, type TaskView } from "../../../src/index.ts";
 import { prefixRange } from "../../../src/store/range.ts";
@@ -23,8 +24,11 @@ const ERRORS = {
 type Kind = keyof typeof ERRORS;
 const TYPES = ["charge", "in-step", "in-child"] as const;
 
-async function setup(world: World, options: { messages?: boolean; attempts?: number } = {}) {
-  const { attempts = 1, ...alerts } = options;
+async function setup(
+  world: World,
+  options: { messages?: boolean; attempts?: number; isEncrypted?: boolean } = {},
+) {
+  const { attempts = 1, isEncrypted, ...alerts } = options;
   const mended = new Set<Kind>();
   const run = (kind: Kind) => {
     if (!mended.has(kind)) throw ERRORS[kind]();
@@ -40,6 +44,7 @@ async function setup(world: World, options: { messages?: boolean; attempts?: num
   const send = ({ text }: AlertPost) => void posts.push(text);
   const app = await world.app([charge, inStep, inChild], {
     beat: true,
+    ...(isEncrypted && { codec: encrypt({ keys: [Buffer.alloc(32)] }) }),
     alerts: { send, ...alerts },
   });
   await world.drive(app.createWorker({ idle: false }).start());
@@ -203,4 +208,15 @@ test("the end of the fifth group does not say that its type has stopped failing"
   for (let round = 0; round < 10; round += 1) await fail("charge", "declined", 2, "2m");
   expect(posts.join()).toContain("RESOLVED failed: charge: ");
   expect(posts.join()).not.toContain("charge: no new failures");
+});
+
+test.each(TYPES)("with a codec, a message is quoted but not stored: %s", async (name) => {
+  await using world = createWorld();
+  const { posts, fail } = await setup(world, { messages: true, isEncrypted: true });
+  await fail(name, "bug", 1);
+  expect(posts[0]).toContain('Message: "secret"');
+  const { entries } = await world.store.range(prefixRange("beat/alerts"));
+  const stored = entries.map(({ value }) => Buffer.from(value)).join();
+  expect(stored).toContain("RangeError");
+  expect(stored).not.toContain("secret");
 });
