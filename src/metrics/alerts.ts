@@ -33,11 +33,6 @@ const ENDED = `sum by (task) (${lately("etask_attempts_total", '{outcome=~"succe
 const SLOW: MetricName = "etask_store_call_seconds";
 const LEADING: MetricName = "etask_beat_leading";
 
-/** A queue leaves slots free while workers report a queue's concurrency limit as their obstacle. */
-const AT_QUEUE_LIMIT =
-  `${ofQueue("etask_queue_running")} < ${ofQueue("etask_queue_slots")} ` +
-  'and on () max(etask_workers_held_back{reason="queue-limit"}) > 0';
-
 const FINDINGS: MetricName = "etask_findings";
 
 /** A finding has already lasted too long, so its rule only waits for a second look. */
@@ -94,7 +89,7 @@ export const ALERTS: readonly Alert[] = [
     name: "EtaskQueueBehind",
     when:
       `${ofQueue("etask_queue_oldest_seconds")} > 600 ` +
-      `unless ${ofQueue("etask_queue_paused_seconds")} > 0 unless (${AT_QUEUE_LIMIT})`,
+      `unless ${ofQueue("etask_queue_paused_seconds")} > 0`,
     lasting: "5m",
     severity: "warning",
     summary:

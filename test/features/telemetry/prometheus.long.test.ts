@@ -62,10 +62,6 @@ const CASES: Readonly<Record<string, readonly [fires: World, quiet: World]>> = {
     {
       'etask_queue_oldest_seconds{queue="q"}': "300+60x30",
       'etask_queue_paused_seconds{queue="q"}': "1+60x30",
-      'etask_queue_oldest_seconds{queue="limited"}': "300+60x30",
-      'etask_queue_running{queue="limited"}': "1x30",
-      'etask_queue_slots{queue="limited"}': "10x30",
-      'etask_workers_held_back{reason="queue-limit"}': "1x30",
     },
   ],
   EtaskFailing: [
