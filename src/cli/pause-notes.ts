@@ -9,7 +9,7 @@ import { resumeCommand } from "../task/processes/loss-record.ts";
 import { readWorkers } from "../task/read/live-workers.ts";
 import { readOutlines } from "../task/read/outline.ts";
 import { readMinutes } from "../task/read/read-statistics.ts";
-import { positionOf } from "../task/records/position.ts";
+import { viewOf } from "../task/read/view.ts";
 import type { CommandRun } from "./operation-commands.ts";
 
 type Run = Pick<CommandRun, "cli" | "app">;
@@ -30,7 +30,7 @@ export async function notePausedQueues(run: Run, ids: readonly string[]): Promis
   const { store } = run.app.services;
   try {
     const tasks = await readOutlines(store, ids.slice(0, TASKS_MAX));
-    const queues = tasks.flatMap((task) => (task ? positionOf(task.spec, task.state).queue : []));
+    const queues = tasks.flatMap((task) => (task ? viewOf(task).queue : []));
     for (const queue of new Set(queues)) {
       const { paused } = (await readQueueSettings(store, queue)).record;
       if (!paused) continue;
