@@ -43,7 +43,8 @@ export async function withReason(
 ): Promise<Group[]> {
   const task = await readTask(store, group.first);
   const unchecked = task ? await reasonsOf(store, now, task, see) : [];
-  const reasons = task && (await withRetryAdvice(store, now, task, unchecked));
+  // The command of a finding is not the retry of this one task.
+  const reasons = task && (await withRetryAdvice(store, now, task, unchecked, { usage: false }));
   const fits = ({ code, stalled }: WhyReason) => stalled || RULES[code]?.check === check;
   const reason = reasons ? reasons.find(fits) : ifRemoved;
   return reason ? [{ ...group, reason }] : [];

@@ -9,14 +9,7 @@ import { groupBy } from "../base/collections/group-by.ts";
 import { firstFew } from "../base/text/first-few.ts";
 import { ageText } from "../base/time/duration.ts";
 import { digestOf } from "../base/values/digest.ts";
-import {
-  aboutTask,
-  because,
-  template,
-  type WhyReason,
-  withError,
-  withoutUsage,
-} from "../broker/why/reason.ts";
+import { aboutTask, because, template, type WhyReason, withError } from "../broker/why/reason.ts";
 import { GRACE_MS, ruleOf } from "../broker/why/rules.ts";
 import type { ProblemStatement, ProblemSubject } from "../broker/why/statement.ts";
 import { type HeldWork, mergeHeld } from "../broker/why/why-queue.ts";
@@ -89,8 +82,7 @@ async function findingOf(scene: Scene, group: Group): Promise<Finding[]> {
   const late = workflow ? `, so ${workflow} is late` : "";
   const lead = errorLead(failing ?? [], scene.see);
   const error = task && failing && scene.see(viewOf(task)).error;
-  const said = group.advice ? withoutUsage(reason) : reason.text;
-  const text = error ? withoutRepeat(said, error, lead) : said;
+  const text = error ? withoutRepeat(reason.text, error, lead) : reason.text;
   const headline = `${groupText(group, shownWait, now)}${late}`;
   const level = rule.isError || group.isError ? "error" : "warning";
   const kind = { level, check: rule.check, code: reason.code } as const;

@@ -191,12 +191,6 @@ export function withDetails(reason: WhyReason, more: readonly string[], usage?: 
   return { ...reason, text: whole, headline, details: [...details, ...more.map(bare)] };
 }
 
-/** The text of a reason without the sentence about its command, to go beside another command. */
-export function withoutUsage({ text, details = [] }: WhyReason): string {
-  const last = details.at(-1);
-  return last && text.includes(last) ? text.slice(0, text.lastIndexOf(last) + last.length) : text;
-}
-
 /** Ends the first statement of a reason with the error behind it, as the reader may see that. */
 export function withError(reason: WhyReason, error: TaskFailure | undefined): WhyReason {
   if (!error) return reason;

@@ -2,7 +2,7 @@
 import type { StoredTask } from "../../task/read/task-reader.ts";
 import type { HoldUp, HoldUpSearch } from "./hold-up.ts";
 import { type WhyReason, withDetails, withRemedy } from "./reason.ts";
-import { IN_PROGRESS } from "./why-scheduled.ts";
+import { quotesReason } from "./why-scheduled.ts";
 
 /** Follows full limits to their holders, and a workflow to all of its steps. */
 export async function withHoldUps(
@@ -14,7 +14,9 @@ export async function withHoldUps(
   for (const reason of reasons) {
     const isAsleep = reason.code === "steps" && !task.state?.asleep?.failing;
     const holdUp = await (isAsleep ? search.amongSteps(task) : search.behindLimit(task, reason));
-    followed.push(holdUp && !tells(reason, holdUp) ? heldUpBy(reason, holdUp) : reason);
+    followed.push(
+      holdUp && !quotesReason(reason, holdUp.reason) ? heldUpBy(reason, holdUp) : reason,
+    );
   }
   return followed;
 }
@@ -27,9 +29,4 @@ export function heldUpBy(reason: WhyReason, { task, reason: cause, blocks }: Hol
   if (reason.subject?.kind === "signal") return told;
   const advised = withRemedy(told, cause.remedy ? cause : `etask tasks why ${task.id}`);
   return blocks && reason.code === "limit" ? { ...advised, stalled: true } : advised;
-}
-
-/** The reason of a workflow already quotes that of its first step. */
-function tells({ code, text }: WhyReason, { reason: cause }: HoldUp): boolean {
-  return code === "steps" && text.includes(cause.text.replace(IN_PROGRESS, "").slice(1));
 }

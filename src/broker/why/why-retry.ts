@@ -34,6 +34,7 @@ export function withRetryAdvice(
   now: number,
   task: StoredTask,
   reasons: readonly WhyReason[],
+  { usage }: { readonly usage: boolean } = { usage: true },
 ): Promise<WhyReason[]> {
   const checked = reasons.map(async (reason) => {
     const { fix } = reason;
@@ -42,7 +43,8 @@ export function withRetryAdvice(
     const retry: Retry = isDangerous ? { ...fix, dangerous: true } : fix;
     const advice = await adviceFor(store, now, task, retry);
     if (!advice) return withRemedy(reason, retry);
-    return withRemedy(withDetails(reason, advice.sentences, advice.usage), advice.remedy);
+    const told = withDetails(reason, advice.sentences, usage ? advice.usage : undefined);
+    return withRemedy(told, advice.remedy);
   });
   return Promise.all(checked);
 }

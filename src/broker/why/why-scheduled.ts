@@ -101,8 +101,7 @@ function whyUntimed(leader: Entry | undefined): readonly WhyReason[] {
   return [because("no-beat", text, "etask beat")];
 }
 
-/** Begins the reason of a workflow that waits for a step. */
-export const IN_PROGRESS = "It is in progress and ";
+const IN_PROGRESS = "It is in progress and ";
 const STOPPING = "It is stopping after a failure: no further task starts. It ";
 
 /** What a workflow waits for between two of its steps, asleep or awake. */
@@ -146,6 +145,11 @@ export async function whySteps(
     ? `${waits}, which ${why.text.slice(IN_PROGRESS.length)}`
     : `${waits}: ${why.text.charAt(0).toLowerCase()}${why.text.slice(1)}`;
   return because("steps", text, why.remedy ? why : remedy, why.limit);
+}
+
+/** Whether the reason of a workflow already says `cause`, as the reason of its first step. */
+export function quotesReason({ code, text }: WhyReason, cause: WhyReason): boolean {
+  return code === "steps" && text.includes(cause.text.replace(IN_PROGRESS, "").slice(1));
 }
 
 function laterReason({ id, spec, state }: StoredTask, seen: TaskView, left: string): WhyReason {
