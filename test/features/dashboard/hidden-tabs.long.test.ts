@@ -81,10 +81,12 @@ async function serveSite() {
     const page = await context.newPage();
     await page.goto(url + path);
     // Chromium may collect a promise that only its debugger awaits.
-    await page.evaluate(`globalThis.loading = import("/follow-task.js").then((client) => {
+    await page.evaluate(`void import("/follow-task.js").then((client) => {
       const token = () => fetch("/token").then((response) => response.text());
-      ${script}
+      ${script};
+      globalThis.isLoaded = true;
     })`);
+    await page.waitForFunction("globalThis.isLoaded", undefined, { polling: 20 });
     return page;
   };
   await app.createWorker({ drain: 0 }).start();
