@@ -40,12 +40,13 @@ export function headersOf(pairs: readonly string[]): Record<string, string> {
 export async function readInput(
   given: string | undefined,
   stdin: AsyncIterable<Uint8Array | string>,
+  flag: string,
 ): Promise<unknown> {
   if (given === undefined) return undefined;
   if (given === "-") return parseBytes("stdin", await readAll("stdin", stdin));
   if (given.startsWith("@")) return parseBytes(given.slice(1), await readFlagFile(given.slice(1)));
   try {
-    return parseJson("The input from --input", given);
+    return parseJson(`The input from ${flag}`, given);
   } catch (error) {
     const advice = await adviceFor(given);
     if (advice === undefined || !(error instanceof Error)) throw error;

@@ -39,7 +39,7 @@ const TYPES: Readonly<Record<FieldType, readonly [label: string, read?: Reader]>
   time: ["time"],
   age: ["time", durationArgument],
   moment: ["moment", (text) => (/^\d+$/.test(text) ? Number(text) : text)],
-  json: ["json", (text, _flag, { stdin }) => readInput(text, stdin)],
+  json: ["json", (text, flag, { stdin }) => readInput(text, stdin, flag)],
 };
 
 /** Adds a flag for each field. Flags of nested fields are prefixed with their parent's name. */
