@@ -12,6 +12,7 @@ import { type Allowance, allowanceOf } from "../broker/why/too-long.ts";
 import { reasonsOf } from "../broker/why/why.ts";
 import type { HeldWork } from "../broker/why/why-queue.ts";
 import { sampleSize } from "../store/sampling.ts";
+import type { Store } from "../store/store.ts";
 import { readOutlines } from "../task/read/outline.ts";
 import { sampleScheduled } from "../task/read/scheduled-sample.ts";
 import type { StoredTask } from "../task/read/task-reader.ts";
@@ -29,6 +30,8 @@ const READS_MAX = { full: 200, brief: 40 };
 const PAGE = { full: 200, brief: 20 };
 /** Most groups that are explained. */
 const GROUPS_MAX = 25;
+/** Most tasks that one command cancels. */
+const CANCELS_MAX = 10;
 /** The shortest `warnAfter`. */
 const YOUNG_MS = 1_000;
 
@@ -86,6 +89,7 @@ async function lateFinding(
   const rule = OWN_TIME[code];
   const isSilent = reason.code === "worker-silent";
   const cancel = rule.cancels && !isSilent ? await cancelAdvice(store, task) : undefined;
+  const all = cancel && own.length > 1 ? await cancelOfAll(store, own) : undefined;
   const oldest = `${own.length > 1 ? "the oldest " : ""}for ${ageText(now - since)}`;
   const statement: ProblemStatement = {
     headline: `${subjectOf(own.length, spec.name, more)} ${rule.says}, ${oldest}`,
@@ -94,6 +98,7 @@ async function lateFinding(
       ...(spec.unique === undefined ? [] : ["Calls with the same unique key start no new task"]),
       reason.text.replace(/^(It )?/, (it) => `Task ${id}${it ? "" : ":"} `),
       ...(cancel?.cautions ?? []),
+      ...(all ? ["After a cancel, etask tasks retry with the same ids runs them again"] : []),
     ],
     subject: { kind: "type", name: spec.name, count: own.length },
   };
@@ -107,7 +112,10 @@ async function lateFinding(
       ...warning(
         rule.code,
         statement,
-        adviseAs(isSilent ? "Check its worker:" : rule.advice, advised),
+        adviseAs(
+          isSilent ? "Check its worker:" : rule.advice,
+          all ? withRemedy(reason, all) : advised,
+        ),
       ),
       key: `${rule.code} ${spec.name}`,
       since: new Date(since),
@@ -117,6 +125,17 @@ async function lateFinding(
       [FACTS]: { traits, explains },
     },
   ];
+}
+
+/** One command for the oldest tasks, if several of them can be cancelled without hitting others. */
+async function cancelOfAll(store: Store, own: readonly Late[]): Promise<string | undefined> {
+  const harmless = await inLanes(own.slice(0, CANCELS_MAX), async ({ task }) =>
+    (await cancelAdvice(store, task)).cautions.length === 0 ? [task.id] : [],
+  );
+  const ids = harmless.flat();
+  return ids.length > 1 && ids[0] === own[0]?.task.id
+    ? `etask tasks cancel ${ids.join(" ")}`
+    : undefined;
 }
 
 function subjectOf(count: number, name: string, more: boolean): string {

@@ -12,6 +12,8 @@ const PLAIN_CLASS = /^(?=.*[a-z]{2})[A-Za-z]+(\d{1,2}[A-Z][A-Za-z]+)?$/;
 const PLAIN_LENGTH_MAX = 64;
 /** A name alone would also select the errors of that class which are told apart by their codes. */
 const ONLY = "only:";
+/** The errors of an API's client often differ in nothing but their status. */
+const STATUS = "status:";
 
 /** The value of the filter `error` that selects just this kind of failure. An alert may show it. */
 export function plainKindOf(failure: TaskFailure): string {
@@ -19,14 +21,17 @@ export function plainKindOf(failure: TaskFailure): string {
   if (insideSteps(failure).code === "STEP_FAILED") return "StepFailedError";
   const kind = errorKind(failure);
   const isCode = hasCode(failure, kind);
-  if (isCode && isPlainCode(kind)) return kind;
+  const hasOwnCode = isCode && isPlainCode(kind);
+  if (failure.status && (!hasOwnCode || kind === "HTTP_STATUS"))
+    return `${STATUS}${failure.status}`;
+  if (hasOwnCode) return kind;
   const names = isCode ? [failure.name] : [kind, failure.name];
   return `${ONLY}${names.find(isPlainClass) ?? "Error"}`;
 }
 
-/** The code or name in a value of {@link plainKindOf}. */
+/** The code, status or name in a value of {@link plainKindOf}. */
 export function wordOfKind(kind: string): string {
-  return kind.startsWith(ONLY) ? kind.slice(ONLY.length) : kind;
+  return kind.replace(ONLY, "").replace(STATUS, "status ");
 }
 
 function hasCode({ code, cause }: TaskFailure, wanted: string): boolean {

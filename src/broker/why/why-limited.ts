@@ -32,8 +32,9 @@ interface Limited {
 }
 
 const DEADLOCK =
-  "Deadlock: the tasks holding this limit are waiting for this task. Raise the limit, and " +
-  "give steps a different limit than their parent tasks. Cancelling a holder also helps, but " +
+  "Deadlock: the tasks holding this limit are waiting for this task. Give steps a different " +
+  "limit than their parent tasks. Until then, raise the limit; further parents can deadlock it " +
+  "again. Cancelling a holder also helps, but " +
   "stops its other steps and runs its undos";
 
 /** The limits that keep a task from starting, with a remedy for each. */

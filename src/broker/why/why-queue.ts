@@ -9,6 +9,7 @@ import { groupBy } from "../../base/collections/group-by.ts";
 import { PageReader } from "../../store/page-reader.ts";
 import { countIn, prefixRange } from "../../store/range.ts";
 import type { Store } from "../../store/store.ts";
+import { onceMoreName } from "../../task/define/limit-options.ts";
 import { canRun } from "../../task/keys/canvas-names.ts";
 import { isRareShard, rareRange, readyRange, shardsOf } from "../../task/keys/ready-keys.ts";
 import { workersFor, workersOf } from "../../task/read/missing-worker.ts";
@@ -78,8 +79,11 @@ async function heldIn(
   const all = await keysFirst(async (prefersKeys) =>
     groupsIn(store, now, await seenIn(store, view, prefersKeys)),
   );
+  // The task that waits for a unique key may be replaced again and again, and so is never old.
+  const waitsForKey = ({ first, limit }: Group) => limit === onceMoreName(first.name);
+  const isHeld = ({ first }: Group) => !isKnown(first) || now - first.readyAt >= HELD_MS;
   const groups = all
-    .filter(({ first }) => !isKnown(first) || now - first.readyAt >= HELD_MS)
+    .filter((group) => isHeld(group) || waitsForKey(group))
     .toSorted((a, b) => a.first.readyAt - b.first.readyAt)
     .slice(0, GROUPS_MAX);
   const found = await inLanes(groups, async ({ first, limit, ...group }) => {

@@ -48,7 +48,7 @@ export interface TaskFilter extends RootFilter {
   /**
    * Only tasks whose last attempt ended with an error of this name or code. The error of a failed
    * step counts too, and so does the code of a cause, if the error has none itself. `only:Error`
-   * leaves out the errors of that name which findings group by their code.
+   * and `status:401` select exactly the errors that findings group by that name or status.
    */
   readonly error?: string;
   /** Only tasks that failed for this reason. */

@@ -139,6 +139,16 @@ test("the last post says how many tasks are still failed, and how to retry them"
   expect(posts.at(-1)).toMatch(/RESOLVED .*no new failures, and no task is still failed$/);
 });
 
+test.each(TYPES)("errors that differ only in their status are told apart: %s", async (name) => {
+  await using world = createWorld();
+  const { mended, posts, fail, follow } = await setup(world);
+  await fail(name, "gone", 1);
+  await fail(name, "revoked", 3);
+  mended.add("revoked");
+  expect(posts.at(-1)).toContain("--error status:401");
+  expect(await follow(posts.at(-1))).toBe(3);
+});
+
 test("a command shows no code that its reader may not see", async () => {
   await using world = createWorld();
   const { posts, fail, findings } = await setup(world);

@@ -85,7 +85,8 @@ test("glance: a remedy is a button that asks first, and a phone has the totals f
   const command = card.getByText(/^etask tasks retry --name mail\.send/);
   await command.waitFor();
   expect(await page.getByRole("button", { name: /^(Retry|Resume)/ }).count()).toBe(0);
-  expect((await card.innerText()).match(/FULL/g)).toHaveLength(1);
+  const words = (await card.innerText()).replace(await command.innerText(), "");
+  expect(words.match(/FULL/g)).toHaveLength(1);
   const topOf = async (selector: string) => (await page.locator(selector).boundingBox())?.y ?? NaN;
   expect(await topOf(".tiles")).toBeLessThan(await topOf(".concerns"));
 
@@ -99,11 +100,12 @@ test("glance: a remedy is a button that asks first, and a phone has the totals f
   expect(await page.evaluate(JUDGE)).toEqual({ violations: [], tooWide: 0 });
   const dialog = page.getByRole("dialog");
   const failed = async () => (await app.queues.get("default")).failed;
-  for (const [name, title, before, after] of [
-    ["Retry all", "Retry 2 tasks?", 3, 1],
-    ["Retry", "Retry bill?", 1, 0],
+  const name = "Retry all";
+  for (const [hasText, title, before, after] of [
+    ["mail.send tasks failed", "Retry 2 tasks?", 3, 1],
+    ["bill task failed", "Retry 1 task?", 1, 0],
   ] as const) {
-    await page.getByRole("button", { name, exact: true }).click();
+    await page.locator(".concerns li", { hasText }).getByRole("button", { name }).click();
     await dialog.getByText(title).waitFor();
     expect(await failed()).toBe(before);
     await dialog.getByRole("button", { name }).click();

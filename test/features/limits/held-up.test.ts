@@ -225,6 +225,30 @@ test.for([
   expect(finding?.command).toMatch(command);
 });
 
+test("stalled: a blocked key is reported although its next task is always new", async () => {
+  await using world = createWorld();
+  const unique = { key: () => "page", replace: "always" } as const;
+  const run = (_: number) => world.clock.sleep(600_000);
+  const index = defineTask({ name: "index", timeout: "1s", unique, run });
+  await using scene = await open(world, [index]);
+  for (let version = 0; version < 12; version += 1) {
+    await world.drive(index.delay(version));
+    await scene.pass(5_000);
+  }
+  expect((await scene.found()).map(({ command }) => command).join()).toContain("--no-undo");
+});
+
+test("one command cancels all handlers that hang with the permits of a limit", async () => {
+  await using world = createWorld();
+  const run = (_: number) => world.clock.sleep(3_600_000);
+  const label = defineTask({ name: "label", limit: { running: 3 }, run });
+  await using scene = await open(world, [label]);
+  await world.drive(label.delayMany([1, 2, 3, 4]));
+  await scene.pass(660_000);
+  const hanging = (await scene.found()).find(({ code }) => code === "running-too-long");
+  expect(hanging?.command).toMatch(/^etask tasks cancel \w+ \w+ \w+$/);
+});
+
 test("advice without a command ends with its hint", () => {
   expect(adviseAs(RULES.failed?.advice, because("failed", "It failed"))).toMatchObject({
     advice: "Fix the cause, then retry them.",
