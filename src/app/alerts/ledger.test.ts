@@ -100,3 +100,11 @@ test("alerts: one that 0.7.0 has stored without its error stays open, and hides 
   expect(postsOf((n) => (n < 9 ? old : [first]))).toEqual(["1 warning"]);
   expect(postsOf((n) => (n < 9 ? old : [first, second]))).toEqual(["1 warning", "10 warning"]);
 });
+
+test("alerts: a long message is cut after a sentence", () => {
+  const first = "x".repeat(480);
+  const { alerts } = afterRound(NO_ALERTS, [
+    slow(`${first}. Cancelling helps, but loses the work`),
+  ]);
+  expect(alerts[0]?.message).toBe(first);
+});

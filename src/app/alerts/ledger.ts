@@ -4,6 +4,7 @@
  * An alert is `new` in its first round, then `warning` or `error`, and `resolved` once its finding
  * has stayed away. It is news while that differs from what the webhook has confirmed.
  */
+import { shortened } from "../../base/text/printable.ts";
 import { digestOf } from "../../base/values/digest.ts";
 import { adviceOf, FACTS, type Finding, type Incident } from "../../diagnosis/finding.ts";
 import { ROUND_MS } from "./alert-options.ts";
@@ -142,10 +143,17 @@ type Texts = Pick<LedgerEntry, "message" | "advice">;
 /** Shortens the texts of an alert. */
 export function boundedTexts({ message, advice }: Texts): Texts {
   return {
-    message: message.slice(0, LENGTH_MAX.message),
+    message: wholeSentences(message, LENGTH_MAX.message),
     // A command that is cut short could do something else.
     advice: advice.length > LENGTH_MAX.advice ? "For the remedy, run: etask doctor" : advice,
   };
+}
+
+/** Half a sentence of advice can say the opposite of the whole one. */
+function wholeSentences(text: string, lengthMax: number): string {
+  if (text.length <= lengthMax) return text;
+  const end = text.lastIndexOf(". ", lengthMax);
+  return end > lengthMax / 2 ? text.slice(0, end) : shortened(text, lengthMax);
 }
 
 /** The beginning of an incident never moves forward. */
