@@ -16,7 +16,7 @@ import {
   utimes,
   writeFile,
 } from "node:fs/promises";
-import { basename, dirname, join, relative, resolve, sep } from "node:path";
+import { basename, dirname, join, posix, relative, resolve, sep } from "node:path";
 import {
   ensureInstalled,
   isMain,
@@ -101,21 +101,25 @@ export async function build() {
   }
 }
 
+/** What the declarations of an entry need besides their own, by their path in package.json. */
+export function linksOf(types) {
+  // These are module specifiers, which have forward slashes on Windows too.
+  const entry = posix.relative("dist", types);
+  if (entry === "index.d.ts") return "";
+  const to = (path) => posix.relative(posix.dirname(entry), path).replace(/\.d\.ts$/, ".js");
+  // In a user's declarations, the compiler can name only the exports of entries that it has loaded.
+  const main = `export type {} from "${to("index.d.ts")}";\n`;
+  const source = sourceOf(entry);
+  return source === entry ? main : `export * from "${to(source)}";\n${main}`;
+}
+
 /** Gives each export its declarations, and removes those that none refers to, directly or not. */
 async function arrangeTypes(work) {
   const folder = join(ROOT, work);
   const { exports } = await readManifest();
   const entries = Object.values(exports).flatMap(({ types }) => types?.default ?? []);
-  for (const entry of entries.map((path) => relative("dist", path))) {
-    if (sourceOf(entry) === entry) continue;
-    const source = relative(dirname(entry), sourceOf(entry)).replace(/\.d\.ts$/, ".js");
-    await writeFile(join(folder, entry), `export * from "${source}";\n`);
-  }
-  // In a user's declarations, the compiler can name only the exports of entries that it has loaded.
-  for (const entry of entries.map((path) => relative("dist", path))) {
-    if (entry === "index.d.ts") continue;
-    const main = relative(dirname(entry), "index.js").replaceAll(sep, "/");
-    await appendFile(join(folder, entry), `export type {} from "${main}";\n`);
+  for (const entry of entries) {
+    await appendFile(join(folder, relative("dist", entry)), linksOf(entry));
   }
   const used = new Set(entries.map((path) => join(folder, relative("dist", path))));
   for (const path of used) {

@@ -28,8 +28,9 @@ export async function findInConda(name, programs = [name], packages = programs) 
   }
 }
 
-/** Installs packages of conda-forge into a new folder. */
-export async function fromConda(packages, folder) {
+/** Installs packages of conda-forge into a new folder, by default for this `platform`. */
+export async function fromConda(packages, folder, platform) {
   const args = ["create", "-qy", "--override-channels", "-c", "conda-forge", ...packages];
+  if (platform) args.push("--platform", platform);
   await promisify(execFile)("micromamba", [...args, "-p", folder], { timeout: INSTALL_MS_MAX });
 }

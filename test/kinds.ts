@@ -29,6 +29,7 @@ const SMOKE = [
   "test/features/http/http.test.ts",
   "test/features/http/own-fetch.test.ts",
   "test/features/isolation/places.test.ts",
+  "test/repo/platforms/simulated.test.ts",
 ];
 
 function kindOf(path: string) {

@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
 import { expect, test } from "vitest";
-import { readEach } from "./arguments.ts";
+import { readEach, readInput } from "./arguments.ts";
 
 const read = (text: string) => readEach("-", Readable.from([text]));
 
@@ -31,3 +31,15 @@ test.each([
 ])("--each refuses %j", async (text, message) => {
   await expect(read(text)).rejects.toThrow(message);
 });
+
+test.each([
+  ["'{a:1}'", "kept the single quotes"],
+  ["{a:1}", "may have removed them"],
+])(
+  "JSON that a shell of Windows has turned into %s is better read from a file",
+  async (text, why) => {
+    const reading = readInput(text, Readable.from([]), "--result");
+    await expect(reading).rejects.toThrow(why);
+    await expect(reading).rejects.toThrow('Use --result "@FILE"');
+  },
+);

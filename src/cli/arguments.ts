@@ -48,7 +48,7 @@ export async function readInput(
   try {
     return parseJson(`The input from ${flag}`, given);
   } catch (error) {
-    const advice = await adviceFor(given);
+    const advice = await adviceFor(given, flag);
     if (advice === undefined || !(error instanceof Error)) throw error;
     throw new InvalidOptionsError(`${error.message} ${advice}`, { cause: error });
   }
@@ -139,11 +139,14 @@ function parseBytes(from: string, bytes: Uint8Array): unknown {
 }
 
 /** Guesses what the user meant by an input that is not JSON. */
-async function adviceFor(given: string): Promise<string | undefined> {
+async function adviceFor(given: string, flag: string): Promise<string | undefined> {
   const found = await stat(given).catch(() => undefined);
-  if (found?.isFile()) return `To read the file, use --input @${given}`;
+  if (found?.isFile()) return `To read the file, use ${flag} @${given}`;
+  // PowerShell needs the double quotes around the name, and other shells accept them.
+  const fix = `Use ${flag} "@FILE" to avoid quoting JSON.`;
+  if (given.startsWith("'")) return `The shell has kept the single quotes, as cmd does. ${fix}`;
   if (!given.startsWith("{") || given.includes('"')) return undefined;
-  return "The input has no double quotes: the shell may have removed them. Use --input @FILE to avoid quoting.";
+  return `The input has no double quotes: the shell may have removed them. ${fix}`;
 }
 
 /** @throws InvalidOptionsError (`INVALID_OPTIONS`) when the file is unreadable or too large. */

@@ -111,7 +111,10 @@ function exampleFor(message: string, command: Command): string {
   command.configureOutput({ writeOut }).outputHelp();
   const examples = [...help.matchAll(/^ {2}\$ (.+)$/gm)].map(([, example = ""]) => example);
   const option = /(?<![^ '])--[a-z-]+/.exec(message)?.[0];
-  const fitting = examples.find((each) => !option || each.split(" ").includes(option));
+  const fitting = examples
+    // The user's shell may have spoiled JSON in just these quotes.
+    .filter((each) => !(message.includes("must be JSON") && each.includes("'{")))
+    .find((each) => !option || each.split(" ").includes(option));
   if (fitting !== undefined) return `For example: ${fitting}`;
   return `Run ${pathOf(command)} --help for details on ${option ?? "its options"}.`;
 }

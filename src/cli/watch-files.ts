@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, statSync } from "node:fs";
-import { dirname, isAbsolute, join, resolve } from "node:path";
+import { dirname, isAbsolute, join, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Clock } from "../base/time/clock.ts";
 import type { Cli } from "./cli.ts";
@@ -18,9 +18,25 @@ const VARIABLES = {
   ETASK_WATCHED: "1",
 };
 
+/** Asks the child to stop. A signal would not do: on Windows it ends a process at once. */
+const STOP_MESSAGE = "etask:stop";
+
 /** Whether {@link watchFiles} started this command, so that its code is the newest there is. */
 export function isWatched({ env }: Cli): boolean {
   return env.ETASK_WATCHED === VARIABLES.ETASK_WATCHED;
+}
+
+/**
+ * In a command that {@link watchFiles} started, delivers its request to stop to the listeners for
+ * SIGTERM, including the program's own. Node keeps a request that has arrived earlier.
+ */
+export function obeyWatcher(cli: Cli): void {
+  if (!isWatched(cli)) return;
+  process.on("message", (message) => {
+    if (message === STOP_MESSAGE) process.emit("SIGTERM", "SIGTERM");
+  });
+  // The listener must not keep the process alive. Bun has no such function.
+  process.channel?.unref?.();
 }
 
 /**
@@ -48,14 +64,19 @@ export async function watchFiles(
     child.on("message", (message) => {
       for (const file of reportedFiles(message)) watched.add(file, startedAt);
     });
+    let isAskedToStop = false;
     child.once("exit", () => {
-      if (!child.killed && !stop.signal.aborted) {
+      if (!isAskedToStop && !stop.signal.aborted) {
         watched.includeNewFiles();
         cli.output.note("The worker exited. It will restart when a file changes.");
       }
     });
     await watched.changed(stop.signal);
-    child.kill("SIGTERM");
+    isAskedToStop = true;
+    child.send(STOP_MESSAGE, (error) => {
+      // The child has ended, or its program has closed the channel.
+      if (error) child.kill("SIGTERM");
+    });
     await ended;
   }
 }
@@ -81,7 +102,7 @@ function reportedFiles(message: unknown): readonly string[] {
     .flat()
     .filter((name) => typeof name === "string")
     .map((name) => (name.startsWith("file:") ? fileURLToPath(name) : name))
-    .filter((path) => isAbsolute(path) && !path.includes("/node_modules/"));
+    .filter((path) => isAbsolute(path) && !path.split(sep).includes("node_modules"));
 }
 
 /**

@@ -22,8 +22,8 @@ fails or --wait-timeout expires. With --app, the task's definition overrides the
 input is invalid, nothing is enqueued. The ids are printed in the order of the inputs.
 
 Examples:
+  $ etask enqueue report.build --input "@report.json" --app tasks.ts --wait --wait-timeout 5m
   $ etask enqueue disk.format --input '{"device":"/dev/sdb"}' --id-prefix node-7/
-  $ etask enqueue report.build --input @report.json --app tasks.ts --wait --wait-timeout 5m
   $ etask enqueue mail.send --each mails.jsonl --queue mail
   $ etask enqueue disk.scan --unique sdb --tag rack:7 --tag ticket:81
   $ etask enqueue mail.send --in 2h --expires-in 1d --timeout 30s --total-timeout 1h

@@ -12,7 +12,7 @@ import { missingAppAdvice } from "../recorded-app.ts";
 import { httpAddress, serveHttp } from "../serve-http.ts";
 import { LOG_LEVELS, startLog } from "../start-log.ts";
 import { catchStopSignals } from "../stop-signal.ts";
-import { isWatched, watchFiles } from "../watch-files.ts";
+import { isWatched, obeyWatcher, watchFiles } from "../watch-files.ts";
 import type { WorkerLogLevel } from "../worker-log.ts";
 
 interface Options extends GlobalOptions {
@@ -101,6 +101,7 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
   const flags = { ...(!options.beat && { beat: false }), [WATCHED]: isWatched(cli) };
   const warn = (text: string) => log.warn(text);
   using stop = catchStopSignals(cli.clock);
+  obeyWatcher(cli);
   await using app = await openApp(cli, options, (own) => ({ ...own, ...flags }), warn);
   const worker = app.createWorker(workerOptions);
   await using _http = await serveHttp(app, address, log);

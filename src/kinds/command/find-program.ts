@@ -11,13 +11,19 @@ const PATH_DEFAULT = "/usr/local/bin:/usr/bin:/bin";
  * relative to `cwd`.
  *
  * @throws CommandNotFoundError when the file or the directory `cwd` does not exist.
- * @throws CommandNotExecutableError when the file may not be executed.
+ * @throws CommandNotExecutableError when the file may not be executed, and always on Windows.
  */
 export async function findProgram(
   program: string,
   cwd: string,
   path: string = PATH_DEFAULT,
 ): Promise<string> {
+  if (process.platform === "win32") {
+    throw new CommandNotExecutableError(
+      `Cannot run ${program} on Windows: commands need /bin/sh and process groups. Run this ` +
+        "worker or agent on Linux, macOS or WSL 2.",
+    );
+  }
   if ((await kindOf(cwd)) !== "directory") {
     throw new CommandNotFoundError(`The working directory ${cwd} does not exist.`);
   }

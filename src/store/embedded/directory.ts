@@ -51,6 +51,7 @@ const STORE_FILES = [DATA_FILE, LOCK_FILE, GATE_FILE, GATE_LOCK_FILE, NOTICE_FIL
  * @throws StoreRefusedError (`STORE_REFUSED`) saying what is wrong and what to do.
  */
 export function openDirectory(directory: string, random: Random): Tables {
+  refuseDeno(directory);
   const made = prepareDirectory(directory);
   requireSound(join(directory, DATA_FILE));
   refusing(directory, () => requireRoomForLocks(directory));
@@ -67,6 +68,15 @@ export function openDirectory(directory: string, random: Random): Tables {
     void closeDataFile(file);
     throw error;
   }
+}
+
+/** Deno's monotonic clock starts with the process, so each lease would seem to predate a reboot. */
+function refuseDeno(directory: string): void {
+  if (process.versions.deno === undefined) return;
+  throw new StoreRefusedError(
+    `Deno cannot use the embedded store in ${directory}: its clock would end the leases of other ` +
+      "processes. Run this program with Node, or name a PostgreSQL or etcd store.",
+  );
 }
 
 /** Returns whether the directory or its first file is new and must be made durable. */

@@ -1,3 +1,4 @@
+import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
 import { modulesOf } from "./origin-modules.ts";
 
@@ -25,6 +26,16 @@ test.each([
   ["Format.make [as build] (/srv/(jobs)/tasks.cjs:5:10)", "file:///srv/(jobs)/tasks.cjs"],
 ])("origin: a path may have parentheses, as in %s", (frame, module) => {
   expect(modulesOf({ module: undefined }, stack(frame))).toEqual([expect.stringContaining(module)]);
+});
+
+test.each([
+  "C:\\Program Files (x86)\\app\\tasks.cjs",
+  "d:/app/(jobs)/tasks.ts",
+  "\\\\server\\share\\tasks.ts",
+])("origin: a path may be one of Windows, as %s is", (path) => {
+  for (const frame of [`${path}:5:10`, `Object.<anonymous> (${path}:5:10)`]) {
+    expect(modulesOf({ module: undefined }, stack(frame))).toEqual([pathToFileURL(path).href]);
+  }
 });
 
 test("origin: code that was made of a text has no module", () => {

@@ -3,8 +3,12 @@ import { packageFolder } from "../../base/package-folder.ts";
 import type { ResolvedIsolate } from "../../task/define/isolate.ts";
 
 const MODULES_MAX = 4;
-/** A path may contain spaces, and parentheses as in Next's route groups; a URL may have a query. */
-const FRAME = /^at (?:.*? \(|async )?((?:file:\/\/)?\/.*?)(?:\?[^/]*)?:\d+:\d+\)?$/;
+/**
+ * A path may contain spaces, and parentheses as in Next's route groups; a URL may have a query. On
+ * Windows, a path starts with a drive or a server.
+ */
+const FRAME =
+  /^at (?:.*? \(|async )?((?:file:\/|\/|[A-Za-z]:[\\/]|\\\\).*?)(?:\?[^/]*)?:\d+:\d+\)?$/;
 /** Evaluated code has no module. */
 const EVALUATED = /<anonymous>:\d+:\d+\)?$/;
 

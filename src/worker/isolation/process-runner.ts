@@ -65,17 +65,19 @@ function forkRunner(memoryBytes: number): ChildProcess {
   const heapMb = Math.round((memoryBytes - OTHER_BYTES) / 1_048_576);
   return fork(fileURLToPath(url), [String(memoryBytes)], {
     execArgv: [...flagsForProcess(process.execArgv), ...execArgv, `--max-old-space-size=${heapMb}`],
-    stdio: ["ignore", "inherit", "inherit", "ipc", "pipe", "pipe"],
+    // On Windows, a read from a "pipe" can block a write to it. Elsewhere the two are the same.
+    stdio: ["ignore", "inherit", "inherit", "ipc", "overlapped", "overlapped"],
     detached: true,
   });
 }
 
-function killGroup({ pid }: ChildProcess): void {
-  if (pid === undefined) return;
+function killGroup(child: ChildProcess): void {
+  if (child.pid === undefined) return;
   try {
-    process.kill(-pid, "SIGKILL");
+    process.kill(-child.pid, "SIGKILL");
   } catch {
-    // The process has ended already.
+    // There is no group: this is Windows, or the process has ended already.
+    child.kill("SIGKILL");
   }
 }
 

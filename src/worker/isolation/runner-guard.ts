@@ -64,5 +64,6 @@ function send(word: LifelineWord, rss: number, then: () => void = () => {}): voi
 }
 
 function killGroup(): void {
-  process.kill(-process.pid, "SIGKILL");
+  // Windows has no process groups.
+  process.kill(process.platform === "win32" ? process.pid : -process.pid, "SIGKILL");
 }

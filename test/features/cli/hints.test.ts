@@ -56,8 +56,8 @@ const REFUSED: readonly (readonly [args: string, message: string, hint: string])
     "enqueue x --input {a:1}",
     'The input from --input must be JSON; line 1, column 2: "a" is not JSON; property names and strings ' +
       "need double quotes. The input has no double quotes: the shell may have removed them. " +
-      "Use --input @FILE to avoid quoting.",
-    `For example: etask enqueue disk.format --input '{"device":"/dev/sdb"}' --id-prefix node-7/`,
+      'Use --input "@FILE" to avoid quoting JSON.',
+    'For example: etask enqueue report.build --input "@report.json" --app tasks.ts --wait --wait-timeout 5m',
   ],
 ];
 

@@ -138,3 +138,26 @@ test("worker --watch: the debugger's port belongs to the process that runs the t
   worker.signal("SIGTERM");
   expect(await worker.ended).toMatchObject({ code: 0 });
 });
+
+test("worker --watch: a restart is orderly even where a signal kills, as on Windows", async () => {
+  await using place = await makePlace();
+  const signalsKill = `import { ChildProcess } from "node:child_process";
+    const { kill } = ChildProcess.prototype;
+    ChildProcess.prototype.kill = function () { return kill.call(this, "SIGKILL"); };`;
+  const tasks = (version: number) => `import { defineTask } from "${INDEX}";
+    export const job = defineTask({ name: "job", run() {} });
+    process.on("SIGTERM", (name) => console.log("heard", name));
+    console.log("loaded ${version}");`;
+  await save(place, "signals-kill.mjs", signalsKill);
+  await save(place, "tasks.mjs", tasks(1));
+  const env = { NODE_OPTIONS: "--import=./signals-kill.mjs" };
+  const worker = place.startWith({ env }, ["worker", "--app", "tasks.mjs", "--watch"]);
+  await worker.line("stdout", (line) => line.includes("worker started"));
+  await save(place, "tasks.mjs", tasks(2));
+  await worker.line("stdout", (line) => line === "loaded 2");
+  worker.signal("SIGTERM");
+  const { code, stdout, stderr } = await worker.ended;
+  expect(stdout).toMatch(/heard SIGTERM.*worker stopped.*loaded 2/s);
+  expect(stderr).not.toContain("The worker exited");
+  expect(code).toBe(0);
+});
