@@ -1,2 +1,2 @@
-/** The path of a `node.exe` for the `wine` in PATH. Throws `MissingProgram` if either is missing. */
+/** The path of a `node.exe` for the `wine` in PATH. It is installed if missing. */
 export function findWindowsNode(): Promise<string>;
