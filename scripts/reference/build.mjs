@@ -18,18 +18,20 @@ const INDEX = "llms.txt";
 const PROJECT_PAGES = ["CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
 /** Its pages are about the source, and are not on the site. */
 const CONTRIBUTING = "contributing/";
-const LANGUAGES = ["console", "html", "http", "ini", "json", "mermaid", "nginx", "sh", "yaml"];
+const LANGUAGES = ["console", "html", "http", "ini", "json", "nginx", "sh", "yaml"];
 
 async function build(site) {
   await ensureInstalled();
   await installIn("scripts/reference", "what builds the reference");
-  // Both need the packages that were just installed.
+  // These need the packages that were just installed.
   const { Application, ReflectionGroup } = await import("typedoc");
   const { groupApi } = await import("./api-groups.mjs");
+  const { drawDiagrams } = await import("./diagrams.mjs");
   const chapters = chaptersOf(await readFile(join(ROOT, CONTENTS), "utf8"));
   const pages = chapters.flatMap((chapter) => chapter.pages);
   const paths = [CONTENTS, ...pages.map(({ path }) => path), ...PROJECT_PAGES];
-  const app = await Application.bootstrapWithPlugins(optionsFor(paths, await declareModules()));
+  const options = { ...optionsFor(paths, await declareModules()), markdownItLoader: drawDiagrams };
+  const app = await Application.bootstrapWithPlugins(options);
   const project = await app.convert();
   if (project === undefined) throw new Refusal("The sources have errors; they are above.");
   // The page has its name as a title already.

@@ -145,13 +145,24 @@ describe("site, in a browser", () => {
     expect(exported.filter((name) => titleOf(name) === undefined)).toEqual([]);
   });
 
-  test.each(["documents/Options.html", "modules/etask.html", "index.html"])(
-    "on a phone, %s fits the screen",
-    async (path) => {
-      const page = await open(path, 375);
-      expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(375);
-    },
-  );
+  test("the diagram of Concepts is drawn, and needs no other host", async () => {
+    const path = "documents/Concepts.html";
+    const page = await open(path);
+    const labels = await page.locator(".diagram svg text").allTextContents();
+    expect(labels).toEqual(expect.arrayContaining(["Broker", "agent on a node", "when due"]));
+    expect(await page.locator(".col-content").innerText()).not.toContain("flowchart");
+    expect(await readFile(join(site, path), "utf8")).not.toMatch(/@import|(src="|url\(.?)https?:/);
+  });
+
+  test.each([
+    "documents/Options.html",
+    "documents/Concepts.html",
+    "modules/etask.html",
+    "index.html",
+  ])("on a phone, %s fits the screen", async (path) => {
+    const page = await open(path, 375);
+    expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(375);
+  });
 
   test("on a phone, the menu opens the sidebar", async () => {
     const page = await open("index.html", 375);
