@@ -11,6 +11,7 @@ const tour = textOf("src/README.md");
 /** The guides that are about no feature. */
 const INTRODUCTIONS = [
   "getting-started.md",
+  "how-do-i.md",
   "from-bullmq.md",
   "from-celery.md",
   "from-temporal.md",
