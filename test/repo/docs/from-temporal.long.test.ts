@@ -8,7 +8,7 @@ const pages = readPages().filter(({ path }) => path === "docs/guides/from-tempor
 
 test("from Temporal: each program prints what it says", { timeout: 4 * RUN_MS_MAX }, async () => {
   await using project = await writeProject(pages);
-  expect(project.programs).toHaveLength(4);
+  expect(project.programs).toHaveLength(3);
   for (const { path, text } of project.programs) {
     const args = ["ETASK_STORE=memory:", process.execPath, "--import", "tsx", path];
     const { stdout, stderr } = await runIn(project.folder, "env", args, RUN_MS_MAX);
