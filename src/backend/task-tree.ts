@@ -337,7 +337,8 @@ function stepOf(
 ): Omit<StepView, "instead"> {
   const record: Partial<StepRecord> = storedSteps?.record ?? {};
   const { kind = nodes.length > 1 ? "tasks" : "task", at, since = at, done } = record;
-  const { error, failure, until } = record;
+  const { failure, until } = record;
+  const error = errorOf(record);
   const counts = countsOf(nodes.map(stateOf));
   const shownCounts = countsOf(nodes.map(({ stored }) => shownStateOf(stored)));
   const [first] = nodes;
@@ -364,6 +365,12 @@ function stepOf(
       .slice(0, SHOWN_MAX)
       .map(treeOf),
   };
+}
+
+/** The error of a step. That of a map with chunks names its input, which no task shows. */
+function errorOf({ error, failedInput }: Partial<StepRecord>): TaskFailure | undefined {
+  if (!error || failedInput === undefined) return error;
+  return { ...error, message: `${error.message} (input ${failedInput})`.trimStart() };
 }
 
 function countsOf<State extends string>(states: readonly State[]): Partial<Record<State, number>> {

@@ -21,6 +21,7 @@ import { requireTaskName } from "../task/keys/names.ts";
 import { STEPS_MAX } from "../task/steps/step-record.ts";
 import { tagsFollowInput } from "../task/tags.ts";
 import { CanvasTask } from "./canvas-task.ts";
+import { warnOfGroupOptions } from "./group-options.ts";
 import { schemaOfAll, schemaOfEach } from "./input-schema.ts";
 import { ownIn, type SharedOptions } from "./part.ts";
 import { isCanvas, type Plan, planOf } from "./plan.ts";
@@ -117,13 +118,17 @@ export function chain(...tasks: readonly unknown[]): unknown {
   return new CanvasTask({ parts, plan, input: parts[0]?.input });
 }
 
-/** Runs several tasks in parallel with the same input; returns their results by name. */
+/**
+ * Runs several tasks in parallel with the same input; returns their results by name. If one fails,
+ * the others are cancelled.
+ */
 export function group<const Parts extends Readonly<Record<string, CanvasPart>>>(
   parts: Parts & {
     readonly [Name in keyof Parts]: Fits<InputOfAll<Parts>, InputOf<Parts[Name]>>;
   },
-): BaseTask<InputOfAll<Parts>, { -readonly [Name in keyof Parts]: ResultOf<Parts[Name]> }> {
-  const named = Object.entries(Object(parts) as Parts).map(([name, task]) => ({
+): BaseTask<InputOfAll<Parts>, { -readonly [Name in keyof Parts]: ResultOf<Parts[Name]> }>;
+export function group(parts: unknown, options?: unknown): unknown {
+  const named = Object.entries(Object(parts)).map(([name, task]) => ({
     name: requireTaskName(name, "The name of a part of a group"),
     part: requirePart(task),
   }));
@@ -137,6 +142,7 @@ export function group<const Parts extends Readonly<Record<string, CanvasPart>>>(
       `A group can have at most ${STEPS_MAX} parts. Use each() for a list.`,
     );
   }
+  warnOfGroupOptions(options);
   return new CanvasTask({
     parts: named.map(({ part }) => part),
     plan: (shared) => ({

@@ -3,10 +3,17 @@
  */
 
 import { type DestinationStream, type Logger as Pino, pino } from "pino";
-import { type Logger, logText, withoutRepeatedFields } from "../base/events/event-log.ts";
+import {
+  type Logger,
+  logEvents,
+  logText,
+  withoutRepeatedFields,
+} from "../base/events/event-log.ts";
 import type { LogLevel as Level } from "../base/events/event-texts.ts";
 import { printableJson } from "../base/text/printable.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { Colour, Output } from "./output.ts";
+import { besideStory, TaskStory } from "./task-story.ts";
 
 /** Log levels; `silent` turns the log off. */
 export type WorkerLogLevel = Level | "silent";
@@ -18,16 +25,20 @@ const COLOURS: Readonly<Record<Level, Colour>> = {
   error: "bad",
 };
 
+/** Whether the log is text for people, and not JSON. */
+export function isPretty(output: Output): boolean {
+  return output.terminal && !output.json;
+}
+
 /** Creates a log on stdout: aligned text on a terminal, JSON lines elsewhere and with `--json`. */
 export function createWorkerLog(output: Output, level: WorkerLogLevel): Pino {
-  const pretty = output.terminal && !output.json;
   return pino(
     {
       level,
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
     },
-    pretty ? prettyLines(output) : jsonLines(),
+    isPretty(output) ? prettyLines(output) : jsonLines(),
   );
 }
 
@@ -45,6 +56,16 @@ export function loggerOf(log: Pino): Logger {
     info: (text, facts) => log.info(withoutRepeatedFields(text, facts), text),
     warn: (text, facts) => log.warn(withoutRepeatedFields(text, facts), text),
     error: (text, facts) => log.error(withoutRepeatedFields(text, facts), text),
+  };
+}
+
+/** Logs the events of this process with the story of each task, until the result is called. */
+export function logWithStory(log: Pino, clock: Clock): () => void {
+  const story = new TaskStory(loggerOf(log), clock);
+  const endEvents = logEvents(besideStory(loggerOf(log)));
+  return () => {
+    endEvents();
+    story[Symbol.dispose]();
   };
 }
 

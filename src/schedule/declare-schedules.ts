@@ -48,6 +48,7 @@ import {
   type StoredSchedule,
 } from "./change-schedule.ts";
 import { type DeclaredSchedule, requireDeclared } from "./define-schedule.ts";
+import { followsClock } from "./moving-start.ts";
 import { withNextTick } from "./reckoning.ts";
 import { resolveSchedule } from "./resolve-schedule.ts";
 import { ScheduleConflictError } from "./schedule-errors.ts";
@@ -185,11 +186,14 @@ async function declare(
   reportAbbreviation(declaration.name, declaration.definition.rhythm);
   const obstacleIn = (declared: DeclaredRecord) =>
     isNewest ? undefined : obstacleAtOpening(declaration, declared);
+  let startMoves = false;
   const { record } = await changeSchedule(store, runtime, declaration.name, (stored) => {
     if (!stored) return created(declaration, now);
     const declared = requireOwn(declaration, stored);
+    startMoves = followsClock(declaration.definition.rhythm, stored.record, now);
     return obstacleIn(declared) ? undefined : replaced(declaration, stored, declared, now);
   });
+  if (startMoves) publish("etask:schedule:start-moves", { schedule: declaration.name });
   const { declared } = record;
   const obstacle = declared && declared.hash !== declaration.hash && obstacleIn(declared);
   if (obstacle) reportDifference(declaration, declared, differenceText(obstacle));

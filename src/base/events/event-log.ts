@@ -113,7 +113,8 @@ function errorFacts(error: unknown): LogFacts {
   return { ...code, error: messageOf(error) };
 }
 
-function failureFacts({ code, ...failure }: Failure): LogFacts {
+/** The code, the text and the first places in the user's code of a stored error. */
+export function failureFacts({ code, ...failure }: Failure): LogFacts {
   const places = placesIn(failure);
   return {
     ...(code === undefined ? undefined : { code }),

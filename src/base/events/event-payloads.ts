@@ -282,7 +282,7 @@ export interface Events {
   "etask:task:answer-not-saved": { id: string; name: string; failure: Failure };
   /** A task was retried manually although its plan has this warning. */
   "etask:task:retry-warning": { id: string; name: string; warning: string };
-  /** An option of a definition does not apply to a step or a new input. Once for each type. */
+  /** An option of a definition does not apply to a step, group or new input. Once for each type. */
   "etask:task:option-ignored": { name: string; option: string; warning: string };
   /** A replay threw at a point that the workflow had passed. The next one is in `delayMs`. */
   "etask:task:paused": {
@@ -355,6 +355,8 @@ export interface Events {
     reason?: string;
     remedy?: string;
   };
+  /** The `start` of a declared schedule follows the clock, so each process postpones its run. */
+  "etask:schedule:start-moves": { schedule: string };
   /** A starting worker has found a schedule whose task, `name`, no live worker has. */
   "etask:schedule:task-unknown": { schedule: string; name: string };
   /** The time zone of a schedule is an ambiguous abbreviation, read as `taken`. */

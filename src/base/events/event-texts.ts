@@ -131,8 +131,8 @@ export const LOG_LINES: {
   "etask:task:input-ignored": ({ id, name }) => [
     "warn",
     `${subjectOf(name)} was enqueued with the id of the existing task ${id}, but with another ` +
-      "input. That input will not run, and the caller gets the result of the existing task. Give " +
-      "each input its own id, or omit the id.",
+      "input. That input will not run, and the caller gets the result of the existing task. For a " +
+      "redelivery, as of a webhook, that is right: keep the id. Give new work a new id.",
   ],
   "etask:task:key-names-field": ({ name, option, field }) => [
     "warn",
@@ -303,6 +303,11 @@ export const LOG_LINES: {
   "etask:schedule:superseded": ({ reason, remedy }) => [
     "warn",
     `a schedule is not stored as the code declares it: ${reason}; ${remedy}`,
+  ],
+  "etask:schedule:start-moves": [
+    "warn",
+    "the start of a declared schedule moves with each process, so it may never run; omit start, " +
+      'or set a fixed date, such as new Date("2025-01-01T09:30Z")',
   ],
   "etask:schedule:task-unknown": ({ schedule, name }) => [
     "warn",

@@ -97,7 +97,8 @@ async function runWorker(cli: Cli, options: Options, read: FlagReader): Promise<
   shareStore(usualStore(options, cli.env));
   const workerOptions = { ...(await read({ ...options }, cli)), ...workerOptionsOf(options) };
   const address = options.http === undefined ? undefined : httpAddress(options.http);
-  using log = await startLog(cli.output, options.logLevel);
+  const story = isWatched(cli) ? { clock: cli.clock } : undefined;
+  using log = await startLog(cli.output, options.logLevel, story);
   const flags = { ...(!options.beat && { beat: false }), [WATCHED]: isWatched(cli) };
   const warn = (text: string) => log.warn(text);
   using stop = catchStopSignals(cli.clock);

@@ -266,9 +266,10 @@ export class StepFailedError extends EtaskError implements FailureHints {
   readonly id: string | undefined;
   declare cause: CopiedCause["cause"];
 
-  constructor(step: string, failure: TaskFailure, id?: string) {
+  constructor(step: string, failure: TaskFailure, id?: string, input?: string) {
     const { name, message } = failure;
-    super(`The step ${step} failed: ${name}${message && `: ${message}`}`, {
+    const place = input ? `input ${input}: ` : "";
+    super(`The step ${step} failed: ${place}${name}${message && `: ${message}`}`, {
       cause: rebuildError(failure),
     });
     this.step = step;

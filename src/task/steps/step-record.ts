@@ -131,6 +131,8 @@ const STEP = {
   /** Number of their inputs, and of those that did not succeed. */
   inputs: "number?",
   failed: "number?",
+  /** The input of a chunk that `error` is from, as in `row.00012[3]`. */
+  failedInput: "text?",
 } as const;
 
 /**

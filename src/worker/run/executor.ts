@@ -33,6 +33,7 @@
 import { LinkedList } from "../../base/collections/linked-list.ts";
 import { isEtaskError } from "../../base/errors.ts";
 import { publish } from "../../base/events/events.ts";
+import { isStoryFollowed } from "../../base/events/story.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import { isBudget } from "../../broker/limits/budget-book.ts";
 import type { Outcome } from "../../broker/moves/attempt-outcome.ts";
@@ -65,6 +66,7 @@ import { runStagesInMiddleware } from "./attempt-middleware.ts";
 import { AttemptRun } from "./attempt-run.ts";
 import { readSpec, readStepsBesideSpec } from "./attempt-spec.ts";
 import { runStages, type StagesDeps } from "./attempt-stages.ts";
+import { tellStart } from "./attempt-story.ts";
 import { definedSpec, mayLackDefinition, requireBudgets, withRequestRevision } from "./by-name.ts";
 import { KeyWaits } from "./key-waits.ts";
 import { storeForSteps } from "./missing-key.ts";
@@ -154,6 +156,7 @@ export class Executor {
     run.batch = slot.batch;
     const remove = this.#running.add(run);
     publish("etask:task:taken", { id, name: ready.name, attempt: state.attempt, worker });
+    if (isStoryFollowed()) tellStart(attempt);
     run.slot = slot;
     if (this.#deps.coder.encodes) this.#encoded.set(id, run);
     try {

@@ -7,6 +7,7 @@
  */
 
 import { publish } from "../../base/events/events.ts";
+import { isStoryFollowed, tell } from "../../base/events/story.ts";
 import type { Write } from "../../store/part.ts";
 import type { Revision } from "../../store/store.ts";
 import type { HeldAttempt } from "../../task/attempts/attempt.ts";
@@ -62,6 +63,7 @@ export class HandlerOutput {
     const events = { stale: () => this.#run.lose("log"), counts };
     this.#log ??= new LogWriter({ ...this.#deps, ...events }, this.#run);
     this.#log.add(text);
+    if (isStoryFollowed()) tell(this.#run.attempt, { is: "log", text });
   }
 
   /** Calls `log` for lines of an agent, which are counted by `relayed` instead. */

@@ -8,6 +8,7 @@
  */
 
 import { hasListeners, publish } from "../../base/events/events.ts";
+import { isStoryFollowed } from "../../base/events/story.ts";
 import { createIdSource, type IdSource } from "../../base/time/ids.ts";
 import type { FinishFacts, Outcome } from "../../broker/moves/attempt-outcome.ts";
 import { type Ending, withOwnExpiry } from "../../broker/moves/expiry.ts";
@@ -60,6 +61,7 @@ import { RecordChanged } from "./attempt-calls.ts";
 import { holdingCommit, mayHoldPermits, releaseAfterCalls } from "./attempt-permits.ts";
 import type { AttemptRun } from "./attempt-run.ts";
 import { readSpec } from "./attempt-spec.ts";
+import { tellOutcome } from "./attempt-story.ts";
 import { endsWithSignals, endWithSignals, reportUnread } from "./end-with-signals.ts";
 import type { MinuteStatistics } from "./minute-statistics.ts";
 import { OutcomeWriter } from "./outcome-writer.ts";
@@ -277,6 +279,7 @@ export class OutcomeRecorder {
         ...(routine && { routine }),
       });
     }
+    if (isStoryFollowed()) tellOutcome(attempt, outcome);
     if (!hasListeners("etask:task:finished")) return;
     const late = ending === "timeout" ? { timedOut: true as const } : undefined;
     const event = { id, name, queue, ranMs, attempt: state.attempt, state: outcome.kind, worker };

@@ -161,3 +161,21 @@ test("worker --watch: a restart is orderly even where a signal kills, as on Wind
   expect(stderr).not.toContain("The worker exited");
   expect(code).toBe(0);
 });
+
+test("worker --watch: a terminal shows the story of an isolated task", async () => {
+  await using place = await makePlace();
+  const tasks = `import { defineTask } from "${INDEX}";
+    export const job = defineTask({
+      name: "job", isolate: "thread", run: (_, ctx) => ctx.log("from a thread"),
+    });`;
+  await save(place, "tasks.mjs", tasks);
+  const NODE_OPTIONS = "--import=data:text/javascript,process.stdout.isTTY=true";
+  const env = { NODE_OPTIONS, NO_COLOR: "1" };
+  const worker = place.startWith({ env }, ["worker", "--app", "tasks.mjs", "--watch"]);
+  await worker.line("stdout", (line) => line.includes("worker started"));
+  await place.within((app) => app.enqueue("job"));
+  await worker.line("stdout", (line) => /succeeded|attempt finished|failed/.test(line));
+  worker.signal("SIGTERM");
+  const story = (await worker.ended).stdout.match(/(?<=INFO {2}job {2}).*(?= {2}id=)/g);
+  expect(story).toEqual(["started", "log: from a thread", "succeeded"]);
+});

@@ -257,3 +257,19 @@ test("declared: what the code has no more goes on, and is named until it is remo
   await open("shop", "weekly", "weekly-report");
   expect(await dropped()).toEqual([]);
 });
+
+test.each([
+  ["now", (now: number) => now + 1, 2],
+  ["in an hour, in whole seconds", (now: number) => now - (now % 1_000) + 3_600_000, 2],
+  ["fixed", () => Date.UTC(2020, 0), 0],
+  ["changed by a minute", (_: number, deploy: number) => Date.UTC(2020, 0, 1, 0, deploy), 0],
+])("declared: only a start that follows the clock is reported: %s", async (_, startAt, count) => {
+  await using s = await setup();
+  using moves = noteEvents("etask:schedule:start-moves");
+  for (const deploy of [0, 1, 2]) {
+    const start = new Date(startAt(s.world.clock.now(), deploy));
+    await s.declare("shop", every(86_400_000, { start }));
+    await s.world.clock.advance(90_000);
+  }
+  expect(moves.seen).toEqual(Array(count).fill({ schedule: "s" }));
+});

@@ -1,13 +1,19 @@
 /** A step that a handler has requested, and the interfaces between it, its kind and the engine. */
 
 import { createDeferred } from "../../../base/async/deferred.ts";
+import { isStoryFollowed, tell } from "../../../base/events/story.ts";
 import { copyJson } from "../../../base/values/json.ts";
 import type { Write } from "../../../store/part.ts";
 import type { Revision } from "../../../store/store.ts";
 import { StepFailedError } from "../../../task/define/steps.ts";
 import type { AbortReason } from "../../../task/failure.ts";
 import { eventPosition, START } from "../../../task/steps/history-position.ts";
-import type { Position, StepKind, StoredStep } from "../../../task/steps/step-record.ts";
+import type {
+  Position,
+  StepKind,
+  StepRecord,
+  StoredStep,
+} from "../../../task/steps/step-record.ts";
 import { Listeners, observed } from "../heuristics/awaited.ts";
 import type { History } from "./history.ts";
 import type { StepsHost } from "./host.ts";
@@ -207,7 +213,10 @@ export class Step implements StepSeed {
   /** Ends with the event of a record: its failure, if it has one, or else `result`. */
   end(stored: StoredStep, result?: Result): void {
     const { revision, record } = stored;
-    const failure = record.error && { error: new StepFailedError(this.name, record.error) };
+    const failure = record.error && {
+      error: new StepFailedError(this.name, record.error, undefined, record.failedInput),
+    };
+    if (isStoryFollowed() && revision > (this.stored?.revision ?? 0)) this.#tellEnd(record);
     this.state = {
       is: "ended",
       position: eventPosition(this.key, stored),
@@ -215,5 +224,12 @@ export class Step implements StepSeed {
       time: record.time ?? record.at,
       result: failure ?? result ?? { value: copyJson(record.result) },
     };
+  }
+
+  /** Waits and child tasks tell their own story. */
+  #tellEnd(record: StepRecord): void {
+    if (this.kind !== "function" && this.kind !== "tasks") return;
+    const step = record.failedInput ?? this.name;
+    tell(this.engine.host.attempt, { is: "step", step, failure: record.error });
   }
 }

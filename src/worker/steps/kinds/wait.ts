@@ -1,4 +1,5 @@
 /** `ctx.sleep` and `ctx.waitFor`: a step that ends with its timer, or with a signal before that. */
+import { isStoryFollowed, tell } from "../../../base/events/story.ts";
 import { PART_OPS_MAX } from "../../../store/limits.ts";
 import { del, keyUnchanged, type Write } from "../../../store/part.ts";
 import { getSince, requireSince } from "../../../store/read-since.ts";
@@ -71,6 +72,21 @@ export class WaitWork implements StepWork {
     if (keeps) this.#storedAt = record.storedAt ?? (isCurrent ? undefined : stored?.revision);
     if (!record || (!isCurrent && signal !== undefined)) this.#store();
     if (signal !== undefined) this.step.state = UNREAD;
+    if (isStoryFollowed() && !keeps) this.#tellStart();
+  }
+
+  #tellStart(): void {
+    if (!this.#mayStart) return;
+    const signal = this.#signal;
+    const ms = this.#due === undefined ? undefined : this.#due - this.#requestedAt;
+    const { attempt } = this.step.engine.host;
+    tell(attempt, signal === undefined ? { is: "sleep", ms: ms ?? 0 } : { is: "wait", signal, ms });
+  }
+
+  /** Rule 6: no timer starts in a closed scope, or a manual retry would find it expired. */
+  get #mayStart(): boolean {
+    const { host, undos, isClosed } = this.step.engine;
+    return !isClosed && !host.cancel && !undos.phase;
   }
 
   get timer(): Timer | undefined {
@@ -93,9 +109,8 @@ export class WaitWork implements StepWork {
   }
 
   #store(): void {
-    const { host, journal, undos, isClosed } = this.step.engine;
-    // Rule 6: no timer starts in a closed scope, or a manual retry would find it expired.
-    if (isClosed || host.cancel || undos.phase) return;
+    if (!this.#mayStart) return;
+    const { journal } = this.step.engine;
     const until = this.#due !== undefined && { until: this.#due };
     const kept = this.#storedAt !== undefined && { storedAt: this.#storedAt };
     journal.note(this.step.key, { ...this.step.facts, since: this.#since, ...until, ...kept });
@@ -125,6 +140,10 @@ export class WaitWork implements StepWork {
     const facts = { since: this.#since, done: 1, ...end, position };
     const stored = await this.step.save(facts, mail ? this.#mailbox.consume(mail) : []);
     this.step.end(stored);
+    if (isStoryFollowed() && this.#signal !== undefined) {
+      const { attempt } = this.step.engine.host;
+      tell(attempt, { is: "wait-ended", signal: this.#signal, timedOut: !mail });
+    }
     for (const other of mail ? this.step.engine.open : []) {
       const hasSame = other.work instanceof WaitWork && other.work.#mail?.key === mail?.key;
       if (hasSame && other.state.is === "arrived") other.state = UNREAD;

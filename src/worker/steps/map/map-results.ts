@@ -20,6 +20,12 @@ export function nameOfOne(name: string, index: number): string {
   return `${name}.${String(index).padStart(5, "0")}`;
 }
 
+/** The name of an input of a map's task: `row.00012[3]`, or `row.00012` for its only one. */
+export function nameOfInput({ id, spec: { chunk, input } }: StoredTask, index: number): string {
+  const name = id.slice(id.lastIndexOf("/") + 1);
+  return chunk && Array.isArray(input) && input.length > 1 ? `${name}[${index}]` : name;
+}
+
 /** The index of a task in its step. */
 export function indexInStep({ id }: Pick<StoredTask, "id">): number {
   return Number(id.slice(id.lastIndexOf(".") + 1));
@@ -115,14 +121,10 @@ export class MapResults implements StepResults<unknown> {
 
   async *#failures(): AsyncGenerator<StepFailedError, void> {
     for await (const task of this.#read()) {
-      const step = task.id.slice(task.id.lastIndexOf("/") + 1);
-      const { chunk, input } = task.spec;
-      const isList = chunk && Array.isArray(input) && input.length > 1;
       let index = 0;
       for await (const item of itemsOf(this.#deps, task)) {
         const error = failureIn(item);
-        const which = isList ? `${step}[${index}]` : step;
-        if (error) yield new StepFailedError(which, error, task.id);
+        if (error) yield new StepFailedError(nameOfInput(task, index), error, task.id);
         index += 1;
       }
     }

@@ -14,7 +14,7 @@ import {
 } from "../../../task/steps/step-record.ts";
 import type { Engine } from "../engine/step.ts";
 import { failureIn } from "./chunk-items.ts";
-import { indexInStep, itemsOf, readMany } from "./map-results.ts";
+import { indexInStep, itemsOf, nameOfInput, readMany } from "./map-results.ts";
 
 /** Open tasks with at most this many ended ones between them are read together. */
 const GAP_MAX = 50;
@@ -25,6 +25,14 @@ const LISTED_MAX = 100;
 export interface OpenTask {
   readonly id: string;
   readonly revision: Revision;
+}
+
+/** A failure in a map, with the revision of its task's end. */
+interface MapFailure {
+  readonly error: TaskFailure;
+  readonly revision: Revision;
+  /** The name of the input, if its chunk has succeeded and so does not show the failure. */
+  readonly input?: string;
 }
 
 /** What one read has found. */
@@ -42,7 +50,7 @@ export class MapTasks {
   inputs: number;
   failed: number;
   /** The first failure, by the revision of its task's end. */
-  failure: { readonly error: TaskFailure; readonly revision: Revision } | undefined;
+  failure: MapFailure | undefined;
   /** The end of the last task. */
   last: { readonly revision: Revision; readonly time: number } = { revision: 1, time: 0 };
   /** What need not run again, also within a chunk, has the inputs that the handler gives now. */
@@ -107,11 +115,11 @@ export class MapTasks {
   async #count(task: StoredTask, given: readonly TakenInput[]): Promise<boolean> {
     const { host, journal } = this.#engine;
     const { spec, stateRevision: revision } = task;
-    const failures: TaskFailure[] = [];
+    const failures: { readonly error: TaskFailure; readonly index: number }[] = [];
     let inputs = 0;
     for await (const item of itemsOf(host, task)) {
       const failure = failureIn(item);
-      if (failure) failures.push(failure);
+      if (failure) failures.push({ error: failure, index: inputs });
       else if (spec.chunk) {
         const now = Object(given[indexInStep(task)]?.input)[inputs];
         this.isSame &&= isDeepStrictEqual(now, Object(spec.input)[inputs]);
@@ -121,13 +129,15 @@ export class MapTasks {
     if (spec.chunk && task.state?.state !== "succeeded" && given.length > 0) {
       this.isSame &&= await this.#keepsSuccesses(task, given[indexInStep(task)]?.input);
     }
-    const [error] = failures;
-    if (error && journal.retry?.redoes(this.#key, spec.parent?.generation ?? 0)) return false;
+    const [first] = failures;
+    if (first && journal.retry?.redoes(this.#key, spec.parent?.generation ?? 0)) return false;
     this.inputs += inputs;
     this.failed += failures.length;
     this.isSame &&= isDeepStrictEqual(given[indexInStep(task)]?.input, spec.input);
-    if (error && revision < (this.failure?.revision ?? Infinity))
-      this.failure = { error, revision };
+    if (first && revision < (this.failure?.revision ?? Infinity)) {
+      const input = task.state?.state === "succeeded" && { input: nameOfInput(task, first.index) };
+      this.failure = { error: first.error, revision, ...input };
+    }
     if (revision > this.last.revision) this.last = { revision, time: task.state?.at ?? 0 };
     return true;
   }

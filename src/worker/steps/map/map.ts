@@ -189,7 +189,8 @@ export class MapWork implements StepWork {
     const unfinished = this.#areLeft ? lostItsRace(this.step.name) : undefined;
     const error = this.#isFailing ? failure?.error : unfinished;
     const end = { inputs, failed, time: last.time, position };
-    await this.#finish(error ? { ...end, failed: Math.max(1, failed), error } : end);
+    const place = this.#isFailing && failure?.input && { failedInput: failure.input };
+    await this.#finish(error ? { ...end, failed: Math.max(1, failed), error, ...place } : end);
   }
 
   waitsOn(waits: Waits, wakes: boolean): void {

@@ -1,0 +1,53 @@
+/**
+ * What happens to each task in this process, for the terminal of `etask worker --watch`.
+ *
+ * These are no events, because they hold the text of `ctx.log`. They have a channel all the same,
+ * since the app may use another copy of the package than the command does.
+ */
+import { channel } from "node:diagnostics_channel";
+import type { Failure } from "./event-payloads.ts";
+import { outside } from "./outside.ts";
+
+/** Something that a task does for the first time. A replay repeats none of these. */
+export type Happening =
+  | { readonly is: "started"; readonly attempt: number }
+  | { readonly is: "resumed" }
+  | { readonly is: "log"; readonly text: string }
+  | { readonly is: "step"; readonly step: string; readonly failure: Failure | undefined }
+  | { readonly is: "sleep"; readonly ms: number }
+  | { readonly is: "wait"; readonly signal: string; readonly ms: number | undefined }
+  | { readonly is: "wait-ended"; readonly signal: string; readonly timedOut: boolean }
+  | { readonly is: "asleep"; readonly waitsFor: string }
+  | { readonly is: "snoozed"; readonly delayMs: number; readonly waitsFor: string | undefined }
+  | { readonly is: "retry"; readonly delayMs: number; readonly failure: Failure }
+  | { readonly is: "failed"; readonly failure: Failure }
+  | { readonly is: "succeeded" | "cancelled" | "released" | "again" };
+
+/** A {@link Happening} with its task. */
+export type StoryEntry = Happening & { readonly id: string; readonly name: string };
+
+interface StoryAttempt {
+  readonly id: string;
+  readonly ready: { readonly name: string };
+}
+
+const STORY = channel(Symbol.for("etask.story"));
+
+/** Whether anybody follows the story. Ask first, so that other workers build no entries. */
+export function isStoryFollowed(): boolean {
+  return STORY.hasSubscribers;
+}
+
+/** Adds to the story of a task. */
+export function tell({ id, ready }: StoryAttempt, happening: Happening): void {
+  outside(() => STORY.publish({ ...happening, id, name: ready.name }));
+}
+
+/** Calls `callback` with each entry, until the returned function is called. */
+export function followStory(callback: (entry: StoryEntry) => void): () => void {
+  const listener = (entry: unknown) => callback(entry as StoryEntry);
+  STORY.subscribe(listener);
+  return () => {
+    STORY.unsubscribe(listener);
+  };
+}

@@ -1,0 +1,24 @@
+/** `group` takes no options, but JavaScript lets a caller pass some. */
+import { remember } from "../base/collections/remember.ts";
+import { logWithoutLogger } from "../base/events/event-log.ts";
+import { publish } from "../base/events/events.ts";
+import { CANVAS } from "../task/keys/canvas-names.ts";
+
+const WARNED_MAX = 100;
+const WARNED = new Map<string, true>();
+
+/** Warns of each option, once in a process. */
+export function warnOfGroupOptions(options: unknown): void {
+  if (typeof options !== "object" || options === null) return;
+  for (const [option, value] of Object.entries(options).slice(0, WARNED_MAX)) {
+    if (value === undefined || WARNED.has(option)) continue;
+    remember(WARNED, option, true, WARNED_MAX);
+    const warning =
+      `group() ignores the option ${option}. Set task options with group(parts).derive(options). ` +
+      "One failed part cancels the others; to let all finish, use Promise.allSettled in a workflow";
+    const event = { name: CANVAS, option, warning };
+    publish("etask:task:option-ignored", event);
+    // Groups are usually made before an app has set up its logger.
+    logWithoutLogger("etask:task:option-ignored", event);
+  }
+}
