@@ -8,7 +8,7 @@ import { listen } from "../base/events/events.ts";
 import { followStory, type StoryEntry } from "../base/events/story.ts";
 import { counted } from "../base/text/counted.ts";
 import type { Clock } from "../base/time/clock.ts";
-import { ageText } from "../base/time/duration.ts";
+import { durationText } from "../base/time/duration.ts";
 import { lastLogLines } from "../task/attempts/log.ts";
 import { insideSteps } from "../task/failure.ts";
 
@@ -153,5 +153,6 @@ function textOf(entry: StoryEntry): string {
 }
 
 function timeText(ms: number): string {
-  return ms < 1_000 ? `${Math.max(0, Math.round(ms))}ms` : ageText(Math.round(ms / 1_000) * 1_000);
+  const unitMs = ms < 1_000 ? 1 : 1_000;
+  return durationText(Math.max(0, Math.round(ms / unitMs) * unitMs));
 }
